@@ -22,7 +22,16 @@ async fn a_key_does_what_its_rights_allow_until_it_is_revoked() {
         rights_bind(cluster, &home).await.context("rights")?;
         the_last_key_stays(cluster).await.context("the last key")?;
         a_frozen_node_rejects_a_revoked_key(cluster).await.context("a frozen node")?;
-        a_repeated_call_shows_the_same_key(cluster).await.context("a repeated call")?;
+        a_repeated_call_shows_the_same_key(cluster).await.context("a repeated call")
+    })
+    .await;
+}
+
+/// On a cluster of its own, because a node reports its first use in a shard at once and later ones once a minute.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_use_of_a_key_is_replicated() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let home = account(cluster, "home", json!({})).await?;
         last_use_survives_the_owner(cluster, &home).await.context("last use")
     })
     .await;

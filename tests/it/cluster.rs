@@ -148,7 +148,7 @@ async fn removals_that_break_a_quorum_are_refused_and_others_end() -> Result<()>
     let dead = cluster_name(&cluster, &admin, 2).await?;
     let other = cluster_name(&cluster, &admin, 1).await?;
     let why = conflict(admin.remove_node(&other).await)?;
-    ensure!(why.contains("would be left with 1 of 2 voters"), "{why}");
+    ensure!(why.contains("would keep 1 of the 2 voters"), "{why}");
     may_go(&admin, &dead).await?;
     wait("the dead one's removal", &admin, |view| view.nodes.len() == 2 && whole(view, 2)).await?;
 
@@ -156,7 +156,7 @@ async fn removals_that_break_a_quorum_are_refused_and_others_end() -> Result<()>
     may_go(&admin, &other).await?;
     wait("the second removal", &admin, |view| view.nodes.len() == 1 && whole(view, 1)).await?;
     let why = conflict(admin.remove_node("n1").await)?;
-    ensure!(why.contains("n1 is the last node that works"), "{why}");
+    ensure!(why.contains("n1 is the last active node"), "{why}");
     cluster.client(0)?.create_key(&named("alone"), &new_idempotency_key()).await?;
     Ok(())
 }

@@ -50,7 +50,7 @@ async fn until_all_list(
     what: &str,
     wanted: impl Fn(&[ClusterEvent]) -> bool,
 ) -> Result<Vec<ClusterEvent>> {
-    let running: Vec<usize> = (0..cluster.len()).filter(|&i| cluster.pid(i).is_some()).collect();
+    let running: Vec<usize> = (0..cluster.len()).filter(|&i| cluster.is_alive(i)).collect();
     let events = until(what, WITHIN, async || {
         let mut lists = Vec::new();
         for &i in &running {

@@ -96,7 +96,7 @@ async fn a_scan_has_the_shape_of_the_published_client(
 async fn the_trace_tells_why(cluster: &Cluster, i: usize, answer: &Response) -> Result<()> {
     let trace = answer.header("traceparent").and_then(|parent| parent.split('-').nth(1));
     let (trace, node) = (trace.context("no trace")?, answer.header("skep-node").context("who")?);
-    let (log, wanted) = (cluster.data(i).join("log/skep.log"), format!("{node}: asked, "));
+    let (log, wanted) = (cluster.data(i).join("log/skep.log"), format!("{node}: local, "));
     until("the access line", LINE_WITHIN, async || {
         let lines = std::fs::read_to_string(&log).unwrap_or_default();
         let line = lines.lines().find(|line| line.contains(trace));

@@ -92,7 +92,7 @@ async fn data_of_a_newer_release_is_refused_in_one_line() -> Result<()> {
     };
     let (newer, ours) = (ProtocolRange::SUPPORTED.max + 1, ProtocolRange::SUPPORTED);
     let wanted = format!(
-        "the cluster speaks wire version {newer}, this build {ours}: start the newer release"
+        "the cluster uses protocol version {newer}, this build supports {ours}: start the newer release"
     );
     with(&mut cluster, &data.join("peers"), raise, &wanted).await?;
 
@@ -128,7 +128,7 @@ async fn the_active_protocol_version_is_reported_everywhere() -> Result<()> {
     same("cluster", (view.wire, view.nodes[0].wire.max), (newest, newest))?;
     let metrics = admin.metrics().await?.body;
     let text = format!("\nskep_protocol_version {newest}\n");
-    ensure!(metrics.contains(&text), "no wire version in the metrics");
+    ensure!(metrics.contains(&text), "no protocol version in the metrics");
     Ok(())
 }
 

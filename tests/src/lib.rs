@@ -161,6 +161,10 @@ impl Cluster {
         self.inner.data(i)
     }
 
+    pub fn is_alive(&self, i: usize) -> bool {
+        self.inner.is_alive(i)
+    }
+
     pub fn pid(&self, i: usize) -> Option<u32> {
         self.inner.pid(i)
     }

@@ -199,7 +199,7 @@ mod tests {
     fn an_error_names_the_mistake_without_the_content_of_the_file() {
         let both = "aws_access_key_id = AKIA\naws_secret_access_key = hidden\n";
         for (text, mode, wanted) in [
-            (both, 0o640, "FILE: others than its owner can read it (mode 640): chmod 600"),
+            (both, 0o640, "FILE: others than its owner can read it (mode 640); run chmod 600"),
             ("aws_access_key_id = AKIA", 0o600, "FILE has no AWS_SECRET_ACCESS_KEY"),
             ("hidden", 0o600, "FILE, line 1: must be NAME = VALUE"),
             (

@@ -265,7 +265,7 @@ mod tests {
     fn a_broken_quorum_is_a_conflict_that_names_the_group() {
         let refusal = Refusal::BreaksQuorum { group: GroupId(3), left: 1, needed: 2 };
         let text = refusal.to_string();
-        assert_eq!(text, "group 3 would be left with 1 of 2 voters that it needs");
+        assert_eq!(text, "group 3 would keep 1 of the 2 voters that it needs");
         assert_eq!(refused(refusal).code().meaning().status, StatusCode::CONFLICT);
     }
 }

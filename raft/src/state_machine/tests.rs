@@ -436,11 +436,14 @@ fn a_command_of_another_ownership_changes_nothing() {
     let old = script.machine.epoch();
     script.open(2);
     let before = script.machine.digest();
-    assert_eq!(script.entry(old, None, key(1), 2), "made under epoch 1, the owner's is 3");
+    assert_eq!(
+        script.entry(old, None, key(1), 2),
+        "proposed under epoch 1, the current epoch is 3"
+    );
     assert_eq!(script.machine.digest(), before);
     let stale = OpenEpoch { node: NodeId(1), incarnation: 1, term: 1 };
     let said = script.entry(Epoch::default(), None, Command::OpenEpoch(stale), 2);
-    assert_eq!(said, "made under epoch 1, the owner's is 2");
+    assert_eq!(said, "proposed under epoch 1, the current epoch is 2");
     assert_eq!(script.ask(key(1)), "key 2");
 }
 

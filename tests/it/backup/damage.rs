@@ -86,7 +86,9 @@ async fn files_are_checked(victim: &Victim, shard: &str, other: &str) -> Result<
     victim.is_refused(&group, Some(cut), "it is truncated").await?;
     victim.is_refused(&group, None, "is missing").await?;
     let foreign = fs::read(folder(&victim.to, other)?.join(format!("group-{shard}")))?;
-    victim.is_refused(&group, Some(foreign), &format!("it is of group {shard} of {other}")).await?;
+    victim
+        .is_refused(&group, Some(foreign), &format!("it belongs to group {shard} of {other}"))
+        .await?;
     let mut newer = sound;
     newer[8] = 9;
     victim.is_refused(&group, Some(newer), "it has format 9").await?;
@@ -99,7 +101,7 @@ async fn files_are_checked(victim: &Victim, shard: &str, other: &str) -> Result<
     let cluster = group.ancestors().nth(2).context("the folder of the cluster")?;
     let blob = cluster.join("blobs").join(tenant).join(digest);
     let content = fs::read(&blob)?;
-    victim.is_refused(&blob, Some(flipped(&content, content.len() / 2)), "another's").await?;
+    victim.is_refused(&blob, Some(flipped(&content, content.len() / 2)), "another blob").await?;
     victim.is_refused(&blob, None, "is missing").await
 }
 

@@ -28,7 +28,7 @@ async fn a_copy_is_refused_while_the_original_runs_and_replaces_it_when_it_is_go
         copy(&cluster.data(1), copied.path())?;
         let _copy = takes_over(copied.path()).await.context("the copy in its place")?;
         let original = cluster.data(1);
-        run(&original, &[]).await?.is_refusal(5, "another start of the node")?;
+        run(&original, &[]).await?.is_refusal(5, "a newer start of the node")?;
 
         // A frozen node counts as gone. When it continues, it learns of its replacement and exits.
         let copied = TempDir::new()?;

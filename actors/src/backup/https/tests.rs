@@ -151,5 +151,5 @@ async fn a_request_that_was_put_off_is_sent_again_and_a_refused_one_is_not() {
 async fn a_request_that_is_deferred_too_often_fails_with_the_error_of_the_service() {
     let (_, store) = Service::start(&[(400, "RequestTimeout"); 5]).await;
     let error = put(&store).await.unwrap_err().to_string();
-    assert_eq!(error, "s3://backups/skep/short: put off with 400 RequestTimeout: no");
+    assert_eq!(error, "s3://backups/skep/short: deferred with 400 RequestTimeout: no");
 }

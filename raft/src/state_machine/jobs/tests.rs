@@ -335,7 +335,10 @@ fn the_failed_part_is_retried_once_and_spends_no_units() {
         (retry(7, 8, &[]), "no task of the job has failed"),
         (retry(7, 8, &[2]), "no task of the job has failed"),
         (retry(7, 8, &[2, 1]), "8 queued"),
-        (retry(7, 9, &[2, 1]), "job_0000000000000000000008 does the failed part of the job again"),
+        (
+            retry(7, 9, &[2, 1]),
+            "job_0000000000000000000008 already retries the failed part of the job",
+        ),
     ]);
     assert_eq!(script.bill(), (2, 3, 5, 2, 3));
     let job = script.machine.jobs.get(ACME, JobId(8)).unwrap();

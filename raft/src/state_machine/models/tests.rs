@@ -83,7 +83,7 @@ fn versions_serve_go_back_and_leave() {
         (target(1, Some((3, 10))), "not found"),
         (target(1, None), "m1 [1 2] 1, before nothing"),
         (target(1, Some((2, 10))), "m1 [1 2] 1+2, before 1"),
-        (remove(2), "version 2 serves"),
+        (remove(2), "version 2 is in use"),
         (target(2, None), "m1 [1 2] 2, before 1+2"),
         (target(2, None), "m1 [1 2] 2, before 1+2"),
         (target(1, Some((2, 10))), "m1 [1 2] 1+2, before 2"),
