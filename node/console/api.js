@@ -241,7 +241,7 @@ export async function signIn(key, keep = false) {
 }
 
 async function operatorOf(key) {
-  learn(await call('cluster', { key }));
+  learn(await call('cluster', { key }), key);
   const { data } = await call('tenants', { key, query: { limit: 100 } });
   const chosen = stored(() => sessionStorage.getItem(TENANT));
   const tenant =
@@ -360,8 +360,8 @@ function pictureOf({ nodes, shards }) {
   };
 }
 
-/** Takes a new look at the cluster into the history. */
-export function learn(view) {
+/** Takes a new look at the cluster into the history. During the sign-in there is no session yet, only `key`. */
+export function learn(view, key) {
   const now = Date.now();
   const next = pictureOf(view);
   const past = history.value ?? stored(() => JSON.parse(sessionStorage.getItem(HISTORY)));
@@ -369,7 +369,7 @@ export function learn(view) {
   if (past?.cluster !== view.cluster_id) {
     history.value = { cluster: view.cluster_id, start: next, from: now, to: now, changes: [] };
     // Without them, for example during an upgrade, the history begins now.
-    call('events', { query: { order: 'desc', limit: EVENTS } }).then(
+    call('events', { key, query: { order: 'desc', limit: EVENTS } }).then(
       ({ data }) => {
         history.value = recall(history.value, data.reverse());
       },
