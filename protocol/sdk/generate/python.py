@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import keyword
 import re
 from itertools import starmap
 
@@ -23,7 +24,7 @@ from document import (
 
 STANDARD = {
     "collections.abc": ["AsyncIterator", "Sequence"],
-    "dataclasses": ["dataclass"],
+    "dataclasses": ["dataclass", "field"],
     "typing": ["TYPE_CHECKING", "Any", "Literal", "TypedDict"],
 }
 
@@ -94,7 +95,14 @@ def declaration(model: Model, is_request: bool) -> str:
             kind = f"NotRequired[{kind}]" if model.is_total and not each.is_required else kind
         elif not each.is_required or kind.endswith(" | None"):
             kind = kind.removesuffix(" | None") + " | None = None"
-        fields += f"    {each.name}: {kind}\n{docstring(each.doc)}"
+        name = re.sub(r"\W", "_", each.name) + "_" * keyword.iskeyword(each.name)
+        if name != each.name:
+            if is_request:
+                raise ValueError(f"{model.name}.{each.name} cannot be a keyword argument")
+            kind, has_default, _ = kind.partition(" = ")
+            default = "default=None, " if has_default else ""
+            kind += f' = field({default}metadata={{"json": "{each.name}"}})'
+        fields += f"    {name}: {kind}\n{docstring(each.doc)}"
     doc = docstring(model.doc)
     body = doc + ("\n" if doc and fields else "") + fields
     if is_request:

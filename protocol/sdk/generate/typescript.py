@@ -44,7 +44,8 @@ def declaration(model: Model) -> str:
         return "\n".join([comment(model.doc) + line, *map(declaration, model.variants)])
     fields = "".join(
         comment(each.doc, "  ")
-        + f"  {each.name}{'' if each.is_required else '?'}: {type_of(each.schema)};\n"
+        + f"  {each.name if each.name.isidentifier() else repr(each.name)}"
+        + f"{'' if each.is_required else '?'}: {type_of(each.schema)};\n"
         for each in model.fields
     )
     extends = f" extends {', '.join(model.bases)}" if model.bases else ""

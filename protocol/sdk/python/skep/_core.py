@@ -179,8 +179,7 @@ def _decode(kind: Any, value: Any) -> Any:
     if value is None:
         return None
     if isinstance(kind, type) and dataclasses.is_dataclass(kind):
-        hints = _hints(kind).items()
-        return kind(**{name: _decode(hint, value.get(name)) for name, hint in hints})
+        return kind(**{name: _decode(hint, value.get(key)) for name, key, hint in _fields(kind)})
     origin, arguments = typing.get_origin(kind), typing.get_args(kind)
     if origin is types.UnionType:
         return _decode(arguments[0], value)
@@ -192,5 +191,7 @@ def _decode(kind: Any, value: Any) -> Any:
 
 
 @functools.cache
-def _hints(kind: type) -> dict[str, Any]:
-    return typing.get_type_hints(kind)
+def _fields(kind: type) -> list[tuple[str, str, Any]]:
+    """Name, key in JSON and type of each field. A key such as `from` is no name in Python."""
+    hints, fields = typing.get_type_hints(kind), dataclasses.fields(kind)
+    return [(each.name, each.metadata.get("json", each.name), hints[each.name]) for each in fields]
