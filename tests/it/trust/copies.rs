@@ -84,6 +84,6 @@ async fn ends(cluster: &mut Cluster, i: usize) -> Result<()> {
     let status = cluster.launcher().exit_status(i).context("no exit status")?;
     let line = cluster.launcher().last_stderr_line(i);
     ensure!(status.code() == Some(5), "{status}: {line}");
-    ensure!(line.starts_with("skep: refused: ") && line.contains("another start"), "{line}");
+    ensure!(line.starts_with("skep: refused: ") && line.contains("a newer start"), "{line}");
     Ok(())
 }
