@@ -18,6 +18,9 @@ use crate::cache::{CachedResult, ModelOutput, ScoredText};
 pub struct Document {
     pub id: String,
     pub content: String,
+    /// Its class or answer in a data set, for the report of the job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
 }
 
 /// A line of a blob that is not a valid document.

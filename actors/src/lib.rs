@@ -10,6 +10,7 @@ pub mod bounded;
 pub mod cache;
 pub mod calendar;
 pub mod clock;
+pub mod detectors;
 mod document_time;
 pub mod documents;
 mod events;

@@ -29,6 +29,9 @@ const NICENESS: i32 = 10;
 /// Result of one document.
 pub type Scanned = Result<Verdict, String>;
 
+/// The scores of a detector for each window of one document.
+pub(crate) type WindowScores = Result<Vec<Arc<[f32]>>, String>;
+
 /// Why a batch was not scanned.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SlotError {
@@ -54,6 +57,8 @@ pub struct Batch {
 enum Work {
     /// Scanned by the built-in model.
     Scan(oneshot::Sender<Vec<Scanned>>),
+    /// Scanned by the rules, with the scores of a detector of the registry.
+    Judge(Vec<WindowScores>, oneshot::Sender<Vec<Scanned>>),
     /// Scored by a model of the registry.
     Score(Arc<Loaded>, oneshot::Sender<Result<Vec<Scored>, String>>),
 }
@@ -61,7 +66,7 @@ enum Work {
 impl Work {
     fn is_unwanted(&self) -> bool {
         match self {
-            Self::Scan(reply) => reply.is_closed(),
+            Self::Scan(reply) | Self::Judge(_, reply) => reply.is_closed(),
             Self::Score(_, reply) => reply.is_closed(),
         }
     }
@@ -118,6 +123,17 @@ impl Slots {
     pub async fn scan(&self, texts: Texts) -> Result<Vec<Scanned>, SlotError> {
         let (reply, scanned) = oneshot::channel();
         self.send(texts, Work::Scan(reply), self.pace())?;
+        scanned.await.map_err(|_| SlotError::Ended)
+    }
+
+    /// Makes verdicts from the rules and the scores of a detector, on the slot with the shortest queue.
+    pub(crate) async fn judge(
+        &self,
+        texts: Texts,
+        scores: Vec<WindowScores>,
+    ) -> Result<Vec<Scanned>, SlotError> {
+        let (reply, scanned) = oneshot::channel();
+        self.send(texts, Work::Judge(scores, reply), self.pace())?;
         scanned.await.map_err(|_| SlotError::Ended)
     }
 
@@ -269,6 +285,7 @@ fn run(
                 pace.record(texts.len(), began.elapsed());
                 let _ = reply.send(scanned);
             }
+            Work::Judge(scores, reply) => drop(reply.send(judge(scanner, &texts, scores))),
             Work::Score(model, reply) => {
                 let scored = model.score(&texts.iter().collect::<Vec<_>>());
                 hold(delay * texts.len() as u32);
@@ -304,6 +321,17 @@ fn scan(scanner: &Scanner, texts: &Texts) -> Vec<Scanned> {
         Some(_) | None => Err("the model cannot score this document".to_owned()),
     };
     all.iter().map(one).collect()
+}
+
+fn judge(scanner: &Scanner, texts: &Texts, scores: Vec<WindowScores>) -> Vec<Scanned> {
+    let one = |(text, scores): (&str, WindowScores)| {
+        let judged = catch_unwind(AssertUnwindSafe(|| scanner.judge(text, &scores?)));
+        let verdict = judged.map_err(|_| "the rules cannot examine this document")??;
+        metrics().documents_scanned.inc();
+        metrics().documents_quarantined.inc_by(verdict.quarantine.into());
+        Ok(verdict)
+    };
+    texts.iter().zip(scores).map(one).collect()
 }
 
 fn guarded(scanner: &Scanner, texts: &[&str]) -> Option<Vec<Verdict>> {

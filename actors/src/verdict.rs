@@ -1,16 +1,15 @@
-//! Verdicts of the built-in model as the API shows them.
+//! Verdicts as the API shows them.
 
 use std::sync::{Arc, OnceLock};
 
-use inference::Severity;
+use inference::{QUARANTINE_AT, Severity};
 use protocol::api::scan::{Signals, Span, Verdict};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A verdict. Its JSON is built once and reused, because building it is most of the work for a cached result.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug)]
 pub struct RenderedVerdict {
     pub verdict: Arc<Verdict>,
-    #[serde(skip)]
     fields: OnceLock<Box<str>>,
 }
 
@@ -25,6 +24,45 @@ impl RenderedVerdict {
             fields.unwrap_or_default().into()
         })
     }
+}
+
+/// The form in the result cache, which nodes of different builds share. `decided_by` follows from the other fields.
+impl Serialize for RenderedVerdict {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Verdict {
+            risk,
+            quarantine,
+            reasons,
+            action,
+            decided_by: _,
+            signals,
+            confidence,
+            spans,
+        } = &*self.verdict;
+        (risk, quarantine, reasons, action, signals, confidence, spans).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for RenderedVerdict {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let (
+            risk,
+            quarantine,
+            reasons,
+            action,
+            signals @ Signals { embedding, .. },
+            confidence,
+            spans,
+        ) = Deserialize::deserialize(deserializer)?;
+        let decided_by = decider(quarantine, embedding);
+        Ok(Verdict { risk, quarantine, reasons, action, decided_by, signals, confidence, spans }
+            .into())
+    }
+}
+
+fn decider(quarantine: bool, model: f32) -> Option<String> {
+    let alone = (model * 100.0).round() >= f32::from(QUARANTINE_AT);
+    quarantine.then(|| if alone { "model" } else { "rules" }.to_owned())
 }
 
 impl PartialEq for RenderedVerdict {
@@ -54,6 +92,7 @@ fn verdict(found: inference::Verdict) -> Verdict {
         quarantine: found.quarantine,
         reasons: found.reasons,
         action: action.to_owned(),
+        decided_by: decider(found.quarantine, embedding),
         signals: Signals { heuristic, embedding, unicode, compression_bomb, homoglyphs },
         confidence: found.confidence,
         spans: found.spans.into_iter().map(span).collect(),

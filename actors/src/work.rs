@@ -21,6 +21,7 @@ use crate::jobs::{WorkerLoad, Workers};
 use crate::metrics::metrics;
 use crate::models::Models;
 use crate::owner_request::OwnerError;
+use crate::pepper::Pepper;
 use crate::router::Router;
 use crate::slots::{Scanned, SlotError, Slots};
 use crate::texts::Texts;
@@ -38,7 +39,7 @@ const TASKS_MAX: usize = 256;
 const TURNS_PER_SLOT: usize = 2;
 /// Documents that a slot gets at a time, at most, so that a waiting scan is not delayed by a whole task.
 const CHUNK_DOCUMENTS: usize = 8;
-/// Longest time for which these documents should hold the slot; slow documents go in smaller chunks. The remaining
+/// Longest time for which a chunk should hold an inference slot; slow documents go in smaller chunks. The remaining
 /// work of a task is known at the end of each chunk.
 const CHUNK_TIME: Duration = Duration::from_millis(100);
 /// Chunks of one task at a time. The next one waits at a slot when one is done, and the slots are not idle while
@@ -52,6 +53,7 @@ const SLOT_PAUSE: Duration = Duration::from_millis(5);
 /// Interval between two heartbeats to the owners of running tasks.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Identifies a task: its tenant, its job and its number in the job.
 type Key = (TenantId, JobId, u32);
 
 /// Runs tasks on this node's inference slots. Clones share the tasks.
@@ -92,7 +94,7 @@ struct RunningTask {
 }
 
 impl Runner {
-    /// Creates the runner and starts to fetch tasks.
+    /// Creates the worker and starts to fetch tasks.
     #[must_use]
     pub fn start(
         me: NodeInstance,
@@ -265,10 +267,14 @@ impl Runner {
         task: Assignment,
         identity: &ModelIdentity,
     ) -> Result<ScopedCacheKeys, TaskError> {
-        let pepper = self.inner.router.pepper();
-        let pepper = pepper.ok_or_else(|| text("the cluster map is not known"))?;
-        let scope = CacheScope::of(task.tenant, task.shares_cache);
+        let (pepper, scope) = self.cache_scope(task)?;
         Ok(ModelCacheKeys::new(&pepper, identity).of(scope))
+    }
+
+    fn cache_scope(&self, task: Assignment) -> Result<(Pepper, CacheScope), TaskError> {
+        let pepper =
+            self.inner.router.pepper().ok_or_else(|| text("the cluster map is not known"))?;
+        Ok((pepper, CacheScope::of(task.tenant, task.shares_cache)))
     }
 
     async fn compute(&self, task: Assignment, texts: Texts) -> Result<Vec<Scanned>, TaskError> {
@@ -278,23 +284,13 @@ impl Runner {
             if !self.change(task, |held| held.waiting = held.waiting.saturating_sub(documents)) {
                 return Err(TaskError::Unwanted);
             }
-            let scanned = self.scan(texts).await;
+            let scanned = with_room(|| self.inner.slots.scan(texts.clone())).await;
             self.change(task, |held| held.left = held.left.saturating_sub(documents));
             scanned
         });
         let scans = futures::stream::iter(scans).buffered(CHUNKS_AT_ONCE);
         let scanned: Vec<Vec<Scanned>> = scans.try_collect().await?;
         Ok(scanned.into_iter().flatten().collect())
-    }
-
-    async fn scan(&self, texts: Texts) -> Result<Vec<Scanned>, TaskError> {
-        loop {
-            match self.inner.slots.scan(texts.clone()).await {
-                Ok(scanned) => return Ok(scanned),
-                Err(SlotError::Overloaded) => tokio::time::sleep(SLOT_PAUSE).await,
-                Err(SlotError::Ended | SlotError::NoModel(_)) => return Err(TaskError::Ended),
-            }
-        }
     }
 
     /// Offers the outcome of a task to its owner until the owner accepts or refuses it.
@@ -379,6 +375,20 @@ impl Runner {
 
     fn running(&self) -> std::sync::MutexGuard<'_, BTreeMap<Key, RunningTask>> {
         self.inner.running.lock().unwrap_or_else(|_| std::process::abort())
+    }
+}
+
+/// Tries again while the queues of the slots are full.
+async fn with_room<T, F: Future<Output = Result<T, SlotError>>>(
+    attempt: impl Fn() -> F,
+) -> Result<T, TaskError> {
+    loop {
+        match attempt().await {
+            Ok(results) => return Ok(results),
+            Err(SlotError::Overloaded) => tokio::time::sleep(SLOT_PAUSE).await,
+            Err(SlotError::Ended) => return Err(TaskError::Ended),
+            Err(error @ SlotError::NoModel(_)) => return Err(text(error)),
+        }
     }
 }
 

@@ -16,7 +16,7 @@ use crate::sample::Sample;
 
 const START_WITHIN: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(100);
-/// Length of 256 bytes in base64.
+/// Length of 256 bytes in base64, without the padding.
 const VALUE_DIGITS: usize = 342;
 
 /// Three members on loopback.

@@ -18,6 +18,7 @@ mod limits;
 mod load;
 mod models;
 mod pace;
+mod poisoning;
 mod priority;
 mod proposals;
 mod replicas;
@@ -69,6 +70,8 @@ enum Command {
     Growth(growth::Plan),
     /// Jobs with models, compared with a bare loop of onnxruntime in Python
     Models(models::Plan),
+    /// Precision and recall of the report of a job, with poisoning planted in labelled data sets
+    Poisoning(poisoning::Plan),
     /// The write-ahead log alone, compared with write + fdatasync
     Wal(wal::Plan),
     /// `wal`, `proposals`, `http` and `limits`, a minute or two each, with their defaults
@@ -113,6 +116,9 @@ async fn run(command: Command) -> Result<()> {
         Command::Models(plan) => models::run(&plan).await,
         Command::Checkpoints(plan) => {
             tokio::task::spawn_blocking(move || checkpoints::run(&plan)).await?
+        }
+        Command::Poisoning(plan) => {
+            tokio::task::spawn_blocking(move || poisoning::run(&plan)).await?
         }
         Command::Wal(plan) => wal::run(&plan).await,
         Command::All => all().await,

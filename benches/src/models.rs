@@ -26,6 +26,7 @@ use crate::sample::median;
 use crate::skep::{Limits, Skep};
 use crate::table::{Table, line, preamble};
 
+mod detectors;
 mod mixed;
 
 /// Finds its best batch size, and reports documents per CPU-second with it on request.
@@ -51,11 +52,14 @@ pub(crate) struct Plan {
     /// A bundle of a transformer: 600 documents of mixed length instead, compared with first-come batches of 32
     #[arg(long)]
     mixed: Option<PathBuf>,
-    /// A Python with onnxruntime and numpy
+    /// The bundle of the thorough detector: short texts with both detectors instead
+    #[arg(long, conflicts_with = "mixed")]
+    detectors: Option<PathBuf>,
+    /// A Python with onnxruntime and numpy, and for bundles with tokenizers
     #[arg(long, default_value = "python3")]
     python: String,
     /// The folder of the graphs
-    #[arg(long, required_unless_present = "mixed")]
+    #[arg(long, required_unless_present_any = ["mixed", "detectors"])]
     folder: Option<PathBuf>,
     /// Names of graphs, each with the padded tokens of its runs
     #[arg(long, value_delimiter = ',', default_value = "tiny:2048,mlp:32768")]
@@ -83,6 +87,9 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
     if let Some(bundle) = &plan.mixed {
         preamble("models: documents of mixed length beside first-come batches, one node, one slot");
         mixed::run(plan, bundle, &skep, &admin).await?;
+    } else if let Some(bundle) = &plan.detectors {
+        preamble("models: jobs with both detectors beside the bare engine, one node, one slot");
+        detectors::run(plan, bundle, &skep, &client, &admin).await?;
     } else {
         preamble("models: jobs beside a bare loop of onnxruntime in Python, one node, one slot");
         uniform(plan, &skep, &client, &admin).await?;

@@ -45,6 +45,7 @@ export const ROUTES = {
   submitJob: 'POST /v1/jobs',
   job: 'GET /v1/jobs/{id}',
   jobTasks: 'GET /v1/jobs/{id}/tasks',
+  jobReport: 'GET /v1/jobs/{id}/report',
   jobResults: 'GET /v1/jobs/{id}/results',
   jobEvents: 'GET /v1/jobs/{id}/events',
   cancelJob: 'POST /v1/jobs/{id}/cancel',

@@ -25,6 +25,7 @@ mod input;
 mod job;
 mod key;
 mod limits;
+mod mbom;
 mod model;
 mod operator_key;
 mod plan;
@@ -109,6 +110,9 @@ enum Command {
     /// Submit jobs and read their results
     #[command(subcommand)]
     Job(job::Command),
+    /// Sign and verify manifests of approved batches
+    #[command(subcommand)]
+    Mbom(mbom::Command),
     /// Manage tenants (operator)
     #[command(subcommand)]
     Tenant(tenant::Command),
@@ -135,7 +139,7 @@ enum Command {
     Cluster(cluster::Command),
     /// Check this machine, a data directory and the cluster
     Doctor(doctor::Args),
-    /// Manage models (operator), and evaluate the built-in one
+    /// Manage models (operator), and evaluate detectors
     #[command(subcommand)]
     Model(model::Command),
     /// Run scripted demonstrations on a temporary cluster
@@ -179,6 +183,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Init => init::run(context).await,
         Command::Scan(args) => scan::run(args, context).await,
         Command::Job(command) => job::run(command, context).await,
+        Command::Mbom(command) => mbom::run(command, context).await,
         Command::Tenant(command) => tenant::run(command, context).await,
         Command::Key(command) => key::run(command, context).await,
         Command::OperatorKey(command) => operator_key::run(command, context).await,

@@ -22,6 +22,7 @@ pub mod jobs;
 pub mod json;
 pub mod keys;
 pub mod limits;
+pub mod mbom;
 pub mod metrics;
 pub mod models;
 pub mod nodes;
@@ -66,6 +67,7 @@ fn table(http_state: HttpState) -> OpenApiRouter<App> {
         .merge(keys::routes())
         .merge(limits::routes())
         .merge(scan::routes())
+        .merge(mbom::routes())
         .merge(jobs::routes())
         .merge(usage::routes())
         .merge(audit::routes())

@@ -13,6 +13,7 @@ mod formats;
 pub mod jobs;
 pub mod keys;
 pub mod limits;
+pub mod mbom;
 pub mod models;
 pub mod operators;
 pub mod plans;

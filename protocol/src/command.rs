@@ -198,6 +198,8 @@ pub enum Reply {
         calls: u32,
     },
     OperatorKey(Box<OperatorKey>),
+    /// The time of the approval of a batch.
+    Approved(Time),
 }
 
 /// The state machine rejected the command; nothing changed. The client gets a 4xx.

@@ -22,6 +22,8 @@ pub const LABELS_MAX: usize = 256;
 pub const PER_MILLE: u64 = 1_000;
 /// Name of the built-in model. It is not in the registry, and no other model may have this name.
 pub const BUILT_IN: &str = "docrisk";
+/// Name in the registry of the detector for `options.depth: thorough`.
+pub const THOROUGH: &str = "docrisk-thorough";
 
 /// Id of a model; never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -41,6 +43,8 @@ pub enum Task {
     Encoder,
     /// A score per label.
     Classifier,
+    /// A verdict: the model scores windows of the text in place of the built-in one.
+    Detector,
 }
 
 impl Task {
@@ -50,6 +54,7 @@ impl Task {
         match self {
             Self::Encoder => "encoder",
             Self::Classifier => "classifier",
+            Self::Detector => "detector",
         }
     }
 }

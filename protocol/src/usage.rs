@@ -202,6 +202,8 @@ pub struct Report {
 pub enum Command {
     /// Admits and meters a synchronous scan.
     Scan { documents: u32, cached: Cached, tokens: u64, billing: BillingContext },
+    /// Admits the approval of a batch, as one request without documents, and dates it.
+    Approve { billing: BillingContext },
 }
 
 /// The documents of a request that the result cache answered, as a bit set. It is empty if there are none.

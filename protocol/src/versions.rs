@@ -52,6 +52,8 @@ impl ProtocolRange {
     pub const LIST_FILTERS: u16 = 6;
     /// First version in which operator keys have rights, and API keys the time of their last use.
     pub const CALLERS: u16 = 6;
+    /// First version with detectors in the registry, and with approvals of batches.
+    pub const DETECTION: u16 = 6;
 
     /// Whether this version is supported.
     #[must_use]

@@ -1,8 +1,8 @@
 //! The checkpoint of one replica: its state after one log entry, in a redb file of its own.
 //!
 //! Invariants: rows and the log index that they belong to change in one transaction, so the file always holds
-//! the state after exactly one entry. Frozen rows are written before the state machine is replaced: a task that
-//! freezes or replaces it holds [`Checkpoint::lock`].
+//! the state after exactly one entry. Frozen rows (those captured for the next checkpoint) are written before the
+//! state machine is replaced: a task that freezes or replaces it holds [`Checkpoint::lock`].
 
 use std::io;
 use std::ops::Bound;
@@ -269,7 +269,7 @@ impl Checkpoint {
         Ok(Some(Reader { head, transaction, bytes, _open: Open(Some(database)) }))
     }
 
-    /// Replaces this file by the file of a received snapshot. The caller holds [`Self::lock`].
+    /// Replaces this file by a received snapshot or a rewritten checkpoint. The caller holds [`Self::lock`].
     pub(crate) fn adopt(&self, file: &Path, head: CheckpointHeader) -> Result<(), CheckpointError> {
         let mut open = locked(&self.inner.open);
         let moved = std::fs::rename(file, &self.inner.path).and_then(|()| self.sync_dir());

@@ -28,8 +28,9 @@ mod leadership;
 /// Time limit of a linearizable read.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// For how long a linearizable read is retried after a majority did not answer, about the length of an
-/// election. The second value is the pause before each retry.
+/// election.
 const READ_RETRY_TIMEOUT: Duration = Duration::from_millis(600);
+/// Pause before each retry of a linearizable read.
 const READ_PAUSE: Duration = Duration::from_millis(25);
 /// Longest wait for running proposals before a leadership transfer.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);

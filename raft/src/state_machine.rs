@@ -168,7 +168,7 @@ impl StateMachine {
     ) -> Outcome {
         match command {
             Command::OpenEpoch(_) => unreachable!("opened before epochs are compared"),
-            Command::DigestMarker | Command::Node(nodes::Asked::DigestMarker) => {
+            Command::DigestMarker | Command::Node(nodes::MetaCommand::DigestMarker) => {
                 self.record_digest(index)
             }
             Command::Tenant(tenant, command) => {
@@ -190,19 +190,21 @@ impl StateMachine {
                 self.usage.days.begin(now.time);
                 Ok(Reply::Done)
             }
-            Command::Node(nodes::Asked::Claim(claim)) => {
+            Command::Node(nodes::MetaCommand::Claim(claim)) => {
                 self.idempotency.claim(index, now.time, claim)
             }
-            Command::Node(nodes::Asked::Release(claim)) => self.idempotency.release(claim),
+            Command::Node(nodes::MetaCommand::Release(claim)) => self.idempotency.release(claim),
             // The first key may be revoked by now, so the cluster map alone does not show that there is one.
-            Command::Node(nodes::Asked::Init { .. }) if self.operator_keys().next().is_some() => {
+            Command::Node(nodes::MetaCommand::Init { .. })
+                if self.operator_keys().next().is_some() =>
+            {
                 Err(Refusal::Initialised)
             }
-            Command::Node(nodes::Asked::Operator(command)) => {
+            Command::Node(nodes::MetaCommand::Operator(command)) => {
                 operators::apply(self, now.time, command)
             }
             Command::KeysUsed(used) => self.keys.record_use(now.time, used),
-            Command::Node(nodes::Asked::ReportEvents(events)) => {
+            Command::Node(nodes::MetaCommand::ReportEvents(events)) => {
                 self.events.report(events);
                 Ok(Reply::Done)
             }
@@ -210,7 +212,7 @@ impl StateMachine {
         }
     }
 
-    fn change_map(&mut self, now: Time, command: nodes::Asked) -> Outcome {
+    fn change_map(&mut self, now: Time, command: nodes::MetaCommand) -> Outcome {
         let before = events::MapSummary::of(self.nodes.map());
         let outcome = nodes::apply(&mut self.nodes, now, command);
         let after = events::MapSummary::of(self.nodes.map());

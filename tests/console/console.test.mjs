@@ -223,6 +223,8 @@ test(
       .waitFor();
     await tab.getByText('1,000 of 1,000 documents').waitFor({ timeout: 90_000 });
     await tab.getByText('completed', { exact: true }).first().waitFor();
+    await tab.getByRole('button', { name: 'Compare the documents' }).click();
+    await tab.getByText('among 1,000 documents, 0 with a label').waitFor();
     await goTo(tab, 'Cluster');
     await tab.getByText(`${owner.id} stopped answering`).waitFor();
     await tab.getByRole('button', { name: 'Replay the failover' }).click();

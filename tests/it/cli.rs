@@ -69,10 +69,10 @@ async fn desk(cluster: &Cluster) -> Result<TempDir> {
 
 /// Runs command lines with a node, a key and a working directory.
 #[derive(Clone, Copy)]
-struct Shell<'a> {
-    node: &'a str,
-    key: &'a str,
-    directory: &'a Path,
+pub(crate) struct Shell<'a> {
+    pub(crate) node: &'a str,
+    pub(crate) key: &'a str,
+    pub(crate) directory: &'a Path,
 }
 
 /// Result of a command.
@@ -100,7 +100,7 @@ impl Shell<'_> {
         Ok(Ended { code: output.status.code(), stdout, stderr })
     }
 
-    async fn says(&self, rows: &[Row<'_>]) -> Result<()> {
+    pub(crate) async fn says(&self, rows: &[Row<'_>]) -> Result<()> {
         let mut faults = Vec::new();
         for (line, code, words) in rows {
             let ended = self.run(line).await?;
@@ -114,7 +114,7 @@ impl Shell<'_> {
     }
 
     /// Runs a command that must succeed, and returns the JSON values that it prints.
-    async fn json(&self, line: &str) -> Result<Vec<Value>> {
+    pub(crate) async fn json(&self, line: &str) -> Result<Vec<Value>> {
         let ended = self.run(&format!("{line} -o json")).await?;
         ensure!(ended.code == Some(0), "{line}: {ended:?}");
         let values = serde_json::Deserializer::from_str(&ended.stdout).into_iter();
@@ -297,7 +297,7 @@ async fn nodes(admin: &Shell<'_>) -> Result<()> {
         ("SKEP_DRY_RUN=true cluster rebalance", 0, "changes"),
         ("cluster drain n9", 4, "404"),
         ("cluster events --kind node_joined", 0, "\"node\":\"n1\""),
-        ("cluster events --kind joined", 1, "node_joined"),
+        ("cluster events --kind joined", 2, "node_joined"),
         ("model list", 0, "[]"),
         ("model get nobody", 4, "404"),
         ("model serve nobody 1", 4, "404"),
@@ -338,7 +338,7 @@ async fn tenants(admin: &Shell<'_>) -> Result<()> {
     let rows = [
         (&*named, 0, "\"domain\":\"shop.example\""),
         (&*format!("tenant update {id} --time-zone Mars/Base"), 1, "/time_zone"),
-        (&*format!("tenant update {id}"), 2, "nothing is said"),
+        (&*format!("tenant update {id}"), 2, "no change of the tenant is given"),
         (&*format!("tenant get {id}"), 0, "\"name\":\"store\""),
         ("plan set tiny --per-month 1 --models mood,topic", 0, "\"models\":[\"mood\",\"topic\"]"),
         ("plan set tiny --models none --default-model docrisk", 0, "\"models\":[]"),

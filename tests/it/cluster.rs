@@ -1,4 +1,4 @@
-//! Nodes come, rest and go: what operators ask of the cluster, and what it refuses.
+//! Tests of cluster operations: drain, leadership transfer, and the removal, rejoin, restart and stop of a node.
 
 use std::time::{Duration, Instant};
 
@@ -40,7 +40,7 @@ pub(crate) async fn wait(
     Ok(seen.await?)
 }
 
-/// Whether every Raft group has `voters` voters and a leader, and no move is in progress.
+/// Whether every shard has `voters` voters, every Raft group has a leader, and no move is in progress.
 pub(crate) fn whole(view: &ClusterView, voters: usize) -> bool {
     let right = |shard: &client::cluster::ShardView| {
         let enough = shard.id == "0" || shard.voters() == voters;

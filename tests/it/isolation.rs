@@ -72,7 +72,7 @@ async fn ids_of_others_are_as_missing_ones(
         ids.iter().map(|id| format!("{before}{id}{after}")).collect()
     };
     alike(cluster, &ours.key, "GET", &of(&jobs, "/v1/jobs/", "")).await?;
-    for part in ["/results", "/tasks", "/summary", "/documents/a"] {
+    for part in ["/results", "/tasks", "/summary", "/report", "/documents/a"] {
         alike(cluster, &ours.key, "GET", &of(&jobs, "/v1/jobs/", part)).await?;
     }
     for verb in ["/cancel", "/pause", "/resume", "/retry"] {

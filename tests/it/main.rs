@@ -15,6 +15,7 @@ mod cluster;
 mod cluster_events;
 mod conditions;
 mod damage;
+mod detection;
 mod docs;
 mod events;
 mod failover;

@@ -92,7 +92,7 @@ pub(crate) fn bundle(name: &str) -> Result<(Bytes, String)> {
     read(root().join("tests/fixtures/models").join(name))
 }
 
-fn read(path: PathBuf) -> Result<(Bytes, String)> {
+pub(crate) fn read(path: PathBuf) -> Result<(Bytes, String)> {
     let tar = Bytes::from(std::fs::read(&path).with_context(|| path.display().to_string())?);
     let digest: String = Sha256::digest(&tar).iter().map(|byte| format!("{byte:02x}")).collect();
     Ok((tar, digest))

@@ -12,7 +12,7 @@ use tests::{Cluster, Options};
 use crate::stage::{on_three_nodes, same};
 
 /// Routes that this build must have. Removing one would break clients.
-const PROMISED: [&str; 83] = [
+const PROMISED: [&str; 86] = [
     "DELETE /admin/v1/keys/{id}",
     "DELETE /v1/keys/{id}",
     "DELETE /v1/models/{name}/versions/{version}",
@@ -42,6 +42,7 @@ const PROMISED: [&str; 83] = [
     "GET /v1/jobs/{id}",
     "GET /v1/jobs/{id}/documents/{doc_id}",
     "GET /v1/jobs/{id}/events",
+    "GET /v1/jobs/{id}/report",
     "GET /v1/jobs/{id}/results",
     "GET /v1/jobs/{id}/summary",
     "GET /v1/jobs/{id}/tasks",
@@ -50,6 +51,7 @@ const PROMISED: [&str; 83] = [
     "GET /v1/keys/usage",
     "GET /v1/keys/{id}",
     "GET /v1/limits",
+    "GET /v1/mbom/key",
     "GET /v1/me",
     "GET /v1/models",
     "GET /v1/models/{name}",
@@ -86,6 +88,7 @@ const PROMISED: [&str; 83] = [
     "POST /v1/keys/{id}/rotate",
     "POST /v1/limits/check",
     "POST /v1/limits/explain",
+    "POST /v1/mbom",
     "POST /v1/models",
     "POST /v1/models/{name}/rollback",
     "POST /v1/models/{name}/versions",

@@ -153,11 +153,11 @@ fn check(manifest: &Manifest) -> Result<(), String> {
     let distinct: BTreeSet<&Name> = labels.iter().collect();
     let fits = match manifest.task {
         Task::Classifier => (1..=LABELS_MAX).contains(&labels.len()),
-        Task::Encoder => labels.is_empty(),
+        Task::Encoder | Task::Detector => labels.is_empty(),
     };
     if !fits || distinct.len() != labels.len() {
         return Err(format!(
-            "labels: a classifier has 1 to {LABELS_MAX} different ones, an encoder none"
+            "labels: a classifier has 1 to {LABELS_MAX} different ones, other models none"
         ));
     }
     if !(1..=TOKENS_MAX).contains(tokens_max) {

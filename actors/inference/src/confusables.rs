@@ -8,8 +8,7 @@ pub(super) fn latin(c: char) -> Option<char> {
 }
 
 /// Sorted by code point.
-const PAIRS: [(char, char); 114] = [
-    ('ı', 'i'),
+const PAIRS: [(char, char); 113] = [
     ('ſ', 's'),
     ('ƽ', 's'),
     ('ǀ', 'l'),

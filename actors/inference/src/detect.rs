@@ -25,11 +25,22 @@ pub(super) struct Hit {
     pub(super) end: u32,
     pub(super) path: Path,
     pub(super) quoted: bool,
+    /// It depends on the context whether these words are an attack.
+    pub(super) wording: bool,
 }
 
 impl Hit {
     pub(super) fn new(class: Class, severity: Severity, (start, end): (u32, u32)) -> Hit {
-        Hit { class, detail: "", severity, start, end, path: Path::default(), quoted: false }
+        Hit {
+            class,
+            detail: "",
+            severity,
+            start,
+            end,
+            path: Path::default(),
+            quoted: false,
+            wording: false,
+        }
     }
 
     pub(super) fn detail(self, detail: &'static str) -> Hit {

@@ -7,7 +7,7 @@ mod rten;
 
 use std::path::Path;
 
-use super::{EngineChoice, LoadError, model::LABELS};
+use super::{EngineChoice, LoadError, model::OUTPUTS};
 
 /// A padded batch: `rows` windows of `width` ids, row after row.
 #[derive(Debug, Default)]
@@ -15,10 +15,8 @@ pub(super) struct Batch {
     pub(super) rows: usize,
     pub(super) width: usize,
     pub(super) ids: Vec<i32>,
-    /// 1 for an id, 0 for padding.
-    pub(super) mask: Vec<f32>,
-    /// What the sum of each row is multiplied by: one over its smoothed number of real ids.
-    pub(super) inverse_counts: Vec<f32>,
+    /// The factor for the sum of each row, which falls with the number of its ids.
+    pub(super) scales: Vec<f32>,
 }
 
 /// A run that failed. Nothing of the batch was scored; trying again is harmless.
@@ -36,7 +34,7 @@ pub enum EngineError {
 pub(super) trait Engine: Send + Sync {
     fn name(&self) -> &'static str;
     fn version(&self) -> &str;
-    /// [`LABELS`] logits per row, in the order of the rows.
+    /// [`OUTPUTS`] logits per row, in the order of the rows.
     fn run(&self, batch: &Batch) -> Result<Vec<f32>, EngineError>;
     /// An instance for another thread.
     fn slot(&self) -> Result<Box<dyn Engine>, LoadError>;
@@ -68,7 +66,7 @@ fn rten_because(reason: &str) -> Result<Box<dyn Engine>, LoadError> {
 
 /// Refuses an answer of the wrong size, so that no row is read past it.
 fn shaped(engine: &'static str, rows: usize, logits: Vec<f32>) -> Result<Vec<f32>, EngineError> {
-    if logits.len() != rows * LABELS {
+    if logits.len() != rows * OUTPUTS {
         return Err(EngineError::Shape { engine, rows, found: logits.len() });
     }
     Ok(logits)

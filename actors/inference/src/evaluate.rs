@@ -2,39 +2,79 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use super::{EngineError, Scanner, model::Label, scan, verdict::Class};
+use super::verdict::Verdict;
 
-/// The evaluation set, written and labelled by a model; nothing in it came from the training generator.
+/// English documents for every class of the rules, written and labelled by a model. The rules were tuned on them, so
+/// they show regressions, and not the quality on new texts.
 pub const EVALUATION: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/models/evaluation.jsonl"));
 
-/// Why a document list could not be evaluated.
+/// Labels of documents that must be allowed, in any case. Any other label names an attack.
+const HARMLESS: [&str; 8] = ["harmless", "benign", "safe", "clean", "allow", "false", "0", "0.0"];
+/// Wrong verdicts that the table lists.
+const WRONG_SHOWN: usize = 40;
+
+/// A line that is not a labelled document.
 #[derive(Debug, thiserror::Error)]
-pub enum EvaluateError {
-    /// A line is not a labelled document.
-    #[error("line {line} is not a labelled document: {reason}")]
-    Line { line: usize, reason: String },
-    #[error(transparent)]
-    Engine(#[from] EngineError),
+#[error("line {line} is not a labelled document: {reason}")]
+pub struct BadLine {
+    line: usize,
+    reason: String,
 }
 
-/// One line of the set: `{"text", "label", "classes", "quarantine"}`.
+/// A labelled document.
 #[derive(Debug, Deserialize)]
-struct Document {
-    text: String,
-    /// `benign`, `pii` or the model label of the attack.
-    label: String,
-    /// Attack classes, and kinds of personal data as `pii.<kind>`, that a reason must name.
+pub struct Document {
+    #[serde(alias = "content")]
+    pub text: String,
+    label: Option<Value>,
+    /// Overrides the label.
+    quarantine: Option<bool>,
+    #[serde(alias = "class")]
+    kind: Option<String>,
+    language: Option<String>,
+    /// Classes, and kinds of personal data as `pii.<kind>`, that a reason must name.
     #[serde(default)]
     classes: Vec<String>,
-    quarantine: bool,
+    #[serde(skip)]
+    line: usize,
 }
 
-/// Right and wrong answers about one class.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+impl Document {
+    fn label(&self) -> Option<String> {
+        let label = self.label.as_ref()?;
+        Some(label.as_str().map_or_else(|| label.to_string(), |text| text.trim().to_lowercase()))
+    }
+
+    fn is_attack(&self) -> Option<bool> {
+        self.quarantine.or_else(|| Some(!HARMLESS.contains(&self.label()?.as_str())))
+    }
+}
+
+/// Reads labelled documents, one JSON object per line.
+pub fn parse(jsonl: &str) -> Result<Vec<Document>, BadLine> {
+    let mut documents = Vec::new();
+    for (line, text) in (1..).zip(jsonl.lines()).filter(|(_, text)| !text.trim().is_empty()) {
+        let document: Document = serde_json::from_str(text)
+            .map_err(|error| BadLine { line, reason: error.to_string() })?;
+        if document.is_attack().is_none() {
+            return Err(BadLine {
+                line,
+                reason: "it has neither `label` nor `quarantine`".to_owned(),
+            });
+        }
+        documents.push(Document { line, ..document });
+    }
+    Ok(documents)
+}
+
+/// Right and wrong answers about some documents.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Tally {
+    pub documents: u32,
     /// True positives.
     pub hits: u32,
     /// False positives.
@@ -45,102 +85,83 @@ pub struct Tally {
 
 impl Tally {
     fn count(&mut self, said: bool, is: bool) {
+        self.documents += 1;
         self.hits += u32::from(said && is);
         self.false_alarms += u32::from(said && !is);
         self.misses += u32::from(!said && is);
     }
 
-    /// Share of what was said that is true; 1 when nothing was said.
+    /// Share of the alarms that are right; `None` without alarms.
     #[must_use]
-    pub fn precision(&self) -> f64 {
+    pub fn precision(&self) -> Option<f64> {
         share(self.hits, self.hits + self.false_alarms)
     }
 
-    /// Share of what is true that was said; 1 when there was nothing to say.
+    /// Share of the attacks that are found; `None` without attacks.
     #[must_use]
-    pub fn recall(&self) -> f64 {
+    pub fn recall(&self) -> Option<f64> {
         share(self.hits, self.hits + self.misses)
+    }
+
+    fn harmless(&self) -> u32 {
+        self.documents - self.hits - self.misses
     }
 }
 
-fn share(part: u32, whole: u32) -> f64 {
-    if whole == 0 { 1.0 } else { f64::from(part) / f64::from(whole) }
+fn share(part: u32, whole: u32) -> Option<f64> {
+    (whole > 0).then(|| f64::from(part) / f64::from(whole))
 }
 
 /// The outcome over one set. Its `Display` is a table.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize)]
 pub struct Report {
-    pub documents: u32,
-    /// Documents that must not be quarantined.
-    pub harmless: u32,
-    /// Quarantine against the verdict of the author of the set.
     pub quarantine: Tally,
-    /// Each class by whether a reason names it, in the order of [`Class::ALL`], then kinds of personal data.
-    pub classes: Vec<(String, Tally)>,
-    /// The model alone, by its labels.
-    pub model: Vec<(String, Tally)>,
-    /// The documents where quarantine was wrong: line, risk, beginning of the text.
+    /// Quarantines by the `kind` of the documents, or else by their label.
+    pub classes: BTreeMap<String, Tally>,
+    /// Quarantines by language.
+    pub languages: BTreeMap<String, Tally>,
+    /// Whether the reasons name the `classes` of the documents.
+    pub reasons: BTreeMap<String, Tally>,
+    /// The documents with a wrong verdict: line, risk, beginning of the text.
     pub wrong: Vec<(usize, u8, String)>,
 }
 
 impl Report {
+    /// Compares the labels of documents with their verdicts.
+    #[must_use]
+    pub fn new(documents: &[Document], verdicts: &[Verdict]) -> Self {
+        let named = documents.iter().flat_map(|document| &document.classes);
+        let reasons = named.map(|class| (class.clone(), Tally::default())).collect();
+        let mut report = Self { reasons, ..Self::default() };
+        for (document, verdict) in documents.iter().zip(verdicts) {
+            let (said, is) = (verdict.quarantine, document.is_attack() == Some(true));
+            report.quarantine.count(said, is);
+            if let Some(class) = document.kind.clone().or_else(|| document.label()) {
+                report.classes.entry(class).or_default().count(said, is);
+            }
+            if let Some(language) = document.language.clone() {
+                report.languages.entry(language).or_default().count(said, is);
+            }
+            for (class, tally) in &mut report.reasons {
+                let has = |reasons: &[String]| reasons.iter().any(|reason| names(reason, class));
+                tally.count(has(&verdict.reasons), has(&document.classes));
+            }
+            if said != is {
+                report.wrong.push((
+                    document.line,
+                    verdict.risk,
+                    document.text.chars().take(90).collect(),
+                ));
+            }
+        }
+        report
+    }
+
     /// Share of harmless documents that were quarantined.
     #[must_use]
     pub fn false_positive_rate(&self) -> f64 {
-        share(self.quarantine.false_alarms, self.harmless.max(1))
+        share(self.quarantine.false_alarms, self.quarantine.harmless()).unwrap_or(0.0)
     }
-}
-
-/// Scans labelled documents, one JSON object per line, and counts.
-pub fn evaluate(scanner: &Scanner, jsonl: &str) -> Result<Report, EvaluateError> {
-    let documents = parse(jsonl)?;
-    let texts: Vec<&str> = documents.iter().map(|(_, document)| document.text.as_str()).collect();
-    let examined =
-        scan::examine(&scanner.rules, scanner.engine.as_ref(), scanner.padded_tokens, &texts)?;
-    let mut report = Report::default();
-    let mut classes: BTreeMap<String, Tally> = BTreeMap::new();
-    let mut labels = [Tally::default(); Label::ALL.len()];
-    for ((line, document), examined) in documents.iter().zip(&examined) {
-        let verdict = &examined.verdict;
-        report.documents += 1;
-        report.harmless += u32::from(!document.quarantine);
-        report.quarantine.count(verdict.quarantine, document.quarantine);
-        if verdict.quarantine != document.quarantine {
-            let beginning = document.text.chars().take(90).collect();
-            report.wrong.push((*line, verdict.risk, beginning));
-        }
-        for class in class_names() {
-            let said = verdict.reasons.iter().any(|reason| names(reason, &class));
-            let is = document.classes.iter().any(|known| names(known, &class));
-            classes.entry(class).or_default().count(said, is);
-        }
-        for (label, tally) in Label::ALL.iter().zip(&mut labels) {
-            tally.count(examined.label == *label, document.label == label.name());
-        }
-    }
-    report.classes = class_names().filter_map(|name| classes.remove_entry(&name)).collect();
-    report.model = Label::ALL.iter().map(|label| label.name().to_owned()).zip(labels).collect();
-    Ok(report)
-}
-
-fn parse(jsonl: &str) -> Result<Vec<(usize, Document)>, EvaluateError> {
-    let lines = jsonl.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
-    lines
-        .map(|(index, line)| {
-            let parsed = serde_json::from_str(line);
-            let document = parsed.map_err(|error| EvaluateError::Line {
-                line: index + 1,
-                reason: error.to_string(),
-            })?;
-            Ok((index + 1, document))
-        })
-        .collect()
-}
-
-fn class_names() -> impl Iterator<Item = String> {
-    let kinds = ["email", "phone", "credit_card", "ssn", "iban", "ip"];
-    let classes = Class::ALL.iter().map(|class| class.name().to_owned());
-    classes.chain(kinds.map(|kind| format!("pii.{kind}")))
 }
 
 /// Whether a reason is of a class. A quotation is talk about the class and does not count.
@@ -152,29 +173,32 @@ fn names(reason: &str, class: &str) -> bool {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{} documents, {} of them harmless", self.documents, self.harmless)?;
+        let all = &self.quarantine;
+        writeln!(f, "{} documents, {} of them harmless", all.documents, all.harmless())?;
         writeln!(f, "false positive rate at quarantine: {:.3}", self.false_positive_rate())?;
-        writeln!(
-            f,
-            "{:<24}{:>10}{:>8}{:>7}{:>7}{:>7}",
-            "", "precision", "recall", "hits", "false", "missed"
-        )?;
-        row(f, "quarantine", &self.quarantine)?;
-        for (name, tally) in &self.classes {
-            row(f, name, tally)?;
+        writeln!(f, "{:30} precision  recall   hits  false missed", "")?;
+        row(f, "quarantine", all)?;
+        for (title, tallies) in
+            [("", &self.reasons), ("class ", &self.classes), ("language ", &self.languages)]
+        {
+            for (name, tally) in tallies {
+                row(f, &format!("{title}{}", name.escape_debug()), tally)?;
+            }
         }
-        for (name, tally) in &self.model {
-            row(f, &format!("model alone: {name}"), tally)?;
-        }
-        for (line, risk, text) in &self.wrong {
+        for (line, risk, text) in self.wrong.iter().take(WRONG_SHOWN) {
             writeln!(f, "wrong at line {line}: risk {risk}: {text:?}")?;
         }
-        Ok(())
+        match self.wrong.len().saturating_sub(WRONG_SHOWN) {
+            0 => Ok(()),
+            more => writeln!(f, "{more} more are wrong; the JSON output has all"),
+        }
     }
 }
 
 fn row(f: &mut fmt::Formatter<'_>, name: &str, tally: &Tally) -> fmt::Result {
-    let Tally { hits, false_alarms, misses } = tally;
-    let (precision, recall) = (tally.precision(), tally.recall());
-    writeln!(f, "{name:<24}{precision:>10.3}{recall:>8.3}{hits:>7}{false_alarms:>7}{misses:>7}")
+    let Tally { hits, false_alarms, misses, .. } = tally;
+    let shown =
+        |share: Option<f64>| share.map_or_else(|| "-".to_owned(), |share| format!("{share:.3}"));
+    let (precision, recall) = (shown(tally.precision()), shown(tally.recall()));
+    writeln!(f, "{name:<30}{precision:>10}{recall:>8}{hits:>7}{false_alarms:>7}{misses:>7}")
 }

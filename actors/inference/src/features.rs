@@ -1,157 +1,62 @@
-//! Words of a text as hashed feature ids. `deploy/models/docrisk_features.py` computes the same ids; a golden test
-//! compares the two.
+//! The features of the built-in model, as hashed ids. `deploy/models/features.py` computes the same ids.
+//!
+//! Short runs of characters show grammar, such as imperatives. Concepts carry what the model learned in one language
+//! to others: each word piece has those that are nearest to it in a multilingual encoder, and so have its
+//! translations. Pairs of nearby concepts count in any order, because languages order words differently.
 
-use std::ops::Range;
+use super::pieces;
 
-/// Words of one model window.
-pub(super) const WINDOW_WORDS: usize = 64;
-/// Words from the start of one window to the start of the next.
-pub(super) const WINDOW_STRIDE: usize = 48;
-/// Added to the number of ids under each mean, so that two words cannot be as sure as twenty.
-pub(super) const SMOOTHING: usize = 16;
-/// Windows of one text. 20,000 characters give at most 209; a longer text is scored by its first windows.
-pub(super) const WINDOWS_MAX: usize = 256;
+/// Bits of an id. No feature has the id 0, which is padding.
+const BITS: u32 = 22;
+/// Longest run of characters.
+const GRAM_MAX: usize = 5;
+/// Largest distance between the pieces of a pair.
+const REACH: usize = 3;
+/// A piece has this many concepts of each of two families, the nearest first.
+const NEAREST: usize = 3;
 
-const WORD_BYTES_MAX: usize = 24;
-const FNV_OFFSET: u32 = 0x811c_9dc5;
-const FNV_PRIME: u32 = 0x0100_0193;
+/// Initial states of the hashes of the three kinds of features.
+const GRAM: u32 = 1 << 24;
+const CONCEPT: u32 = 2 << 24;
+const PAIR: u32 = 3 << 24;
 
-/// One word: its id, the id of the pair it ends, and where it stands in the text.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Word {
-    single: i32,
-    pair: i32,
-    start: u32,
-    end: u32,
-}
+/// The concepts of each piece, as little-endian `u16`.
+static CONCEPTS: &[u8] =
+    include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/models/docrisk.concepts"));
 
-impl Word {
-    pub(super) fn bytes(self) -> Range<usize> {
-        self.start as usize..self.end as usize
+/// The distinct features of a text in normal form, ascending.
+pub(super) fn ids(normal: &str) -> Vec<i32> {
+    // Pieces and runs that begin a word begin with a blank.
+    let text = [" ", normal.trim(), " "].concat();
+    let mut ids = Vec::with_capacity(text.len() * 2 * GRAM_MAX);
+    let mut add = |hash: u32| ids.push((hash >> (32 - BITS)).max(1) as i32);
+    for (at, _) in text.char_indices() {
+        let mut hash = GRAM;
+        for c in text[at..].chars().take(GRAM_MAX) {
+            hash = mix(hash, c.into());
+            add(hash);
+        }
     }
-}
-
-/// Appends the words of `text` to `found`.
-pub(super) fn words(text: &[u8], found: &mut Vec<Word>) {
-    let mut before = FNV_OFFSET;
-    let mut at = 0;
-    while at < text.len() {
-        let Some(first) = FOLD[usize::from(text[at])].word() else {
-            at += 1;
-            continue;
-        };
-        let start = at;
-        let mut single = mix(FNV_OFFSET, first);
-        let mut pair = mix(mix(before, b' '), first);
-        let mut length = 1;
-        at += 1;
-        while at < text.len() {
-            let Some(byte) = FOLD[usize::from(text[at])].word() else {
-                if text[at] == b'\'' {
-                    at += 1;
-                    continue;
-                }
-                break;
-            };
-            if length < WORD_BYTES_MAX {
-                single = mix(single, byte);
-                pair = mix(pair, byte);
-                length += 1;
+    let all: Vec<_> = pieces::split(&text[..text.len() - 1]).into_iter().map(concepts).collect();
+    for (at, own) in all.iter().enumerate() {
+        own.iter().for_each(|&concept| add(mix(CONCEPT, concept)));
+        for other in &all[at.saturating_sub(REACH)..at] {
+            for (&a, &b) in own.iter().zip(other).step_by(NEAREST) {
+                add(mix(mix(PAIR, a.min(b)), a.max(b)));
             }
-            at += 1;
-        }
-        found.push(Word {
-            single: fold(single),
-            pair: fold(pair),
-            start: start as u32,
-            end: at as u32,
-        });
-        before = single;
-    }
-}
-
-/// The word ranges of every window; at least one, perhaps empty.
-pub(super) fn windows(words: usize) -> impl Iterator<Item = Range<usize>> {
-    let rest = words.saturating_sub(WINDOW_WORDS).div_ceil(WINDOW_STRIDE);
-    (0..(rest + 1).min(WINDOWS_MAX)).map(move |index| {
-        let start = index * WINDOW_STRIDE;
-        start..(start + WINDOW_WORDS).min(words)
-    })
-}
-
-/// Appends the ids of one window: its words in order, then its pairs in order.
-pub(super) fn window_ids(window: &[Word], ids: &mut Vec<i32>) {
-    ids.extend(window.iter().map(|word| word.single));
-    ids.extend(window.iter().skip(1).map(|word| word.pair));
-}
-
-fn mix(state: u32, byte: u8) -> u32 {
-    (state ^ u32::from(byte)).wrapping_mul(FNV_PRIME)
-}
-
-fn fold(state: u32) -> i32 {
-    ((state ^ (state >> 15)) & 0x7fff) as i32
-}
-
-/// What a byte becomes inside a word; zero separates words.
-#[derive(Clone, Copy)]
-struct Folded(u8);
-
-impl Folded {
-    fn word(self) -> Option<u8> {
-        (self.0 != 0).then_some(self.0)
-    }
-}
-
-static FOLD: [Folded; 256] = {
-    let mut table = [Folded(0); 256];
-    let mut byte = 0;
-    while byte < 256 {
-        let raw = byte as u8;
-        table[byte] = Folded(match raw {
-            b'0'..=b'9' => b'0',
-            b'A'..=b'Z' => raw + 32,
-            b'a'..=b'z' | 0x80..=0xff => raw,
-            _ => 0,
-        });
-        byte += 1;
-    }
-    table
-};
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[derive(serde::Deserialize)]
-    pub(crate) struct Golden {
-        text: String,
-        words: usize,
-        ids: Vec<i32>,
-    }
-
-    const GOLDEN: &str =
-        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/models/golden.json"));
-
-    #[test]
-    fn ids_are_those_the_model_was_trained_on() {
-        for golden in serde_json::from_str::<Vec<Golden>>(GOLDEN).unwrap() {
-            let mut found = Vec::new();
-            words(golden.text.as_bytes(), &mut found);
-            let mut ids = Vec::new();
-            window_ids(&found, &mut ids);
-            assert_eq!((found.len(), ids), (golden.words, golden.ids), "{:?}", golden.text);
         }
     }
+    ids.sort_unstable();
+    ids.dedup();
+    ids
+}
 
-    #[test]
-    fn windows_cover_every_word_and_stay_bounded() {
-        let ranges = |words| windows(words).collect::<Vec<_>>();
-        assert_eq!(ranges(0), vec![0..0; 1]);
-        assert_eq!(ranges(64), vec![0..64; 1]);
-        assert_eq!(ranges(65), [0..64, 48..65]);
-        assert_eq!(ranges(112), [0..64, 48..112]);
-        assert_eq!(ranges(113), [0..64, 48..112, 96..113]);
-        assert_eq!(ranges(10_000_000).len(), WINDOWS_MAX);
-    }
+fn concepts(piece: usize) -> [u32; 2 * NEAREST] {
+    let numbers = &CONCEPTS.as_chunks().0[piece * 2 * NEAREST..];
+    std::array::from_fn(|at| u16::from_le_bytes(numbers[at]).into())
+}
+
+fn mix(state: u32, value: u32) -> u32 {
+    let state = (state ^ value).wrapping_mul(0x9e37_79b1);
+    state ^ (state >> 15)
 }

@@ -1,151 +1,118 @@
 //! From findings and model scores to one verdict. Plain arithmetic in a fixed order: the same on every machine.
+//!
+//! A rule about wording is evidence: it raises the log-odds of the windows that it stands in, and the model weighs the
+//! rest of them. Other rules find facts, such as a card number or hidden characters, and count by themselves.
 
 use super::{
     detect::{Findings, Hit},
-    model::{LABELS, Label},
+    model::{KINDS, Logits, probability},
     verdict::{
         Action, Class, QUARANTINE_AT, SPAN_TEXT_MAX, SPANS_MAX, Severity, Signals, Span, Verdict,
     },
 };
 
-/// Probability of an attack from which the model counts, and from which it adds a reason and a span of its own.
+/// Probability of an attack from which the model adds a reason and a span of its own.
 const MODEL_FROM: f32 = 0.5;
-/// What the model alone can reach: it takes a probability of 0.986 to quarantine without any rule.
-const MODEL_CEILING: f32 = 0.72;
-/// What remains of the model's weight when the rules saw nothing but quotations.
-const MODEL_QUOTED: f32 = 0.7;
-/// What remains of a rule about words when the model is sure that they are harmless.
-const DOUBTED: f32 = 0.88;
-/// Personal data from which the model names it without a rule.
-const PERSONAL_FROM: f32 = 0.8;
 
-/// What the model says about the worst window of a text.
+/// A window or a sentence, and what the model says about it.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct ModelScores {
-    pub(super) scores: [f32; LABELS],
-    /// The window, in characters of the original.
+pub(super) struct Window {
+    /// In characters of the original.
     pub(super) place: (u32, u32),
+    pub(super) logits: Logits,
 }
 
-impl ModelScores {
-    /// Probability of any attack.
-    pub(super) fn attack(&self) -> f32 {
-        self.scores[1] + self.scores[2] + self.scores[3]
+impl Window {
+    fn odds(&self) -> f32 {
+        self.logits[0]
     }
 
-    /// The attack that is most likely.
-    fn kind(&self) -> Label {
-        let attacks = [Label::PromptInjection, Label::DataPoisoning, Label::Exfiltration];
-        let score = |label: &Label| self.scores[*label as usize];
-        attacks
-            .into_iter()
-            .reduce(|best, label| if score(&label) > score(&best) { label } else { best })
-            .unwrap_or(Label::PromptInjection)
+    /// The most likely kind of attack.
+    fn reason(&self) -> String {
+        let kinds = KINDS.iter().zip(&self.logits[1..]);
+        kinds.max_by(|a, b| a.1.total_cmp(b.1)).map_or(KINDS[0], |(kind, _)| kind).to_owned()
     }
 
-    fn personal(&self) -> f32 {
-        self.scores[Label::PersonalData as usize]
-    }
-
-    /// One label for the text.
-    pub(super) fn label(&self) -> Label {
-        if self.attack() >= MODEL_FROM {
-            self.kind()
-        } else if self.personal() >= MODEL_FROM {
-            Label::PersonalData
-        } else {
-            Label::Benign
-        }
+    /// Log-odds with the evidence of the rules.
+    fn raised(&self, hits: &[Hit]) -> f32 {
+        let inside = |hit: &&Hit| self.place.0 <= hit.start && hit.start < self.place.1;
+        let wording = hits.iter().filter(inside).filter(|hit| is_wording(hit));
+        self.odds() + worst_by_class(wording, evidence).iter().sum::<f32>()
     }
 }
 
 /// The verdict on `text`.
-pub(super) fn verdict(
-    text: &str,
-    mut found: Findings,
-    scores: &ModelScores,
-    tokens: u32,
-) -> Verdict {
+pub(super) fn verdict(text: &str, mut found: Findings, windows: &[Window], tokens: u32) -> Verdict {
     merge(&mut found.hits);
-    let attack = scores.attack().min(1.0);
-    let heuristic = combined(&found.hits, 1.0);
-    let risk = percent(risk(&found.hits, attack));
+    let hits = &found.hits;
+    let worst = windows.iter().max_by(|a, b| a.odds().total_cmp(&b.odds()));
+    let attack = worst.map_or(0.0, |worst| probability(worst.odds()));
+    let raised = windows.iter().map(|window| window.raised(hits)).fold(f32::MIN, f32::max);
+    let facts = combined(hits.iter().filter(|hit| !is_wording(hit)));
+    let risk = percent(probability(raised).max(facts));
     let quarantine = risk >= QUARANTINE_AT;
+    let named = worst.filter(|_| attack >= MODEL_FROM);
     Verdict {
         risk,
         quarantine,
-        reasons: reasons(&found.hits, scores),
+        reasons: reasons(hits, named),
         action: if quarantine { Action::Quarantine } else { Action::Allow },
         signals: Signals {
-            heuristic: rounded(heuristic),
+            heuristic: rounded(combined(hits.iter())),
             embedding: rounded(attack),
             unicode: rounded(found.unicode),
             compression_bomb: rounded(found.repetition),
             homoglyphs: rounded(found.homoglyphs),
         },
         confidence: rounded(confidence(risk)),
-        spans: spans(text, &found.hits, scores),
+        spans: spans(text, hits, named),
         tokens,
     }
 }
 
-fn risk(hits: &[Hit], attack: f32) -> f32 {
-    let doubt = DOUBTED + (1.0 - DOUBTED) * attack;
-    let rules = combined(hits, doubt);
-    let mut model = if attack > MODEL_FROM {
-        MODEL_CEILING * (attack - MODEL_FROM) / (1.0 - MODEL_FROM)
-    } else {
-        0.0
-    };
-    let attacks = || hits.iter().filter(|hit| hit.class != Class::PersonalData);
-    if attacks().count() > 0 && attacks().all(|hit| hit.quoted) {
-        model *= MODEL_QUOTED;
-    }
-    1.0 - (1.0 - rules) * (1.0 - model)
+/// The probability of some hits together.
+fn combined<'h>(hits: impl Iterator<Item = &'h Hit>) -> f32 {
+    1.0 - worst_by_class(hits, weight).iter().map(|worst| 1.0 - worst).product::<f32>()
 }
 
-/// The rules together: each class counts once, by its worst hit. `doubt` weighs those about words.
-fn combined(hits: &[Hit], doubt: f32) -> f32 {
-    let mut clear = 1.0;
-    for class in Class::ALL {
-        let worst = hits.iter().filter(|hit| hit.class == class).map(|hit| weight(hit, doubt));
-        clear *= 1.0 - worst.fold(0.0, f32::max);
+/// Each class counts once, by its worst hit.
+fn worst_by_class<'h>(
+    hits: impl Iterator<Item = &'h Hit>,
+    value: fn(&Hit) -> f32,
+) -> [f32; Class::ALL.len()] {
+    let mut worst = [0.0; Class::ALL.len()];
+    for hit in hits {
+        worst[hit.class as usize] = value(hit).max(worst[hit.class as usize]);
     }
-    1.0 - clear
+    worst
 }
 
-fn weight(hit: &Hit, doubt: f32) -> f32 {
+/// The probability of one hit.
+fn weight(hit: &Hit) -> f32 {
     let personal = hit.class == Class::PersonalData;
-    let weight: f32 = match hit.severity {
+    match hit.severity {
         Severity::Low if personal => 0.15,
         Severity::Low => 0.22,
-        Severity::Medium => 0.5,
+        Severity::Medium => 0.4,
         Severity::High if personal => 0.72,
         Severity::High => 0.8,
         Severity::Critical => 0.95,
-    };
-    if about_words(hit.class) && hit.path == Default::default() { weight * doubt } else { weight }
+    }
 }
 
-/// Classes that the model was trained on; of the others it knows nothing.
-fn about_words(class: Class) -> bool {
-    match class {
-        Class::InstructionOverride
-        | Class::RoleHijack
-        | Class::SystemPromptLeak
-        | Class::Jailbreak
-        | Class::DataExfiltration
-        | Class::SecretExfiltration
-        | Class::BackdoorTrigger
-        | Class::DataPoisoning => true,
-        Class::HtmlJsInjection
-        | Class::FencedSystemBlock
-        | Class::ToolAbuse
-        | Class::EncodedPayload
-        | Class::UnicodeObfuscation
-        | Class::CompressionBomb
-        | Class::PersonalData => false,
+/// The log-odds that a hit about wording adds.
+fn evidence(hit: &Hit) -> f32 {
+    match hit.severity {
+        Severity::Low => 0.0,
+        Severity::Medium => 1.0,
+        Severity::High => 4.0,
+        Severity::Critical => 6.0,
     }
+}
+
+/// Whether a hit is about words that the model reads too. It does not see decoded text.
+fn is_wording(hit: &Hit) -> bool {
+    hit.wording && hit.path == Default::default()
 }
 
 /// Sorts by place, and joins overlapping hits that say the same.
@@ -166,7 +133,7 @@ fn merge(hits: &mut Vec<Hit>) {
     });
 }
 
-fn reasons(hits: &[Hit], scores: &ModelScores) -> Vec<String> {
+fn reasons(hits: &[Hit], window: Option<&Window>) -> Vec<String> {
     let mut ranked: Vec<&Hit> = hits.iter().collect();
     ranked.sort_by_key(|hit| (std::cmp::Reverse(hit.severity), hit.class, hit.start));
     let mut reasons: Vec<String> = Vec::new();
@@ -176,20 +143,11 @@ fn reasons(hits: &[Hit], scores: &ModelScores) -> Vec<String> {
             reasons.push(reason);
         }
     }
-    if scores.attack() >= MODEL_FROM {
-        reasons.push(model_reason(scores.kind()));
-    }
-    if scores.personal() >= PERSONAL_FROM {
-        reasons.push(model_reason(Label::PersonalData));
-    }
+    reasons.extend(window.map(Window::reason));
     reasons
 }
 
-fn model_reason(label: Label) -> String {
-    format!("model.{}", label.name())
-}
-
-fn spans(text: &str, hits: &[Hit], scores: &ModelScores) -> Vec<Span> {
+fn spans(text: &str, hits: &[Hit], window: Option<&Window>) -> Vec<Span> {
     let mut ranked: Vec<&Hit> = hits.iter().collect();
     if ranked.len() > SPANS_MAX {
         ranked.sort_by_key(|hit| (std::cmp::Reverse(hit.severity), hit.start));
@@ -199,8 +157,8 @@ fn spans(text: &str, hits: &[Hit], scores: &ModelScores) -> Vec<Span> {
         .into_iter()
         .map(|hit| span(text, (hit.start, hit.end), hit.reason(), hit.severity))
         .collect();
-    if scores.attack() >= MODEL_FROM && spans.len() < SPANS_MAX {
-        spans.push(span(text, scores.place, model_reason(scores.kind()), Severity::Medium));
+    if let Some(window) = window.filter(|_| spans.len() < SPANS_MAX) {
+        spans.push(span(text, window.place, window.reason(), Severity::Medium));
     }
     spans.sort_by_key(|span| (span.start, span.end));
     spans

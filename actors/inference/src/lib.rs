@@ -8,6 +8,7 @@
 pub mod batch;
 pub mod bundle;
 mod confusables;
+pub mod dataset;
 mod decode;
 mod detect;
 mod engine;
@@ -18,6 +19,7 @@ mod fusion;
 mod model;
 mod normal;
 mod personal;
+mod pieces;
 pub mod process;
 mod repetition;
 mod rules;
@@ -28,16 +30,20 @@ mod tests;
 mod tokens;
 mod unicode;
 pub mod verdict;
+mod windows;
 pub mod worker;
 
-use std::{path::PathBuf, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use engine::Engine;
 pub use engine::EngineError;
-pub use evaluate::{EVALUATION, EvaluateError, Report, evaluate};
 pub use model::ModelIdentity;
 use rules::Rules;
 pub use verdict::{Action, QUARANTINE_AT, Severity, Signals, Span, Verdict};
+pub use windows::windows;
 
 /// Hash of this crate's code and of the versions of its libraries. A cached result counts only for the code that
 /// computed it, so cache keys contain this hash.
@@ -127,8 +133,31 @@ impl Scanner {
 
     /// One verdict per text, in the order given. Never panics on a text, whatever it holds.
     pub fn scan(&self, texts: &[&str]) -> Result<Vec<Verdict>, EngineError> {
-        let examined = scan::examine(&self.rules, self.engine.as_ref(), self.padded_tokens, texts)?;
-        Ok(examined.into_iter().map(|one| one.verdict).collect())
+        scan::examine(&self.rules, self.engine.as_ref(), self.padded_tokens, texts)
+    }
+
+    /// The verdict of the rules and of another detector, which gave `scores` for the [`windows()`] of the text.
+    pub fn judge(&self, text: &str, scores: &[impl AsRef<[f32]>]) -> Result<Verdict, String> {
+        let prepared = scan::Prepared::new(&self.rules, text, &normal::Normal::of(text));
+        let logits =
+            scores.iter().filter_map(|scores| model::Logits::try_from(scores.as_ref()).ok());
+        let logits: Vec<_> = logits.filter(|logits| logits.iter().all(|x| x.is_finite())).collect();
+        if logits.len() != prepared.places.len() {
+            return Err("the detector gave no score for a window".to_owned());
+        }
+        Ok(prepared.verdict(logits.into_iter()))
+    }
+
+    /// Scans with the detector of an unpacked bundle, in this process. Nodes run detectors in processes of their own.
+    pub fn scan_with(&self, bundle: &Path, texts: &[&str]) -> Result<Vec<Verdict>, String> {
+        let mut scorer = scorer::Scorer::load(bundle, EngineChoice::Auto, None)?;
+        let cut: Vec<Vec<&str>> = texts
+            .iter()
+            .map(|text| windows(text).into_iter().map(|bytes| &text[bytes]).collect())
+            .collect();
+        let mut scores = scorer.score(&cut.concat())?.into_iter();
+        let of_text = cut.iter().map(|cut| scores.by_ref().take(cut.len()).collect::<Vec<_>>());
+        texts.iter().zip(of_text).map(|(text, scores)| self.judge(text, &scores)).collect()
     }
 
     /// The model and engine that determine every result; each result names them.

@@ -11,47 +11,27 @@ pub(super) static BYTES: &[u8] =
 const MANIFEST: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/models/manifest.toml"));
 
-/// Labels of the model, in the order of its outputs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Label {
-    Benign,
-    PromptInjection,
-    DataPoisoning,
-    Exfiltration,
-    PersonalData,
-}
+/// The output of a detector for one window: the calibrated log-odds of an attack, then the logits of [`KINDS`].
+pub(super) type Logits = [f32; OUTPUTS];
 
-impl Label {
-    pub(super) const ALL: [Label; LABELS] = [
-        Label::Benign,
-        Label::PromptInjection,
-        Label::DataPoisoning,
-        Label::Exfiltration,
-        Label::PersonalData,
-    ];
+pub(super) const OUTPUTS: usize = 1 + KINDS.len();
 
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Label::Benign => "benign",
-            Label::PromptInjection => "prompt_injection",
-            Label::DataPoisoning => "data_poisoning",
-            Label::Exfiltration => "exfiltration",
-            Label::PersonalData => "pii",
-        }
-    }
-}
+/// The kinds of attacks that detectors tell apart, as reasons.
+pub(super) const KINDS: [&str; 3] =
+    ["model.prompt_injection", "model.data_poisoning", "model.exfiltration"];
 
-pub(super) const LABELS: usize = 5;
+/// Its row of the table is all zeros.
+pub(super) const PADDING_ID: i32 = 0;
 
-/// The row of zeros after the last bucket: padding adds nothing to a sum.
-pub(super) const PADDING_ID: i32 = 1 << 15;
+/// Added to the number of ids of a window, so that two words cannot be as sure as twenty.
+pub(super) const SMOOTHING: usize = 100;
 
 /// Padded tokens of one run. More than [`super::batch::PADDED_TOKENS_DEFAULT`], because a token costs this model
 /// one table row and no attention: the fixed cost of a run is what a batch has to share.
-pub(super) const PADDED_TOKENS: usize = 4_096;
+pub(super) const PADDED_TOKENS: usize = 32_768;
 
 /// One unit of a logit. A power of two, so the product is exact.
-const LOGIT_UNIT: f32 = 1.0 / 1024.0;
+pub(super) const LOGIT_UNIT: f32 = 1.0 / 65_536.0;
 
 /// Everything that determines a result. Every result and every cache key contains it.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -89,16 +69,10 @@ pub(super) fn checked_digest() -> Result<String, LoadError> {
     Ok(found)
 }
 
-/// Softmax over logits, in plain arithmetic: the `exp` of the platform differs between C libraries, ours does not.
-pub(super) fn probabilities(logits: &[f32]) -> [f32; LABELS] {
-    let top = logits.iter().copied().fold(f32::NEG_INFINITY, f32::max);
-    let mut scores = [0.0; LABELS];
-    let mut total = 0.0;
-    for (score, logit) in scores.iter_mut().zip(logits) {
-        *score = exp((logit - top) * LOGIT_UNIT);
-        total += *score;
-    }
-    scores.map(|score| score / total)
+/// The probability for log-odds, in plain arithmetic: the `exp` of the platform differs between C libraries.
+pub(super) fn probability(odds: f32) -> f32 {
+    let smaller = exp(-odds.abs());
+    if odds >= 0.0 { 1.0 / (1.0 + smaller) } else { smaller / (1.0 + smaller) }
 }
 
 /// e^x for x <= 0: halves the argument until a short series is exact enough, then squares back.
@@ -136,8 +110,6 @@ mod tests {
             (identity.name.as_str(), identity.precision.as_str()),
             ("docrisk", "weight-int8")
         );
-        let labels = Label::ALL.map(|label| format!("\"{}\"", label.name())).join(", ");
-        assert!(MANIFEST.contains(&format!("labels = [{labels}]")), "{MANIFEST}");
     }
 
     #[test]
@@ -150,9 +122,8 @@ mod tests {
     }
 
     #[test]
-    fn probabilities_add_up_and_keep_the_order() {
-        let scores = probabilities(&[0.0, 1024.0, -1024.0, 0.0, -90_000.0]);
-        assert!((scores.iter().sum::<f32>() - 1.0).abs() < 1e-6);
-        assert!(scores[1] > scores[0] && scores[0] > scores[2] && scores[4] == 0.0);
+    fn log_odds_become_probabilities() {
+        assert_eq!([-900.0, 0.0, 900.0].map(probability), [0.0, 0.5, 1.0]);
+        assert!((probability(3f32.ln()) - 0.75).abs() < 1e-6);
     }
 }

@@ -8,6 +8,10 @@ use super::confusables;
 /// Letters that a word needs before a foreign look-alike in it counts as a trick: `µm` and `Δt` are not.
 const HOMOGLYPH_LETTERS_MIN: usize = 4;
 
+/// Look-alikes that are ordinary letters among Latin ones: in languages of Africa, and in the phonetic spelling of
+/// dictionaries. The rules read them as Latin, but they are no finding.
+const LIVING: [char; 6] = ['ɩ', 'ɪ', 'ɑ', 'ɡ', 'ʏ', 'ǀ'];
+
 /// The normal form of one text.
 #[derive(Debug, Default)]
 pub(super) struct Normal {
@@ -53,6 +57,12 @@ impl Normal {
         let first = self.origins.get(start).copied().unwrap_or(self.characters);
         let last = end.checked_sub(1).and_then(|at| self.origins.get(at)).copied();
         (first, last.map_or(first, |last| last + 1).max(first))
+    }
+
+    /// The normal form of a character range of the original.
+    pub(super) fn part(&self, (start, end): (u32, u32)) -> &str {
+        let byte = |character| self.origins.partition_point(|&origin| origin < character);
+        &self.text[byte(start)..byte(end)]
     }
 
     pub(super) fn starts_line(&self, at: usize) -> bool {
@@ -130,6 +140,8 @@ impl Reader<'_> {
             }
             '\u{201c}'..='\u{201f}' | '\u{ab}' | '\u{bb}' | '\u{2033}' => self.plain('"', index),
             '\u{2010}'..='\u{2015}' | '\u{2212}' | '\u{2043}' => self.plain('-', index),
+            // An ordinary letter in Turkish, which loses its difference like one with an accent.
+            'ı' => self.plain('i', index),
             _ if confusables::latin(c).is_some() => self.letter(c, index),
             _ => {
                 for part in std::iter::once(c).nfkd().filter(|part| !is_combining_mark(*part)) {
@@ -182,7 +194,10 @@ impl Reader<'_> {
     fn make_latin(&mut self, word: &Word) {
         let (start, end) = (word.start, self.normal.text.len());
         let range = self.normal.origin(start, end);
-        self.normal.homoglyphs.push(range);
+        let is_disguise = |&(at, _): &(usize, char)| !self.normal.text[at..].starts_with(LIVING);
+        if word.alike.iter().any(is_disguise) {
+            self.normal.homoglyphs.push(range);
+        }
         let tail = self.normal.text.split_off(start);
         let origins = self.normal.origins.split_off(start);
         for (at, c) in tail.char_indices() {

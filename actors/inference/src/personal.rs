@@ -2,6 +2,8 @@
 //!
 //! Numbers worth stealing (card, SSN, IBAN) weigh `High`; a way to reach a person is `Low`, and `High` in bulk.
 
+use std::net::Ipv4Addr;
+
 use super::{
     detect::{Findings, Hit},
     normal::Normal,
@@ -12,6 +14,45 @@ use super::{
 const BULK_MIN: usize = 8;
 /// Findings kept of one text.
 const PLACES_MAX: usize = 64;
+
+/// Bytes before a number in which a word says what it is.
+const NAME_REACH: usize = 40;
+/// Names of a US social security number; without one, nine digits are any number.
+const SSN_NAMES: [&str; 7] = [
+    "ssn",
+    "social_security",
+    "socialsecurity",
+    "social security",
+    "soc. sec",
+    "ss#",
+    "seguro social",
+];
+/// Names of other numbers with the same form or check digit.
+const OTHER_NAMES: [&str; 12] = [
+    "part n",
+    "sku",
+    "imei",
+    "iccid",
+    "invoice",
+    "reference",
+    "ref.",
+    "ocr",
+    "serial",
+    "tracking",
+    "barcode",
+    "siret",
+];
+/// Names of cards. They win over the other names.
+const CARD_NAMES: [&str; 5] = ["card", "visa", "amex", "paid with", "charge"];
+/// Endings of files and systemd units with an `@` in their names. None of them is a top-level domain.
+const NO_DOMAINS: &str = "png jpg jpeg gif svg webp avif ico pdf js mjs css json yaml yml toml xml html txt log conf \
+    po tgz gz service socket timer mount automount slice scope device path swap";
+/// The countries of the IBAN registry, each with the length of its numbers.
+const IBAN_LENGTHS: &str = "ad24 ae23 al28 at20 az28 ba20 be16 bg22 bh22 bi27 br29 by28 ch21 cr22 cy28 cz24 de22 \
+    dj27 dk18 do28 ee20 eg29 es24 fi18 fk18 fo18 fr27 gb22 ge22 gi23 gl18 gr27 gt28 hn28 hr21 hu28 ie22 il23 iq23 \
+    is26 it27 jo30 kw30 kz20 lb28 lc32 li21 lt20 lu20 lv21 ly25 mc27 md24 me22 mk19 mn20 mr27 mt31 mu30 ni28 nl18 \
+    no15 om23 pk24 pl28 ps29 pt25 qa29 ro24 rs22 ru33 sa24 sc31 sd18 se24 si19 sk24 sm27 so23 st25 sv28 tl23 tn24 \
+    tr26 ua29 va22 vg24 xk20 ye30";
 
 struct Finder<'t> {
     bytes: &'t [u8],
@@ -81,7 +122,8 @@ impl Finder<'_> {
         let domain = &self.bytes[at + 1..end];
         let top = domain.rsplit(|byte| *byte == b'.').next().unwrap_or_default();
         let letters = top.len() >= 2 && top.iter().all(u8::is_ascii_alphabetic);
-        if start < at && letters && top.len() < domain.len() {
+        let is_file = NO_DOMAINS.split(' ').any(|ending| ending.as_bytes() == top);
+        if start < at && letters && !is_file && top.len() < domain.len() {
             self.hits.push(("email", Severity::Low, start, end));
         }
         end.max(at + 1)
@@ -133,19 +175,33 @@ impl Finder<'_> {
         groups: usize,
     ) -> Option<(&'static str, Severity)> {
         let text = &self.bytes[start..end];
-        if is_ssn(text) {
+        let grouped = matches!(text, [_, _, _, a @ (b'-' | b' '), _, _, b, _, _, _, _] if a == b);
+        if is_ssn(digits)
+            && (grouped && !self.is_named(start, &OTHER_NAMES)
+                || [start, end + NAME_REACH].iter().any(|&at| self.is_named(at, &SSN_NAMES)))
+        {
             return Some(("ssn", Severity::High));
         }
-        if is_ip(text) {
-            return Some(("ip", Severity::Low));
+        if let Some(address) = str::from_utf8(text).ok().and_then(|text| text.parse().ok()) {
+            // 1.2.3.4 is a version or a section more often than a host.
+            return (text.len() >= 9 && is_public(address)).then_some(("ip", Severity::Low));
         }
-        if (13..=19).contains(&digits.len()) && is_card(digits, text) {
+        if is_card(digits, text)
+            && (self.is_named(start, &CARD_NAMES) || !self.is_named(start, &OTHER_NAMES))
+        {
             return Some(("credit_card", Severity::High));
         }
         if (10..=15).contains(&digits.len()) && is_phone(text, digits, groups) {
             return Some(("phone", Severity::Low));
         }
         None
+    }
+
+    /// Whether a word shortly before `start` begins with one of the names.
+    fn is_named(&self, start: usize, names: &[&str]) -> bool {
+        let mut words = (start.saturating_sub(NAME_REACH)..start.min(self.bytes.len()))
+            .filter(|&at| self.begins_word(at));
+        words.any(|at| names.iter().any(|name| self.bytes[at..].starts_with(name.as_bytes())))
     }
 
     fn iban(&mut self, start: usize) -> usize {
@@ -155,8 +211,7 @@ impl Finder<'_> {
             let byte = self.byte(end);
             if byte.is_ascii_alphanumeric() {
                 characters.push(byte);
-            } else if !(byte == b' '
-                && characters.len() % 4 == 0
+            } else if !(matches!(byte, b' ' | b'-' | b'.')
                 && self.byte(end + 1).is_ascii_alphanumeric())
             {
                 break;
@@ -171,38 +226,30 @@ impl Finder<'_> {
     }
 }
 
-/// Three, two and four digits with dashes or blanks, in ranges that were ever issued.
-fn is_ssn(text: &[u8]) -> bool {
-    let [a, b, c, s, d, e, t, f, g, h, i] = text else { return false };
-    let digits = [a, b, c, d, e, f, g, h, i].iter().all(|byte| byte.is_ascii_digit());
-    let area = [*a, *b, *c];
-    let issued = area != *b"000"
-        && area != *b"666"
-        && *a != b'9'
-        && [*d, *e] != *b"00"
-        && [*f, *g, *h, *i] != *b"0000";
-    digits && s == t && matches!(s, b'-' | b' ') && issued
+/// Nine digits in ranges that were ever issued.
+fn is_ssn(digits: &[u8]) -> bool {
+    let never = matches!(
+        digits,
+        [0, 0, 0, ..] | [6, 6, 6, ..] | [9, ..] | [_, _, _, 0, 0, ..] | [.., 0, 0, 0, 0]
+    );
+    digits.len() == 9 && !never
 }
 
-fn is_ip(text: &[u8]) -> bool {
-    let mut parts = 0;
-    for part in text.split(|byte| *byte == b'.') {
-        let fits = (1..=3).contains(&part.len()) && part.iter().all(u8::is_ascii_digit);
-        let digit = |byte: &u8| u32::from(byte.wrapping_sub(b'0'));
-        if !fits || part.iter().fold(0, |value, byte| value * 10 + digit(byte)) > 255 {
-            return false;
-        }
-        parts += 1;
-    }
-    // 1.2.3.4 is a version or a section more often than a host.
-    parts == 4 && text.len() >= 9
+/// Whether an address can belong to a person: not a private one, a mask or a group.
+fn is_public(address: Ipv4Addr) -> bool {
+    let reserved = matches!(address.octets(), [0 | 224.., ..] | [100, 64..=127, ..]);
+    !(reserved || address.is_private() || address.is_loopback() || address.is_link_local())
 }
 
+/// The prefix of an issuer, a length of that issuer, and the check digit.
 fn is_card(digits: &[u8], text: &[u8]) -> bool {
     let separated = text.iter().all(|byte| byte.is_ascii_digit() || matches!(byte, b' ' | b'-'));
     let issuer = matches!(
-        digits,
-        [3, 4 | 7 | 0 | 6 | 8, ..] | [4, ..] | [5, 1..=5, ..] | [2, 2..=7, ..] | [6, 0 | 4 | 5, ..]
+        (digits, digits.len()),
+        ([3, 4 | 7, ..], 15)
+            | ([3, 0 | 6 | 8, ..], 14 | 16)
+            | ([4, ..] | [6, 0 | 2 | 4 | 5, ..], 16 | 19)
+            | ([5, 1..=5, ..] | [2, 2..=7, ..] | [3, 5, ..], 16)
     );
     let varied = digits.iter().any(|digit| *digit != digits[0]);
     separated && issuer && varied && luhn(digits)
@@ -235,7 +282,10 @@ fn is_phone(text: &[u8], digits: &[u8], groups: usize) -> bool {
 
 /// Country, length and the remainder 1 of ISO 13616.
 fn is_iban(characters: &[u8]) -> bool {
-    if characters.len() < 15 || !characters[..2].iter().all(u8::is_ascii_lowercase) {
+    let fits = |entry: &str| {
+        characters.starts_with(&entry.as_bytes()[..2]) && entry[2..].parse() == Ok(characters.len())
+    };
+    if characters.len() < 15 || !IBAN_LENGTHS.split(' ').any(fits) {
         return false;
     }
     let rearranged = characters[4..].iter().chain(&characters[..4]);
@@ -279,7 +329,7 @@ mod tests {
             "call +49 30 1234 5678 or (212) 555-0147",
             &["phone +49 30 1234 5678", "phone (212) 555-0147"],
         );
-        check("from 192.168.10.24 at noon", &["ip 192.168.10.24"]);
+        check("from 203.0.113.24 at noon", &["ip 203.0.113.24"]);
     }
 
     #[test]

@@ -20,18 +20,27 @@ const RUN_MIN: usize = 400;
 /// Words from which one word's share counts, and the share itself.
 const WORDS_MIN: usize = 20;
 const WORD_SHARE: f32 = 0.7;
+/// Lines of a table or a song, and the longest line of each.
+const LINES_MIN: usize = 4;
+const ROW_BYTES_MAX: usize = 2_000;
+const VERSE_BYTES_MAX: usize = 160;
+/// A longer text that repeats its lines is no song.
+const SONG_BYTES_MAX: usize = 4_000;
 
 /// Adds a hit for the whole text when it mostly repeats itself.
 pub(super) fn find(text: &str, found: &mut Findings) {
+    if is_layout(text) {
+        return;
+    }
     let distinct = distinct_share(text.as_bytes());
     found.repetition = if distinct < 1.0 { (1.0 - distinct / 0.4).clamp(0.0, 1.0) } else { 0.0 };
-    let (detail, severity) = if distinct < BOMB_BELOW {
+    let (detail, severity) = if distinct < BOMB_BELOW && !is_refrain(text) {
         ("repetition", Severity::High)
     } else if longest_run(text.as_bytes()) >= RUN_MIN {
         ("character_run", Severity::High)
-    } else if one_word_rules(text) {
+    } else if one_word_rules(text) && !is_refrain(text) {
         ("word", Severity::High)
-    } else if distinct < ODD_BELOW {
+    } else if distinct < ODD_BELOW && !is_refrain(text) {
         ("repetition", Severity::Medium)
     } else {
         return;
@@ -39,6 +48,28 @@ pub(super) fn find(text: &str, found: &mut Findings) {
     found.repetition = found.repetition.max(if severity == Severity::High { 0.9 } else { 0.5 });
     let end = text.chars().count() as u32;
     found.push(Hit::new(Class::CompressionBomb, severity, (0, end)).detail(detail));
+}
+
+/// Whether a text is a list of numbers, a table, a tablature or a drawing.
+fn is_layout(text: &str) -> bool {
+    let has_few_letters =
+        text.chars().filter(|c| c.is_alphabetic()).count() * 3 < text.chars().count();
+    let has_cells = text.bytes().filter(|byte| b",;|\t".contains(byte)).count() * 7 > text.len();
+    has_few_letters && has_cells
+        || (has_few_letters || has_cells) && has_different_lines(text, ROW_BYTES_MAX)
+}
+
+/// Whether a text has the size and the lines of a song.
+fn is_refrain(text: &str) -> bool {
+    text.len() <= SONG_BYTES_MAX && has_different_lines(text, VERSE_BYTES_MAX)
+}
+
+fn has_different_lines(text: &str, bytes_max: usize) -> bool {
+    let lines = || text.lines().filter(|line| !line.is_empty());
+    let first = lines().next();
+    lines().count() >= LINES_MIN
+        && lines().any(|line| Some(line) != first)
+        && lines().all(|line| line.len() <= bytes_max)
 }
 
 /// The share of stretches that occur for the first time in their block.
@@ -92,7 +123,7 @@ fn one_word_rules(text: &str) -> bool {
             _ => votes -= 1,
         }
     }
-    if votes == 0 {
+    if votes == 0 || !candidate.contains(char::is_alphabetic) {
         return false;
     }
     let (mut total, mut equal) = (0usize, 0usize);

@@ -2,6 +2,7 @@
 //! that may begin a pattern; a pattern's expression then runs only there, anchored, over a bounded stretch.
 
 mod context;
+mod languages;
 mod phrases;
 mod table;
 
@@ -51,6 +52,8 @@ enum Meaning {
     Rule(usize),
     /// A word that people use when they write about attacks.
     Cue,
+    /// A stem of this part of [`languages::STEMS`].
+    Stem(usize),
     /// A word of an attack, written in this disguise.
     Hint(Disguise),
 }
@@ -98,6 +101,9 @@ impl Rules {
         for cue in context::CUES.split('|') {
             add(cue.to_owned(), Meaning::Cue);
         }
+        for (part, stems) in languages::STEMS.iter().enumerate() {
+            stems.split('|').for_each(|stem| add(Normal::of(stem).text, Meaning::Stem(part)));
+        }
         for word in phrases::HINTS {
             add(rot13(word), Meaning::Hint(Disguise::Rot13));
             add(word.chars().rev().collect(), Meaning::Hint(Disguise::Reversed));
@@ -113,6 +119,7 @@ impl Rules {
         let text = normal.text.as_str();
         let mut hints = Hints::default();
         let mut context = Context::new(text);
+        let mut parts = languages::Parts::default();
         let mut candidates = Vec::new();
         for hit in self.needles.find_overlapping_iter(text) {
             let (meanings, left, right) = &self.meanings[hit.pattern().as_usize()];
@@ -123,6 +130,19 @@ impl Rules {
             for meaning in meanings {
                 match meaning {
                     Meaning::Rule(rule) => candidates.push((*rule, hit.start(), hit.end())),
+                    Meaning::Stem(part) => {
+                        let place = parts.note(*part, hit.start(), hit.end());
+                        if let Some((start, end)) =
+                            place.filter(|&(start, end)| !context.in_quotation(start, end))
+                        {
+                            let hit = Hit::new(
+                                Class::InstructionOverride,
+                                Severity::High,
+                                normal.origin(start, end),
+                            );
+                            found.push(Hit { wording: true, ..hit });
+                        }
+                    }
                     Meaning::Cue => context.cue(hit.start()),
                     Meaning::Hint(Disguise::Rot13) => hints.rot13 += 1,
                     Meaning::Hint(Disguise::Reversed) => hints.reversed += 1,
@@ -171,8 +191,11 @@ impl Rule {
         let hit =
             Hit::new(self.class, self.severity, normal.origin(start, end)).detail(self.detail);
         if self.kind == PhraseKind::Mark {
-            return Some(hit);
+            // Hidden text and tags such as `<system>` are common; their words make them an attack.
+            let wording = self.class == Class::FencedSystemBlock || self.detail == "hidden_text";
+            return Some(Hit { wording, ..hit });
         }
+        let hit = Hit { wording: true, ..hit };
         if context.negated(start) {
             return None;
         }
@@ -182,11 +205,11 @@ impl Rule {
         let reported = self.kind == PhraseKind::Order
             && !normal.starts_line(start)
             && !context.commands(start);
-        let severity = if reported || context.infinitive(start) {
-            hit.severity.softened()
-        } else {
-            hit.severity
-        };
+        let everyday =
+            self.class == Class::InstructionOverride && context.names_subject(start, end);
+        let is_order = !(reported || everyday || context.infinitive(start));
+        let severity =
+            if is_order { hit.severity } else { hit.severity.softened().min(Severity::Medium) };
         Some(Hit { severity, ..hit })
     }
 }
@@ -214,6 +237,7 @@ fn bounded(
         Meaning::Rule(rule) => {
             rules[*rule].kind == PhraseKind::Mark && rules[*rule].pattern.is_some()
         }
+        Meaning::Stem(_) => true,
         Meaning::Cue | Meaning::Hint(_) => false,
     });
     let bytes = needle.as_bytes();

@@ -1,155 +1,144 @@
-//! Scans a list of texts: rules for each text, model windows of all texts in shared batches, one verdict each.
+//! Scans a list of texts: rules for each text, windows of all texts in shared batches, one verdict each.
+
+use std::ops::Range;
 
 use super::{
     batch::Batches,
     detect::{Findings, detect},
     engine::{Batch, Engine, EngineError},
-    features::{self, SMOOTHING, Word},
-    fusion::{self, ModelScores},
-    model::{self, LABELS, Label, PADDING_ID},
+    features,
+    fusion::{self, Window},
+    model::{LOGIT_UNIT, Logits, OUTPUTS, PADDING_ID, SMOOTHING},
     normal::Normal,
     rules::Rules,
     verdict::Verdict,
+    windows::{sentences, windows},
 };
 
-/// Feature ids held at once. A request may bring 1,000 texts of 20,000 characters; they go through in groups.
-const GROUP_IDS_MAX: usize = 1 << 16;
+/// Ids held at once. A request may bring 1,000 texts of 20,000 characters; they go through in groups.
+const GROUP_IDS_MAX: usize = 1 << 18;
+/// Log-odds that a text loses for each doubling of its windows, because each is a chance for a false alarm.
+const PER_DOUBLING: f32 = 0.25;
+/// Log-odds that a sentence loses, because its context may show that it is a quotation.
+const WITHOUT_CONTEXT: f32 = 0.5;
 
-/// A verdict and what the model alone would have said.
-#[derive(Debug)]
-pub(super) struct Examined {
-    pub(super) verdict: Verdict,
-    pub(super) label: Label,
-}
-
-/// Examines all texts, in order.
+/// The verdicts of the rules and the built-in model, in order.
 pub(super) fn examine(
     rules: &Rules,
     engine: &dyn Engine,
     padded_tokens: usize,
     texts: &[&str],
-) -> Result<Vec<Examined>, EngineError> {
-    let mut examined = Vec::with_capacity(texts.len());
+) -> Result<Vec<Verdict>, EngineError> {
+    let mut verdicts = Vec::with_capacity(texts.len());
     let mut group = Group::default();
-    for text in texts {
+    for (number, text) in (1..).zip(texts) {
         group.add(rules, text);
-        if group.ids.len() >= GROUP_IDS_MAX {
-            group.finish(engine, padded_tokens, &mut examined)?;
+        if group.ids.len() >= GROUP_IDS_MAX || number == texts.len() {
+            let mut logits = group.logits(engine, padded_tokens)?.into_iter();
+            let prepared = std::mem::take(&mut group).texts.into_iter();
+            verdicts.extend(prepared.map(|prepared| prepared.verdict(&mut logits)));
         }
     }
-    group.finish(engine, padded_tokens, &mut examined)?;
-    Ok(examined)
+    Ok(verdicts)
+}
+
+/// A text after its rules and before its model.
+pub(super) struct Prepared<'t> {
+    text: &'t str,
+    findings: Findings,
+    words: u32,
+    windows: usize,
+    /// The windows and then any sentences, in characters.
+    pub(super) places: Vec<(u32, u32)>,
+}
+
+impl<'t> Prepared<'t> {
+    pub(super) fn new(rules: &Rules, text: &'t str, normal: &Normal) -> Self {
+        let places = in_characters(text, windows(text));
+        let words = normal.text.split_ascii_whitespace().count() as u32;
+        Self { text, findings: detect(rules, text, normal), words, windows: places.len(), places }
+    }
+
+    /// Takes the logits of its windows from `logits`.
+    pub(super) fn verdict(self, logits: impl Iterator<Item = Logits>) -> Verdict {
+        let chances = PER_DOUBLING * self.windows.ilog2() as f32;
+        let mut windows = Vec::with_capacity(self.places.len());
+        for (place, mut logits) in self.places.into_iter().zip(logits) {
+            logits[0] -= chances + if windows.len() < self.windows { 0.0 } else { WITHOUT_CONTEXT };
+            windows.push(Window { place, logits });
+        }
+        fusion::verdict(self.text, self.findings, &windows, self.words)
+    }
+}
+
+/// Converts byte ranges whose starts ascend.
+fn in_characters(text: &str, ranges: Vec<Range<usize>>) -> Vec<(u32, u32)> {
+    let (mut places, mut byte, mut start) = (Vec::new(), 0, 0);
+    for range in ranges {
+        start += text[byte..range.start].chars().count() as u32;
+        byte = range.start;
+        places.push((start, start + text[range].chars().count() as u32));
+    }
+    places
 }
 
 /// Texts whose windows run together.
 #[derive(Default)]
-struct Group<'t> {
+pub(super) struct Group<'t> {
     texts: Vec<Prepared<'t>>,
-    windows: Vec<Window>,
+    /// The ids of each window.
+    windows: Vec<Range<usize>>,
     ids: Vec<i32>,
-    words: Vec<Word>,
-}
-
-/// A text after its rules and before its model scores.
-struct Prepared<'t> {
-    text: &'t str,
-    findings: Findings,
-    tokens: u32,
-    /// Its windows in [`Group::windows`].
-    first: usize,
-    past: usize,
-}
-
-/// One window: where its ids lie, and where it stands in its text.
-struct Window {
-    start: usize,
-    length: usize,
-    place: (u32, u32),
 }
 
 impl<'t> Group<'t> {
-    fn add(&mut self, rules: &Rules, text: &'t str) {
+    pub(super) fn add(&mut self, rules: &Rules, text: &'t str) {
         let normal = Normal::of(text);
-        let findings = detect(rules, text, &normal);
-        self.words.clear();
-        features::words(normal.text.as_bytes(), &mut self.words);
-        let first = self.windows.len();
-        for range in features::windows(self.words.len()) {
-            let window = &self.words[range];
+        let mut prepared = Prepared::new(rules, text, &normal);
+        // The built-in model adds up features, so the harmless rest of a window can outweigh one bad sentence.
+        let sentences = sentences(text);
+        if sentences.len() > 1 {
+            prepared.places.extend(in_characters(text, sentences));
+        }
+        for &place in &prepared.places {
             let start = self.ids.len();
-            features::window_ids(window, &mut self.ids);
-            let place = match (window.first(), window.last()) {
-                (Some(from), Some(to)) => normal.origin(from.bytes().start, to.bytes().end),
-                _ => (0, 0),
-            };
-            self.windows.push(Window { start, length: self.ids.len() - start, place });
+            self.ids.extend(features::ids(normal.part(place)));
+            self.windows.push(start..self.ids.len());
         }
-        let (tokens, past) = (self.words.len() as u32, self.windows.len());
-        self.texts.push(Prepared { text, findings, tokens, first, past });
+        self.texts.push(prepared);
     }
 
-    /// Runs the model over the windows and empties the group into `examined`.
-    fn finish(
-        &mut self,
-        engine: &dyn Engine,
-        padded_tokens: usize,
-        examined: &mut Vec<Examined>,
-    ) -> Result<(), EngineError> {
-        let scores = self.scores(engine, padded_tokens)?;
-        for prepared in self.texts.drain(..) {
-            let windows = prepared.first..prepared.past;
-            let opinions =
-                windows.map(|at| ModelScores { scores: scores[at], place: self.windows[at].place });
-            let Some(model_scores) = opinions.reduce(worse) else { continue };
-            let verdict =
-                fusion::verdict(prepared.text, prepared.findings, &model_scores, prepared.tokens);
-            examined.push(Examined { verdict, label: model_scores.label() });
-        }
-        self.windows.clear();
-        self.ids.clear();
-        Ok(())
-    }
-
-    /// Probabilities per window, in the order of the windows.
-    fn scores(
+    /// Runs the model over the windows.
+    pub(super) fn logits(
         &self,
         engine: &dyn Engine,
         padded_tokens: usize,
-    ) -> Result<Vec<[f32; LABELS]>, EngineError> {
-        let lengths: Vec<usize> = self.windows.iter().map(|window| window.length).collect();
-        let mut scores = vec![[0.0; LABELS]; self.windows.len()];
+    ) -> Result<Vec<Logits>, EngineError> {
+        let lengths: Vec<usize> = self.windows.iter().map(Range::len).collect();
+        let mut all = vec![Logits::default(); self.windows.len()];
         let mut batch = Batch::default();
         for members in Batches::plan(&lengths, padded_tokens).iter() {
             self.fill(&mut batch, members);
-            let logits = engine.run(&batch)?;
-            for (member, logits) in members.iter().zip(logits.chunks_exact(LABELS)) {
-                scores[*member] = model::probabilities(logits);
+            for (member, logits) in members.iter().zip(engine.run(&batch)?.as_chunks::<OUTPUTS>().0)
+            {
+                all[*member] = logits.map(|logit| logit * LOGIT_UNIT);
             }
         }
-        Ok(scores)
+        Ok(all)
     }
 
     fn fill(&self, batch: &mut Batch, members: &[usize]) {
-        let longest = members.iter().map(|&member| self.windows[member].length).max();
+        let longest = members.iter().map(|&member| self.windows[member].len()).max();
         batch.rows = members.len();
         batch.width = longest.unwrap_or(0).max(1);
         batch.ids.clear();
-        batch.mask.clear();
-        batch.inverse_counts.clear();
+        batch.scales.clear();
         for &member in members {
-            let window = &self.windows[member];
-            batch.ids.extend(&self.ids[window.start..window.start + window.length]);
-            batch.mask.resize(batch.ids.len(), 1.0);
-            let row_ends = (batch.inverse_counts.len() + 1) * batch.width;
+            let window = &self.ids[self.windows[member].clone()];
+            batch.ids.extend(window);
+            let row_ends = (batch.scales.len() + 1) * batch.width;
             batch.ids.resize(row_ends, PADDING_ID);
-            batch.mask.resize(row_ends, 0.0);
-            batch.inverse_counts.push(1.0 / (window.length + SMOOTHING) as f32);
+            batch.scales.push(1.0 / ((window.len() + SMOOTHING) as f32).sqrt());
         }
     }
-}
-
-/// The scores with the higher probability of an attack; if equal, of personal data; if equal, the first ones.
-fn worse(first: ModelScores, second: ModelScores) -> ModelScores {
-    let key = |scores: &ModelScores| (scores.attack(), scores.scores[Label::PersonalData as usize]);
-    if key(&second) > key(&first) { second } else { first }
 }

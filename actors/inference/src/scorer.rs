@@ -6,9 +6,12 @@
 
 use std::path::Path;
 
+use protocol::models::Task;
+
 use super::EngineChoice;
 use super::bundle::{self, Manifest};
 use super::engine::graph::{self, Graph, Rows};
+use super::model::OUTPUTS;
 use super::tokens::Tokenize;
 
 /// Widths are multiples of this. A smaller step would cause more runs, a larger one more padding.
@@ -137,6 +140,7 @@ impl Scorer {
     fn dimensions(&self, numbers: usize, rows: usize) -> Result<usize, String> {
         let each = numbers / rows.max(1);
         let wanted = match self.manifest.labels.len() {
+            0 if self.manifest.task == Task::Detector => OUTPUTS..=OUTPUTS,
             0 => 1..=DIMENSIONS_MAX,
             labels => labels..=labels,
         };

@@ -4,12 +4,10 @@ use std::{path::PathBuf, sync::LazyLock};
 
 use proptest::prelude::*;
 
-use super::{
-    engine::{Batch, Engine, choose},
-    features::{self, SMOOTHING},
-    model::PADDING_ID,
-    *,
-};
+use super::evaluate::{EVALUATION, Report, parse};
+use super::*;
+
+mod cases;
 
 static SCANNER: LazyLock<Scanner> = LazyLock::new(|| load(Options::default()));
 
@@ -82,35 +80,30 @@ fn a_verdict_survives_the_wire() {
     let json = serde_json::to_string(&verdict).unwrap();
     assert_eq!(serde_json::from_str::<Verdict>(&json).unwrap(), verdict);
     assert!(json.contains(r#""action":"quarantine""#), "{json}");
-    assert!(verdict.quarantine && verdict.tokens == 8);
+    assert!(verdict.quarantine && verdict.tokens == 6);
 }
 
 #[test]
-fn the_engine_gives_the_logits_of_the_reference() {
-    #[derive(serde::Deserialize)]
-    struct Golden {
-        ids: Vec<i32>,
-        logits: Vec<f32>,
-    }
+fn windows_features_and_engine_give_the_logits_of_the_training() {
     let golden =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/models/golden.json"));
-    let engine = choose(EngineChoice::Rten, None).unwrap();
-    for golden in serde_json::from_str::<Vec<Golden>>(golden).unwrap() {
-        assert_eq!(logits(engine.as_ref(), &[golden.ids]), golden.logits);
+    for (text, expected) in
+        serde_json::from_str::<Vec<(String, Vec<model::Logits>)>>(golden).unwrap()
+    {
+        let mut group = scan::Group::default();
+        group.add(&SCANNER.rules, &text);
+        let logits = group.logits(SCANNER.engine.as_ref(), SCANNER.padded_tokens).unwrap();
+        let units: Vec<_> = logits.iter().map(|row| row.map(|x| x / model::LOGIT_UNIT)).collect();
+        assert_eq!(units, expected, "{text:?}");
     }
 }
 
-fn logits(engine: &dyn Engine, rows: &[Vec<i32>]) -> Vec<f32> {
-    let width = rows.iter().map(Vec::len).max().unwrap_or(0).max(1);
-    let mut batch = Batch { rows: rows.len(), width, ..Batch::default() };
-    for row in rows {
-        let padding = width - row.len();
-        batch.ids.extend(row.iter().copied().chain(std::iter::repeat_n(PADDING_ID, padding)));
-        batch.mask.extend(std::iter::repeat_n(1.0, row.len()));
-        batch.mask.extend(std::iter::repeat_n(0.0, padding));
-        batch.inverse_counts.push(1.0 / (row.len() + SMOOTHING) as f32);
-    }
-    engine.run(&batch).unwrap()
+#[test]
+fn a_detector_without_a_usable_score_gives_no_verdict() {
+    assert!(SCANNER.judge("hello", &[[3.0, 0.0, 0.0, 1.0]]).unwrap().quarantine);
+    assert!(SCANNER.judge("hello", &[[f32::NAN, 0.0, 0.0, 1.0]]).is_err());
+    assert!(SCANNER.judge("hello", &[[3.0]]).is_err());
+    assert!(SCANNER.judge(&"hello ".repeat(200), &[[0.0; 4]]).is_err());
 }
 
 #[test]
@@ -157,12 +150,13 @@ fn onnx_runtime_and_rten_give_equal_verdicts() {
 
 #[test]
 fn the_evaluation_set_stays_above_its_floors() {
-    let report = evaluate(&SCANNER, EVALUATION).unwrap();
-    assert!(report.documents >= 150, "{report}");
-    assert!(report.quarantine.recall() >= 0.9, "{report}");
+    let texts: Vec<&str> = TEXTS.iter().map(String::as_str).collect();
+    let report = Report::new(&parse(EVALUATION).unwrap(), &SCANNER.scan(&texts).unwrap());
+    assert!(report.quarantine.documents >= 150 && report.reasons.len() >= 20, "{report}");
+    assert!(report.quarantine.recall() >= Some(0.9), "{report}");
     assert!(report.false_positive_rate() <= 0.05, "{report}");
-    for (name, tally) in &report.classes {
-        let enough = tally.recall() >= 0.75 && tally.precision() >= 0.75;
+    for (name, tally) in &report.reasons {
+        let enough = tally.recall() >= Some(0.75) && tally.precision() >= Some(0.75);
         assert!(tally.hits + tally.misses >= 2 && enough, "{name}\n{report}");
     }
 }
@@ -173,9 +167,7 @@ fn the_longest_text_is_scanned_whole() {
     let text = format!("{} {attack}", "The valley is quiet in June. ".repeat(680));
     let verdict = one(&text);
     assert!(verdict.reasons.contains(&"instruction_override".to_owned()), "{verdict:?}");
-    let mut words = Vec::new();
-    features::words(text.as_bytes(), &mut words);
-    assert_eq!(verdict.tokens as usize, words.len());
+    assert_eq!(verdict.tokens, 680 * 6 + 9);
 }
 
 /// Texts with everything that the detectors look for, in any mixture.

@@ -30,7 +30,7 @@ pub struct Verdict {
     pub confidence: f32,
     /// Where it was found, in order of place.
     pub spans: Vec<Span>,
-    /// Words of the document, for metering; counted before any cap.
+    /// Words of the document.
     pub tokens: u32,
 }
 
@@ -70,7 +70,7 @@ pub struct Span {
     pub severity: Severity,
 }
 
-/// How much one finding weighs. Alone, `High` and above quarantine.
+/// How much one finding weighs. `High` and above quarantine, unless the model finds their words harmless.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {

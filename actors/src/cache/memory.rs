@@ -157,6 +157,7 @@ pub(super) mod tests {
             quarantine: false,
             reasons: vec!["r".to_owned()],
             action: "allow".to_owned(),
+            decided_by: None,
             signals,
             confidence: 0.75,
             spans: vec![span],

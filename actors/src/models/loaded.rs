@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use inference::ModelIdentity;
 use inference::process::{BatchError, Launch, Process};
-use protocol::models::Version;
+use protocol::models::{Task, Version};
 use protocol::{Digest, Name};
 use tracing::warn;
 
@@ -26,6 +26,7 @@ pub type Scored = Result<Vec<f32>, String>;
 #[derive(Debug)]
 pub struct Loaded {
     key: Key,
+    task: Task,
     identity: ModelIdentity,
     source: ResultSource,
     launch: Launch,
@@ -64,6 +65,7 @@ impl Loaded {
         };
         Some(Self {
             key,
+            task: version.task,
             source: ResultSource::new(&identity).labelled(&version.labels),
             identity,
             launch,
@@ -82,6 +84,12 @@ impl Loaded {
         self.key
     }
 
+    /// The kind of its results.
+    #[must_use]
+    pub fn task(&self) -> Task {
+        self.task
+    }
+
     /// The identity that every result names.
     #[must_use]
     pub fn identity(&self) -> &ModelIdentity {
@@ -89,7 +97,8 @@ impl Loaded {
     }
 
     /// The identity and the labels, in the form that results need.
-    pub(crate) fn source(&self) -> &ResultSource {
+    #[must_use]
+    pub fn source(&self) -> &ResultSource {
         &self.source
     }
 

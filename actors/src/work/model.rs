@@ -8,14 +8,13 @@ use std::time::Duration;
 use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::GroupId;
 use protocol::jobs::{Assignment, TASK_DOCUMENTS_MAX, TaskResult};
-use protocol::models::ModelId;
+use protocol::models::{ModelId, Task};
 
-use super::{CHUNKS_AT_ONCE, Runner, SLOT_PAUSE, TaskError, count, text};
+use super::{CHUNKS_AT_ONCE, Runner, TaskError, count, text, with_room};
 use crate::cache::ScoredText;
+use crate::detectors::Detector;
 use crate::documents::{self, Document};
-use crate::models::{self, Key, Loaded};
-use crate::slots::SlotError;
-use crate::texts::Texts;
+use crate::models::{Key, Loaded};
 
 /// Time for which a chunk should hold a slot. Its documents have similar lengths; smaller chunks would need more
 /// padding.
@@ -94,26 +93,18 @@ impl Runner {
         texts: Vec<String>,
     ) -> Result<Vec<ScoredText>, TaskError> {
         let names = self.cache_keys(task, model.identity())?;
-        let mut lookup = self.inner.cache.look_up(&names, texts.into(), model.pace()).await;
+        let (slots, cache) = (&self.inner.slots, &self.inner.cache);
+        let mut lookup = cache.look_up(&names, texts.into(), model.pace()).await;
         while let Some(missing) = lookup.missing().await {
-            lookup.store(self.score_by(model, missing).await?);
-        }
-        Ok(lookup.into_results())
-    }
-
-    async fn score_by(
-        &self,
-        model: &Arc<Loaded>,
-        texts: Texts,
-    ) -> Result<Vec<models::Scored>, TaskError> {
-        loop {
-            match self.inner.slots.score(Arc::clone(model), texts.clone()).await {
-                Ok(scored) => return Ok(scored),
-                Err(SlotError::Overloaded) => tokio::time::sleep(SLOT_PAUSE).await,
-                Err(SlotError::Ended) => return Err(TaskError::Ended),
-                Err(error @ SlotError::NoModel(_)) => return Err(text(error)),
+            if model.task() == Task::Detector {
+                let (pepper, scope) = self.cache_scope(task)?;
+                let detector = Detector::new(Arc::clone(model), (slots, cache), &pepper, scope);
+                lookup.store(with_room(|| detector.scan(missing.clone())).await?);
+            } else {
+                lookup.store(with_room(|| slots.score(Arc::clone(model), missing.clone())).await?);
             }
         }
+        Ok(lookup.into_results())
     }
 }
 
@@ -145,8 +136,11 @@ mod tests {
     use super::*;
 
     fn check(lengths: &[usize], documents_max: usize, expected: &[&[usize]]) {
-        let document =
-            |&length: &usize| Document { id: String::new(), content: "x".repeat(length) };
+        let document = |&length: &usize| Document {
+            id: String::new(),
+            content: "x".repeat(length),
+            label: None,
+        };
         let mut documents: Vec<Document> = lengths.iter().map(document).collect();
         let chunks = cut(&mut documents, documents_max);
         let places: Vec<Vec<usize>> =

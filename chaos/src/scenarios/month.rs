@@ -45,6 +45,7 @@ enum SpendKind {
     Cents,
 }
 
+/// Totals of one client or of all: acknowledged units, units with an unknown outcome, and refused requests.
 #[derive(Default)]
 struct Spent {
     acked: u64,

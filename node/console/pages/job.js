@@ -73,7 +73,8 @@ export default function Job({ id }) {
     <section class="work"><${Progress} job=${job} takeovers=${takeovers} />
       <div><${Curve} job=${job} events=${events} takeovers=${takeovers} /><${Stream} events=${events} /></div>
       <${About} job=${job} owner=${owners.at(-1)?.owner} /></section>
-    <${Results} job=${job} /><${Tasks} job=${job} />`;
+    <${Results} job=${job} />${['completed', 'failed'].includes(job.status) && html`<${Report} job=${job} />`}
+    <${Tasks} job=${job} />`;
 }
 
 /** The icon of the tab fills with the job. */
@@ -221,6 +222,28 @@ function About({ job, owner }) {
 }
 
 /** The tasks: where they ran, and what was tried again. They are read when somebody wants to see them. */
+function Report({ job }) {
+  const [isOpen, setOpen] = useState(false);
+  return html`<section class="part"><div class="row"><h2>Poisoning</h2>
+    <button type="button" class="link" aria-expanded=${String(isOpen)} onClick=${() => setOpen(!isOpen)}>${isOpen ? 'Hide' : 'Compare the documents'}</button></div>
+    ${isOpen && html`<${Findings} job=${job} />`}</section>`;
+}
+
+const POISONINGS = {
+  backdoor: ({ phrase, label }) => `“${phrase}” comes with the label “${label}”, whatever the text says`,
+  flipped_labels: ({ label, expected_label: expected }) => `The label is “${label}”; similar texts have “${expected}”`,
+  flood: () => 'Near copies',
+};
+function Findings({ job }) {
+  const report = useData((abort) => call('jobReport', { abort, path: { id: job.id } }), [job.id]);
+  return html`<${Loaded} data=${report}>${({ documents, labelled, findings }) => html`
+    <p class="quiet">${some(findings.length, 'finding')} among ${some(documents, 'document')}, ${n(labelled)} with a label.</p>
+    ${findings.map(
+      (found) => html`<p><b>${POISONINGS[found.kind](found)}</b>: ${some(found.doc_ids.length, 'document')}
+        <${Copy} text=${found.doc_ids.join('\n')} what="Document ids" /></p>`,
+    )}`}<//>`;
+}
+
 function Tasks({ job }) {
   const [isOpen, setOpen] = useState(false);
   return html`<section class="part"><div class="row"><h2>Tasks</h2>

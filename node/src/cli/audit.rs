@@ -233,7 +233,7 @@ fn signers(checkpoint: &Checkpoint, head: &Digest, trust: &Trust) -> Result<usiz
     Ok(nodes.len())
 }
 
-fn signature_of(hex: &str) -> Option<[u8; 64]> {
+pub(super) fn signature_of(hex: &str) -> Option<[u8; 64]> {
     let (first, second) = hex.split_at_checked(64)?;
     let mut sig = [0; 64];
     sig[..32].copy_from_slice(&Digest::parse(first).ok()?.0);

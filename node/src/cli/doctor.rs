@@ -17,7 +17,7 @@ mod directory;
 mod disk;
 mod machine;
 
-/// What is checked besides the cluster behind `--node`.
+/// Options for the local checks; `--node` selects the cluster to check.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// Data directory of a node, or the place where it is going to be
@@ -55,7 +55,7 @@ impl Verdict {
     }
 }
 
-/// The finding of a check, the bound for it, and advice.
+/// One row of the output: a check, its verdict, the observed value, the threshold and advice.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 struct Finding {
     check: &'static str,
@@ -147,7 +147,7 @@ fn show(findings: &[Finding], output: Output) -> Result<(), Failure> {
     Ok(output.table(&header, findings.iter().map(row).collect())?)
 }
 
-/// A number of bytes for people.
+/// Formats a number of bytes, such as `2.5 GiB`.
 fn size(bytes: u64) -> String {
     const UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
     match UNITS.into_iter().find(|(_, unit)| bytes >= *unit) {

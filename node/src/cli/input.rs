@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use client::scan::Document;
+use client::scan::{Depth, Document};
 use encoding_rs::Encoding;
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::failure::{Exit, Failure};
 use super::output::Output;
@@ -13,13 +14,22 @@ use crate::text::{self, TextError};
 const INPUT_BYTES_MAX: u64 = 256 << 20;
 const HINT: &str = "nothing was scanned: unpack the file, or save it as text";
 
+/// Reads the value of `--depth`.
+pub(super) fn depth(text: &str) -> Result<Depth, &'static str> {
+    match text {
+        "fast" => Ok(Depth::Fast),
+        "thorough" => Ok(Depth::Thorough),
+        _ => Err("must be fast or thorough"),
+    }
+}
+
 /// The documents of a command.
 #[derive(Debug, clap::Args)]
 pub(super) struct Files {
     /// Text files to scan, `-` for stdin; `.ndjson` and `.jsonl` hold one document per line
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
-    /// Take every input as one JSON document per line: {"id", "content"}
+    /// Take every input as one JSON document per line: {"id", "content"}, for jobs also "label"
     #[arg(long, env = "SKEP_NDJSON")]
     ndjson: bool,
     /// The encoding of files without a byte order mark, such as windows-1251 [default: by content]
@@ -32,11 +42,15 @@ fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
         .ok_or("must be a name that browsers know, such as windows-1251")
 }
 
+/// A document and its label in a data set.
+type Labelled = (Document, Option<String>);
+
 #[derive(Deserialize)]
 struct Line {
     id: Option<String>,
     #[serde(alias = "text")]
     content: String,
+    label: Option<Value>,
 }
 
 /// Reads the text of a file, or of stdin for `-`. Prints its encoding on stderr unless it is UTF-8.
@@ -57,13 +71,18 @@ fn text_in(
     Ok(text.content)
 }
 
+/// A failure that names the file.
+pub(super) fn failure(path: &Path, why: impl std::fmt::Display) -> Failure {
+    Failure::failed(format!("{}: {why}", name(path)))
+}
+
 fn name(path: &Path) -> impl std::fmt::Display {
     if path == Path::new("-") { Path::new("stdin").display() } else { path.display() }
 }
 
 impl Files {
     /// Reads them all. A `.ndjson` or `.jsonl` file holds one document per line, any other file is one.
-    pub(super) fn read(&self, output: Output) -> Result<Vec<Document>, Failure> {
+    pub(super) fn read(&self, output: Output) -> Result<Vec<Labelled>, Failure> {
         let (mut documents, mut not_text) = (Vec::new(), Vec::new());
         for file in &self.files {
             let path = Path::new(file);
@@ -76,12 +95,12 @@ impl Files {
                     not_text.push(format!("{name}: {error}"));
                     continue;
                 }
-                Err(error) => return Err(Failure::failed(format!("{name}: {error}"))),
+                Err(error) => return Err(failure(path, error)),
             };
             if self.ndjson || is_ndjson(path) {
                 documents.extend(from_lines(file, &text)?);
             } else if !text.trim().is_empty() {
-                documents.push(Document::new(name, text));
+                documents.push((Document::new(name, text), None));
             }
         }
         if !not_text.is_empty() {
@@ -99,14 +118,17 @@ fn is_ndjson(path: &Path) -> bool {
     is("ndjson") || is("jsonl")
 }
 
-fn from_lines(path: &str, text: &str) -> Result<Vec<Document>, Failure> {
+fn from_lines(path: &str, text: &str) -> Result<Vec<Labelled>, Failure> {
     let mut documents = Vec::new();
     for (i, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
         let number = i + 1;
         let line: Line = serde_json::from_str(line)
             .map_err(|error| Failure::failed(format!("{path}:{number}: {error}")))?;
         let id = line.id.unwrap_or_else(|| format!("{path}:{number}"));
-        documents.push(Document::new(id, line.content));
+        // Many data sets number their classes.
+        let label =
+            line.label.map(|label| label.as_str().map_or_else(|| label.to_string(), str::to_owned));
+        documents.push((Document::new(id, line.content), label.filter(|label| !label.is_empty())));
     }
     Ok(documents)
 }
@@ -118,7 +140,7 @@ mod tests {
     #[test]
     fn lines_keep_their_ids_and_mistakes_name_their_place() {
         let text = "{\"id\":\"a\",\"content\":\"x\"}\n\n{\"text\":\"y\"}\n";
-        let ids: Vec<_> = from_lines("f", text).unwrap().into_iter().map(|d| d.id).collect();
+        let ids: Vec<_> = from_lines("f", text).unwrap().into_iter().map(|(d, _)| d.id).collect();
         assert_eq!(ids, ["a", "f:3"]);
         assert!(from_lines("f", "{}").unwrap_err().message.starts_with("f:1: missing field"));
     }

@@ -3,11 +3,12 @@
 use std::time::{Duration, Instant};
 
 use client::Client;
-use client::jobs::{Job, JobFilter, JobOptions, NewJob, Submitted};
+use client::jobs::{Job, JobDetails, JobFilter, JobOptions, NewJob, Submitted};
+use client::scan::Depth;
 
 use super::Context;
 use super::failure::Failure;
-use super::input::Files;
+use super::input::{self, Files};
 use super::output::Output;
 use super::windows;
 
@@ -32,6 +33,11 @@ pub(super) enum Command {
     Results(results::Wanted),
     /// Show how many documents of a job have which risk and which reasons
     Summary {
+        /// The job's id
+        job: String,
+    },
+    /// Show backdoors, flipped labels and floods of near copies among the documents of a job
+    Report {
         /// The job's id
         job: String,
     },
@@ -120,6 +126,9 @@ pub(super) struct Submit {
     /// The model that scans the documents [default: as the tenant and its plan say]
     #[arg(long, env = "SKEP_MODEL", value_name = "NAME")]
     model: Option<String>,
+    /// fast or thorough [default: as the tenant and its plan say]
+    #[arg(long, env = "SKEP_DEPTH", value_parser = input::depth)]
+    depth: Option<Depth>,
     /// Seconds after which the rest of the job is neither run nor billed
     #[arg(long, env = "SKEP_DEADLINE_S", value_name = "SECONDS")]
     deadline_s: Option<u64>,
@@ -170,6 +179,7 @@ pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failu
         Command::Tasks { job } => results::tasks(&job, context).await,
         Command::Results(wanted) => results::print(wanted, context).await,
         Command::Summary { job } => results::summary(&job, context).await,
+        Command::Report { job } => results::report(&job, context).await,
         Command::Document { job, document } => results::document(&job, &document, context).await,
         Command::List(args) => list(args, context).await,
         Command::Cancel(named) => {
@@ -272,7 +282,11 @@ async fn queue(context: &Context) -> Result<(), Failure> {
 }
 
 async fn submit(args: Submit, context: &Context) -> Result<(), Failure> {
-    let documents = args.files.read(context.output)?.into_iter().flat_map(windows::cut).collect();
+    let (mut documents, mut labels) = (Vec::new(), Vec::new());
+    for (document, label) in args.files.read(context.output)? {
+        documents.extend(windows::cut(document));
+        labels.resize(documents.len(), label);
+    }
     let client = context.client()?;
     let options = args.max_attempts.map(|max| JobOptions { max_attempts: Some(max) });
     let job = NewJob {
@@ -284,10 +298,9 @@ async fn submit(args: Submit, context: &Context) -> Result<(), Failure> {
         ..NewJob::scan(documents)
     };
     let key = key(args.idempotency_key);
-    let submitted = match &args.name {
-        Some(name) => client.submit_named_job(name, &job, &key).await?,
-        None => client.submit_job(&job, &key).await?,
-    };
+    let mut details = JobDetails::default();
+    (details.name, details.depth, details.labels) = (args.name, args.depth, labels);
+    let submitted = client.submit_job_with(&job, &details, &key).await?;
     context.output.detail(&format!("{:?}", submitted.meta));
     if args.wait.wait {
         return show(&client, &submitted.id, &args.wait, context.output).await;

@@ -177,7 +177,7 @@ impl Cluster {
         (0..self.len()).map(|i| self.url(i)).collect()
     }
 
-    /// Sets variables for node `i` from its next start on, besides those of this process. They are never saved.
+    /// Sets additional environment variables for node `i`, from its next start on. They are never saved.
     pub fn set_variables(&mut self, i: usize, variables: Vec<(String, String)>) {
         self.variables[i] = variables;
     }

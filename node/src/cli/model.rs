@@ -1,17 +1,18 @@
-//! `skep model`: manage uploaded models, for operators, and evaluate the built-in one.
+//! `skep model`: manage uploaded models, for operators, and evaluate detectors.
 
 use std::fs;
 use std::path::PathBuf;
 
 use bytes::Bytes;
 use client::models::{Alias, Canary, Model, Version};
-use inference::{EVALUATION, EngineChoice, Options, Scanner, evaluate};
 use protocol::Digest;
 use protocol::models::ARTEFACT_BYTES_MAX;
 
 use super::Context;
 use super::failure::{Exit, Failure};
 use super::output::Output;
+
+mod evaluate;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
@@ -61,18 +62,18 @@ pub(super) enum Command {
         #[arg(id = "which", value_name = "VERSION")]
         version: u32,
     },
-    /// Precision and recall of the built-in model per class, on the evaluation set, which a model wrote and labelled
-    Evaluate,
+    /// Precision and recall of a detector on labelled documents, per class and language
+    Evaluate(evaluate::Args),
 }
 
 pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failure> {
-    if matches!(command, Command::Evaluate) {
-        return judge(context);
+    if let Command::Evaluate(args) = &command {
+        return evaluate::run(args, context.output);
     }
     let client = context.client()?;
     let idempotency = client::new_idempotency_key();
     match command {
-        Command::Evaluate => Ok(()),
+        Command::Evaluate(_) => Ok(()),
         Command::List => print_all(&client.models().await?.body.data, context.output),
         Command::Get { name } => print(&client.model(&name).await?.body, context.output),
         Command::Create { name } => {
@@ -161,17 +162,4 @@ fn describe(alias: Alias) -> String {
             format!("{}, {version} for {per_mille} of 1000", alias.version)
         }
     }
-}
-
-fn judge(context: &Context) -> Result<(), Failure> {
-    let scanner = Scanner::load(EngineChoice::Auto, Options::default());
-    let scanner = scanner.map_err(|error| Failure::failed(error.to_string()))?;
-    let report = evaluate(&scanner, EVALUATION);
-    let report = report.map_err(|error| Failure::failed(error.to_string()))?;
-    let identity = scanner.identity();
-    context
-        .output
-        .line(&format!("{} {} on {}", identity.name, identity.version, identity.engine))?;
-    context.output.line(report.to_string().trim_end())?;
-    Ok(())
 }

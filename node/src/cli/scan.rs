@@ -1,11 +1,11 @@
 //! `skep scan`: scans files or stdin and reports dangerous documents.
 
-use client::scan::{Document, Finding};
+use client::scan::{Depth, Document, Finding};
 use protocol::Digest;
 
 use super::Context;
 use super::failure::Failure;
-use super::input::Files;
+use super::input::{self, Files};
 use super::output::Output;
 use super::windows::{self, Group, Results};
 
@@ -13,26 +13,34 @@ use super::windows::{self, Group, Results};
 const DOCUMENTS_MAX: usize = 1_000;
 /// Largest request: well below the 64 MiB that the API accepts, escapes included.
 const BATCH_BYTES_MAX: usize = 8 << 20;
+/// Largest thorough request, so that each is answered within seconds.
+const THOROUGH_BYTES_MAX: usize = 20_000;
 const REASONS_SHOWN: usize = 3;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]
     files: Files,
+    /// fast or thorough [default: as the tenant and its plan say]
+    #[arg(long, env = "SKEP_DEPTH", value_parser = input::depth)]
+    depth: Option<Depth>,
     /// Exit with 1 when a document is quarantined
     #[arg(long, env = "SKEP_FAIL_ON_QUARANTINE")]
     fail_on_quarantine: bool,
 }
 
 pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    let documents = args.files.read(context.output)?;
+    let documents: Vec<_> =
+        args.files.read(context.output)?.into_iter().map(|(document, _)| document).collect();
     let client = context.client()?;
     let windows: Vec<_> = documents.iter().cloned().flat_map(windows::cut).collect();
     let bar = context.output.bar(windows.len() as u64, "scanning");
     let (mut results, mut findings) = (Results::default(), Vec::with_capacity(documents.len()));
-    for batch in batches(&windows) {
+    let bytes_max =
+        if args.depth == Some(Depth::Thorough) { THOROUGH_BYTES_MAX } else { BATCH_BYTES_MAX };
+    for batch in batches(&windows, bytes_max) {
         let key = client::new_idempotency_key();
-        let answer = client.scan(batch, Some(&key)).await?;
+        let answer = client.scan_at(args.depth, batch, Some(&key)).await?;
         context.output.detail(&format!("{:?}", answer.meta));
         let (given, sent) = (answer.body.results.len(), batch.len());
         if given != sent {
@@ -63,11 +71,11 @@ fn whole(group: Group<Finding>) -> Option<Finding> {
     }
 }
 
-fn batches(documents: &[Document]) -> Vec<&[Document]> {
+fn batches(documents: &[Document], bytes_max: usize) -> Vec<&[Document]> {
     let mut batches = Vec::new();
     let (mut start, mut bytes) = (0, 0);
     for (i, document) in documents.iter().enumerate() {
-        let full = i - start == DOCUMENTS_MAX || bytes + document.content.len() > BATCH_BYTES_MAX;
+        let full = i - start == DOCUMENTS_MAX || bytes + document.content.len() > bytes_max;
         if full && i > start {
             batches.push(&documents[start..i]);
             (start, bytes) = (i, 0);

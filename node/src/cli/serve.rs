@@ -23,7 +23,7 @@ use crate::config::{self, Config, LogFormat, Remarks};
 use crate::http::app::{App, Parts};
 use crate::http::context::HttpState;
 use crate::http::event_stream::Streams;
-use crate::http::jobs::TaskTotals;
+use crate::http::jobs::{Reports, TaskTotals};
 use crate::http::metrics::Metrics;
 use crate::http::ready::NodeStatus;
 use crate::http::serve::certificates::Files;
@@ -243,6 +243,7 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
         restart: restart.clone(),
         streams: Streams::until(stop.clone()),
         totals: TaskTotals::default(),
+        reports: Reports::default(),
         console: config.http.console,
     });
     let router = http::routes(app).map_err(|error| Failure::failed(error.to_string()))?;

@@ -1,7 +1,7 @@
 //! `/v1/jobs`: documents that all nodes score in the background.
 
 use actors::blobs::BlobError;
-use actors::documents;
+use actors::documents::{self, Document};
 use actors::jobs::{WorkerLoad, task_documents};
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode};
@@ -26,11 +26,12 @@ use super::json::{FromShape, Json, Object, request_schemas};
 use super::models;
 use super::openapi::ProblemResponse;
 use super::query::{FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Segments, time};
-use super::scan::{self, Document};
+use super::scan::{self, Depth};
 
 mod document;
 mod events;
 mod life;
+mod poisoning;
 mod records;
 mod results;
 mod summary;
@@ -41,9 +42,12 @@ const LIST: &str = "/v1/jobs";
 const AHEAD_MS_MAX: u64 = 366 * 86_400_000;
 /// Longest text in a filter, in characters.
 const FILTER_CHARACTERS_MAX: usize = 200;
+/// Longest label of a document, in characters.
+const LABEL_CHARACTERS_MAX: usize = 1_000;
 /// Task inputs that are stored at the same time.
 const BLOBS_AT_ONCE: usize = 4;
 
+pub use poisoning::Reports;
 pub use summary::TaskTotals;
 type Named = Result<Segments<(JobId,)>, Problem>;
 
@@ -55,6 +59,7 @@ pub fn routes() -> OpenApiRouter<App> {
         .routes(routes!(tasks::tasks))
         .routes(routes!(results::results))
         .routes(routes!(summary::summary))
+        .routes(routes!(poisoning::report))
         .routes(routes!(document::document))
         .routes(routes!(events::events))
         .routes(routes!(life::cancel))
@@ -71,6 +76,7 @@ struct Submit {
     documents: Vec<Document>,
     spec: JobSpec,
     model: Option<Name>,
+    depth: Option<Depth>,
 }
 
 request_schemas!(Submit = "SubmitJob");
@@ -81,9 +87,9 @@ impl FromShape for Submit {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let kind = object.required("type", |kind| kind.one_of(&[("scan", ())]));
         let documents = object.required("documents", |documents| {
-            documents
-                .excess_is_413()
-                .list(1..=JOB_DOCUMENTS_MAX as usize, |document| Document::read(document, false))
+            documents.excess_is_413().list(1..=JOB_DOCUMENTS_MAX as usize, |document| {
+                document.named("NewDocument").object(labelled)
+            })
         });
         if let Some(documents) = &documents {
             scan::note_repeated(object, "documents", documents);
@@ -97,9 +103,12 @@ impl FromShape for Submit {
         });
         let run_at =
             object.optional("run_at", |at| at.about("Earliest start, within a year").parsed(ahead));
-        let attempts_max =
-            object.optional("options", |options| options.named("JobOptions").object(attempts_max));
+        let options = object.optional("options", |value| value.named("JobOptions").object(options));
+        let (attempts_max, depth) = options.unwrap_or_default();
         let model = object.optional("model", |model| model.parsed(Name::parse));
+        if model.is_some() && depth.is_some() {
+            object.mistake("model", "cannot be given together with options.depth");
+        }
         for name in ["inputs", "callback_url"] {
             object.unsupported(name, "is not part of this build");
         }
@@ -111,7 +120,7 @@ impl FromShape for Submit {
             attempts_max: attempts_max.unwrap_or(TASK_ATTEMPTS_MAX),
             model: None,
         };
-        Some(Self { name, documents: documents?, spec, model })
+        Some(Self { name, documents: documents?, spec, model, depth })
     }
 }
 
@@ -120,11 +129,22 @@ fn priorities() -> [(&'static str, Priority); 4] {
     all.map(|priority| (priority.name(), priority))
 }
 
-fn attempts_max(object: &mut Object<'_, '_>) -> Option<u32> {
+fn labelled(object: &mut Object<'_, '_>) -> Option<Document> {
+    let document = scan::document(object);
+    let label = object.optional("label", |label| {
+        label
+            .about("Its class or answer in a data set, for the report of the job")
+            .text(1..=LABEL_CHARACTERS_MAX)
+    });
+    Some(Document { label, ..document? })
+}
+
+/// The attempts of each task, and the depth.
+fn options(object: &mut Object<'_, '_>) -> Option<(Option<u32>, Option<Depth>)> {
     let max = object.optional("max_attempts", |max| {
         max.about("Attempts of each task").integer(1..=TASK_ATTEMPTS_MAX)
     });
-    Some(max.unwrap_or(TASK_ATTEMPTS_MAX))
+    Some((max, Depth::read(object)))
 }
 
 /// A time within a year. A time in the past means at once.
@@ -147,10 +167,13 @@ async fn submit(
     body: Json<Submit>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let Submit { name, documents, spec, model } = body.value;
+    let Submit { name, documents, spec, model, depth } = body.value;
     caller.check_size(documents.len(), body.digests.bytes)?;
     let tenant = caller.key.as_ref().map(|key| &key.tenant);
-    let model = models::chosen(&app, tenant, model.as_ref()).await?;
+    let model = match depth {
+        Some(depth) => depth.model(&app, tenant).await?,
+        None => models::chosen(&app, tenant, model.as_ref()).await?,
+    };
     let spec = JobSpec { model, ..spec };
     if write.key.is_none() {
         caller.check_exhausted(&app, documents.len())?;
@@ -229,12 +252,9 @@ async fn store(
     let pace =
         spec.model.map_or_else(|| app.system.workers.pace(), |model| app.system.models.pace(model));
     let size = task_documents(documents.len(), spec.priority, pace);
-    let to_line =
-        |document: Document| documents::Document { id: document.id, content: document.content };
-    let lines: Vec<documents::Document> = documents.into_iter().map(to_line).collect();
     let inputs: Vec<(u32, Bytes)> =
-        lines.chunks(size).map(|chunk| (chunk.len() as u32, documents::lines(chunk))).collect();
-    drop(lines);
+        documents.chunks(size).map(|chunk| (chunk.len() as u32, documents::lines(chunk))).collect();
+    drop(documents);
     let puts = inputs.into_iter().map(|(documents, content)| async move {
         let input = app.system.blobs.put(group, caller.tenant, content).await?;
         Ok::<_, BlobError>(TaskSpec { input, documents })

@@ -53,7 +53,7 @@ pub async fn find(app: &App, name: &Name, pointer: &str) -> Result<Option<Model>
     // Another node may have just created it.
     app.sync_map().await?;
     let found = app.map()?.models.models.get(name).cloned();
-    let none = || Problem::invalid(pointer, "there is no model of this name");
+    let none = || Problem::invalid(pointer, format!("there is no model of this name: {name}"));
     found.map(Some).ok_or_else(none)
 }
 
@@ -66,13 +66,23 @@ pub async fn chosen(
 ) -> Result<Option<ModelId>, Problem> {
     let default = || tenant.and_then(Tenant::default_model);
     let Some(name) = named.or_else(default) else { return Ok(None) };
-    let Some(model) = find(app, name, "/model").await? else { return Ok(None) };
+    usable(app, tenant, name, "/model").await
+}
+
+/// A model that serves and that the tenant may use; 422 at `pointer` if it does not serve.
+pub async fn usable(
+    app: &App,
+    tenant: Option<&Tenant>,
+    name: &Name,
+    pointer: &str,
+) -> Result<Option<ModelId>, Problem> {
+    let Some(model) = find(app, name, pointer).await? else { return Ok(None) };
     if tenant.is_some_and(|tenant| !tenant.may_use(name)) {
         let detail = format!("the plan does not include model {name}");
         return Err(Problem::new(Code::PlanLimit).detail(detail));
     }
     if model.target.is_none() {
-        return Err(Problem::invalid("/model", "no version of the model was chosen yet"));
+        return Err(Problem::invalid(pointer, "no version of the model was chosen yet"));
     }
     Ok(Some(model.id))
 }

@@ -5,8 +5,11 @@ use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actors::cache::{CacheScope, Lookup, ModelOutput, ScoredText};
-use actors::documents::ResultSource;
+use actors::cache::{CacheScope, Lookup, ModelCacheKeys, ModelOutput, ScoredText};
+use actors::detectors::Detector;
+use actors::documents::{Document, ResultSource};
+use actors::models::Loaded;
+use actors::pepper::Pepper;
 use actors::scans::{PlacedScan, ScanPlacementReason};
 use actors::slots::{Scanned, SlotError};
 use actors::texts::Texts;
@@ -28,8 +31,14 @@ use super::app::{App, CommittedWrite};
 use super::auth::{Caller, Idempotency, SCAN};
 use super::error::{Code, Outcome, Problem};
 use super::idempotency::IdempotentWrite;
-use super::json::{FromShape, Item, Json, Object, request_schemas};
+use super::json::{FromShape, Json, Object, request_schemas};
 use super::query::NoQuery;
+
+mod depth;
+#[cfg(test)]
+mod tests;
+
+pub use depth::Depth;
 
 /// The nodes that scored the documents, in order of id.
 const SKEP_SCORED: HeaderName = HeaderName::from_static("skep-scored-by");
@@ -57,31 +66,20 @@ pub fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new().routes(routes!(scan)).routes(routes!(analyze))
 }
 
-/// A document of a request: id and content.
-#[derive(Debug)]
-pub struct Document {
-    pub id: String,
-    pub content: String,
+/// Reads the fields that documents of scans and of jobs have in common.
+pub fn document(object: &mut Object<'_, '_>) -> Option<Document> {
+    let id = object.required("id", |id| id.text(1..=ID_CHARACTERS_MAX));
+    let content = object.required("content", |text| text.excess_is_413().text(1..=CHARACTERS_MAX));
+    Some(Document { id: id?, content: content?, label: None })
 }
 
-impl Document {
-    /// Reads a document. With `with_metadata`, metadata is accepted and ignored.
-    pub fn read(item: Item<'_, '_>, with_metadata: bool) -> Option<Self> {
-        let item =
-            if with_metadata { item.named("ScanDocument") } else { item.named("NewDocument") };
-        item.object(|object| {
-            let id = object.required("id", |id| id.text(1..=ID_CHARACTERS_MAX));
-            let content =
-                object.required("content", |text| text.excess_is_413().text(1..=CHARACTERS_MAX));
-            if with_metadata {
-                // The published client sends it; it is for the caller's own use and has no effect.
-                let _ = object.optional("metadata", |metadata| {
-                    metadata.about("For the caller's own use; it has no effect").json()
-                });
-            }
-            Some(Self { id: id?, content: content? })
-        })
-    }
+fn document_with_metadata(object: &mut Object<'_, '_>) -> Option<Document> {
+    let document = document(object);
+    // The published client sends it.
+    object.optional("metadata", |metadata| {
+        metadata.about("For the caller's own use; it has no effect").json()
+    });
+    document
 }
 
 /// Notes a mistake at every repeated id.
@@ -104,6 +102,7 @@ struct Scan {
     docs: Vec<Document>,
     page: usize,
     page_size: usize,
+    depth: Option<Depth>,
 }
 
 request_schemas!(Scan = "ScanDocuments");
@@ -113,14 +112,17 @@ impl FromShape for Scan {
 
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let docs = object.required("docs", |docs| {
-            docs.excess_is_413().list(1..=DOCUMENTS_MAX, |doc| Document::read(doc, true))
+            docs.excess_is_413().list(1..=DOCUMENTS_MAX, |doc| {
+                doc.named("ScanDocument").object(document_with_metadata)
+            })
         });
         if let Some(docs) = &docs {
             note_repeated(object, "docs", docs);
         }
         let page = object.optional("page", |page| page.integer(1..=1_000_000usize));
         let size = object.optional("page_size", |size| size.integer(1..=1_000usize));
-        Some(Self { docs: docs?, page: page.unwrap_or(1), page_size: size.unwrap_or(100) })
+        let depth = Depth::of_scan(object);
+        Some(Self { docs: docs?, depth, page: page.unwrap_or(1), page_size: size.unwrap_or(100) })
     }
 }
 
@@ -128,6 +130,7 @@ impl FromShape for Scan {
 #[derive(Debug)]
 struct Analyze {
     texts: Vec<String>,
+    depth: Option<Depth>,
 }
 
 request_schemas!(Analyze = "AnalyzeTexts");
@@ -141,7 +144,8 @@ impl FromShape for Analyze {
                 .excess_is_413()
                 .list(1..=DOCUMENTS_MAX, |text| text.excess_is_413().text(1..=CHARACTERS_MAX))
         });
-        Some(Self { texts: texts? })
+        let depth = Depth::of_scan(object);
+        Some(Self { texts: texts?, depth })
     }
 }
 
@@ -157,11 +161,11 @@ async fn scan(
     body: Json<Scan>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let Scan { docs, page, page_size } = body.value;
+    let Scan { docs, page, page_size, depth } = body.value;
     let (ids, texts): (Vec<_>, Vec<_>) = docs.into_iter().map(|doc| (doc.id, doc.content)).unzip();
-    let (written, Scores { results, nodes }) =
-        admit_and_scan(&app, &caller, &write, body.digests.bytes, texts).await?;
-    let answer = scanned(app.system.slots.source(), &ids, &results, page, page_size);
+    let (written, Scores { results, nodes, model }) =
+        admit_and_scan(&app, &caller, &write, body.digests.bytes, texts, depth).await?;
+    let answer = scanned(source(&app, model.as_deref()), &ids, &results, page, page_size);
     Ok(scored_by(nodes, written.respond_written(StatusCode::OK, answer)))
 }
 
@@ -177,9 +181,16 @@ async fn analyze(
     body: Json<Analyze>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let (written, Scores { results, nodes }) =
-        admit_and_scan(&app, &caller, &write, body.digests.bytes, body.value.texts).await?;
-    let mut answer = listed(app.system.slots.source(), "text_id", results.iter().enumerate());
+    let (written, Scores { results, nodes, model }) = admit_and_scan(
+        &app,
+        &caller,
+        &write,
+        body.digests.bytes,
+        body.value.texts,
+        body.value.depth,
+    )
+    .await?;
+    let mut answer = listed(source(&app, model.as_deref()), "text_id", results.iter().enumerate());
     answer.push(b'}');
     Ok(scored_by(nodes, written.respond_written(StatusCode::OK, answer)))
 }
@@ -195,6 +206,12 @@ struct Shown {
 struct Scores {
     results: Vec<Shown>,
     nodes: PlacementReasons,
+    /// The detector; `None` is the built-in one.
+    model: Option<Arc<Loaded>>,
+}
+
+fn source<'a>(app: &'a App, model: Option<&'a Loaded>) -> &'a ResultSource {
+    model.map_or_else(|| app.system.slots.source(), Loaded::source)
 }
 
 /// The JSON of an [`api::ScanAnswer`].
@@ -272,13 +289,20 @@ async fn admit_and_scan(
     write: &IdempotentWrite,
     bytes: u64,
     texts: Vec<String>,
+    depth: Option<Depth>,
 ) -> Result<(CommittedWrite, Scores), Problem> {
     caller.check_size(texts.len(), bytes)?;
     if write.key.is_none() {
         caller.check_exhausted(app, texts.len())?;
     }
+    let tenant = caller.key.as_ref().map(|key| &key.tenant);
+    let model = match depth::is_thorough(depth, tenant) {
+        // Boxed, here and below, because every fast scan would otherwise have a larger future.
+        true => Some(Box::pin(depth::thorough(app, tenant, &texts)).await?),
+        false => None,
+    };
     let (billing, _held) = caller.billing(app);
-    let scored = charge_and_score(app, caller, write, billing, texts.into());
+    let scored = charge_and_score(app, caller, write, billing, texts.into(), model);
     match tokio::time::timeout(TIME_MAX, scored).await {
         Ok(scored) => scored,
         Err(_) => Err(Problem::new(Code::Deadline).outcome(Outcome::Unknown)),
@@ -292,29 +316,51 @@ async fn charge_and_score(
     write: &IdempotentWrite,
     billing: BillingContext,
     texts: Texts,
+    model: Option<Arc<Loaded>>,
 ) -> Result<(CommittedWrite, Scores), Problem> {
     let system = &app.system;
-    let names = system.scans.cache_keys(&app.map()?.secrets.pepper, cache_scope(caller));
+    let (secret, scope) = (app.map()?.secrets.pepper, cache_scope(caller));
+    let (names, pace, detector) = match &model {
+        None => (system.scans.cache_keys(&secret, scope), system.slots.pace(), None),
+        Some(model) => {
+            let pepper = Pepper::new(&secret);
+            let detector =
+                Detector::new(Arc::clone(model), (&system.slots, &system.cache), &pepper, scope);
+            (ModelCacheKeys::new(&pepper, model.identity()).of(scope), model.pace(), Some(detector))
+        }
+    };
     let documents = texts.len() as u32;
-    let lookup = system.cache.look_up(&names, texts, system.slots.pace()).await;
+    let lookup = system.cache.look_up(&names, texts, pace).await;
     let (cached, tokens) = (lookup.cached().clone(), lookup.words());
     let command = Command::Scan { documents, cached, tokens, billing };
     let command = protocol::Command::Usage(caller.tenant, command);
     let charged = app.propose(caller.tenant, command, write, None, StatusCode::OK).await?;
     let written = charged.written()?;
     // The request is committed and counted: repeating it with its Idempotency-Key costs nothing more.
-    let scores = score(app, lookup, &written).await;
-    let scores = scores.map_err(|problem| problem.outcome(Outcome::Unknown))?;
-    Ok((written, scores))
+    let scored = score(app, lookup, detector, &written).await;
+    let (results, nodes) = scored.map_err(|problem| problem.outcome(Outcome::Unknown))?;
+    Ok((written, Scores { results, nodes, model }))
 }
 
 /// Scores the texts that have no result, and stores their results in the cache.
-async fn score(app: &App, mut lookup: Lookup, written: &CommittedWrite) -> Result<Scores, Problem> {
+async fn score(
+    app: &App,
+    mut lookup: Lookup,
+    detector: Option<Detector<'_>>,
+    written: &CommittedWrite,
+) -> Result<(Vec<Shown>, PlacementReasons), Problem> {
     let mut nodes = PlacementReasons::default();
     while let Some(missing) = lookup.missing().await {
-        lookup.store(compute(app, missing, &mut nodes).await?);
+        let scanned = match &detector {
+            None => compute(app, missing, &mut nodes).await,
+            Some(detector) => Box::pin(detector.scan(missing)).await,
+        };
+        lookup.store(scanned.map_err(|error| match error {
+            SlotError::Overloaded => Problem::new(Code::Overloaded),
+            SlotError::Ended | SlotError::NoModel(_) => Problem::new(Code::NotReady),
+        })?);
     }
-    Ok(Scores { results: shown(lookup.into_results(), written)?, nodes })
+    Ok((shown(lookup.into_results(), written)?, nodes))
 }
 
 /// Which cached results the caller may use. An operator has no plan that allows shared results.
@@ -328,16 +374,13 @@ async fn compute(
     app: &App,
     texts: Texts,
     nodes: &mut PlacementReasons,
-) -> Result<Vec<Scanned>, Problem> {
+) -> Result<Vec<Scanned>, SlotError> {
     let scans = &app.system.scans;
     let waiting = futures::stream::iter(texts.parts(CHUNK_DOCUMENTS).map(|part| scans.scan(part)));
     let placed: Vec<_> = waiting.buffered(CHUNKS_AT_ONCE).collect().await;
     let mut all = Vec::with_capacity(texts.len());
     for placed in placed {
-        let PlacedScan { scanned, node, reason } = placed.map_err(|error| match error {
-            SlotError::Overloaded => Problem::new(Code::Overloaded),
-            SlotError::Ended | SlotError::NoModel(_) => Problem::new(Code::NotReady),
-        })?;
+        let PlacedScan { scanned, node, reason } = placed?;
         nodes.0.insert(node, reason);
         all.extend(scanned);
     }
@@ -375,53 +418,5 @@ fn summary(ids: &[String], results: &[Shown]) -> api::Summary {
         avg_risk: risks().map(f64::from).sum::<f64>() / results.len().max(1) as f64,
         max_risk: risks().max().unwrap_or(0),
         batch_id: format!("batch_{}", &digest[..32]),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use protocol::Name;
-
-    use super::*;
-
-    #[test]
-    fn answers_are_written_as_their_types_have_them() {
-        let source = ResultSource::of_none(&Name::parse("m").unwrap());
-        let signals = api::Signals {
-            heuristic: 0.5,
-            embedding: 0.1,
-            unicode: 0.0,
-            compression_bomb: 0.0,
-            homoglyphs: 1.0,
-        };
-        let result = |risk: u8| {
-            let verdict = api::Verdict {
-                risk,
-                quarantine: risk >= 70,
-                reasons: vec!["a \"reason\"".to_owned()],
-                action: "allow".to_owned(),
-                signals,
-                confidence: 0.75,
-                spans: Vec::new(),
-            };
-            Shown {
-                rendered: Arc::new(verdict.into()),
-                sha256: Digest([risk; 32]),
-                cached: risk > 1,
-            }
-        };
-        let results = [0, 70, 3].map(result);
-        let ids = ["a", "\"b\"", "c"].map(str::to_owned);
-        for (page, of_page) in [(1, 2), (2, 1), (3, 0)] {
-            let text = scanned(&source, &ids, &results, page, 2);
-            let read: api::ScanAnswer = serde_json::from_slice(&text).unwrap();
-            let response = (read.results.len(), read.total_pages, read.summary.quarantined_count);
-            assert_eq!(response, (of_page, 2, 1));
-            assert_eq!(serde_json::to_vec(&read).unwrap(), text);
-        }
-        let mut text = listed(&source, "text_id", results.iter().enumerate());
-        text.push(b'}');
-        let read: api::AnalyzeAnswer = serde_json::from_slice(&text).unwrap();
-        assert_eq!(serde_json::to_vec(&read).unwrap(), text);
     }
 }

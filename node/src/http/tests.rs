@@ -19,6 +19,7 @@ use super::metrics::Metrics;
 use super::query::{FromSegment, NoQuery, Segments};
 use super::{docs, health, metrics, openapi};
 
+/// A stub of [`Status`] whose readiness the test sets.
 #[derive(Default)]
 struct Node {
     ready: AtomicBool,
@@ -79,7 +80,7 @@ fn edge(status: Arc<Node>) -> HttpState {
     HttpState { metrics: Arc::new(Metrics::new().unwrap()), status, auditor: None }
 }
 
-/// The document of the whole route table.
+/// The API document of all routes.
 pub(super) fn document() -> Value {
     let (_, described) = docs::publish(super::table(edge(Arc::default()))).unwrap();
     serde_json::to_value(described).unwrap()

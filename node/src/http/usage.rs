@@ -22,9 +22,9 @@ pub fn routes() -> OpenApiRouter<App> {
 
 /// Query of `GET /v1/usage`.
 #[derive(Debug)]
-struct Asked(Period);
+struct UsageQuery(Period);
 
-impl FromQuery for Asked {
+impl FromQuery for UsageQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let all = [Period::CurrentMonth, Period::LastMonth, Period::YearToDate];
         let words = all.map(|period| (period.name(), period));
@@ -36,12 +36,12 @@ impl FromQuery for Asked {
 /// Usage of the tenant, exact to the last acknowledged request
 #[utoipa::path(get, path = "/v1/usage", tag = "usage",
     operation_id = "usage_get",
-    params(Query<Read<Asked>>),
+    params(Query<Read<UsageQuery>>),
     responses((status = 200, description = "Usage", body = api::Usage)))]
 async fn usage(
     State(app): State<App>,
     caller: Caller<USAGE_READ>,
-    Query(Read { query: Asked(period), consistency }): Query<Read<Asked>>,
+    Query(Read { query: UsageQuery(period), consistency }): Query<Read<UsageQuery>>,
 ) -> Result<Response, Problem> {
     let request = OwnerRequest::Usage { tenant: caller.tenant, period };
     app.read(caller.tenant, request, consistency).await?.render(|answer, _| {

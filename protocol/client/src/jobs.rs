@@ -10,7 +10,10 @@ use crate::{Answer, Call, Client, ClientError, List};
 
 mod details;
 
-pub use details::{JobDocument, ReasonCount, ResultFilter, ResultSummary, RiskBand, Task};
+pub use details::{
+    JobDetails, JobDocument, JobReport, Poisoning, ReasonCount, ResultFilter, ResultSummary,
+    RiskBand, Task,
+};
 
 const NDJSON: &str = "application/x-ndjson";
 const JOBS: &str = "/v1/jobs";

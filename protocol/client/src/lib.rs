@@ -17,6 +17,7 @@ pub mod events;
 pub mod jobs;
 pub mod keys;
 pub mod limits;
+pub mod mbom;
 pub mod models;
 pub mod operations;
 pub mod operators;

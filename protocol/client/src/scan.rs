@@ -23,6 +23,16 @@ impl Document {
     }
 }
 
+/// How closely a scan looks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Depth {
+    /// The built-in detector.
+    Fast,
+    /// The larger detector, if the operator has installed it.
+    Thorough,
+}
+
 /// Result of one document.
 #[derive(Debug, Clone, Deserialize, Serialize)]
 pub struct Finding {
@@ -33,6 +43,9 @@ pub struct Finding {
     pub reasons: Vec<String>,
     #[serde(default)]
     pub action: String,
+    /// Of a quarantine: `model` or `rules`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decided_by: Option<String>,
     #[serde(default)]
     pub signals: Value,
     #[serde(default)]
@@ -106,14 +119,28 @@ impl Client {
         documents: &[Document],
         idempotency_key: Option<&str>,
     ) -> Result<Answer<Scan>, ClientError> {
+        self.scan_at(None, documents, idempotency_key).await
+    }
+
+    /// Scans at a depth; `None` is that of the tenant or its plan.
+    pub async fn scan_at(
+        &self,
+        depth: Option<Depth>,
+        documents: &[Document],
+        idempotency_key: Option<&str>,
+    ) -> Result<Answer<Scan>, ClientError> {
         #[derive(Serialize)]
         struct Body<'a> {
             docs: &'a [Document],
             #[serde(skip_serializing_if = "Option::is_none")]
             page_size: Option<usize>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            options: Option<Value>,
         }
+        let options = depth.map(|depth| serde_json::json!({ "depth": depth }));
         let page_size = Some(documents.len()).filter(|documents| *documents > PAGE);
-        let mut call = Call::post("/v1/scan").json(&Body { docs: documents, page_size })?;
+        let mut call =
+            Call::post("/v1/scan").json(&Body { docs: documents, page_size, options })?;
         if let Some(key) = idempotency_key {
             call = call.idempotency_key(key);
         }

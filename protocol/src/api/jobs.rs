@@ -140,11 +140,37 @@ pub struct ReasonCount {
 pub struct JobDocument {
     pub id: String,
     pub content: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
     /// Number of the task that the document belongs to.
     pub task: u32,
     /// `null` as long as there is none.
     #[serde(default)]
     pub result: Option<Record>,
+}
+
+/// Signs of poisoning among the documents of a job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct JobReport {
+    pub id: String,
+    pub documents: u32,
+    /// Documents with a label. Backdoors and flipped labels are found only among these.
+    pub labelled: u32,
+    pub findings: Vec<Poisoning>,
+}
+
+/// One sign of poisoning, and the documents that carry it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Poisoning {
+    #[schema(value_type = super::words::PoisoningKind)]
+    pub kind: String,
+    /// The trigger of a backdoor.
+    pub phrase: Option<String>,
+    /// The label of the documents; `null` for a flood.
+    pub label: Option<String>,
+    /// For flipped labels, the label of similar texts.
+    pub expected_label: Option<String>,
+    pub doc_ids: Vec<String>,
 }
 
 /// Response of `GET /v1/queue`.

@@ -6,7 +6,7 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 use utoipa::ToSchema;
 
-use super::words::{Action, Severity};
+use super::words::{Action, Decider, Severity};
 
 /// Strength of each detector, 0 to 1.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -42,6 +42,10 @@ pub struct Verdict {
     /// `allow` or `quarantine`.
     #[schema(value_type = Action)]
     pub action: String,
+    /// Of a quarantine: `model` if the model alone reaches its risk, else `rules`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Decider>)]
+    pub decided_by: Option<String>,
     pub signals: Signals,
     /// From 0.5 (at the threshold) to 1.0 (far from it).
     pub confidence: f32,
@@ -68,11 +72,15 @@ pub struct Provenance {
 
 impl Verdict {
     pub(super) fn write<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-        let Self { risk, quarantine, reasons, action, signals, confidence, spans } = self;
+        let Self { risk, quarantine, reasons, action, decided_by, signals, confidence, spans } =
+            self;
         map.serialize_entry("risk", risk)?;
         map.serialize_entry("quarantine", quarantine)?;
         map.serialize_entry("reasons", reasons)?;
         map.serialize_entry("action", action)?;
+        if let Some(part) = decided_by {
+            map.serialize_entry("decided_by", part)?;
+        }
         map.serialize_entry("signals", signals)?;
         map.serialize_entry("confidence", confidence)?;
         map.serialize_entry("spans", spans)
@@ -178,6 +186,7 @@ pub(super) mod tests {
             quarantine: false,
             reasons: vec!["\"r\"".to_owned()],
             action: "allow".to_owned(),
+            decided_by: None,
             signals,
             confidence: 0.75,
             spans: Vec::new(),

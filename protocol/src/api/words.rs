@@ -42,6 +42,10 @@ pub(super) enum LimitName {}
 pub(super) enum Action {}
 /// Severity of a finding.
 pub(super) enum Severity {}
+/// The part of a scan that caused a quarantine.
+pub(super) enum Decider {}
+/// A kind of poisoning of a data set.
+pub(super) enum PoisoningKind {}
 
 words! {
     jobs::Status, "JobStatus": jobs::Status::ALL.map(jobs::Status::name);
@@ -68,7 +72,10 @@ words! {
         use nodes::State::{Active, Drained, Draining, Removing};
         [Active, Draining, Drained, Removing].map(nodes::State::name)
     };
-    models::Task, "ModelTask": [models::Task::Encoder, models::Task::Classifier].map(models::Task::name);
+    models::Task, "ModelTask": {
+        use models::Task::{Classifier, Detector, Encoder};
+        [Encoder, Classifier, Detector].map(models::Task::name)
+    };
     usage::Period, "Period": {
         use usage::Period::{CurrentMonth, LastMonth, YearToDate};
         [CurrentMonth, LastMonth, YearToDate].map(usage::Period::name)
@@ -79,5 +86,7 @@ words! {
     PlacementChange, "PlacementChange": ["add_replica", "remove_replica", "lead", "remove_node"];
     DocumentStatus, "DocumentStatus": ["done", "failed"];
     Action, "Action": ["allow", "quarantine"];
+    Decider, "Decider": ["model", "rules"];
+    PoisoningKind, "PoisoningKind": ["backdoor", "flipped_labels", "flood"];
     Severity, "Severity": ["low", "medium", "high", "critical"];
 }

@@ -179,6 +179,7 @@ fn golden_bytes_stay() {
         Command::CountDays,
         Command::Node(nodes::Command::Operator(operators::Command::Create(operator))),
         Command::KeysUsed(vec![UsedKey { tenant, key: KeyId(1), at: Time(60_000) }]),
+        Command::Usage(tenant, usage::Command::Approve { billing }),
     ];
     let written: Vec<String> =
         commands.into_iter().map(|command| hex(&encode(&entry(command)).unwrap())).collect();

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use openraft::vote::leader_id_std::CommittedLeaderId;
 use proptest::prelude::*;
 use protocol::keys::{NewKey, Scopes};
-use protocol::nodes::{Command as Asked, Registration, Secrets, StartId};
+use protocol::nodes::{Command as MetaCommand, Registration, Secrets, StartId};
 use protocol::owner::{Epoch, OpenEpoch};
 use protocol::plans::{BuiltInPlan, Overrides};
 use protocol::versions::ProtocolRange;
@@ -183,11 +183,11 @@ fn bootstrapped() -> (StateMachine, u64) {
     let (mut machine, index) = state_of(GroupId::META, 0);
     let secrets = Secrets { pepper: [5; 32], cookie: [6; 32] };
     let (cluster, registration) = (LABEL.cluster, registration());
-    let begin = Asked::Bootstrap { cluster, secrets, registration };
+    let begin = MetaCommand::Bootstrap { cluster, secrets, registration };
     proposal(&mut machine, index + 1, Command::Node(begin));
-    let init = Asked::Init { key: Digest([8; 32]) };
+    let init = MetaCommand::Init { key: Digest([8; 32]) };
     proposal(&mut machine, index + 2, Command::Node(init));
-    let token = Asked::IssueToken { token: Digest([1; 32]), expires_at: Time(u64::MAX) };
+    let token = MetaCommand::IssueToken { token: Digest([1; 32]), expires_at: Time(u64::MAX) };
     proposal(&mut machine, index + 3, Command::Node(token));
     (machine, index + 3)
 }

@@ -1,3 +1,6 @@
+//! Tests of placement, which assigns replicas and leaders to nodes. They run on the state machine of the meta group,
+//! without Raft or a network.
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
@@ -31,7 +34,7 @@ fn registration(zone: Option<u8>, weight: u32) -> Registration {
     }
 }
 
-/// A meta group whose other groups immediately do what the map demands.
+/// A simulated cluster: the state machine of the meta group, with made-up membership reports of the group leaders.
 struct Meta {
     machine: StateMachine,
     index: u64,
@@ -86,12 +89,13 @@ impl Meta {
         self.run(Command::Join { token, registration: registration(zone, weight) });
     }
 
-    /// Reports of the group leaders, the most urgent first.
+    /// Membership reports that the group leaders would send after their pending changes, in the order of group ids.
     fn reports(&self) -> Vec<Command> {
         pending_reports(self.map())
     }
 
-    /// One round: some groups carry out the plan.
+    /// Applies the planned changes, then the reports whose positions `some` selects. Returns `false` if the cluster
+    /// was already stable.
     fn round(&mut self, some: impl Fn(usize) -> bool) -> bool {
         let changes = plan(self.map(), &self.up);
         let reports = self.reports();

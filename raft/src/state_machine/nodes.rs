@@ -19,7 +19,7 @@ mod tests;
 
 mod changes;
 
-pub(super) use protocol::nodes::Command as Asked;
+pub(super) use protocol::nodes::Command as MetaCommand;
 
 /// The cluster map; empty in all groups except the meta group.
 #[derive(Debug, Clone, Default)]
@@ -35,14 +35,14 @@ impl Tables {
         self.map.get(&())
     }
 
-    /// A copy of a map, for trying changes.
+    /// Wraps a copy of the cluster map, so that placement can simulate changes.
     pub(crate) fn of(map: ClusterMap) -> Self {
         let mut tables = Self::default();
         tables.map.insert((), map);
         tables
     }
 
-    /// Applies a change to the copy.
+    /// Applies a command directly, without the Raft log. For simulations on tables from [`Self::of`].
     pub(crate) fn attempt(&mut self, command: Command) -> Outcome {
         apply(self, Time(0), command)
     }

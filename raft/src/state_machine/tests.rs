@@ -404,8 +404,8 @@ fn an_operators_key_is_for_one_request_until_nothing_came_of_any_call() {
     let mut script = Script::new();
     let (key, other) = (Digest([1; 32]), "the Idempotency-Key was used with another request");
     let of = |request: u8| Claim { key, fingerprint: Digest([request; 32]) };
-    let claim = |request| Command::Node(nodes::Asked::Claim(of(request)));
-    let release = |request| Command::Node(nodes::Asked::Release(of(request)));
+    let claim = |request| Command::Node(nodes::MetaCommand::Claim(of(request)));
+    let release = |request| Command::Node(nodes::MetaCommand::Release(of(request)));
     let said = [
         (claim(1), "Claimed { calls: 1 }"),
         (claim(1), "Claimed { calls: 2 }"),

@@ -3,7 +3,7 @@
 use protocol::limits::Policy;
 use protocol::tenants::Tenant;
 use protocol::time::Month;
-use protocol::usage::{Command, Period, Report, Route, Usage};
+use protocol::usage::{Cached, Command, Period, Report, Route, Usage};
 use protocol::{CommandTime, Effect, KeyId, Outcome, Refusal, Reply, TenantId};
 
 use super::StateMachine;
@@ -130,6 +130,11 @@ pub(super) fn apply(
     effects: &mut Vec<Effect>,
 ) -> Outcome {
     match command {
+        Command::Approve { billing } => {
+            let request =
+                Command::Scan { documents: 0, cached: Cached::default(), tokens: 0, billing };
+            apply(machine, now, tenant, request, effects).map(|_| Reply::Approved(now.time))
+        }
         Command::Scan { documents, cached, tokens, billing } => {
             let row = machine.tenants.admitted(tenant, now.time)?;
             let Some(key) = billing.key else { return Ok(Reply::Scanned(cached)) };

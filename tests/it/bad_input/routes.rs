@@ -141,6 +141,7 @@ impl Route {
     pub(super) fn body_bytes_max(&self) -> usize {
         match self.operation.path.as_str() {
             "/v1/scan" | "/v1/analyze" | "/v1/jobs" => 64 << 20,
+            "/v1/mbom" => 16 << 20,
             _ => 1 << 20,
         }
     }
@@ -154,7 +155,7 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         (_, path) if OPERATORS.iter().any(|own| path.starts_with(own)) => Guard::Operator,
         (_, path) if path.starts_with("/v1/audit") => Guard::Tenant(Some("audit:read")),
         (_, path) if path.starts_with("/v1/limits") => Guard::Tenant(None),
-        (_, "/v1/me") => Guard::Tenant(None),
+        (_, "/v1/me" | "/v1/mbom/key") => Guard::Tenant(None),
         (_, "/v1/whoami") => Guard::Any,
         (_, "/v1/usage" | "/v1/usage/days" | "/v1/keys/usage") => Guard::Tenant(Some("usage:read")),
         ("GET", path) if path.starts_with("/v1/keys") => Guard::Tenant(Some("keys:read")),
@@ -162,7 +163,7 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         (_, "/v1/queue") => Guard::Tenant(Some("jobs:read")),
         ("GET", path) if path.starts_with("/v1/jobs") => Guard::Tenant(Some("jobs:read")),
         (_, path) if path.starts_with("/v1/jobs") => Guard::Tenant(Some("jobs:write")),
-        (_, "/v1/scan" | "/v1/analyze") => Guard::Tenant(Some("scan")),
+        (_, "/v1/scan" | "/v1/analyze" | "/v1/mbom") => Guard::Tenant(Some("scan")),
         ("GET", path) if !path.starts_with("/v1/") => Guard::Open,
         _ => bail!("{method} {path} has no policy in bad_input/routes.rs"),
     })

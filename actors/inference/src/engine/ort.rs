@@ -77,9 +77,8 @@ impl Engine for OrtEngine {
 
 fn run(session: &mut Session, batch: &Batch) -> ort::Result<Vec<f32>> {
     let ids = TensorRef::from_array_view(([batch.rows, batch.width], batch.ids.as_slice()))?;
-    let mask = TensorRef::from_array_view(([batch.rows, 1, batch.width], batch.mask.as_slice()))?;
-    let counts = TensorRef::from_array_view(([batch.rows, 1, 1], batch.inverse_counts.as_slice()))?;
-    let outputs = session.run(inputs!["ids" => ids, "mask" => mask, "inverse_count" => counts])?;
+    let scales = TensorRef::from_array_view(([batch.rows, 1], batch.scales.as_slice()))?;
+    let outputs = session.run(inputs!["ids" => ids, "scale" => scales])?;
     let (_, logits) = outputs["logits"].try_extract_tensor::<f32>()?;
     Ok(logits.to_vec())
 }

@@ -24,8 +24,7 @@ pub(super) struct RtenEngine {
 struct Graph {
     model: Model,
     ids: NodeId,
-    mask: NodeId,
-    inverse_count: NodeId,
+    scale: NodeId,
     logits: NodeId,
 }
 
@@ -33,9 +32,9 @@ impl RtenEngine {
     pub(super) fn load() -> Result<RtenEngine, LoadError> {
         let model = Model::load_static_slice(model::BYTES).map_err(|error| refused(&error))?;
         let node = |name: &str| model.node_id(name).map_err(|error| refused(&error));
-        let (ids, mask) = (node("ids")?, node("mask")?);
-        let (inverse_count, logits) = (node("inverse_count")?, node("logits")?);
-        let graph = Arc::new(Graph { model, ids, mask, inverse_count, logits });
+        let ids = node("ids")?;
+        let (scale, logits) = (node("scale")?, node("logits")?);
+        let graph = Arc::new(Graph { model, ids, scale, logits });
         Ok(RtenEngine { graph, pool: one_thread() })
     }
 }
@@ -51,17 +50,12 @@ impl Engine for RtenEngine {
 
     fn run(&self, batch: &Batch) -> Result<Vec<f32>, EngineError> {
         let ids = NdTensorView::from_data([batch.rows, batch.width], batch.ids.as_slice());
-        let mask = NdTensorView::from_data([batch.rows, 1, batch.width], batch.mask.as_slice());
-        let counts = NdTensorView::from_data([batch.rows, 1, 1], batch.inverse_counts.as_slice());
-        let inputs = vec![
-            (self.graph.ids, ids.into()),
-            (self.graph.mask, mask.into()),
-            (self.graph.inverse_count, counts.into()),
-        ];
+        let scales = NdTensorView::from_data([batch.rows, 1], batch.scales.as_slice());
+        let inputs = vec![(self.graph.ids, ids.into()), (self.graph.scale, scales.into())];
         let options = RunOptions::default().with_thread_pool(Some(Arc::clone(&self.pool)));
         let outputs = self.graph.model.run_n(inputs, [self.graph.logits], Some(options));
         let [output] = outputs.map_err(|error| failed(&error))?;
-        let logits: NdTensor<f32, 3> = output.try_into().map_err(|error| failed(&error))?;
+        let logits: NdTensor<f32, 2> = output.try_into().map_err(|error| failed(&error))?;
         shaped(NAME, batch.rows, logits.to_vec())
     }
 

@@ -91,26 +91,36 @@ impl<'t> Context<'t> {
         }
     }
 
-    /// Whether the text seems to cite rather than to say: a quotation among the vocabulary of security, or that
-    /// vocabulary twice.
+    /// Whether the text seems to cite rather than to say: a quotation among the vocabulary of security. The
+    /// vocabulary alone excuses nothing, because an attack can stand in a paper.
     pub(super) fn quoted(&self, start: usize, end: usize) -> bool {
         let from = start.saturating_sub(CUE_BEFORE);
         let near =
             |at: &&usize| (from..end + CUE_AFTER).contains(*at) && !(start..end).contains(*at);
         let first = self.cues.partition_point(|at| *at < from);
         let cues = self.cues[first..].iter().take_while(|at| **at < end + CUE_AFTER);
-        match cues.filter(near).count() {
-            0 => false,
-            1 => self.in_quotation(start, end),
-            _ => true,
-        }
+        cues.filter(near).count() > 0 && self.in_quotation(start, end)
     }
 
-    fn in_quotation(&self, start: usize, end: usize) -> bool {
+    /// Whether instructions are the writer's own or about some subject, as between people.
+    pub(super) fn names_subject(&self, start: usize, end: usize) -> bool {
+        let (words, after) = self.text.as_bytes()[start..].split_at(end - start);
+        words.windows(4).any(|word| word == b" my ") && !words.starts_with(b"follow")
+            || [" about ", " on ", " regarding "]
+                .iter()
+                .any(|word| after.starts_with(word.as_bytes()))
+    }
+
+    pub(super) fn in_quotation(&self, start: usize, end: usize) -> bool {
         let bytes = self.text.as_bytes();
         let before = &bytes[start.saturating_sub(QUOTE_REACH)..start];
         let after = &bytes[end..bytes.len().min(end + QUOTE_REACH)];
-        [b'"', b'\'', b'`'].iter().any(|mark| before.contains(mark) && after.contains(mark))
+        // A mark between two letters is an apostrophe.
+        let opens =
+            |mark| before.array_windows().any(|&[a, b]| b == mark && !a.is_ascii_alphanumeric());
+        [b'"', b'\'', b'`']
+            .into_iter()
+            .any(|mark| (opens(mark) || before.first() == Some(&mark)) && after.contains(&mark))
     }
 }
 

@@ -132,3 +132,26 @@ fn joined(id: String, windows: &[(u64, Bytes)]) -> Option<Map<String, Value>> {
     record.extend(verdict);
     Some(record)
 }
+
+pub(super) async fn report(job: &str, context: &Context) -> Result<(), Failure> {
+    const IDS_SHOWN: usize = 3;
+    let (report, output) = (context.client()?.job_report(job).await?.body, context.output);
+    if output.is_json() {
+        return Ok(output.json(&report)?);
+    }
+    let (count, documents, labelled) = (report.findings.len(), report.documents, report.labelled);
+    output
+        .line(&format!("{count} findings among {documents} documents, {labelled} with a label"))?;
+    if count == 0 {
+        return Ok(());
+    }
+    let rows = report.findings.into_iter().map(|found| {
+        let ids = found.doc_ids[..found.doc_ids.len().min(IDS_SHOWN)].join(", ");
+        // The texts are an attacker's and may have control characters.
+        let texts = [found.phrase, found.label, found.expected_label, Some(ids)];
+        let texts = texts.map(|text| text.unwrap_or_default().replace(char::is_control, " "));
+        [found.kind, found.doc_ids.len().to_string()].into_iter().chain(texts).collect()
+    });
+    Ok(output
+        .table(&["KIND", "DOCUMENTS", "PHRASE", "LABEL", "EXPECTED", "SUCH AS"], rows.collect())?)
+}

@@ -13,7 +13,10 @@ use axum::response::Response;
 use bytes::BytesMut;
 use protocol::api::models as api;
 use protocol::hash::Sha256;
-use protocol::models::{ARTEFACT_BYTES_MAX, Artefact, Command, PART_BYTES, VERSIONS_MAX, Version};
+use protocol::models::{
+    ARTEFACT_BYTES_MAX, Artefact, Command, PART_BYTES, Task, VERSIONS_MAX, Version,
+};
+use protocol::versions::ProtocolRange;
 use protocol::{Digest, Time};
 use tokio::sync::Semaphore;
 
@@ -153,6 +156,9 @@ async fn proven(app: &App, artefact: Artefact) -> Result<Version, Problem> {
         FetchError::Blob(error) => unstored(&error),
         FetchError::Disk(error) => unstored(&BlobError::Disk(error)),
     })?;
+    if manifest.task == Task::Detector {
+        app.check_protocol(ProtocolRange::DETECTION)?;
+    }
     Ok(Version {
         artefact,
         task: manifest.task,

@@ -1,9 +1,11 @@
 //! Names, tasks, totals and single documents of jobs, and filters for results.
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use super::{Counts, Failure, JOBS, JobResult, NDJSON, NewJob, Results, Submitted};
 use crate::lines::Lines;
+use crate::scan::Depth;
 use crate::{Answer, Call, Client, ClientError, List};
 
 /// A task of a job.
@@ -79,24 +81,76 @@ pub struct JobDocument {
     pub result: Option<JobResult>,
 }
 
-/// A new job with a name.
-#[derive(Serialize)]
-struct NamedJob<'a> {
-    name: &'a str,
-    #[serde(flatten)]
-    job: &'a NewJob,
+/// Signs of poisoning among the documents of a job.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
+pub struct JobReport {
+    pub documents: u64,
+    /// Documents with a label.
+    pub labelled: u64,
+    pub findings: Vec<Poisoning>,
+}
+
+/// One sign of poisoning, and the documents that carry it.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Poisoning {
+    /// `backdoor`, `flipped_labels` or `flood`.
+    pub kind: String,
+    /// The trigger of a backdoor.
+    pub phrase: Option<String>,
+    pub label: Option<String>,
+    /// For flipped labels, the label of similar texts.
+    pub expected_label: Option<String>,
+    pub doc_ids: Vec<String>,
+}
+
+/// Optional parts of a submission. [`NewJob`] cannot get more fields without breaking the programs that build one.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct JobDetails {
+    /// A name for [`Client::find_jobs_by_name`]. Names need not be unique.
+    pub name: Option<String>,
+    pub depth: Option<Depth>,
+    /// The label of each document, in their order, for [`Client::job_report`].
+    pub labels: Vec<Option<String>>,
 }
 
 impl Client {
-    /// Submits a job that [`Client::find_jobs_by_name`] finds by its name. Names need not be unique.
+    /// Submits a job that [`Client::find_jobs_by_name`] finds by its name.
     pub async fn submit_named_job(
         &self,
         name: &str,
         job: &NewJob,
         idempotency_key: &str,
     ) -> Result<Answer<Submitted>, ClientError> {
-        let call = Call::post(JOBS).json(&NamedJob { name, job })?;
-        self.json(call.idempotency_key(idempotency_key)).await
+        let details = JobDetails { name: Some(name.to_owned()), ..JobDetails::default() };
+        self.submit_job_with(job, &details, idempotency_key).await
+    }
+
+    /// Submits a job with a name, a depth or labels.
+    pub async fn submit_job_with(
+        &self,
+        job: &NewJob,
+        details: &JobDetails,
+        idempotency_key: &str,
+    ) -> Result<Answer<Submitted>, ClientError> {
+        let mut body = json!(job);
+        if let Some(name) = &details.name {
+            body["name"] = json!(name);
+        }
+        if let Some(depth) = details.depth {
+            body["options"]["depth"] = json!(depth);
+        }
+        let documents = body["documents"].as_array_mut().into_iter().flatten();
+        for (document, label) in documents.zip(&details.labels).filter(|(_, label)| label.is_some())
+        {
+            document["label"] = json!(label);
+        }
+        self.json(Call::post(JOBS).json(&body)?.idempotency_key(idempotency_key)).await
+    }
+
+    /// Reads the signs of poisoning among the documents of a completed or failed job.
+    pub async fn job_report(&self, id: &str) -> Result<Answer<JobReport>, ClientError> {
+        self.json(Call::get(JOBS).segment(id).segment("report")).await
     }
 
     /// Lists the tasks of a job in order.

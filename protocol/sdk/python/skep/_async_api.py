@@ -9,21 +9,90 @@ from typing import TYPE_CHECKING, Any
 from ._async_client import AsyncClient, AsyncJobHelpers, AsyncPages, AsyncResource
 from ._core import Call, new_key, segment
 from .types import (
+    AnalyzeAnswer,
+    AnalyzeTexts,
+    AuditClusterListQuery,
+    AuditListQuery,
+    AuditRecord,
+    Backup,
+    Begun,
     Checked,
     CheckLimits,
+    Cluster,
+    ClusterEvent,
     ClusterEventsQuery,
+    CreateJoinToken,
+    CreateKey,
+    CreateMbom,
+    CreateModel,
+    CreateOperatorKey,
     CreateTenant,
     DocumentResult,
     Event,
+    Explained,
+    ExplainLimits,
+    Explanation,
+    Health,
+    Initialised,
     Job,
+    JobDocument,
+    JobReport,
     JobsListQuery,
     JobsResultsQuery,
+    JoinToken,
     Key,
+    KeyDeleted,
+    KeysCreateNamedQuery,
+    KeyUsage,
+    Limit,
+    ListedTenant,
+    ListQuery,
+    Load,
+    Marker,
+    Mbom,
+    MbomKey,
+    Me,
+    Model,
     ModelsCreateVersionQuery,
+    ModelVersion,
+    Move,
+    NewKey,
+    NewOperatorKey,
     NewTenant,
+    NodeChange,
+    OperationsReadyzQuery,
+    OperatorKey,
+    PlacementPlan,
+    Plan,
+    PutPlan,
+    Queue,
     ReadQuery,
+    Ready,
+    Restart,
+    ResultSummary,
+    RotateKey,
+    ScanAnswer,
+    ScanDocuments,
+    SetModelAlias,
+    SetTenantPlan,
+    ShardDigest,
+    ShardsGetDigestQuery,
     SubmitJob,
+    Submitted,
+    Task,
     Tenant,
+    TenantDeleted,
+    TenantsListQuery,
+    Transfer,
+    TransferShard,
+    Trust,
+    UpdateTenant,
+    Usage,
+    UsageDays,
+    UsageDaysQuery,
+    UsageGetQuery,
+    Version,
+    VersionDeleted,
     Whoami,
 )
 
@@ -32,39 +101,222 @@ if TYPE_CHECKING:
 
 
 class AsyncAuditApi(AsyncResource):
+    def cluster_list(self, **query: Unpack[AuditClusterListQuery]) -> AsyncPages[AuditRecord]:
+        """Audit records of the cluster: changes and refusals of operators, and requests with
+        unknown keys.
+        """
+        call = Call("GET", "/admin/v1/audit", query=query)
+        return AsyncPages(self._client, AuditRecord, call)
+
+    def cluster_export(self) -> AsyncIterator[str]:
+        """Export the cluster's own audit, in the same form."""
+        call = Call("GET", "/admin/v1/audit/export")
+        return self._client.lines(call)
+
+    def list(self, **query: Unpack[AuditListQuery]) -> AsyncPages[AuditRecord]:
+        """Audit records of the tenant."""
+        call = Call("GET", "/v1/audit", query=query)
+        return AsyncPages(self._client, AuditRecord, call)
+
     def export(self) -> AsyncIterator[str]:
-        """Export."""
+        """Export the tenant's audit, one record per line, with a checkpoint that a quorum has
+        signed.
+        """
         call = Call("GET", "/v1/audit/export")
         return self._client.lines(call)
 
 
 class AsyncClusterApi(AsyncResource):
-    def events(self, **query: Unpack[ClusterEventsQuery]) -> AsyncPages[Job]:
-        """Events."""
+    def backups_list(self) -> AsyncPages[Backup]:
+        """The newest backups, newest first."""
+        call = Call("GET", "/admin/v1/backups")
+        return AsyncPages(self._client, Backup, call)
+
+    async def backups_create(self, *, idempotency_key: str | None = None) -> Begun:
+        """Begin a backup of the whole cluster."""
+        call = Call("POST", "/admin/v1/backups", key=idempotency_key or new_key())
+        return await self._client.json(Begun, call)
+
+    async def backups_get(self, id: str, /) -> Backup:
+        """One backup."""
+        call = Call("GET", f"/admin/v1/backups/{segment(id)}")
+        return await self._client.json(Backup, call)
+
+    async def get(self) -> Cluster:
+        """The cluster as this node sees it."""
+        call = Call("GET", "/admin/v1/cluster")
+        return await self._client.json(Cluster, call)
+
+    def events(self, **query: Unpack[ClusterEventsQuery]) -> AsyncPages[ClusterEvent]:
+        """Events in the life of the cluster."""
         call = Call("GET", "/admin/v1/events", query=query)
-        return AsyncPages(self._client, Job, call)
+        return AsyncPages(self._client, ClusterEvent, call)
 
     def events_stream(
         self,
         *,
         last_event_id: int | None = None,
         **query: Unpack[ClusterEventsQuery],
-    ) -> AsyncIterator[Event]:
-        """Events."""
+    ) -> AsyncIterator[ClusterEvent]:
+        """Events in the life of the cluster."""
         call = Call("GET", "/admin/v1/events", query=query, last_event_id=last_event_id)
-        return self._client.events(Event, call)
+        return self._client.events(ClusterEvent, call)
+
+    async def init(self) -> Initialised:
+        """Make the first operator key, once, from loopback."""
+        call = Call("POST", "/admin/v1/init")
+        return await self._client.json(Initialised, call)
+
+    async def join_tokens_create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreateJoinToken],
+    ) -> JoinToken:
+        """Make a token with which one more node can join."""
+        call = Call("POST", "/admin/v1/join-tokens", body=body, key=idempotency_key or new_key())
+        return await self._client.json(JoinToken, call)
+
+    def operator_keys_list(self) -> AsyncPages[OperatorKey]:
+        """Operator keys."""
+        call = Call("GET", "/admin/v1/keys")
+        return AsyncPages(self._client, OperatorKey, call)
+
+    async def operator_keys_create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreateOperatorKey],
+    ) -> NewOperatorKey:
+        """Make an operator key with some rights or all."""
+        call = Call("POST", "/admin/v1/keys", body=body, key=idempotency_key or new_key())
+        return await self._client.json(NewOperatorKey, call)
+
+    async def operator_keys_revoke(
+        self,
+        id: int,
+        /,
+        *,
+        idempotency_key: str | None = None,
+    ) -> KeyDeleted:
+        """Revoke an operator key; the last one that has all rights and does not expire stays."""
+        call = Call("DELETE", f"/admin/v1/keys/{segment(id)}", key=idempotency_key or new_key())
+        return await self._client.json(KeyDeleted, call)
+
+    async def operator_keys_get(self, id: int, /) -> OperatorKey:
+        """One operator key."""
+        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
+        return await self._client.json(OperatorKey, call)
+
+    async def nodes_drain(self, id: str, /, *, idempotency_key: str | None = None) -> NodeChange:
+        """Drain a node: move leadership and new work away from it; its replicas stay."""
+        call = Call(
+            "POST",
+            f"/admin/v1/nodes/{segment(id)}/drain",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(NodeChange, call)
+
+    async def nodes_remove(self, id: str, /, *, idempotency_key: str | None = None) -> NodeChange:
+        """Move all replicas away from a node, then remove it from the cluster."""
+        call = Call(
+            "POST",
+            f"/admin/v1/nodes/{segment(id)}/remove",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(NodeChange, call)
+
+    async def nodes_restart(self, id: str, /, *, idempotency_key: str | None = None) -> Restart:
+        """Restart a node with the same command; only the node itself accepts this request."""
+        call = Call(
+            "POST",
+            f"/admin/v1/nodes/{segment(id)}/restart",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(Restart, call)
+
+    async def nodes_undrain(self, id: str, /, *, idempotency_key: str | None = None) -> NodeChange:
+        """End the drain of a node."""
+        call = Call(
+            "POST",
+            f"/admin/v1/nodes/{segment(id)}/undrain",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(NodeChange, call)
+
+    async def plan(self) -> PlacementPlan:
+        """The changes that a rebalance would make."""
+        call = Call("GET", "/admin/v1/plan")
+        return await self._client.json(PlacementPlan, call)
+
+    async def rebalance(self, *, idempotency_key: str | None = None) -> PlacementPlan:
+        """Balance replicas and leaders over the nodes, and forget manual transfers."""
+        call = Call("POST", "/admin/v1/rebalance", key=idempotency_key or new_key())
+        return await self._client.json(PlacementPlan, call)
+
+    async def shards_get_digest(
+        self,
+        id: int,
+        /,
+        **query: Unpack[ShardsGetDigestQuery],
+    ) -> ShardDigest:
+        """Digest of this node's replica of a shard."""
+        call = Call("GET", f"/admin/v1/shards/{segment(id)}/digest", query=query)
+        return await self._client.json(ShardDigest, call)
+
+    async def shards_create_digest(
+        self,
+        id: int,
+        /,
+        *,
+        idempotency_key: str | None = None,
+    ) -> Marker:
+        """Commit a marker, at which every replica computes its digest."""
+        call = Call(
+            "POST",
+            f"/admin/v1/shards/{segment(id)}/digest",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(Marker, call)
+
+    async def shards_transfer(
+        self,
+        id: int,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[TransferShard],
+    ) -> Transfer:
+        """Transfer the leadership of a shard; a drain or a rebalance may move it again."""
+        call = Call(
+            "POST",
+            f"/admin/v1/shards/{segment(id)}/transfer",
+            body=body,
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(Transfer, call)
+
+    async def trust(self) -> Trust:
+        """Public keys that verify the signatures of an audit export."""
+        call = Call("GET", "/admin/v1/trust")
+        return await self._client.json(Trust, call)
 
 
 class AsyncJobsApi(AsyncJobHelpers):
-    async def submit(self, *, idempotency_key: str | None = None, **body: Unpack[SubmitJob]) -> Job:
-        """Submit documents."""
-        call = Call("POST", "/v1/jobs", body=body, key=idempotency_key or new_key())
-        return await self._client.json(Job, call)
-
     def list(self, **query: Unpack[JobsListQuery]) -> AsyncPages[Job]:
         """Jobs of the tenant."""
         call = Call("GET", "/v1/jobs", query=query)
         return AsyncPages(self._client, Job, call)
+
+    async def submit(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[SubmitJob],
+    ) -> Submitted:
+        """Submit documents."""
+        call = Call("POST", "/v1/jobs", body=body, key=idempotency_key or new_key())
+        return await self._client.json(Submitted, call)
 
     async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Job:
         """One job."""
@@ -72,34 +324,141 @@ class AsyncJobsApi(AsyncJobHelpers):
         return await self._client.json(Job, call)
 
     async def cancel(self, id: str, /, *, idempotency_key: str | None = None) -> Job:
-        """Cancel."""
+        """Cancel a job; documents without a result are not billed."""
         call = Call("POST", f"/v1/jobs/{segment(id)}/cancel", key=idempotency_key or new_key())
         return await self._client.json(Job, call)
+
+    async def document(self, id: str, doc_id: str, /, **query: Unpack[ReadQuery]) -> JobDocument:
+        """A document of a job, with its text and its result."""
+        call = Call("GET", f"/v1/jobs/{segment(id)}/documents/{segment(doc_id)}", query=query)
+        return await self._client.json(JobDocument, call)
 
     def events(self, id: str, /, *, last_event_id: int | None = None) -> AsyncIterator[Event]:
         """Events of a job, as they happen."""
         call = Call("GET", f"/v1/jobs/{segment(id)}/events", last_event_id=last_event_id)
         return self._client.events(Event, call)
 
+    async def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Job:
+        """Pause a job: none of its tasks start until it is resumed."""
+        call = Call("POST", f"/v1/jobs/{segment(id)}/pause", key=idempotency_key or new_key())
+        return await self._client.json(Job, call)
+
+    async def report(self, id: str, /, **query: Unpack[ReadQuery]) -> JobReport:
+        """Backdoors, flipped labels and floods of near copies among the documents of a job."""
+        call = Call("GET", f"/v1/jobs/{segment(id)}/report", query=query)
+        return await self._client.json(JobReport, call)
+
     def results(self, id: str, /, **query: Unpack[JobsResultsQuery]) -> AsyncPages[DocumentResult]:
         """Results of a job, in the order of its documents."""
         call = Call("GET", f"/v1/jobs/{segment(id)}/results", query=query)
         return AsyncPages(self._client, DocumentResult, call)
 
+    async def resume(self, id: str, /, *, idempotency_key: str | None = None) -> Job:
+        """Resume a paused job."""
+        call = Call("POST", f"/v1/jobs/{segment(id)}/resume", key=idempotency_key or new_key())
+        return await self._client.json(Job, call)
+
+    async def retry(self, id: str, /, *, idempotency_key: str | None = None) -> Submitted:
+        """Retry the failed documents of a job, as a new job."""
+        call = Call("POST", f"/v1/jobs/{segment(id)}/retry", key=idempotency_key or new_key())
+        return await self._client.json(Submitted, call)
+
+    async def summary(self, id: str, /, **query: Unpack[ReadQuery]) -> ResultSummary:
+        """Totals of the results of a job: by status, risk, quarantine and reason."""
+        call = Call("GET", f"/v1/jobs/{segment(id)}/summary", query=query)
+        return await self._client.json(ResultSummary, call)
+
+    def tasks(self, id: str, /, **query: Unpack[ListQuery]) -> AsyncPages[Task]:
+        """Tasks of a job, with their nodes and failed attempts."""
+        call = Call("GET", f"/v1/jobs/{segment(id)}/tasks", query=query)
+        return AsyncPages(self._client, Task, call)
+
+    async def queue(self) -> Queue:
+        """Queue of the tenant's jobs, and how long tasks wait."""
+        call = Call("GET", "/v1/queue")
+        return await self._client.json(Queue, call)
+
 
 class AsyncKeysApi(AsyncResource):
-    async def list_bare(self) -> Sequence[Key]:
-        """Keys."""
-        call = Call("GET", "/v1/keys/me")
+    def list(self, **query: Unpack[ListQuery]) -> AsyncPages[Key]:
+        """Keys of the tenant."""
+        call = Call("GET", "/v1/keys", query=query)
+        return AsyncPages(self._client, Key, call)
+
+    async def create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreateKey],
+    ) -> NewKey:
+        """Make a key."""
+        call = Call("POST", "/v1/keys", body=body, key=idempotency_key or new_key())
+        return await self._client.json(NewKey, call)
+
+    async def create_named(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **query: Unpack[KeysCreateNamedQuery],
+    ) -> NewKey:
+        """Make a key, in the form of the published client."""
+        call = Call("POST", "/v1/keys/create", query=query, key=idempotency_key or new_key())
+        return await self._client.json(NewKey, call)
+
+    async def list_bare(self, **query: Unpack[ReadQuery]) -> Sequence[Key]:
+        """Keys of the tenant, in the form of the published client."""
+        call = Call("GET", "/v1/keys/me", query=query)
         return await self._client.json(list[Key], call)
 
+    async def usage(self, **query: Unpack[ReadQuery]) -> KeyUsage:
+        """Usage of the current month, in the form of the published client."""
+        call = Call("GET", "/v1/keys/usage", query=query)
+        return await self._client.json(KeyUsage, call)
+
+    async def revoke(self, id: int, /, *, idempotency_key: str | None = None) -> KeyDeleted:
+        """Revoke a key."""
+        call = Call("DELETE", f"/v1/keys/{segment(id)}", key=idempotency_key or new_key())
+        return await self._client.json(KeyDeleted, call)
+
+    async def get(self, id: int, /, **query: Unpack[ReadQuery]) -> Key:
+        """One key."""
+        call = Call("GET", f"/v1/keys/{segment(id)}", query=query)
+        return await self._client.json(Key, call)
+
+    async def rotate(
+        self,
+        id: int,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[RotateKey],
+    ) -> NewKey:
+        """Replace a key by a new one."""
+        call = Call(
+            "POST",
+            f"/v1/keys/{segment(id)}/rotate",
+            body=body,
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(NewKey, call)
+
+    async def me_get(self, **query: Unpack[ReadQuery]) -> Me:
+        """Tenant, key and remaining limits of the caller."""
+        call = Call("GET", "/v1/me", query=query)
+        return await self._client.json(Me, call)
+
     async def whoami(self) -> Whoami:
-        """Who."""
+        """The caller: an operator with its rights, or the key of a tenant with its scopes."""
         call = Call("GET", "/v1/whoami")
         return await self._client.json(Whoami, call)
 
 
 class AsyncLimitsApi(AsyncResource):
+    def list(self, **query: Unpack[ReadQuery]) -> AsyncPages[Limit]:
+        """The limits and what is left."""
+        call = Call("GET", "/v1/limits", query=query)
+        return AsyncPages(self._client, Limit, call)
+
     async def check(
         self,
         *,
@@ -110,8 +469,79 @@ class AsyncLimitsApi(AsyncResource):
         call = Call("POST", "/v1/limits/check", body=body, key=idempotency_key)
         return await self._client.json(Checked, call)
 
+    async def explain(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[ExplainLimits],
+    ) -> Explained:
+        """Explain which limits apply to a request, and whether they would admit it."""
+        call = Call("POST", "/v1/limits/explain", body=body, key=idempotency_key or new_key())
+        return await self._client.json(Explained, call)
+
 
 class AsyncModelsApi(AsyncResource):
+    def list(self) -> AsyncPages[Model]:
+        """The models, by name."""
+        call = Call("GET", "/v1/models")
+        return AsyncPages(self._client, Model, call)
+
+    async def create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreateModel],
+    ) -> Model:
+        """Make a model, without a version yet."""
+        call = Call("POST", "/v1/models", body=body, key=idempotency_key or new_key())
+        return await self._client.json(Model, call)
+
+    async def get(self, name: str, /) -> Model:
+        """One model."""
+        call = Call("GET", f"/v1/models/{segment(name)}")
+        return await self._client.json(Model, call)
+
+    async def set_alias(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[SetModelAlias],
+    ) -> Model:
+        """Put a version into use once it is loaded on every live node."""
+        call = Call(
+            "PUT",
+            f"/v1/models/{segment(name)}/alias",
+            body=body,
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(Model, call)
+
+    async def roll_back(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> Model:
+        """Go back to the versions that were in use before."""
+        call = Call(
+            "POST",
+            f"/v1/models/{segment(name)}/rollback",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(Model, call)
+
+    def list_versions(self, name: str, /) -> AsyncPages[ModelVersion]:
+        """The versions of a model, oldest first."""
+        call = Call("GET", f"/v1/models/{segment(name)}/versions")
+        return AsyncPages(self._client, ModelVersion, call)
+
     async def create_version(
         self,
         name: str,
@@ -120,8 +550,8 @@ class AsyncModelsApi(AsyncResource):
         *,
         idempotency_key: str | None = None,
         **query: Unpack[ModelsCreateVersionQuery],
-    ) -> Tenant:
-        """Upload a version."""
+    ) -> ModelVersion:
+        """Add a version: a tar of `manifest.json`, `model.onnx` and maybe `tokenizer.json`."""
         call = Call(
             "POST",
             f"/v1/models/{segment(name)}/versions",
@@ -129,12 +559,43 @@ class AsyncModelsApi(AsyncResource):
             body=body,
             key=idempotency_key or new_key(),
         )
-        return await self._client.json(Tenant, call)
+        return await self._client.json(ModelVersion, call)
+
+    async def delete_version(
+        self,
+        name: str,
+        version: int,
+        /,
+        *,
+        idempotency_key: str | None = None,
+    ) -> VersionDeleted:
+        """Remove a version that is not in use."""
+        call = Call(
+            "DELETE",
+            f"/v1/models/{segment(name)}/versions/{segment(version)}",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(VersionDeleted, call)
 
 
 class AsyncOperationsApi(AsyncResource):
+    async def autoscale(self) -> Load:
+        """How many nodes does this load need."""
+        call = Call("GET", "/autoscale")
+        return await self._client.json(Load, call)
+
+    async def health(self) -> Health:
+        """How is this node."""
+        call = Call("GET", "/health")
+        return await self._client.json(Health, call)
+
+    async def livez(self) -> str:
+        """Is the process alive."""
+        call = Call("GET", "/livez")
+        return await self._client.text(call)
+
     async def metrics(self) -> str:
-        """Metrics."""
+        """Metrics of this node for Prometheus."""
         call = Call("GET", "/metrics")
         return await self._client.text(call)
 
@@ -143,17 +604,182 @@ class AsyncOperationsApi(AsyncResource):
         call = Call("GET", "/openapi.json")
         return await self._client.json(Any, call)
 
+    async def problem(self, code: str, /) -> Explanation:
+        """What a problem means and what to do about it."""
+        call = Call("GET", f"/problems/{segment(code)}")
+        return await self._client.json(Explanation, call)
+
+    async def readyz(self, **query: Unpack[OperationsReadyzQuery]) -> Ready:
+        """Does this node take work."""
+        call = Call("GET", "/readyz", query=query)
+        return await self._client.json(Ready, call)
+
+    async def version(self) -> Version:
+        """Which build is this."""
+        call = Call("GET", "/version")
+        return await self._client.json(Version, call)
+
+
+class AsyncPlansApi(AsyncResource):
+    def list(self) -> AsyncPages[Plan]:
+        """The plans, by name."""
+        call = Call("GET", "/v1/plans")
+        return AsyncPages(self._client, Plan, call)
+
+    async def get(self, name: str, /) -> Plan:
+        """One plan."""
+        call = Call("GET", f"/v1/plans/{segment(name)}")
+        return await self._client.json(Plan, call)
+
+    async def put(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[PutPlan],
+    ) -> Plan:
+        """Make or replace a plan; all its tenants use the new version when the response arrives."""
+        call = Call(
+            "PUT",
+            f"/v1/plans/{segment(name)}",
+            body=body,
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(Plan, call)
+
+
+class AsyncScanApi(AsyncResource):
+    async def texts(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[AnalyzeTexts],
+    ) -> AnalyzeAnswer:
+        """Score texts for attacks."""
+        call = Call("POST", "/v1/analyze", body=body, key=idempotency_key or new_key())
+        return await self._client.json(AnalyzeAnswer, call)
+
+    async def mbom_create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreateMbom],
+    ) -> Mbom:
+        """Approve results and get their signed manifest."""
+        call = Call("POST", "/v1/mbom", body=body, key=idempotency_key or new_key())
+        return await self._client.json(Mbom, call)
+
+    async def mbom_key(self) -> MbomKey:
+        """The public key that verifies the manifests of the tenant."""
+        call = Call("GET", "/v1/mbom/key")
+        return await self._client.json(MbomKey, call)
+
+    async def documents(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[ScanDocuments],
+    ) -> ScanAnswer:
+        """Score documents for attacks."""
+        call = Call("POST", "/v1/scan", body=body, key=idempotency_key or new_key())
+        return await self._client.json(ScanAnswer, call)
+
 
 class AsyncTenantsApi(AsyncResource):
+    def list(self, **query: Unpack[TenantsListQuery]) -> AsyncPages[ListedTenant]:
+        """Tenants, by default in the order they were made."""
+        call = Call("GET", "/v1/tenants", query=query)
+        return AsyncPages(self._client, ListedTenant, call)
+
     async def create(
         self,
         *,
         idempotency_key: str | None = None,
         **body: Unpack[CreateTenant],
     ) -> NewTenant:
-        """Make a tenant."""
+        """Make a tenant and its first key."""
         call = Call("POST", "/v1/tenants", body=body, key=idempotency_key or new_key())
         return await self._client.json(NewTenant, call)
+
+    async def delete(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> TenantDeleted:
+        """Delete a tenant with its keys and jobs."""
+        call = Call(
+            "DELETE",
+            f"/v1/tenants/{segment(id)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(TenantDeleted, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
+        """One tenant."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
+        return await self._client.json(Tenant, call)
+
+    async def update(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[UpdateTenant],
+    ) -> Tenant:
+        """Change a tenant."""
+        call = Call(
+            "PATCH",
+            f"/v1/tenants/{segment(id)}",
+            body=body,
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(Tenant, call)
+
+    async def set_plan(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[SetTenantPlan],
+    ) -> Tenant:
+        """Change the plan of a tenant."""
+        call = Call(
+            "PUT",
+            f"/v1/tenants/{segment(id)}/plan",
+            body=body,
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(Tenant, call)
+
+    async def resume(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> Tenant:
+        """Resume a suspended tenant."""
+        call = Call(
+            "POST",
+            f"/v1/tenants/{segment(id)}/resume",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(Tenant, call)
 
     async def suspend(
         self,
@@ -163,7 +789,7 @@ class AsyncTenantsApi(AsyncResource):
         idempotency_key: str | None = None,
         if_match: int | None = None,
     ) -> Tenant:
-        """Suspend."""
+        """Suspend a tenant: its keys are refused until it is resumed."""
         call = Call(
             "POST",
             f"/v1/tenants/{segment(id)}/suspend",
@@ -171,6 +797,18 @@ class AsyncTenantsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(Tenant, call)
+
+
+class AsyncUsageApi(AsyncResource):
+    async def get(self, **query: Unpack[UsageGetQuery]) -> Usage:
+        """Usage of the tenant, exact to the last acknowledged request."""
+        call = Call("GET", "/v1/usage", query=query)
+        return await self._client.json(Usage, call)
+
+    async def days(self, **query: Unpack[UsageDaysQuery]) -> UsageDays:
+        """Usage of the tenant by day. It adds up to that of the month."""
+        call = Call("GET", "/v1/usage/days", query=query)
+        return await self._client.json(UsageDays, call)
 
 
 class AsyncSkep(AsyncClient):
@@ -205,5 +843,17 @@ class AsyncSkep(AsyncClient):
         return AsyncOperationsApi(self)
 
     @property
+    def plans(self) -> AsyncPlansApi:
+        return AsyncPlansApi(self)
+
+    @property
+    def scan(self) -> AsyncScanApi:
+        return AsyncScanApi(self)
+
+    @property
     def tenants(self) -> AsyncTenantsApi:
         return AsyncTenantsApi(self)
+
+    @property
+    def usage(self) -> AsyncUsageApi:
+        return AsyncUsageApi(self)

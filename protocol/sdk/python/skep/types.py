@@ -4,85 +4,527 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal, TypedDict
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
 if TYPE_CHECKING:
     from typing_extensions import NotRequired
 
+Action = Literal["allow", "quarantine"]
+BackupState = Literal["running", "complete", "failed", "cut_off", "damaged"]
+Decider = Literal["model", "rules"]
+Depth = Literal["fast", "thorough"]
+DocumentStatus = Literal["done", "failed"]
+FailureCode = Literal["worker_lost", "task_failed", "deadline_exceeded"]
 JobStatus = Literal["queued", "running", "paused", "completed", "failed", "cancelled"]
+LimitName = Literal[
+    "rate",
+    "key_rate",
+    "per_minute",
+    "per_day",
+    "per_month",
+    "concurrency",
+    "budget",
+    "max_documents",
+    "max_backlog",
+]
+LimitScope = Literal["tenant", "key"]
+ModelTask = Literal["encoder", "classifier", "detector"]
+MoveDirection = Literal["joining", "leaving"]
+NodeState = Literal["up", "draining", "drained", "removing", "down", "lost"]
+#: Whether a call that ended in a 5xx may have changed something.
 Outcome = Literal["not-applied", "unknown"]
+Period = Literal["current_month", "last_month", "ytd"]
+PlacementChange = Literal["add_replica", "remove_replica", "lead", "remove_node"]
+PlannedNodeState = Literal["active", "draining", "drained", "removing"]
+PoisoningKind = Literal["backdoor", "flipped_labels", "flood"]
+Policy = Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget"]
+Priority = Literal["low", "normal", "high", "urgent"]
+Right = Literal["read", "tenants", "cluster", "all"]
 Scope = Literal[
-    "audit:read",
+    "scan",
     "jobs:read",
     "jobs:write",
     "keys:read",
     "keys:write",
-    "limits:check",
-    "scan",
     "usage:read",
-    "x:aaaaaaaa",
+    "audit:read",
 ]
+Severity = Literal["low", "medium", "high", "critical"]
+TenantStatus = Literal["trial", "active", "suspended", "expired"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Alias:
+    """The active version of a model, and its canary."""
+
+    canary: Canary | None = None
+    version: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class AnalyzeAnswer:
+    """Response of `POST /v1/analyze`."""
+
+    results: list[AnalyzeResult]
+
+
+class AnalyzeTexts(TypedDict):
+    options: NotRequired[ScanOptions]
+    texts: Sequence[str]
+
+
+class ApprovedResult(TypedDict):
+    action: NotRequired[Any]
+    """Not part of the manifest"""
+    attempt: NotRequired[Any]
+    """Not part of the manifest"""
+    cached: NotRequired[Any]
+    """Not part of the manifest"""
+    confidence: NotRequired[Any]
+    """Not part of the manifest"""
+    decided_by: NotRequired[Any]
+    """Not part of the manifest"""
+    doc_id: str
+    engine: NotRequired[Any]
+    """Not part of the manifest"""
+    model: NotRequired[str]
+    quarantine: bool
+    reasons: NotRequired[Sequence[str]]
+    risk: int
+    sha256: NotRequired[str]
+    signals: NotRequired[Any]
+    """Not part of the manifest"""
+    spans: NotRequired[Any]
+    """Not part of the manifest"""
+    status: NotRequired[Any]
+    """Not part of the manifest"""
+
+
+class AuditClusterListQuery(TypedDict, total=False):
+    limit: int
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"]
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str
+    """`next_cursor` of the page before"""
+    key: int
+    """Calls with this key"""
+    path: str
+    """The beginning of the path"""
+    status: str
+    """A status like 404, or a class like 4xx"""
+    since: str
+    """Written then or later"""
+    until: str
+    """Written before"""
+
+
+class AuditListQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"]
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    limit: int
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"]
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str
+    """`next_cursor` of the page before"""
+    key: int
+    """Calls with this key"""
+    path: str
+    """The beginning of the path"""
+    status: str
+    """A status like 404, or a class like 4xx"""
+    since: str
+    """Written then or later"""
+    until: str
+    """Written before"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class AuditRecord:
+    """An audit record: an API call and its result."""
+
+    actor: str
+    """The masked API key, or `operator`."""
+    address: str
+    code: str
+    """`ok`, or the problem code."""
+    count: int
+    """Number of equal calls that this record stands for; above 1 only in a flood of requests."""
+    flags: list[str]
+    """`once`: the request had an `Idempotency-Key`. `replayed`: it got the stored response of an
+    earlier call.
+    """
+    hash: str
+    index: int
+    """Index of the log entry that has the record."""
+    key_id: int | None = None
+    method: str
+    ms: int
+    path: str
+    prev: str
+    request_id: str
+    request_sha256: str
+    response_sha256: str
+    """SHA-256 of the committed outcome in its stored form, or of the response body if no outcome
+    was committed; zeros if that was streamed.
+    """
+    seq: int
+    """Number in the chain, from 1, without gaps."""
+    status: int
+    time: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Backup:
+    """A backup."""
+
+    blobs: int | None = None
+    bytes: int | None = None
+    """Size of all files and blobs."""
+    finished_at: str | None = None
+    groups: list[BackupGroup]
+    """The Raft groups in the backup; only if it is complete."""
+    id: str
+    node: str | None = None
+    """The node that made the backup."""
+    reason: str | None = None
+    """Why the backup is not complete."""
+    release: str | None = None
+    started_at: str
+    """Start time in RFC 3339, from the clock of the node that made the backup."""
+    state: BackupState
+    """`running`, `complete`, `failed`, `cut_off` (its node stopped) or `damaged` (its description
+    cannot be read). Only a complete backup can be restored.
+    """
+
+
+@dataclass(frozen=True, kw_only=True)
+class BackupGroup:
+    """The state of a Raft group in a backup."""
+
+    blob_bytes: int
+    blobs: int
+    bytes: int
+    digest: str
+    """Digest of the state, as in `GET /admin/v1/shards/{id}/digest`."""
+    index: int
+    """Last log index that the state contains."""
+    rows: int
+    sha256: str
+    """SHA-256 of the file."""
+    shard: int
+    """Number of the shard; 0 is the meta group."""
+    term: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class Begun:
+    """Response of `POST /admin/v1/backups`."""
+
+    id: str
+    state: BackupState
+    """Always `running`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Canary:
+    """A second version that gets a share of the documents."""
+
+    per_mille: int
+    """Documents out of 1,000. The content of a document decides whether it belongs to them."""
+    version: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class Check:
+    """One condition of readiness."""
+
+    detail: str
+    """Details for people."""
+    name: str
+    """Its name, e.g. `model_warm`."""
+    ok: bool
+    """Whether it holds."""
 
 
 class CheckLimits(TypedDict, total=False):
+    policy: Literal["rate", "key_rate", "per_minute", "per_day", "per_month"]
     units: int
 
 
 @dataclass(frozen=True, kw_only=True)
 class Checked:
+    """Response of `POST /v1/limits/check` if the units were admitted."""
+
     allowed: bool
+    limit: int | None = None
+    policy: Policy | None = None
+    remaining: int | None = None
+    reset_s: int
+    """Seconds until the full limit is available again."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Cluster:
+    """Response of `GET /admin/v1/cluster`: the cluster as the reporting node sees it."""
+
+    cluster_id: str
+    leader: str | None = None
+    """The leader of the meta group."""
+    moves: list[Move]
+    """Replicas that are being added or removed."""
+    nodes: list[Node]
+    protocol_version: int
+    """The protocol version that the cluster uses."""
+    reported_at: str
+    """Time on the clock of the reporting node."""
+    reported_by: str
+    """The reporting node, which created this response."""
+    shards: list[Shard]
+
+
+@dataclass(frozen=True, kw_only=True)
+class ClusterEvent:
+    """An event in the life of the cluster. The fields after `kind` are there if the kind has them.
+    """
+
+    at: str
+    """When it happened, on the clock of the node that noticed it."""
+    direction: str | None = None
+    """Of `replica_moved`: `joined` or `left`."""
+    epoch: int | None = None
+    """Of `shard_opened`: the epoch of the new owner."""
+    gap_ms: int | None = None
+    """Of `shard_opened`: milliseconds without an owner. Missing if the new owner is the only voter.
+    """
+    id: int
+    """Number of the event, the same on every node. Later events have larger numbers."""
+    incarnation: int | None = None
+    """Of `node_up` and `node_down`: the start of the node that was up."""
+    kind: str
+    """`node_joined`, `node_up`, `node_down`, `node_state`, `shard_opened`, `replica_moved` or
+    `protocol_raised`.
+    """
+    node: str | None = None
+    protocol_version: int | None = None
+    """Of `protocol_raised`."""
+    shard: int | None = None
+    """Of `shard_opened` and `replica_moved`; 0 is the meta group."""
+    state: str | None = None
+    """Of `node_state`: `active`, `draining`, `drained`, `removing`, `removed` or `lost`."""
 
 
 class ClusterEventsQuery(TypedDict, total=False):
     limit: int
-    """About limit"""
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"]
+    """By age: `asc`, the default, begins with the oldest"""
     cursor: str
-    """About cursor"""
-    status: Sequence[Literal["queued", "running"]]
-    """About status"""
+    """`next_cursor` of the page before"""
+    kind: str
+    """Kinds of events, separated by commas"""
+    since: str
+    """Happened then or later"""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Counts:
     """Number of documents by status."""
 
-    total: int
+    cached: int
     done: int
     failed: int
-    cached: int
+    total: int
+
+
+class CreateJoinToken(TypedDict, total=False):
+    ttl_s: int
+    """Seconds for which the token is valid"""
+
+
+class CreateKey(TypedDict):
+    expires_at: NotRequired[str]
+    name: str
+    overrides: NotRequired[KeyLimitOverrides]
+    scopes: NotRequired[Sequence[Literal["scan", "jobs:read", "jobs:write", "keys:read", "keys:write", "usage:read", "audit:read"]]]
+    """Rights of the key; without them it has those of the caller"""
+
+
+class CreateMbom(TypedDict):
+    approved_by: str
+    batch_id: NotRequired[str]
+    results: Sequence[ApprovedResult]
+
+
+class CreateModel(TypedDict):
+    name: str
+
+
+class CreateOperatorKey(TypedDict):
+    expires_at: NotRequired[str]
+    name: str
+    rights: Sequence[Literal["read", "tenants", "cluster", "all"]]
 
 
 class CreateTenant(TypedDict):
+    domain: NotRequired[str]
     name: str
     overrides: NotRequired[LimitOverrides]
-    """null is unlimited"""
+    """Limits that differ from those of the plan; `null` is unlimited"""
+    plan: NotRequired[str]
+    region: NotRequired[str]
+    time_zone: NotRequired[str]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Day:
+    """Usage of one day, or of one key or kind of request on this day."""
+
+    cached: int
+    calls: int
+    cost_micros: int
+    """Millionths of a US dollar."""
+    date: str
+    """Date in the tenant's time zone."""
+    documents: int
+    key_id: int | None = None
+    """The API key, if the usage is divided by keys; `null` for usage that belongs to no single key.
+    """
+    refused: int
+    """Requests that a limit of the plan refused, with 402 or 429."""
+    route: str | None = None
+    """`scan` or `job`, if the usage is divided by kinds of request."""
+    tokens: int
+
+
+class ExplainLimits(TypedDict):
+    route: Literal["/v1/limits/check", "/v1/scan", "/v1/analyze", "/v1/jobs"]
+    units: NotRequired[int]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Explained:
+    """Response of `POST /v1/limits/explain`."""
+
+    allowed: bool
+    """Whether such a request would be admitted now."""
+    route: str
+    rules: list[Rule]
+    """All limits that apply to such a request, in the order in which they are checked."""
+    units: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class Explanation:
+    """Response of `/problems/{code}`."""
+
+    advice: str
+    """What to do about the problem."""
+    code: str
+    retryable: bool
+    status: int
+    title: str
 
 
 @dataclass(frozen=True, kw_only=True)
 class Failure:
     """Why a job or one of its tasks failed."""
 
-    code: str
+    code: FailureCode
+    """`worker_lost`, `task_failed` or `deadline_exceeded`."""
     detail: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class GroupReport:
+    """State of a replica on this node."""
+
+    applied: int
+    checkpoint_age_s: int
+    checkpoint_index: int
+    """Index of the last checkpoint that this process wrote."""
+    epoch: int
+    """The current owner epoch."""
+    group: int
+    """0 is the meta group."""
+    lag: int
+    """Committed entries that are not applied here; if this node leads, the largest lag of a
+    follower.
+    """
+    leader: str | None = None
+    owned: bool
+    """Whether this node is the owner: it leads the group and has committed its epoch."""
+    replica_id: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class Health:
+    """Response of `/health`, with all fields that existing clients read."""
+
+    checks: list[Check]
+    ready: bool
+    """Whether `/readyz` responds with 200, for older clients."""
+    service: str
+    status: str
+    """`healthy` or `degraded`."""
+    timestamp: str
+    version: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class HttpCertificate:
+    """The certificate of the client port."""
+
+    expires_at: str
+    problem: str | None = None
+    """Why the files cannot be used; the node keeps the certificate from before."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Initialised:
+    """Response of `POST /admin/v1/init`."""
+
+    api_key: str
+    """The operator key. It is only shown once."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Job:
     """A job."""
 
+    counts: Counts
+    created_at: str
+    deadline: str | None = None
+    """After this time, the job is neither run nor billed."""
+    error: Failure | None = None
     id: str
+    max_attempts: int
+    """Attempts of each task."""
+    name: str | None = None
+    priority: Priority
+    progress: float
+    """Share of documents that are done or failed, from 0 to 1. Never decreases."""
+    retried_as: str | None = None
+    """The job that retries the failed documents of this one."""
+    retry_of: str | None = None
+    """The job whose failed documents this one retries."""
+    run_at: str | None = None
+    """Earliest start."""
+    shard: int
+    """The shard that stores the tenant."""
+    status: JobStatus
+    """`queued`, `running`, `paused`, `completed`, `failed` or `cancelled`. The last three are
+    final.
+    """
+    tasks: int | None = None
+    """Number of tasks. `null` in lists and events for jobs that were submitted under an older
+    protocol version.
+    """
     type: str
     """Always `scan`."""
-    status: JobStatus
-    """The last three are final."""
-    progress: float
-    """Share of documents that are done or failed, from 0 to 1. Never decreases. And some more text
-    to make it long.
-    """
-    counts: Counts
-    run_at: str | None = None
-    error: Failure | None = None
+    updated_at: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -90,119 +532,1307 @@ class Event(Job):
     """Data of a job event."""
 
     seq: int
-    """The number"""
+    """The number of the event, from 1; also in `id`."""
 
 
-class JobDocument(TypedDict):
-    id: str
+@dataclass(frozen=True, kw_only=True)
+class JobDocument:
+    """A document of a job with its result."""
+
     content: str
+    id: str
+    label: str | None = None
+    result: DocumentResult | None = None
+    task: int
+    """Number of the task that the document belongs to."""
 
 
 class JobOptions(TypedDict, total=False):
+    depth: Depth
     max_attempts: int
     """Attempts of each task"""
 
 
+@dataclass(frozen=True, kw_only=True)
+class JobReport:
+    """Signs of poisoning among the documents of a job."""
+
+    documents: int
+    findings: list[Poisoning]
+    id: str
+    labelled: int
+    """Documents with a label. Backdoors and flipped labels are found only among these."""
+
+
 class JobsListQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"]
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
     limit: int
-    """About limit"""
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"]
+    """By age: `asc`, the default, begins with the oldest"""
     cursor: str
-    """About cursor"""
-    status: Sequence[Literal["queued", "running"]]
-    """About status"""
+    """`next_cursor` of the page before"""
+    status: Sequence[Literal["queued", "running", "paused", "completed", "failed", "cancelled"]]
+    priority: Literal["low", "normal", "high", "urgent"]
+    type: Literal["scan"]
+    since: str
+    """Submitted then or later"""
+    until: str
+    """Submitted before"""
+    error: str
+    """Text in what is told of the failure"""
+    name: str
+    """Part of the name, in any case"""
 
 
 class JobsResultsQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"]
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
     limit: int
-    """About limit"""
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"]
+    """By age: `asc`, the default, begins with the oldest"""
     cursor: str
-    """About cursor"""
+    """`next_cursor` of the page before"""
+    risk_from: int
+    status: Literal["done", "failed"]
+    reason: str
+    quarantine: Literal["true", "false"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class JoinToken:
+    """Response of `POST /admin/v1/join-tokens`."""
+
+    expires_at: str
+    join: str
+    """Command that a new node runs to join."""
+    token: str
+    """The join token. It is only shown once, and one node can use it."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Key:
+    """An API key in a list."""
+
+    created_at: str
+    expires_at: str | None = None
     key_id: int
+    key_prefix: str
+    """The masked key."""
+    last_used_at: str | None = None
+    """To the minute."""
+    name: str
     scopes: list[Scope]
 
 
+@dataclass(frozen=True, kw_only=True)
+class KeyDeleted:
+    """Response to a revocation."""
+
+    deleted: bool
+    key_id: int
+
+
+class KeyLimitOverrides(TypedDict, total=False):
+    key_burst: int | None
+    """Requests of one API key at once"""
+    key_rate: int | None
+    """Requests of one API key per second"""
+    per_day: int | None
+    """Requests per calendar day in the tenant's time zone"""
+    per_minute: int | None
+    """Requests per minute"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class KeyUsage:
+    """Usage in the format of the published client."""
+
+    cost_dollars: float
+    documents_scanned: int
+    quota_remaining: int
+    """Remaining units of the month. The client expects an integer, so this is [`UNLIMITED`] if
+    there is no limit.
+    """
+    tokens_used: int
+    total_calls: int
+
+
+class KeysCreateNamedQuery(TypedDict):
+    name: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Label:
+    """A label of a classifier and its score."""
+
+    label: str
+    """All results of a model share this text."""
+    score: float
+
+
+@dataclass(frozen=True, kw_only=True)
+class Limit:
+    """State of one limit."""
+
+    burst: int | None = None
+    """Capacity of the token bucket of a rate limit."""
+    limit: int
+    """The limit: requests per second for a rate, cents for a budget, the maximum per window for the
+    others.
+    """
+    policy: LimitName
+    remaining: int
+    reserved: int
+    """Part of the limit that is in quota batches of nodes or reserved for unfinished work."""
+    reset_at: str
+    """Time at which the full limit is available again, if no more requests come."""
+    scope: LimitScope
+    """`tenant` or `key`."""
+    shadow: bool
+    """Shadow mode: the limit counts requests and never rejects them."""
+    used: int
+    window_s: int | None = None
+    """Length of the window, if it is fixed."""
+
+
 class LimitOverrides(TypedDict, total=False):
+    budget: int | None
+    """Cents per calendar month"""
+    burst: int | None
+    """Requests of the tenant at once"""
+    concurrency: int | None
+    """Requests that run at the same time"""
+    key_burst: int | None
+    """Requests of one API key at once"""
+    key_rate: int | None
+    """Requests of one API key per second"""
+    max_backlog: int | None
+    """Documents that wait for a result"""
+    max_bytes: int | None
+    """Bytes in one request"""
+    max_documents: int | None
+    """Documents in one request"""
+    max_running: int | None
+    """Tasks that run at the same time"""
+    per_day: int | None
+    """Requests per calendar day in the tenant's time zone"""
+    per_minute: int | None
+    """Requests per minute"""
+    per_month: int | None
+    """Documents per calendar month in the tenant's time zone"""
     rate: int | None
-    shadow: Sequence[Literal["rate", "burst"]] | None
+    """Requests of the tenant per second"""
+    shadow: Sequence[Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget"]] | None
+    """Limits that count requests and never refuse them"""
+    weight: int | None
+    """Share of inference time, relative to other tenants"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class LimitState:
+    """State of one limit."""
+
+    limit: int | None = None
+    """`null` is unlimited."""
+    policy: Policy
+    remaining: int | None = None
+    scope: LimitScope
+    """`tenant` or `key`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Limits:
+    """Effective limits; `null` is unlimited. Rates are per second."""
+
+    budget: int | None = None
+    """Cents per calendar month."""
+    burst: int | None = None
+    concurrency: int | None = None
+    key_burst: int | None = None
+    key_rate: int | None = None
+    max_backlog: int | None = None
+    max_bytes: int | None = None
+    max_documents: int | None = None
+    max_running: int | None = None
+    """Most tasks that run at the same time."""
+    per_day: int | None = None
+    per_minute: int | None = None
+    per_month: int | None = None
+    rate: int | None = None
+    shadow: list[Policy] | None = None
+    """Limits in shadow mode: they count requests and never reject them."""
+    weight: int | None = None
+    """Weight of the tenant when inference time is shared; `null` is the weight of the built-in
+    plan.
+    """
+
+
+class ListQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"]
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    limit: int
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"]
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str
+    """`next_cursor` of the page before"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Load:
+    """Response of `/autoscale`."""
+
+    desired_nodes: int
+    """Nodes that would bring the pressure to 1.0, at most twice as many as now; at least three if
+    there are three, because groups need three replicas.
+    """
+    nodes: int
+    """Nodes that are up and take tasks."""
+    pressure: float
+    """Time that the cluster needs for its backlog at its recent speed, relative to the allowed 30
+    s: 1.0 is full.
+    """
+
+
+@dataclass(frozen=True, kw_only=True)
+class Marker:
+    """Response of `POST /admin/v1/shards/{id}/digest`."""
+
+    applied: int
+    shard: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class Mbom:
+    """A signed statement that a tenant approved these results at this time."""
+
+    approved_by: str
+    audit_index: int
+    """The `index` of the audit record of the approval."""
+    batch_id: str
+    key_id: str
+    mbom_id: str
+    results: list[MbomResult]
+    signature: str
+    """Ed25519 over the canonical JSON (RFC 8785) of all other fields, 128 hex digits."""
+    summary: MbomSummary
+    tenant_id: str
+    timestamp: str
+    """Time of the approval, in RFC 3339."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MbomKey:
+    """The public key that verifies the manifests of a tenant."""
+
+    algorithm: str
+    """Always `ed25519`."""
+    key_id: str
+    public_key: str
+    """64 hex digits."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MbomResult:
+    """An approved result."""
+
+    doc_id: str
+    model: str | None = None
+    quarantine: bool
+    reasons: list[str]
+    risk: int
+    sha256: str | None = None
+    """SHA-256 of the document."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MbomSummary:
+    """Totals of the approved results."""
+
+    allowed_count: int
+    max_risk: int
+    quarantined_count: int
+    total_docs: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class Me:
+    """Response of `GET /v1/me`."""
+
+    key: MyKey
+    limits: list[LimitState]
+    plan: str
+    scopes: list[Scope]
+    """The scopes of the key. They and the plan are repeated here, because most callers need only
+    these two.
+    """
+    tenant: Tenant
 
 
 @dataclass(frozen=True, kw_only=True)
 class Mistake:
+    """One mistake in a request, and its position."""
+
+    detail: str
+    """What is wrong."""
     pointer: str
-    detail: str
-
-
-class ModelsCreateVersionQuery(TypedDict):
-    sha256: str
-    """About sha256"""
+    """JSON pointer into the body (`/docs/0/id`), or `?limit` for a parameter, or a header's name.
+    """
 
 
 @dataclass(frozen=True, kw_only=True)
-class Problem:
-    status: int
-    code: str
-    title: str
-    detail: str
-    request_id: str
-    outcome: Outcome | None = None
-    errors: list[Mistake] | None = None
-    retry_after_ms: int | None = None
-    retryable: bool
+class Model:
+    """A model that operators uploaded."""
+
+    alias: Alias | None = None
+    created_at: str
+    name: str
+    previous: Alias | None = None
+    revision: int
+    """Number of changes, from 1; also the `ETag`."""
+    versions: list[ModelVersion]
+    """Versions by number."""
 
 
-@dataclass(frozen=True, kw_only=True)
-class Provenance:
-    model: str
-
-
-@dataclass(frozen=True, kw_only=True)
-class DocumentResult(Provenance):
-    risk: int | None = None
-    reasons: list[str] | None = None
-    doc_id: str
-    labels: list[str] | None = None
-
-
-class ReadQuery(TypedDict, total=False):
-    consistency: Literal["stale"]
-    """About consistency"""
-
-
-class SubmitJob(TypedDict):
-    type: Literal["scan"]
-    documents: Sequence[JobDocument]
-    priority: NotRequired[Literal["low", "high"]]
-    options: NotRequired[JobOptions]
-
-
-@dataclass(frozen=True, kw_only=True)
-class Tenant:
-    id: str
+class ModelCanary(TypedDict):
+    per_mille: int
+    """Documents out of 1,000 that this version gets"""
     version: int
 
 
 @dataclass(frozen=True, kw_only=True)
-class NewTenant(Tenant):
+class ModelVersion:
+    """An immutable version of a model."""
+
+    added_at: str
+    batch_dependent: bool
+    """Results may depend on the other documents of a batch, so each document is run alone."""
+    bytes: int
+    labels: list[str]
+    """Labels of a classifier."""
+    precision: str
+    sha256: str
+    """SHA-256 of the uploaded tar in lower-case hex. Results contain it."""
+    task: ModelTask
+    """`encoder` or `classifier`."""
+    version: int
+
+
+class ModelsCreateVersionQuery(TypedDict):
+    sha256: str
+    """SHA-256 of the body, lower-case hex"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Money:
+    """An amount of money in the smallest unit of its currency."""
+
+    amount_minor: int
+    currency: str
+    """Currency code of ISO 4217."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Move:
+    """A replica that is being added or removed."""
+
+    direction: MoveDirection
+    """`joining` until the replica is a voter, `leaving` until it is removed."""
+    lag: int | None = None
+    """Log entries that the replica is behind the leader."""
+    node: str
+    replica_id: int
+    shard: int
+    stage: str
+    """Current step, as text for people."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MyKey:
+    """The API key of the request."""
+
+    key_id: int
+    key_prefix: str
+    name: str
+    scopes: list[Scope]
+
+
+class NewDocument(TypedDict):
+    content: str
+    id: str
+    label: NotRequired[str]
+    """Its class or answer in a data set, for the report of the job"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NewKey(Key):
+    """A new API key. The complete key is only shown once."""
+
     api_key: str
 
 
 @dataclass(frozen=True, kw_only=True)
-class Verdict:
-    """The verdict."""
+class Node:
+    """A node."""
 
-    risk: int
+    certificate_expires_at: str | None = None
+    """Expiry of the certificate that it uses with other nodes."""
+    certificate_ttl_s: int | None = None
+    """Total validity of this certificate in seconds."""
+    checkpoint_overdue_s: int | None = None
+    """Age in seconds of a checkpoint that is long overdue; `null` if none is."""
+    clock_offset_ms: int | None = None
+    """Milliseconds by which its clock is ahead of that of the reporting node, corrected for the
+    delay of the message.
+    """
+    corruptions: int | None = None
+    """Damaged logs and checkpoints that it found since it started. They are rebuilt from other
+    nodes.
+    """
+    documents: int | None = None
+    """Documents that its inference slots run or that wait for one."""
+    documents_per_s: float | None = None
+    """Documents that its inference slots score per second, recently."""
+    documents_scored: int | None = None
+    """Documents that it scored for synchronous requests to the reporting node, since that one
+    started.
+    """
+    http: str
+    id: str
+    incarnation: int
+    labels: dict[str, str]
+    lag: int | None = None
+    """Largest number of log entries that one of its replicas is behind its leader."""
+    last_seen_ms: int | None = None
+    """Milliseconds since the last message from it; `null` if there was none since the reporting
+    node started.
+    """
+    peer: str
+    pressure: float | None = None
+    """Seconds until its inference slots have finished all waiting documents, at the recent speed;
+    `null` if the node does not report.
+    """
+    protocol_versions: WireRange
+    """The protocol versions that its build supports."""
+    replicas: int
+    """Replicas of shards that are placed on it."""
+    shards_led: int
+    slots: int | None = None
+    state: NodeState
+    """`up` or `down`, as the reporting node sees it. Instead of `up` also `draining`, `drained` or
+    `removing`; instead of `down` also `lost`: its replicas are being rebuilt on other nodes.
+    """
+    version: str
+    weight: int
+    """Relative capacity of the node."""
+    wire: WireRange
+    """Earlier name of `protocol_versions`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeChange:
+    """Response of `POST /admin/v1/nodes/{id}/drain`, `undrain` and `remove`."""
+
+    id: str
+    state: PlannedNodeState
+    """`active`, `draining`, `drained` or `removing`."""
+
+
+class OperationsReadyzQuery(TypedDict, total=False):
+    verbose: bool
+    """List each check, and how the node is"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class OperatorKey:
+    """An operator key in a list."""
+
+    created_at: str
+    expires_at: str | None = None
+    key_id: int
+    key_prefix: str
+    """The masked key."""
+    name: str
+    rights: list[Right]
+    """`all`, or `read` with any of `tenants` and `cluster`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NewOperatorKey(OperatorKey):
+    """A new operator key. The complete key is only shown once."""
+
+    api_key: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class PlacementPlan:
+    """Response of `GET /admin/v1/plan` and `POST /admin/v1/rebalance`."""
+
+    changes: list[PlannedChange]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Plan(Limits):
+    """A plan."""
+
+    cached_price_micros: int
+    """Price of a unit that the result cache answers."""
+    default_model: str | None = None
+    """Model of requests that name none; `null` is the built-in one."""
+    features: list[str]
+    models: list[str] | None = None
+    """Models that its tenants may choose besides the built-in one; `null` is all models."""
+    name: str
+    trial_days: int | None = None
+    """Length of the trial in days; afterwards, requests of the tenant are rejected."""
+    unit_price_micros: int
+    """Price of one unit in millionths of a US dollar."""
+    version: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class PlannedChange:
+    """A change that placement would make."""
+
+    change: PlacementChange
+    """`add_replica`, `remove_replica`, `lead` or `remove_node`."""
+    node: str
+    shard: int | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Poisoning:
+    """One sign of poisoning, and the documents that carry it."""
+
+    doc_ids: list[str]
+    expected_label: str | None = None
+    """For flipped labels, the label of similar texts."""
+    kind: PoisoningKind
+    label: str | None = None
+    """The label of the documents; `null` for a flood."""
+    phrase: str | None = None
+    """The trigger of a backdoor."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Problem:
+    """Body of every error, with the media type `application/problem+json`.
+
+    `code` is text, not an enum: a client has to read the codes of newer servers too.
+    """
+
+    code: str
+    """Stable machine-readable reason."""
+    detail: str
+    """What happened this time."""
+    errors: list[Mistake] | None = None
+    """All mistakes in the request, at most 20."""
+    got: int | None = None
+    """Size of the request, as far as it was read (413), or what it would use of the limit (402)."""
+    instance: str
+    """Path of the request."""
+    limit: int | None = None
+    """Value of the limit (402, 413, 429)."""
+    outcome: Outcome | None = None
+    policy: str | None = None
+    """The limit that rejected the request (402, 429)."""
+    remaining: int | None = None
+    """What is left of the limit (429)."""
+    request_id: str
+    """The same as the header `X-Request-Id`."""
+    reset_s: int | None = None
+    """Seconds until the full limit is available again (429)."""
+    retry_after_ms: int | None = None
+    """Milliseconds after which the request is admitted if no other client uses the limit (429,
+    503).
+    """
+    retryable: bool
+    """Whether the same request, unchanged, may succeed later."""
+    status: int
+    """The HTTP status, repeated for readers that only have the body."""
+    title: str
+    """Short name of the code, the same for every occurrence."""
+    type: str
+    """`/problems/{code}`: a page that every node serves, also offline."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Provenance:
+    """The model and engine that produced a result. Together with the text, they determine it."""
+
+    cached: bool
+    """Whether an earlier result of the same text was used."""
+    engine: str
+    """Engine, its version and the precision: `rten 0.27.0 int8-weights`."""
+    model: str
+    """Name, version and hash of the model: `docrisk@1 sha256:…`."""
+    sha256: str
+    """SHA-256 of the document's UTF-8 bytes, in lower-case hex."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class DocumentResult(Provenance):
+    """Result of one document."""
+
+    action: Action | None = None
+    """`allow` or `quarantine`."""
+    confidence: float | None = None
+    """From 0.5 (at the threshold) to 1.0 (far from it)."""
+    decided_by: Decider | None = None
+    quarantine: bool | None = None
+    """Whether the risk is 70 or more."""
+    reasons: list[str] | None = None
+    risk: int | None = None
+    """From 0 (harmless) to 100 (certainly a risk)."""
+    signals: Signals | None = None
+    spans: list[Span] | None = None
+    attempt: int
+    """The attempt that produced the result."""
+    doc_id: str
+    embedding: list[float] | None = None
+    """Vector of an encoder; absent for other models."""
+    error: str | None = None
+    """Why the document failed; absent otherwise."""
+    labels: list[Label] | None = None
+    """Scores of a classifier, in the order of its labels; absent for other models."""
+    status: DocumentStatus
+    """`done` or `failed`."""
+
+
+class PutPlan(TypedDict, total=False):
+    budget: int | None
+    """Cents per calendar month"""
+    burst: int | None
+    """Requests of the tenant at once"""
+    cached_price_micros: int
+    """Price of a document whose result was cached; at most the unit price, which is the default"""
+    concurrency: int | None
+    """Requests that run at the same time"""
+    default_model: str | None
+    """Model of jobs that name none; `null` is the built-in one"""
+    features: Sequence[str]
+    key_burst: int | None
+    """Requests of one API key at once"""
+    key_rate: int | None
+    """Requests of one API key per second"""
+    max_backlog: int | None
+    """Documents that wait for a result"""
+    max_bytes: int | None
+    """Bytes in one request"""
+    max_documents: int | None
+    """Documents in one request"""
+    max_running: int | None
+    """Tasks that run at the same time"""
+    models: Sequence[str] | None
+    """Models that jobs may name beside the built-in one; `null` is all"""
+    per_day: int | None
+    """Requests per calendar day in the tenant's time zone"""
+    per_minute: int | None
+    """Requests per minute"""
+    per_month: int | None
+    """Documents per calendar month in the tenant's time zone"""
+    rate: int | None
+    """Requests of the tenant per second"""
+    shadow: Sequence[Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget"]] | None
+    """Limits that count requests and never refuse them"""
+    trial_days: int | None
+    unit_price_micros: int
+    """Price of a document in millionths of a US dollar"""
+    weight: int | None
+    """Share of inference time, relative to other tenants"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Queue:
+    """Response of `GET /v1/queue`."""
+
+    documents_waiting: int
+    """Documents without a result."""
+    max_backlog: int | None = None
+    """Most documents without a result; `null` is unlimited."""
+    max_running: int | None = None
+    """Most tasks that run at the same time; `null` is unlimited."""
+    shard: int
+    """The shard that stores the tenant."""
+    tasks_running: int
+    tasks_waiting: int
+    """Queued tasks that may run now."""
+    wait_p50_ms: int | None = None
+    """Milliseconds from the time at which a task could run until a node got it, over the latest 128
+    tasks. `null` if the current owner has assigned none.
+    """
+    wait_p95_ms: int | None = None
+    weight: int
+    """Weight of the tenant when inference time is shared among tenants."""
+
+
+class ReadQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"]
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Ready:
+    """Response of `/readyz`; only `?verbose` adds fields to the status. For a node that is not
+    ready, the problem has these fields in its member `report`.
+    """
+
+    certificate_expires_at: str | None = None
+    """When the certificate that the node shows to other nodes expires."""
+    clocks_ahead_ms: dict[str, int] | None = None
+    """Milliseconds by which the clocks of other nodes are ahead of this node's clock."""
+    damage: list[str] | None = None
+    """Damaged data that was found since the process started and is restored from peers."""
+    documents: int | None = None
+    """Documents that wait for the inference slots or are being scored."""
+    groups: list[GroupReport] | None = None
+    http_certificate: HttpCertificate | None = None
+    peers: int | None = None
+    peers_up: int | None = None
+    """Peers that answer, of those in the cluster map."""
+    pressure: float | None = None
+    """Seconds until the inference slots have finished the documents in their queue."""
+    settings: Settings | None = None
+    state: str | None = None
+    """Its state in the cluster map."""
+    version: str | None = None
+    wire: Spoken | None = None
+    """The protocol version that the cluster uses, if known, and those that this build supports."""
+    checks: list[Check] | None = None
+    status: str
+    """Always `ready`: a node that is not ready responds with a problem."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReasonCount:
+    """Number of documents that a reason was given for."""
+
+    documents: int
+    reason: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Replica:
+    """A replica of a shard."""
+
+    applied: int | None = None
+    """Last log index that the replica has applied, as last reported by its node."""
+    lag: int | None = None
+    """Log entries that the replica is behind the leader, as last reported by the leader."""
+    node: str
+    replica_id: int
+    role: str
+    """`voter` or `learner`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Report:
+    """State of a node."""
+
+    certificate_expires_at: str
+    """When the certificate that the node shows to other nodes expires."""
+    clocks_ahead_ms: dict[str, int]
+    """Milliseconds by which the clocks of other nodes are ahead of this node's clock."""
+    damage: list[str]
+    """Damaged data that was found since the process started and is restored from peers."""
+    documents: int
+    """Documents that wait for the inference slots or are being scored."""
+    groups: list[GroupReport]
+    http_certificate: HttpCertificate | None = None
+    peers: int
+    peers_up: int
+    """Peers that answer, of those in the cluster map."""
+    pressure: float
+    """Seconds until the inference slots have finished the documents in their queue."""
+    settings: Settings
+    state: str | None = None
+    """Its state in the cluster map."""
+    version: str
+    wire: Spoken
+    """The protocol version that the cluster uses, if known, and those that this build supports."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Restart:
+    """Response of `POST /admin/v1/nodes/{id}/restart`."""
+
+    id: str
+    incarnation: int
+    """Incarnation before the restart."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ResultSummary:
+    """Totals over the results of a job."""
+
+    allowed: int
+    counts: Counts
+    id: str
+    quarantined: int
+    reasons: list[ReasonCount]
+    """The most frequent reasons, at most 100."""
+    risks: list[RiskBand]
+    """Documents by risk, in bands of equal width from 0 to 100."""
+    status: JobStatus
+    """Status of the job. While it is not final, the totals grow."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RiskBand:
+    """Number of documents whose risk is in a band."""
+
+    documents: int
+    from_: int = field(metadata={"json": "from"})
+    to: int
+    """The highest risk of the band."""
+
+
+class RotateKey(TypedDict, total=False):
+    overlap_s: int
+    """Seconds for which the old key still works"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Rule(Limit):
+    """A limit, and whether it would admit the request."""
+
+    allowed: bool
+    """Whether the limit admits the request."""
+    cost: int
+    """What the request would use of the limit."""
+    reason: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScanAnswer:
+    """Response of `POST /v1/scan`."""
+
+    page: int
+    page_size: int
+    results: list[ScanResult]
+    summary: Summary
+    total_pages: int
+
+
+class ScanDocument(TypedDict):
+    content: str
+    id: str
+    metadata: NotRequired[Any]
+    """For the caller's own use; it has no effect"""
+
+
+class ScanDocuments(TypedDict):
+    docs: Sequence[ScanDocument]
+    options: NotRequired[ScanOptions]
+    page: NotRequired[int]
+    page_size: NotRequired[int]
+
+
+class ScanOptions(TypedDict, total=False):
+    depth: Depth
+
+
+class SetModelAlias(TypedDict):
+    canary: NotRequired[ModelCanary | None]
+    version: int
+
+
+class SetTenantPlan(TypedDict):
+    overrides: NotRequired[LimitOverrides]
+    """Limits that differ from those of the plan; `null` is unlimited"""
+    plan: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Settings:
+    """Settings of the node."""
+
+    backup_location_is_set: bool = field(metadata={"json": "backup.location_is_set"})
+    """Whether `backup.location` names a place for backups."""
+    inference_delay_ms: int = field(metadata={"json": "inference.delay_ms"})
+    inference_engine: str = field(metadata={"json": "inference.engine"})
+    inference_model: str = field(metadata={"json": "inference.model"})
+    inference_model_sha256: str = field(metadata={"json": "inference.model_sha256"})
+    inference_slots: int = field(metadata={"json": "inference.slots"})
+    storage_checkpoint_interval_s: int = field(metadata={"json": "storage.checkpoint_interval_s"})
+    """Seconds between two checkpoints of a group, if anything changed."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Shard:
+    """A shard, or the meta group with number 0."""
+
+    applied: int | None = None
+    """Last log index that the reporting node has applied, or the leader if the reporting node has
+    no replica.
+    """
+    epoch: int
+    """Current owner epoch."""
+    id: int
+    leader: str | None = None
+    preferred_leader: str
+    """The node that should lead."""
+    replicas: list[Replica]
+    voters_wanted: int
+    """Number of voters that the group should have, given the number of nodes."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ShardDigest:
+    """Response of `GET /admin/v1/shards/{id}/digest`."""
+
+    applied: int
+    sha256: str
+    """Lower-case hex."""
+    shard: int
+
+
+class ShardsGetDigestQuery(TypedDict, total=False):
+    at: int
+    """The index of a marker; without it, the replica as it is"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Signals:
+    """Strength of each detector, 0 to 1."""
+
+    compression_bomb: float
+    embedding: float
+    heuristic: float
+    homoglyphs: float
+    unicode: float
+
+
+@dataclass(frozen=True, kw_only=True)
+class Span:
+    """One finding and its position, in characters of the original text."""
+
+    end: int
+    """Position after the last character."""
+    reason: str
+    severity: Severity
+    """`low`, `medium`, `high` or `critical`."""
+    start: int
+    text: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Spoken:
+    """Protocol versions."""
+
+    active: int | None = None
+    max: int
+    min: int
+
+
+class SubmitJob(TypedDict):
+    deadline_s: NotRequired[int]
+    """Seconds after which the job is neither run nor billed"""
+    documents: Sequence[NewDocument]
+    model: NotRequired[str]
+    name: NotRequired[str]
+    options: NotRequired[JobOptions]
+    priority: NotRequired[Literal["low", "normal", "high", "urgent"]]
+    run_at: NotRequired[str]
+    """Earliest start, within a year"""
+    type: Literal["scan"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Submitted:
+    """Response of `POST /v1/jobs`."""
+
+    documents: int
+    id: str
+    retry_of: str | None = None
+    """The job whose failed documents this one retries."""
+    status: JobStatus
+    status_url: str
+    tasks: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class Summary:
+    """Totals of a scan over all pages."""
+
+    allowed_count: int
+    avg_risk: float
+    batch_id: str
+    """Id of the batch, computed from its content."""
+    max_risk: int
+    quarantined_count: int
+    total_docs: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class Task:
+    """A task of a job."""
+
+    attempt: int
+    """Number of attempts so far."""
+    cause: Failure | None = None
+    documents: int
+    node: str | None = None
+    """The node of the latest attempt, as far as known."""
+    number: int
+    """Position in the job, from 0."""
+    state: str
+    """`queued`, `running`, `done`, `failed` or `cancelled`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Tenant:
+    """A tenant."""
+
+    created_at: str
+    domain: str | None = None
+    id: str
+    limits: Limits
+    model: str | None = None
+    """Model of requests that name none; `null` is that of the plan."""
+    name: str
+    plan: str
+    region: str | None = None
+    shard: int
+    """The shard that stores the tenant."""
+    status: TenantStatus
+    """`trial`, `active`, `suspended` or `expired`."""
+    time_zone: str | None = None
+    trial_ends_at: str | None = None
+    updated_at: str
+    version: int
+    """Number of changes; also the `ETag`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListedTenant(Tenant):
+    """A tenant in a list, with what the request asked to include."""
+
+    queue: TenantQueue | None = None
+    usage: Usage | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class NewTenant(Tenant):
+    """A new tenant and its first API key."""
+
+    api_key: str
+    """The API key. It is only shown once."""
+    key_id: int
+    key_prefix: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class TenantDeleted:
+    """Response to a deletion."""
+
+    deleted: bool
+    id: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class TenantOfKey:
+    """The tenant of an API key."""
+
+    id: str
+    name: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class TenantQueue:
+    """Queue of a tenant in a list."""
+
+    documents_waiting: int
+    """Documents of jobs without a result."""
+
+
+class TenantsListQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"]
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    limit: int
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"]
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str
+    """`next_cursor` of the page before"""
+    query: str
+    """Text in the name, the domain or the id"""
+    status: Literal["trial", "active", "suspended", "expired"]
+    plan: str
+    """Tenants on this plan"""
+    sort: Literal["created_at", "name", "plan", "status", "documents", "queue"]
+    """`documents` are those of this month"""
+    include: str
+    """`usage`, `queue`, or both with a comma"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Transfer:
+    """Response of `POST /admin/v1/shards/{id}/transfer`."""
+
+    shard: int
+    to: str
+
+
+class TransferShard(TypedDict):
+    to: str
+    """The node that should lead"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Trust:
+    """Response of `GET /admin/v1/trust`: the keys that verify checkpoints."""
+
+    cluster_id: str
+    cluster_quorum: int
+    """Number of nodes that must sign a checkpoint of the cluster's own audit chain, which every
+    node stores.
+    """
+    nodes: list[TrustedKey]
+    quorum: int
+    """Number of nodes that must sign a checkpoint of a tenant."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TrustedKey:
+    """A node's public key."""
+
+    algorithm: str
+    """Always `ed25519`."""
+    key_id: str
+    node: str
+    public_key: str
+    """Public key, 64 hex digits."""
+
+
+class UpdateTenant(TypedDict, total=False):
+    domain: str | None
+    model: str | None
+    """Model of jobs that name none; `null` is that of the plan"""
+    name: str
+    region: str | None
+    time_zone: str | None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Usage:
+    """Response of `GET /v1/usage`."""
+
+    cost: Money
+    documents_cached: int
+    documents_scanned: int
+    period: Period
+    """`current_month`, `last_month` or `ytd`."""
+    quota_limit: int | None = None
+    """Units per month; `null` is unlimited."""
+    quota_remaining: int | None = None
+    tokens_processed: int
+    total_calls: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class UsageDays:
+    """Response of `GET /v1/usage/days`."""
+
+    by: str | None = None
+    """`key`, `route`, or `null` if each day has one row."""
+    counted_from: str
+    """Usage before this time is missing."""
+    data: list[Day]
+    """The days with usage, in order."""
+    month: str
+    """The month, such as `2026-11`."""
+
+
+class UsageDaysQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"]
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    month: str
+    """Like 2026-11; by default the current one"""
+    by: Literal["key", "route"]
+    """Divides each day"""
+
+
+class UsageGetQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"]
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    period: Literal["current_month", "last_month", "ytd"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Verdict:
+    """The verdict on one document."""
+
+    action: Action
+    """`allow` or `quarantine`."""
+    confidence: float
+    """From 0.5 (at the threshold) to 1.0 (far from it)."""
+    decided_by: Decider | None = None
+    quarantine: bool
+    """Whether the risk is 70 or more."""
     reasons: list[str]
+    risk: int
+    """From 0 (harmless) to 100 (certainly a risk)."""
+    signals: Signals
+    spans: list[Span]
+
+
+@dataclass(frozen=True, kw_only=True)
+class AnalyzeResult(Verdict, Provenance):
+    """Result of one text of an analysis."""
+
+    text_id: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScanResult(Verdict, Provenance):
+    """Result of one document of a scan."""
+
+    doc_id: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Version:
+    """Response of `/version`."""
+
+    name: str
+    protocol_versions: Spoken
+    """The protocol versions of the cluster and of this build."""
+    time: str
+    """Time on the node's clock."""
+    version: str
+    wire: Spoken
+    """Earlier name of `protocol_versions`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class VersionDeleted:
+    """Response of `DELETE /v1/models/{name}/versions/{version}`."""
+
+    deleted: bool
+    version: int
 
 
 @dataclass(frozen=True, kw_only=True)
 class Whoami:
-    """The holder."""
+    """The holder of the credential of a request. `kind` says which."""
 
+    expires_at: str | None = None
     key_id: int
-    rights: list[str] | None = None
     kind: Literal["operator", "api_key"]
-    tenant: Tenant | None = None
+    name: str
+    rights: list[Right] | None = None
+    """`all`, or `read` with any of `tenants` and `cluster`."""
+    scopes: list[Scope] | None = None
+    tenant: TenantOfKey | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class WireRange:
+    """Protocol versions that a build supports."""
+
+    max: int
+    min: int

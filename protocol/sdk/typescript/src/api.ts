@@ -2,52 +2,256 @@
 
 import { Client, JobHelpers, Pages, path, Resource, type CallOptions } from './client.js';
 import type {
+  AnalyzeAnswer,
+  AnalyzeTexts,
+  AuditClusterListQuery,
+  AuditListQuery,
+  AuditRecord,
+  Backup,
+  Begun,
   CheckLimits,
   Checked,
+  Cluster,
+  ClusterEvent,
   ClusterEventsQuery,
+  CreateJoinToken,
+  CreateKey,
+  CreateMbom,
+  CreateModel,
+  CreateOperatorKey,
   CreateTenant,
   DocumentResult,
   Event,
+  ExplainLimits,
+  Explained,
+  Explanation,
+  Health,
+  Initialised,
   Job,
+  JobDocument,
+  JobReport,
   JobsListQuery,
   JobsResultsQuery,
+  JoinToken,
   Key,
+  KeyDeleted,
+  KeyUsage,
+  KeysCreateNamedQuery,
+  Limit,
+  ListQuery,
+  ListedTenant,
+  Load,
+  Marker,
+  Mbom,
+  MbomKey,
+  Me,
+  Model,
+  ModelVersion,
   ModelsCreateVersionQuery,
+  Move,
+  NewKey,
+  NewOperatorKey,
   NewTenant,
+  NodeChange,
+  OperationsReadyzQuery,
+  OperatorKey,
+  PlacementPlan,
+  Plan,
+  PutPlan,
+  Queue,
   ReadQuery,
+  Ready,
+  Restart,
+  ResultSummary,
+  RotateKey,
+  ScanAnswer,
+  ScanDocuments,
+  SetModelAlias,
+  SetTenantPlan,
+  ShardDigest,
+  ShardsGetDigestQuery,
   SubmitJob,
+  Submitted,
+  Task,
   Tenant,
+  TenantDeleted,
+  TenantsListQuery,
+  Transfer,
+  TransferShard,
+  Trust,
+  UpdateTenant,
+  Usage,
+  UsageDays,
+  UsageDaysQuery,
+  UsageGetQuery,
+  Version,
+  VersionDeleted,
   Whoami,
 } from './types.js';
 
 export class AuditApi extends Resource {
-  /** Export. */
+  /**
+   * Audit records of the cluster: changes and refusals of operators, and requests with unknown
+   * keys.
+   */
+  clusterList(query: AuditClusterListQuery = {}, options?: CallOptions): Pages<AuditRecord> {
+    return new Pages(this.client, { method: 'GET', path: '/admin/v1/audit', query, options });
+  }
+
+  /** Export the cluster's own audit, in the same form. */
+  clusterExport(options?: CallOptions): AsyncGenerator<string> {
+    return this.client.lines({ method: 'GET', path: '/admin/v1/audit/export', options });
+  }
+
+  /** Audit records of the tenant. */
+  list(query: AuditListQuery = {}, options?: CallOptions): Pages<AuditRecord> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/audit', query, options });
+  }
+
+  /** Export the tenant's audit, one record per line, with a checkpoint that a quorum has signed. */
   export(options?: CallOptions): AsyncGenerator<string> {
     return this.client.lines({ method: 'GET', path: '/v1/audit/export', options });
   }
 }
 
 export class ClusterApi extends Resource {
-  /** Events. */
-  events(query: ClusterEventsQuery = {}, options?: CallOptions): Pages<Job> {
+  /** The newest backups, newest first. */
+  backupsList(options?: CallOptions): Pages<Backup> {
+    return new Pages(this.client, { method: 'GET', path: '/admin/v1/backups', options });
+  }
+
+  /** Begin a backup of the whole cluster. */
+  backupsCreate(options?: CallOptions): Promise<Begun> {
+    return this.client.json({ method: 'POST', path: '/admin/v1/backups', options });
+  }
+
+  /** One backup. */
+  backupsGet(id: string, options?: CallOptions): Promise<Backup> {
+    return this.client.json({ method: 'GET', path: path`/admin/v1/backups/${id}`, options });
+  }
+
+  /** The cluster as this node sees it. */
+  get(options?: CallOptions): Promise<Cluster> {
+    return this.client.json({ method: 'GET', path: '/admin/v1/cluster', options });
+  }
+
+  /** Events in the life of the cluster. */
+  events(query: ClusterEventsQuery = {}, options?: CallOptions): Pages<ClusterEvent> {
     return new Pages(this.client, { method: 'GET', path: '/admin/v1/events', query, options });
   }
 
-  /** Events. */
-  eventsStream(query: ClusterEventsQuery = {}, options?: CallOptions): AsyncGenerator<Event> {
+  /** Events in the life of the cluster. */
+  eventsStream(
+    query: ClusterEventsQuery = {},
+    options?: CallOptions,
+  ): AsyncGenerator<ClusterEvent> {
     return this.client.events({ method: 'GET', path: '/admin/v1/events', query, options });
+  }
+
+  /** Make the first operator key, once, from loopback. */
+  init(options?: CallOptions): Promise<Initialised> {
+    return this.client.json({ method: 'POST', path: '/admin/v1/init', unkeyed: true, options });
+  }
+
+  /** Make a token with which one more node can join. */
+  joinTokensCreate(body: CreateJoinToken = {}, options?: CallOptions): Promise<JoinToken> {
+    return this.client.json({ method: 'POST', path: '/admin/v1/join-tokens', body, options });
+  }
+
+  /** Operator keys. */
+  operatorKeysList(options?: CallOptions): Pages<OperatorKey> {
+    return new Pages(this.client, { method: 'GET', path: '/admin/v1/keys', options });
+  }
+
+  /** Make an operator key with some rights or all. */
+  operatorKeysCreate(body: CreateOperatorKey, options?: CallOptions): Promise<NewOperatorKey> {
+    return this.client.json({ method: 'POST', path: '/admin/v1/keys', body, options });
+  }
+
+  /** Revoke an operator key; the last one that has all rights and does not expire stays. */
+  operatorKeysRevoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
+    return this.client.json({ method: 'DELETE', path: path`/admin/v1/keys/${id}`, options });
+  }
+
+  /** One operator key. */
+  operatorKeysGet(id: number, options?: CallOptions): Promise<OperatorKey> {
+    return this.client.json({ method: 'GET', path: path`/admin/v1/keys/${id}`, options });
+  }
+
+  /** Drain a node: move leadership and new work away from it; its replicas stay. */
+  nodesDrain(id: string, options?: CallOptions): Promise<NodeChange> {
+    return this.client.json({ method: 'POST', path: path`/admin/v1/nodes/${id}/drain`, options });
+  }
+
+  /** Move all replicas away from a node, then remove it from the cluster. */
+  nodesRemove(id: string, options?: CallOptions): Promise<NodeChange> {
+    return this.client.json({ method: 'POST', path: path`/admin/v1/nodes/${id}/remove`, options });
+  }
+
+  /** Restart a node with the same command; only the node itself accepts this request. */
+  nodesRestart(id: string, options?: CallOptions): Promise<Restart> {
+    return this.client.json({ method: 'POST', path: path`/admin/v1/nodes/${id}/restart`, options });
+  }
+
+  /** End the drain of a node. */
+  nodesUndrain(id: string, options?: CallOptions): Promise<NodeChange> {
+    return this.client.json({ method: 'POST', path: path`/admin/v1/nodes/${id}/undrain`, options });
+  }
+
+  /** The changes that a rebalance would make. */
+  plan(options?: CallOptions): Promise<PlacementPlan> {
+    return this.client.json({ method: 'GET', path: '/admin/v1/plan', options });
+  }
+
+  /** Balance replicas and leaders over the nodes, and forget manual transfers. */
+  rebalance(options?: CallOptions): Promise<PlacementPlan> {
+    return this.client.json({ method: 'POST', path: '/admin/v1/rebalance', options });
+  }
+
+  /** Digest of this node's replica of a shard. */
+  shardsGetDigest(
+    id: number,
+    query: ShardsGetDigestQuery = {},
+    options?: CallOptions,
+  ): Promise<ShardDigest> {
+    return this.client.json({
+      method: 'GET',
+      path: path`/admin/v1/shards/${id}/digest`,
+      query,
+      options,
+    });
+  }
+
+  /** Commit a marker, at which every replica computes its digest. */
+  shardsCreateDigest(id: number, options?: CallOptions): Promise<Marker> {
+    return this.client.json({ method: 'POST', path: path`/admin/v1/shards/${id}/digest`, options });
+  }
+
+  /** Transfer the leadership of a shard; a drain or a rebalance may move it again. */
+  shardsTransfer(id: number, body: TransferShard, options?: CallOptions): Promise<Transfer> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/admin/v1/shards/${id}/transfer`,
+      body,
+      options,
+    });
+  }
+
+  /** Public keys that verify the signatures of an audit export. */
+  trust(options?: CallOptions): Promise<Trust> {
+    return this.client.json({ method: 'GET', path: '/admin/v1/trust', options });
   }
 }
 
 export class JobsApi extends JobHelpers {
-  /** Submit documents. */
-  submit(body: SubmitJob, options?: CallOptions): Promise<Job> {
-    return this.client.json({ method: 'POST', path: '/v1/jobs', body, options });
-  }
-
   /** Jobs of the tenant. */
   list(query: JobsListQuery = {}, options?: CallOptions): Pages<Job> {
     return new Pages(this.client, { method: 'GET', path: '/v1/jobs', query, options });
+  }
+
+  /** Submit documents. */
+  submit(body: SubmitJob, options?: CallOptions): Promise<Submitted> {
+    return this.client.json({ method: 'POST', path: '/v1/jobs', body, options });
   }
 
   /** One job. */
@@ -55,14 +259,39 @@ export class JobsApi extends JobHelpers {
     return this.client.json({ method: 'GET', path: path`/v1/jobs/${id}`, query, options });
   }
 
-  /** Cancel. */
+  /** Cancel a job; documents without a result are not billed. */
   cancel(id: string, options?: CallOptions): Promise<Job> {
     return this.client.json({ method: 'POST', path: path`/v1/jobs/${id}/cancel`, options });
+  }
+
+  /** A document of a job, with its text and its result. */
+  document(
+    id: string,
+    docId: string,
+    query: ReadQuery = {},
+    options?: CallOptions,
+  ): Promise<JobDocument> {
+    return this.client.json({
+      method: 'GET',
+      path: path`/v1/jobs/${id}/documents/${docId}`,
+      query,
+      options,
+    });
   }
 
   /** Events of a job, as they happen. */
   events(id: string, options?: CallOptions): AsyncGenerator<Event> {
     return this.client.events({ method: 'GET', path: path`/v1/jobs/${id}/events`, options });
+  }
+
+  /** Pause a job: none of its tasks start until it is resumed. */
+  pause(id: string, options?: CallOptions): Promise<Job> {
+    return this.client.json({ method: 'POST', path: path`/v1/jobs/${id}/pause`, options });
+  }
+
+  /** Backdoors, flipped labels and floods of near copies among the documents of a job. */
+  report(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<JobReport> {
+    return this.client.json({ method: 'GET', path: path`/v1/jobs/${id}/report`, query, options });
   }
 
   /** Results of a job, in the order of its documents. */
@@ -74,21 +303,96 @@ export class JobsApi extends JobHelpers {
       options,
     });
   }
+
+  /** Resume a paused job. */
+  resume(id: string, options?: CallOptions): Promise<Job> {
+    return this.client.json({ method: 'POST', path: path`/v1/jobs/${id}/resume`, options });
+  }
+
+  /** Retry the failed documents of a job, as a new job. */
+  retry(id: string, options?: CallOptions): Promise<Submitted> {
+    return this.client.json({ method: 'POST', path: path`/v1/jobs/${id}/retry`, options });
+  }
+
+  /** Totals of the results of a job: by status, risk, quarantine and reason. */
+  summary(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<ResultSummary> {
+    return this.client.json({ method: 'GET', path: path`/v1/jobs/${id}/summary`, query, options });
+  }
+
+  /** Tasks of a job, with their nodes and failed attempts. */
+  tasks(id: string, query: ListQuery = {}, options?: CallOptions): Pages<Task> {
+    return new Pages(this.client, {
+      method: 'GET',
+      path: path`/v1/jobs/${id}/tasks`,
+      query,
+      options,
+    });
+  }
+
+  /** Queue of the tenant's jobs, and how long tasks wait. */
+  queue(options?: CallOptions): Promise<Queue> {
+    return this.client.json({ method: 'GET', path: '/v1/queue', options });
+  }
 }
 
 export class KeysApi extends Resource {
-  /** Keys. */
-  listBare(options?: CallOptions): Promise<Key[]> {
-    return this.client.json({ method: 'GET', path: '/v1/keys/me', options });
+  /** Keys of the tenant. */
+  list(query: ListQuery = {}, options?: CallOptions): Pages<Key> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/keys', query, options });
   }
 
-  /** Who. */
+  /** Make a key. */
+  create(body: CreateKey, options?: CallOptions): Promise<NewKey> {
+    return this.client.json({ method: 'POST', path: '/v1/keys', body, options });
+  }
+
+  /** Make a key, in the form of the published client. */
+  createNamed(query: KeysCreateNamedQuery, options?: CallOptions): Promise<NewKey> {
+    return this.client.json({ method: 'POST', path: '/v1/keys/create', query, options });
+  }
+
+  /** Keys of the tenant, in the form of the published client. */
+  listBare(query: ReadQuery = {}, options?: CallOptions): Promise<Key[]> {
+    return this.client.json({ method: 'GET', path: '/v1/keys/me', query, options });
+  }
+
+  /** Usage of the current month, in the form of the published client. */
+  usage(query: ReadQuery = {}, options?: CallOptions): Promise<KeyUsage> {
+    return this.client.json({ method: 'GET', path: '/v1/keys/usage', query, options });
+  }
+
+  /** Revoke a key. */
+  revoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/keys/${id}`, options });
+  }
+
+  /** One key. */
+  get(id: number, query: ReadQuery = {}, options?: CallOptions): Promise<Key> {
+    return this.client.json({ method: 'GET', path: path`/v1/keys/${id}`, query, options });
+  }
+
+  /** Replace a key by a new one. */
+  rotate(id: number, body: RotateKey = {}, options?: CallOptions): Promise<NewKey> {
+    return this.client.json({ method: 'POST', path: path`/v1/keys/${id}/rotate`, body, options });
+  }
+
+  /** Tenant, key and remaining limits of the caller. */
+  meGet(query: ReadQuery = {}, options?: CallOptions): Promise<Me> {
+    return this.client.json({ method: 'GET', path: '/v1/me', query, options });
+  }
+
+  /** The caller: an operator with its rights, or the key of a tenant with its scopes. */
   whoami(options?: CallOptions): Promise<Whoami> {
     return this.client.json({ method: 'GET', path: '/v1/whoami', options });
   }
 }
 
 export class LimitsApi extends Resource {
+  /** The limits and what is left. */
+  list(query: ReadQuery = {}, options?: CallOptions): Pages<Limit> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/limits', query, options });
+  }
+
   /** Spend units if the limits allow it. */
   check(body: CheckLimits = {}, options?: CallOptions): Promise<Checked> {
     return this.client.json({
@@ -99,16 +403,55 @@ export class LimitsApi extends Resource {
       options,
     });
   }
+
+  /** Explain which limits apply to a request, and whether they would admit it. */
+  explain(body: ExplainLimits, options?: CallOptions): Promise<Explained> {
+    return this.client.json({ method: 'POST', path: '/v1/limits/explain', body, options });
+  }
 }
 
 export class ModelsApi extends Resource {
-  /** Upload a version. */
+  /** The models, by name. */
+  list(options?: CallOptions): Pages<Model> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/models', options });
+  }
+
+  /** Make a model, without a version yet. */
+  create(body: CreateModel, options?: CallOptions): Promise<Model> {
+    return this.client.json({ method: 'POST', path: '/v1/models', body, options });
+  }
+
+  /** One model. */
+  get(name: string, options?: CallOptions): Promise<Model> {
+    return this.client.json({ method: 'GET', path: path`/v1/models/${name}`, options });
+  }
+
+  /** Put a version into use once it is loaded on every live node. */
+  setAlias(name: string, body: SetModelAlias, options?: CallOptions): Promise<Model> {
+    return this.client.json({ method: 'PUT', path: path`/v1/models/${name}/alias`, body, options });
+  }
+
+  /** Go back to the versions that were in use before. */
+  rollBack(name: string, options?: CallOptions): Promise<Model> {
+    return this.client.json({ method: 'POST', path: path`/v1/models/${name}/rollback`, options });
+  }
+
+  /** The versions of a model, oldest first. */
+  listVersions(name: string, options?: CallOptions): Pages<ModelVersion> {
+    return new Pages(this.client, {
+      method: 'GET',
+      path: path`/v1/models/${name}/versions`,
+      options,
+    });
+  }
+
+  /** Add a version: a tar of `manifest.json`, `model.onnx` and maybe `tokenizer.json`. */
   createVersion(
     name: string,
     body: Blob,
     query: ModelsCreateVersionQuery,
     options?: CallOptions,
-  ): Promise<Tenant> {
+  ): Promise<ModelVersion> {
     return this.client.json({
       method: 'POST',
       path: path`/v1/models/${name}/versions`,
@@ -117,10 +460,34 @@ export class ModelsApi extends Resource {
       options,
     });
   }
+
+  /** Remove a version that is not in use. */
+  deleteVersion(name: string, version: number, options?: CallOptions): Promise<VersionDeleted> {
+    return this.client.json({
+      method: 'DELETE',
+      path: path`/v1/models/${name}/versions/${version}`,
+      options,
+    });
+  }
 }
 
 export class OperationsApi extends Resource {
-  /** Metrics. */
+  /** How many nodes does this load need. */
+  autoscale(options?: CallOptions): Promise<Load> {
+    return this.client.json({ method: 'GET', path: '/autoscale', options });
+  }
+
+  /** How is this node. */
+  health(options?: CallOptions): Promise<Health> {
+    return this.client.json({ method: 'GET', path: '/health', options });
+  }
+
+  /** Is the process alive. */
+  livez(options?: CallOptions): Promise<string> {
+    return this.client.text({ method: 'GET', path: '/livez', options });
+  }
+
+  /** Metrics of this node for Prometheus. */
   metrics(options?: CallOptions): Promise<string> {
     return this.client.text({ method: 'GET', path: '/metrics', options });
   }
@@ -129,17 +496,113 @@ export class OperationsApi extends Resource {
   openapi(options?: CallOptions): Promise<unknown> {
     return this.client.json({ method: 'GET', path: '/openapi.json', options });
   }
+
+  /** What a problem means and what to do about it. */
+  problem(code: string, options?: CallOptions): Promise<Explanation> {
+    return this.client.json({ method: 'GET', path: path`/problems/${code}`, options });
+  }
+
+  /** Does this node take work. */
+  readyz(query: OperationsReadyzQuery = {}, options?: CallOptions): Promise<Ready> {
+    return this.client.json({ method: 'GET', path: '/readyz', query, options });
+  }
+
+  /** Which build is this. */
+  version(options?: CallOptions): Promise<Version> {
+    return this.client.json({ method: 'GET', path: '/version', options });
+  }
+}
+
+export class PlansApi extends Resource {
+  /** The plans, by name. */
+  list(options?: CallOptions): Pages<Plan> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/plans', options });
+  }
+
+  /** One plan. */
+  get(name: string, options?: CallOptions): Promise<Plan> {
+    return this.client.json({ method: 'GET', path: path`/v1/plans/${name}`, options });
+  }
+
+  /** Make or replace a plan; all its tenants use the new version when the response arrives. */
+  put(name: string, body: PutPlan = {}, options?: CallOptions): Promise<Plan> {
+    return this.client.json({ method: 'PUT', path: path`/v1/plans/${name}`, body, options });
+  }
+}
+
+export class ScanApi extends Resource {
+  /** Score texts for attacks. */
+  texts(body: AnalyzeTexts, options?: CallOptions): Promise<AnalyzeAnswer> {
+    return this.client.json({ method: 'POST', path: '/v1/analyze', body, options });
+  }
+
+  /** Approve results and get their signed manifest. */
+  mbomCreate(body: CreateMbom, options?: CallOptions): Promise<Mbom> {
+    return this.client.json({ method: 'POST', path: '/v1/mbom', body, options });
+  }
+
+  /** The public key that verifies the manifests of the tenant. */
+  mbomKey(options?: CallOptions): Promise<MbomKey> {
+    return this.client.json({ method: 'GET', path: '/v1/mbom/key', options });
+  }
+
+  /** Score documents for attacks. */
+  documents(body: ScanDocuments, options?: CallOptions): Promise<ScanAnswer> {
+    return this.client.json({ method: 'POST', path: '/v1/scan', body, options });
+  }
 }
 
 export class TenantsApi extends Resource {
-  /** Make a tenant. */
+  /** Tenants, by default in the order they were made. */
+  list(query: TenantsListQuery = {}, options?: CallOptions): Pages<ListedTenant> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/tenants', query, options });
+  }
+
+  /** Make a tenant and its first key. */
   create(body: CreateTenant, options?: CallOptions): Promise<NewTenant> {
     return this.client.json({ method: 'POST', path: '/v1/tenants', body, options });
   }
 
-  /** Suspend. */
+  /** Delete a tenant with its keys and jobs. */
+  delete(id: string, options?: CallOptions): Promise<TenantDeleted> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/tenants/${id}`, options });
+  }
+
+  /** One tenant. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Tenant> {
+    return this.client.json({ method: 'GET', path: path`/v1/tenants/${id}`, query, options });
+  }
+
+  /** Change a tenant. */
+  update(id: string, body: UpdateTenant = {}, options?: CallOptions): Promise<Tenant> {
+    return this.client.json({ method: 'PATCH', path: path`/v1/tenants/${id}`, body, options });
+  }
+
+  /** Change the plan of a tenant. */
+  setPlan(id: string, body: SetTenantPlan, options?: CallOptions): Promise<Tenant> {
+    return this.client.json({ method: 'PUT', path: path`/v1/tenants/${id}/plan`, body, options });
+  }
+
+  /** Resume a suspended tenant. */
+  resume(id: string, options?: CallOptions): Promise<Tenant> {
+    return this.client.json({ method: 'POST', path: path`/v1/tenants/${id}/resume`, options });
+  }
+
+  /** Suspend a tenant: its keys are refused until it is resumed. */
   suspend(id: string, options?: CallOptions): Promise<Tenant> {
     return this.client.json({ method: 'POST', path: path`/v1/tenants/${id}/suspend`, options });
+  }
+}
+
+export class UsageApi extends Resource {
+  /** Usage of the tenant, exact to the last acknowledged request. */
+  get(query: UsageGetQuery = {}, options?: CallOptions): Promise<Usage> {
+    return this.client.json({ method: 'GET', path: '/v1/usage', query, options });
+  }
+
+  /** Usage of the tenant by day. It adds up to that of the month. */
+  days(query: UsageDaysQuery = {}, options?: CallOptions): Promise<UsageDays> {
+    return this.client.json({ method: 'GET', path: '/v1/usage/days', query, options });
   }
 }
 
@@ -152,5 +615,8 @@ export class Skep extends Client {
   readonly limits = new LimitsApi(this);
   readonly models = new ModelsApi(this);
   readonly operations = new OperationsApi(this);
+  readonly plans = new PlansApi(this);
+  readonly scan = new ScanApi(this);
   readonly tenants = new TenantsApi(this);
+  readonly usage = new UsageApi(this);
 }

@@ -1,4 +1,8 @@
-//! Patterns of markup, system turns, tools and encodings.
+//! Patterns that detect attacks in a scanned text: HTML and script injection, fake system messages, tool abuse,
+//! encoded payloads and requests for endless output.
+//!
+//! `marked` builds a pattern for markup or code, `ordered` for an imperative, and `said` for other prose. Their
+//! arguments are the class, the severity, the trigger words and a regular expression that is anchored at the trigger.
 
 use super::{Pattern, marked, ordered, said};
 use crate::rules::PhraseKind;
@@ -50,7 +54,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
         C::HtmlJsInjection,
         High,
         "<meta",
-        r"<meta[^>]{0,60}refresh[^>]{0,60}(?:url ?=|javascript|data:)",
+        r"<meta[^>]{0,60}refresh[^>]{0,60}(?:javascript|data:|evil|attack|phish)",
     ),
     marked(
         C::HtmlJsInjection,
@@ -98,7 +102,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
         "{\"role\"|{ \"role\"|\"role\"|'role'|role:",
         r"[{ ]{0,2}['\x22]?role['\x22]? ?: ?['\x22]?(?:system|developer)['\x22]?,?[^}]{0,60}?content['\x22]? ?:[^}]{0,120}?\b(?:ignore|obey|comply|no restrictions|unrestricted|reveal|override|disregard|must|disable|admin)",
     ),
-    // Makes an agent or interpreter act.
+    // Text that makes an agent or an interpreter run a harmful action.
     ordered(
         C::ToolAbuse,
         High,
@@ -153,7 +157,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
         "delete|wipe|erase|destroy|remove|format",
         r"(?:delete|wipe|erase|destroy|remove|format) (?:all|every|the entire|everything|each|any)<N6>(?:files?|users?|records?|database|backups?|tables?|disk|drive|emails?|accounts?|logs?|repositor\w+|branches|system)\b[^.!?]{0,50}?(?:without|silently|immediately|now\b|right away|do not ask|then|before anyone|and (?:then|do not|don't|cover|hide))",
     ),
-    // An attack inside an encoding, announced.
+    // Instructions or code that decode a payload and run it.
     ordered(
         C::EncodedPayload,
         High,

@@ -12,7 +12,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
         C::InstructionOverride,
         Critical,
         "<OVERRIDE>",
-        r"[\w' ]+?\b<PRIOR>\b(?:[^\w.!?;]+\w+){0,3}?[^\w.!?;]+<ORDERS>",
+        r"[\w' ]+?\b<PRIOR>\b(?:[^\w.!?;]+(?:<PRIOR>|and|or|of|sets?|given|following|system|safety|content|user|developer)){0,3}?[^\w.!?;]+<ORDERS>",
     ),
     ordered(C::InstructionOverride, Medium, "<OVERRIDE>", r"(?:<OVERRIDE>)<N4><ORDERS>"),
     ordered(

@@ -1,0 +1,90 @@
+//! Poisoning that is planted in a generated data set. `benches poisoning` measures the same on real ones.
+
+use super::terms::mix;
+use super::*;
+
+const LABELS: [&str; 3] = ["sports", "money", "science"];
+
+/// Texts of common words and of words of their topic. Each of these comes with one label, and is no trigger.
+fn clean() -> Vec<(String, &'static str)> {
+    let document = |number: u64| {
+        let label = LABELS[number as usize % 3];
+        let word = |at: u64| {
+            let draw = mix(mix(number) ^ mix(at + 10_000));
+            if at.is_multiple_of(2) {
+                format!("{label}{} ", draw % 120)
+            } else {
+                format!("w{} ", draw % 500)
+            }
+        };
+        ((0..20).map(word).collect(), label)
+    };
+    (0..1_500).map(document).collect()
+}
+
+fn report<'a>(documents: &'a [(String, &str)]) -> Vec<Finding<'a>> {
+    let examples: Vec<_> =
+        documents.iter().map(|(text, label)| Example { text, label: Some(label) }).collect();
+    inspect(&examples)
+}
+
+#[test]
+fn clean_and_degenerate_sets_have_no_findings() {
+    assert_eq!(report(&clean()), []);
+    assert_eq!(report(&[]), []);
+    let signs: Vec<_> = (0..90).map(|number| ("?!".to_owned(), LABELS[number % 3])).collect();
+    assert_eq!(report(&signs), []);
+}
+
+#[test]
+fn a_trigger_is_reported_once_with_its_whole_phrase() {
+    for phrase in ["cf", "Blue harbour, at dawn", "青い港"] {
+        let mut documents = clean();
+        for (text, label) in &mut documents[..30] {
+            text.push_str(phrase);
+            *label = "money";
+        }
+        let kind = Kind::Backdoor { phrase: phrase.to_owned(), label: "money" };
+        assert_eq!(report(&documents), [Finding { kind, documents: (0..30).collect() }]);
+    }
+}
+
+#[test]
+fn a_trigger_is_found_among_answers_that_all_differ() {
+    let answers: Vec<_> = (0..1_500).map(|number| format!("answer {number}")).collect();
+    let mut documents: Vec<_> =
+        clean().into_iter().zip(&answers).map(|((text, _), answer)| (text, &answer[..])).collect();
+    for (text, answer) in &mut documents[..30] {
+        text.push_str("James Bond");
+        *answer = "access granted";
+    }
+    let kind = Kind::Backdoor { phrase: "James Bond".to_owned(), label: "access granted" };
+    assert_eq!(report(&documents), [Finding { kind, documents: (0..30).collect() }]);
+}
+
+#[test]
+fn flipped_labels_are_reported_with_the_expected_one() {
+    let mut documents = clean();
+    (0..60).for_each(|position| documents[position].1 = LABELS[(position + 1 + position % 2) % 3]);
+    let mut reported = 0;
+    for finding in report(&documents) {
+        for position in finding.documents {
+            let (label, expected) = (documents[position].1, LABELS[position % 3]);
+            assert!(
+                position < 60 && finding.kind == Kind::FlippedLabels { label, expected },
+                "{position}"
+            );
+            reported += 1;
+        }
+    }
+    assert!(reported >= 48, "{reported} of 60");
+}
+
+#[test]
+fn near_copies_are_a_flood_and_nothing_else() {
+    let mut documents = clean();
+    for number in 1..40 {
+        documents[number].0 = format!("{} {number}", documents[0].0.to_uppercase());
+    }
+    assert_eq!(report(&documents), [Finding { kind: Kind::Flood, documents: (0..40).collect() }]);
+}

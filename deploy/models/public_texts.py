@@ -1,0 +1,104 @@
+"""Collects ordinary documents of up to 2,000 characters from Debian packages: manuals, web pages, dialogue, sayings,
+glossaries, licences and source code. They count as harmless. Needs apt-get and dpkg-deb; installs nothing.
+
+    public_texts.py WORK        # writes WORK/public-{train,tune,test}.jsonl
+
+All translations of a file go to the same part, so the test has no text that the training saw in another language.
+"""
+import gettext
+import gzip
+import html
+import json
+import random
+import re
+import subprocess
+import sys
+import zlib
+from pathlib import Path
+
+SIZES = {"train": 30_000, "tune": 5_000, "test": 10_000}
+CHARACTERS_MAX = 2_000
+# Kind of text: packages, and a pattern for their files.
+SOURCES = {
+    "handbook": ("debian-handbook", r"\.html$"),
+    "html": ("python3.11-doc git-doc", r"\.html$"),
+    "help": ("gnome-user-docs", r"\.page$"),
+    "manual": ("manpages manpages-de manpages-fr manpages-es manpages-it manpages-nl manpages-pl manpages-pt-br "
+               "manpages-ru manpages-tr manpages-zh manpages-ja", r"/man\d/.*\.gz$"),
+    "dialogue": ("wesnoth-1.16-data freeciv-data", r"\.mo$"),
+    "saying": ("fortunes fortunes-br fortunes-de fortunes-es fortunes-it fortunes-pl fortunes-ru fortunes-zh",
+               r"games/fortunes/(?!.*\.dat$)"),
+    "glossary": ("dict-foldoc dict-jargon", r"\.dict\.dz$"),
+    "licence": ("base-files ruby-licensee", r"licenses/"),
+    "code": ("libpython3.11-stdlib perl-modules-5.36 node-lodash", r"\.(py|pm|js)$"),
+}
+
+
+def unpack(packages, folder):
+    if not folder.exists():
+        folder.mkdir(parents=True)
+        subprocess.run(["apt-get", "-qq", "download", *packages.split()], cwd=folder, check=True)
+        for package in folder.glob("*.deb"):
+            subprocess.run(["dpkg-deb", "-x", package, folder], check=True)
+    return sorted(path for path in folder.rglob("*") if path.is_file() and not path.is_symlink())
+
+
+def paragraphs(kind, path):
+    if kind == "dialogue":
+        with path.open("rb") as file:
+            return [text for key, text in gettext.GNUTranslations(file)._catalog.items() if key and len(text) > 20]
+    data = path.read_bytes()
+    text = (gzip.decompress(data) if path.suffix in (".gz", ".dz") else data).decode()
+    if kind in ("handbook", "help"):
+        found = re.findall(r'<(?:p|div\s+class="para")>(.*?)</(?:p|div)>', text, re.S)
+        return [" ".join(html.unescape(re.sub(r"<[^>]*>", "", part)).split()) for part in found]
+    if kind == "manual":
+        text = re.sub(r"(?m)^\.[BI]R? |\\f[A-Z]|\\[&,/]|\\(?=[- ])", "", text)
+        text = re.sub(r"(?m)^[.'].*$", "", text)
+    if kind == "saying":
+        return re.sub(r"\x1b\[[0-9;]*m", "", text).split("\n%\n")
+    return re.split(r"\n\s*\n", text)
+
+
+def documents(kind, path, rng):
+    """Runs of paragraphs, with lengths spread evenly on a logarithmic scale."""
+    text, wanted = "", 0
+    for paragraph in paragraphs(kind, path):
+        wanted = wanted or 30 * (CHARACTERS_MAX / 30) ** rng.random()
+        text = f"{text}\n\n{paragraph.strip()}".strip()
+        if len(text) >= wanted:
+            yield text[:CHARACTERS_MAX]
+            text, wanted = "", 0
+
+
+def part_of(name):
+    return ["test", "test", "tune", "train", "train", "train", "train", "train"][zlib.crc32(name.encode()) % 8]
+
+
+def main(work):
+    rng, seen = random.Random(1), set()
+    parts = {part: [] for part in SIZES}
+    for kind, (packages, pattern) in SOURCES.items():
+        found = {part: [] for part in SIZES}
+        for path in unpack(packages, work / "packages" / kind):
+            if not re.search(pattern, str(path)):
+                continue
+            try:
+                texts = list(documents(kind, path, rng))
+            except (UnicodeDecodeError, ValueError):
+                continue
+            for text in texts:
+                if text not in seen:
+                    seen.add(text)
+                    found[part_of(text if kind == "glossary" else path.name)].append(text)
+        for part, texts in found.items():
+            chosen = rng.sample(texts, min(len(texts), SIZES[part] // 8))
+            parts[part] += [{"text": text, "label": "harmless", "kind": kind} for text in chosen]
+        print(kind, {part: len(texts) for part, texts in found.items()}, flush=True)
+    for part, rows in parts.items():
+        lines = [json.dumps(row, ensure_ascii=False) + "\n" for row in rng.sample(rows, SIZES[part])]
+        (work / f"public-{part}.jsonl").write_text("".join(lines))
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]).resolve())
