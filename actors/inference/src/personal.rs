@@ -123,7 +123,10 @@ impl Finder<'_> {
         let top = domain.rsplit(|byte| *byte == b'.').next().unwrap_or_default();
         let letters = top.len() >= 2 && top.iter().all(u8::is_ascii_alphabetic);
         let is_file = NO_DOMAINS.split(' ').any(|ending| ending.as_bytes() == top);
-        if start < at && letters && !is_file && top.len() < domain.len() {
+        // `theme@2.0.0-beta.rc` is a package, but `163.com` is a domain.
+        let is_version =
+            domain.split(|byte| *byte == b'.').take(2).flatten().all(u8::is_ascii_digit);
+        if start < at && letters && !is_file && !is_version && top.len() < domain.len() {
             self.hits.push(("email", Severity::Low, start, end));
         }
         end.max(at + 1)
