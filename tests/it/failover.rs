@@ -126,10 +126,10 @@ async fn usage_is_exact(client: &Client) -> Result<()> {
 
 async fn same_after_a_stop(cluster: &mut Cluster, job: &str, results: &[JobResult]) -> Result<()> {
     let client = cluster.clients()?.with_retry(EAGER);
-    let before = picture(cluster, &client, job).await.context("before the stop")?;
+    let before = durable_state(cluster, &client, job).await.context("before the stop")?;
     cluster.stop_all().await?;
     cluster.restart_all().await.context("the start of all")?;
-    let after = picture(cluster, &client, job).await.context("after the start")?;
+    let after = durable_state(cluster, &client, job).await.context("after the start")?;
     same("the state", after, before)?;
     let again = client.job_results(job).await?.body;
     ensure!(again == results, "the results changed over a restart");
@@ -137,11 +137,14 @@ async fn same_after_a_stop(cluster: &mut Cluster, job: &str, results: &[JobResul
 }
 
 /// State that every restart must preserve, read when all replicas agree. Digests are left out: they include the owner
-/// epoch, which changes.
-async fn picture(cluster: &Cluster, client: &Client, job: &str) -> Result<String> {
+/// epoch, which changes. So is `last_used_at`, which these very requests change some seconds later.
+async fn durable_state(cluster: &Cluster, client: &Client, job: &str) -> Result<String> {
     cluster.digests().await?;
     let usage = client.usage().await?.body;
     let job = client.job(job).await?.body;
-    let keys = client.keys(None, None).await?.body.data;
+    let mut keys = client.keys(None, None).await?.body.data;
+    for key in &mut keys {
+        key.last_used_at = None;
+    }
     Ok(format!("{usage:?} {job:?} {keys:?}"))
 }
