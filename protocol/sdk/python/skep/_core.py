@@ -51,6 +51,7 @@ class Call:
             "Idempotency-Key": self.key,
             "If-Match": self.if_match and f'"{self.if_match}"',
             "Accept": self.accept,
+            "Content-Type": "application/x-tar" if isinstance(self.body, bytes) else None,
             "Last-Event-ID": self.last_event_id and str(self.last_event_id),
         }
         return {

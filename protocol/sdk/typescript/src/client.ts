@@ -46,7 +46,7 @@ export interface Call {
   method: string;
   path: string;
   query?: object | undefined;
-  /** Sent as JSON, except for a `Blob`. */
+  /** Sent as JSON, except for a `Blob`, which is a tar file. */
   body?: unknown;
   /** A write without an `Idempotency-Key`, because a repetition does no harm. */
   unkeyed?: boolean;
@@ -181,7 +181,7 @@ function requestOf(
     'Idempotency-Key': options.idempotencyKey ?? (isKeyed ? newKey() : undefined),
     'If-Match': options.ifMatch && `"${options.ifMatch}"`,
     'Last-Event-ID': options.lastEventId?.toString(),
-    'Content-Type': isJson ? 'application/json' : undefined,
+    'Content-Type': isJson ? 'application/json' : call.body ? 'application/x-tar' : undefined,
   };
   return {
     target: call.path + (given.length > 0 ? `?${query}` : ''),
