@@ -273,7 +273,7 @@ impl Backups {
             }
         };
         let mut over = std::pin::pin!(self.until_not_leader());
-        let made = before(over.as_mut(), run::run(&self.inner, &store, backup)).await;
+        let made = before(over.as_mut(), Box::pin(run::run(&self.inner, &store, backup))).await;
         match made.unwrap_or(Err(RunError::NotLeader)) {
             Ok(manifest) => {
                 let (bytes, blobs, took) = (manifest.bytes(), manifest.blobs(), began.elapsed());

@@ -24,6 +24,7 @@ mod gc;
 mod index;
 mod pack;
 mod repair;
+mod run;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -121,7 +122,7 @@ impl Blobs {
         if content.len() > BLOB_BYTES_MAX {
             return Err(BlobError::TooLarge { bytes: content.len() });
         }
-        let blob = Blob { digest: Digest::blake3(&content), bytes: content.len() as u64 };
+        let blob = Blob::plain(Digest::blake3(&content), content.len() as u64);
         let nodes = self.nodes(group)?;
         let wanted = nodes.len() / 2 + 1;
         let (synced, mut outcomes) = mpsc::channel(nodes.len().max(1));

@@ -1,7 +1,7 @@
 //! Coordinates the jobs of a shard: leases tasks to workers that poll for them, stores results, and leases a task
 //! again when its worker is lost. Durable state is in the log; the state here can be rebuilt from it.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use crate::bounded::{BoundedMessage, BoundedRef, MailboxPermit};
 use crate::owned_shard::OwnedShard;
 use crate::owner_request::{OwnerResult, PendingRequest, send};
 
-mod answers;
+pub(crate) mod answers;
 pub(crate) mod backlog;
 mod fair_queue;
 mod queue;
@@ -47,9 +47,6 @@ const POLL_TASKS_MAX: u32 = 64;
 /// Interval at which the coordinator reads the state while jobs are open.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// Expired jobs whose end is proposed at a time.
-const EXPIRED_MAX: usize = 64;
-
 type Key = (TenantId, JobId, u32);
 
 /// Messages to the coordinator.
@@ -62,8 +59,6 @@ pub(crate) enum Message {
     Leased(NodeInstance, Vec<(Key, OwnerResult)>, WaitingWorker),
     /// The failed attempt of a lost worker was proposed; the state shows the result.
     AttemptFailed(Key),
-    /// The end of an expired job was proposed; the state shows the result.
-    Expired(TenantId, JobId),
 }
 
 /// A worker that waits for tasks.
@@ -88,8 +83,6 @@ pub(crate) struct State {
     /// Tasks of lost workers, to be leased before all others.
     orphaned: VecDeque<Key>,
     waits: WaitTimes,
-    /// Expired jobs whose end is being replicated.
-    ending: BTreeSet<(TenantId, JobId)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -137,9 +130,9 @@ impl Actor for JobCoordinatorActor {
         me: ActorRef<Self::Msg>,
         (owned, workers): Self::Arguments,
     ) -> Result<State, ActorProcessingErr> {
-        let (leases, ending) = (BTreeMap::new(), BTreeSet::new());
+        let leases = BTreeMap::new();
         let (queue, orphaned, waits) = (Queue::default(), VecDeque::new(), WaitTimes::default());
-        Ok(State { me, owned, workers, leases, queue, orphaned, waits, ending })
+        Ok(State { me, owned, workers, leases, queue, orphaned, waits })
     }
 
     async fn handle(
@@ -153,7 +146,6 @@ impl Actor for JobCoordinatorActor {
             Message::Wake => state.follow_state(),
             Message::Leased(worker, answers, asker) => state.leased(worker, answers, asker),
             Message::AttemptFailed(key) => state.settled(&[key]),
-            Message::Expired(tenant, job) => drop(state.ending.remove(&(tenant, job))),
             Message::Request(request) => state.request(request, permit),
         }
         Ok(())
@@ -200,14 +192,12 @@ impl State {
         });
     }
 
-    /// Follows the state: updates the queue, ends expired jobs, finds the tasks of lost workers, and publishes the
-    /// backlog.
+    /// Follows the state: updates the queue, finds the tasks of lost workers, and publishes the backlog.
     fn follow_state(&mut self) {
         let owned = Arc::clone(&self.owned);
         let view = owned.group.view();
         let now = owned.clock.now();
         self.queue.follow(&view, now);
-        self.end_expired(now);
         self.orphaned = self.lost(&view, now);
         let waiting = self.waiting(&view, now);
         self.workers.backlog().set(owned.group.id(), waiting);
@@ -216,7 +206,7 @@ impl State {
     /// Backlog of the shard, including the tasks of lost workers.
     fn waiting(&self, view: &StateMachine, now: Time) -> ShardBacklog {
         let documents = |&(tenant, job, task): &Key| {
-            let job = view.jobs.get(tenant, job);
+            let job = view.jobs.get_open(tenant, job);
             job.and_then(|job| job.tasks.get(task as usize)).map_or(0, |task| task.documents)
         };
         let mut waiting = self.queue.waiting(view, now);
@@ -265,7 +255,7 @@ impl State {
 
     fn note_wait(&mut self, view: &StateMachine, (tenant, job, task): Key, now: Time) {
         let plan = view.tenants.get(tenant).map(|tenant| tenant.plan.name());
-        let job = view.jobs.get(tenant, job);
+        let job = view.jobs.get_open(tenant, job);
         let first = |job: &&Job| job.tasks.get(task as usize).is_some_and(|task| task.attempt == 0);
         if let (Some(plan), Some(job)) = (plan, job.filter(first)) {
             self.waits.record(tenant, plan, now.ms_since(job.ready_at()));
@@ -283,25 +273,6 @@ impl State {
         }
     }
 
-    /// Ends the jobs whose deadline has passed.
-    fn end_expired(&mut self, now: Time) {
-        if !self.owned.supports_protocol(ProtocolRange::JOB_LIFECYCLE) {
-            return;
-        }
-        let ending: Vec<_> =
-            self.queue.expired(now).filter(|job| !self.ending.contains(job)).collect();
-        for (tenant, job) in ending.into_iter().take(EXPIRED_MAX) {
-            self.ending.insert((tenant, job));
-            let owned = Arc::clone(&self.owned);
-            self.later(async move {
-                let command = protocol::Command::Job(tenant, Command::Expire { job });
-                let answered = owned.propose(command).await;
-                answers::note_end_of(&owned, tenant, job, &answered);
-                Some(Message::Expired(tenant, job))
-            });
-        }
-    }
-
     /// Tasks of lost workers that are leased again at once. For the others it records a failed attempt.
     fn lost(&mut self, view: &StateMachine, now: Time) -> VecDeque<Key> {
         let queue = &self.queue;
@@ -313,14 +284,14 @@ impl State {
                 lost.push((key, attempt, worker));
             }
         }
-        let spoken = self.owned.supports_protocol(ProtocolRange::JOB_LIFECYCLE);
+        let has_backoff = self.owned.supports_protocol(ProtocolRange::JOB_LIFECYCLE);
         let has_more = |(tenant, job, _): Key| {
-            view.jobs.get(tenant, job).is_some_and(|job| job.lifecycle.spec.attempts_max > 1)
+            view.jobs.get_open(tenant, job).is_some_and(|job| job.lifecycle.spec.attempts_max > 1)
         };
         // A task that has lost several workers may be the cause, so it is retried only after a backoff.
         let (again, suspect): (Vec<_>, Vec<_>) = lost
             .into_iter()
-            .partition(|&(key, attempt, _)| !spoken || attempt == 1 && has_more(key));
+            .partition(|&(key, attempt, _)| !has_backoff || attempt == 1 && has_more(key));
         for (key, attempt, worker) in suspect {
             self.fail(key, attempt, worker);
         }
@@ -433,7 +404,7 @@ async fn lease(owned: &OwnedShard, (tenant, job, task): Key, worker: NodeInstanc
 fn may_run(view: &StateMachine, (tenant, job, _): Key, now: Time) -> bool {
     let status = view.tenants.get(tenant).map(|tenant| tenant.status(now));
     let works = matches!(status, Some(Status::Active | Status::Trial));
-    let job = view.jobs.get(tenant, job);
+    let job = view.jobs.get_open(tenant, job);
     works
         && job.is_some_and(|job| {
             job.status != jobs::Status::Paused && job.lifecycle.deadline.is_none_or(|at| now < at)

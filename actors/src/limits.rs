@@ -166,15 +166,13 @@ async fn adopt_plans(owned: &OwnedShard) {
     }
 }
 
-/// Lets the shard count usage by day as soon as every node can apply the entries.
-async fn count_days(owned: &OwnedShard) {
-    if owned.group.view().usage.days.are_counted()
-        || !owned.supports_protocol(ProtocolRange::USAGE_BY_DAY)
-    {
+/// Upgrades the shard as soon as every node can apply the entries.
+async fn upgrade(owned: &OwnedShard) {
+    if owned.group.view().is_upgraded() || !owned.supports_protocol(ProtocolRange::RECORDS) {
         return;
     }
-    if let Err(error) = owned.propose(protocol::Command::CountDays).await {
-        debug!(group = %owned.group.id(), %error, "days not counted yet");
+    if let Err(error) = owned.propose(protocol::Command::Upgrade).await {
+        debug!(group = %owned.group.id(), %error, "shard not upgraded yet");
     }
 }
 
@@ -195,7 +193,7 @@ async fn invalidate_undecided(owned: Arc<OwnedShard>, undecided: BTreeSet<Option
     }
 }
 
-/// Repeats work that was left undone (invalidations, new versions of plans), begins to count usage by day, and frees
+/// Repeats work that was left undone (invalidations, new versions of plans), upgrades the shard, and frees
 /// what lost nodes hold. Also counts what limits in shadow mode would have refused.
 async fn watch(owned: Arc<OwnedShard>) {
     let mut ticks = raft::ticks::ticks(EXPIRY_INTERVAL);
@@ -217,7 +215,7 @@ async fn watch(owned: Arc<OwnedShard>) {
             tokio::spawn(invalidate_undecided(Arc::clone(&owned), undecided));
         }
         adopt_plans(&owned).await;
-        count_days(&owned).await;
+        upgrade(&owned).await;
         let holders = owned.group.view().limits.holders();
         if holders.is_empty() {
             continue;

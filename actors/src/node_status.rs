@@ -20,7 +20,7 @@ use crate::jobs::workers::KIND_LOAD;
 use crate::jobs::{WorkerLoad, WorkerState, Workers};
 use crate::remote::{Envelope, PeerState, PeerTransport};
 use crate::slots::Slots;
-use crate::work::Runner;
+use crate::work::Worker;
 
 /// Interval between two reports while the load changes.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -43,7 +43,7 @@ struct Inner {
     me: NodeInstance,
     host: Arc<NodeHost>,
     slots: Slots,
-    runner: Runner,
+    local_worker: Worker,
     workers: Workers,
     blob_watermarks: BlobWatermarks,
     transport: OnceLock<Arc<dyn PeerTransport>>,
@@ -57,7 +57,7 @@ impl StatusReporter {
         me: NodeInstance,
         host: &Arc<NodeHost>,
         slots: &Slots,
-        runner: &Runner,
+        local_worker: &Worker,
         workers: &Workers,
         blob_watermarks: BlobWatermarks,
     ) -> Self {
@@ -65,7 +65,7 @@ impl StatusReporter {
             me,
             host: Arc::clone(host),
             slots: slots.clone(),
-            runner: runner.clone(),
+            local_worker: local_worker.clone(),
             workers: workers.clone(),
             blob_watermarks,
             transport: OnceLock::new(),
@@ -82,14 +82,14 @@ impl StatusReporter {
     }
 
     fn load(&self) -> WorkerLoad {
-        let Inner { host, runner, blob_watermarks, .. } = &*self.inner;
+        let Inner { host, local_worker, blob_watermarks, .. } = &*self.inner;
         let blobs = blob_watermarks.lock().unwrap_or_else(|_| std::process::abort()).clone();
         WorkerLoad {
             wall: crate::clock::wall(),
             state: self.state(),
             blobs,
             leads: host.groups().iter().filter(|group| group.is_owner()).map(Group::id).collect(),
-            ..runner.load()
+            ..local_worker.load()
         }
     }
 
@@ -110,7 +110,7 @@ impl StatusReporter {
 
     /// Reports that this node is drained, once it runs no task and other nodes lead all its groups.
     pub(crate) async fn report_drained(self) {
-        let Inner { me, host, runner, .. } = &*self.inner;
+        let Inner { me, host, local_worker, .. } = &*self.inner;
         let mut ticks = raft::ticks::ticks(INTERVAL);
         let mut maps = host.map();
         loop {
@@ -127,7 +127,7 @@ impl StatusReporter {
                 let leader = group.leadership().borrow().leader;
                 !group.is_owner() && leader.is_some_and(|leader| leader != me.node)
             };
-            let busy = !runner.is_idle() || !host.groups().iter().all(led_by_another);
+            let busy = !local_worker.is_idle() || !host.groups().iter().all(led_by_another);
             if busy {
                 continue;
             }
@@ -178,10 +178,10 @@ impl StatusReporter {
     /// Finishes the tasks of this node and fetches no new ones: another node would have to run those from the
     /// beginning.
     pub(crate) async fn finish(&self) {
-        let Inner { me, runner, workers, .. } = &*self.inner;
+        let Inner { me, local_worker, workers, .. } = &*self.inner;
         self.inner.finishing.store(true, Ordering::Release);
         workers.record(*me, self.load());
-        if tokio::time::timeout(FINISH_TIMEOUT, runner.idle()).await.is_err() {
+        if tokio::time::timeout(FINISH_TIMEOUT, local_worker.idle()).await.is_err() {
             info!("stopping: unfinished tasks are leased to other nodes");
         }
     }

@@ -158,7 +158,10 @@ pub(crate) fn invalidation_of(command: &Command) -> Option<Option<TenantId>> {
         | Command::Audit(..)
         | Command::ExpireLease { .. }
         | Command::ReturnQuota { .. }
-        | Command::CountDays
+        | Command::Upgrade
+        | Command::Transact(..)
+        | Command::FireTimer(..)
+        | Command::Outbox(..)
         | Command::KeysUsed(_) => None,
     }
 }

@@ -23,7 +23,7 @@ use crate::remote::{Envelope, PAYLOAD_MAX, PAYLOAD_NORMAL_MAX, PeerTransport, Re
 use crate::slots::{Scanned, SlotError, Slots};
 use crate::texts::Texts;
 use crate::trace;
-use crate::work::Runner;
+use crate::work::Worker;
 
 /// Envelope kind: [`RemoteScan`], answered with the results, or with `None` by a node that declines.
 pub(crate) const KIND_SCAN: u16 = 9;
@@ -84,7 +84,7 @@ pub struct ScanRouter {
 struct Inner {
     me: NodeId,
     slots: Slots,
-    runner: Runner,
+    local_worker: Worker,
     workers: Workers,
     transport: OnceLock<Arc<dyn PeerTransport>>,
     /// Cache keys for the results of this node's own model; created when the cluster's pepper is first needed.
@@ -103,10 +103,11 @@ impl std::fmt::Debug for ScanRouter {
 }
 
 impl ScanRouter {
-    pub(crate) fn new(me: NodeId, slots: Slots, runner: Runner, workers: Workers) -> Self {
+    pub(crate) fn new(me: NodeId, slots: Slots, local_worker: Worker, workers: Workers) -> Self {
         let (transport, cache_keys, next) = (OnceLock::new(), OnceLock::new(), AtomicU64::new(1));
         let (sent, placed) = (Mutex::default(), Mutex::default());
-        let inner = Inner { me, slots, runner, workers, transport, cache_keys, sent, placed, next };
+        let inner =
+            Inner { me, slots, local_worker, workers, transport, cache_keys, sent, placed, next };
         Self { inner: Arc::new(inner) }
     }
 
@@ -176,8 +177,8 @@ impl ScanRouter {
 
     /// Queue pressure of this node, and another node that is clearly sooner, if there is one.
     fn better(&self) -> (f64, Option<Candidate>) {
-        let Inner { me, runner, workers, .. } = &*self.inner;
-        let here = (*me, runner.load().pressure_s());
+        let Inner { me, local_worker, workers, .. } = &*self.inner;
+        let here = (*me, local_worker.load().pressure_s());
         if here.1 <= FAVOUR_S {
             // No other node can be clearly sooner.
             return (here.1, None);

@@ -9,17 +9,19 @@ use protocol::{Command, GroupId};
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use raft::Group;
 use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 use tracing::{error, info};
 
 use crate::bounded::{BoundedRef, NoMessage, TrySendError};
 use crate::jobs::{self, JobCoordinatorActor, Workers};
 use crate::key_cache::KeyCache;
 use crate::limits::{RateLimitActor, fit};
+use crate::outbox::Outbox;
 use crate::owned_shard::{OwnedShard, invalidation_of};
 use crate::owner_request::{OwnerError, OwnerResult, PendingRequest};
 use crate::router::{LocalOwner, Router};
 use crate::tenants::TenantActor;
-use crate::trace;
+use crate::{timers, trace};
 
 /// Requests of one shard that wait or are being replicated, per actor, at most.
 const REQUESTS_MAX: usize = 2048;
@@ -89,7 +91,7 @@ impl Mailboxes {
             OwnerRequest::Job(..)
             | OwnerRequest::Jobs { .. }
             | OwnerRequest::FindJobs { .. }
-            | OwnerRequest::FindJobsByName { .. }
+            | OwnerRequest::FindJobsByDetails { .. }
             | OwnerRequest::Queue(_)
             | OwnerRequest::JobEvents(..)
             | OwnerRequest::CompleteTask { .. }
@@ -106,6 +108,9 @@ impl Mailboxes {
             | OwnerRequest::Audit(_)
             | OwnerRequest::FindAudit(..)
             | OwnerRequest::FindTenants(_)
+            | OwnerRequest::Record(..)
+            | OwnerRequest::Records(..)
+            | OwnerRequest::Outbox(..)
             | OwnerRequest::UsageDays(_)
             | OwnerRequest::Usage { .. } => self.tenants.try_send(request),
         };
@@ -127,6 +132,7 @@ pub(crate) struct Start {
     pub(crate) router: Router,
     pub(crate) workers: Workers,
     pub(crate) key_cache: KeyCache,
+    pub(crate) outbox: Outbox,
 }
 
 /// Supervises the actors of one shard. When one fails, all end, because they share an epoch. The next ones start from
@@ -135,15 +141,16 @@ pub(crate) struct ShardSupervisor;
 
 impl Actor for ShardSupervisor {
     type Msg = NoMessage;
-    type State = GroupId;
+    /// The tasks end when the state is dropped.
+    type State = (GroupId, JoinSet<()>);
     type Arguments = Start;
 
     async fn pre_start(
         &self,
         me: ActorRef<NoMessage>,
         start: Start,
-    ) -> Result<GroupId, ActorProcessingErr> {
-        let Start { group, owner, is_restart, router, workers, key_cache } = start;
+    ) -> Result<Self::State, ActorProcessingErr> {
+        let Start { group, owner, is_restart, router, workers, key_cache, outbox } = start;
         let id = group.id();
         let owned = Arc::new(OwnedShard::open(group, owner, is_restart, key_cache, router.clone()));
         let parent = me.get_cell();
@@ -162,16 +169,19 @@ impl Actor for ShardSupervisor {
         let (limits, _) =
             Actor::spawn_linked(None, RateLimitActor, Arc::clone(&owned), parent).await?;
         let limits = BoundedRef::new(limits, REQUESTS_MAX);
+        let mut tasks = JoinSet::new();
+        tasks.spawn(timers::run(Arc::clone(&owned)));
+        tasks.spawn(outbox.run(Arc::clone(&owned)));
         router.open(id, Arc::new(Mailboxes { group: id, owned, tenants, limits, jobs }));
         info!(group = %id, epoch = owner.epoch.0, "actors started");
-        Ok(id)
+        Ok((id, tasks))
     }
 
     async fn handle_supervisor_evt(
         &self,
         _: ActorRef<NoMessage>,
         event: SupervisionEvent,
-        group: &mut GroupId,
+        (group, _): &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
         match event {
             SupervisionEvent::ActorFailed(_, cause) => {

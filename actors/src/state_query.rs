@@ -1,13 +1,15 @@
 //! Answers requests from the state alone. An owner does so after it has heard from a majority; any replica may do so
 //! for reads that may be stale.
 
+use std::borrow::Cow;
+
 use protocol::audit::RecordQuery;
 use protocol::jobs::Job;
 use protocol::keys::Key;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::tenants::Tenant;
 use protocol::{CommandTime, JobId, Refusal, TenantId};
-use raft::state_machine::StateMachine;
+use raft::state_machine::{Direction, StateMachine};
 
 use crate::calendar;
 
@@ -31,6 +33,27 @@ impl StateQuery<'_> {
     pub(crate) fn answer(&self, request: &OwnerRequest) -> Option<OwnerResponse> {
         let (view, time) = (self.view, self.now.time);
         let found = match request {
+            // A deleted tenant may still have rows on disk.
+            OwnerRequest::Job(tenant, _)
+            | OwnerRequest::JobEvents(tenant, ..)
+            | OwnerRequest::Record(tenant, _)
+            | OwnerRequest::Outbox(tenant, _)
+            | OwnerRequest::Records(tenant, _)
+                if view.tenants.get(*tenant).is_none() =>
+            {
+                None
+            }
+            OwnerRequest::Record(tenant, id) => {
+                let record = view.records.get(*tenant, id);
+                record.map(|record| OwnerResponse::Record(Box::new(record.into_owned())))
+            }
+            OwnerRequest::Records(tenant, query) => Some(OwnerResponse::Records(
+                view.records.page(*tenant, query, bounded(query.limit)),
+            )),
+            OwnerRequest::Outbox(tenant, query) => {
+                let page = view.outbox.select(*tenant, query).take(bounded(query.limit));
+                Some(OwnerResponse::Deliveries(page.map(Cow::into_owned).collect()))
+            }
             OwnerRequest::Tenant(tenant) => view
                 .tenants
                 .get(*tenant)
@@ -67,26 +90,38 @@ impl StateQuery<'_> {
                 let wanted = RecordQuery { limit: bounded(wanted.limit) as u32, ..*wanted };
                 OwnerResponse::Audit(view.audit.page(&wanted, self.applied))
             }),
-            OwnerRequest::Job(tenant, job) => {
-                view.jobs.get(*tenant, *job).map(|job| OwnerResponse::Job(Box::new(job.clone())))
-            }
+            OwnerRequest::Job(tenant, job) => view
+                .jobs
+                .get(*tenant, *job)
+                .map(|job| OwnerResponse::Job(Box::new(job.into_owned()))),
             OwnerRequest::JobEvents(tenant, job, seen) => {
                 let follow =
                     |job: &Job| OwnerResponse::JobEvents(Box::new(job.events_after(*seen)));
-                view.jobs.get(*tenant, *job).map(follow)
+                view.jobs.get(*tenant, *job).as_deref().map(follow)
             }
             OwnerRequest::Jobs { tenant, after, limit, ascending } => {
-                // A list has no tasks, because the size of an envelope is limited.
                 let rows = jobs_after(view, *tenant, *after, *ascending).take(bounded(*limit));
-                Some(OwnerResponse::Jobs(rows.map(Job::without_tasks).collect()))
+                Some(OwnerResponse::Jobs(rows.map(|job| listed(&job)).collect()))
             }
             OwnerRequest::FindJobs { tenant, after, limit, ascending, filter } => {
                 let jobs = jobs_after(view, *tenant, *after, *ascending);
                 Some(find(jobs, bounded(*limit), |job| filter.wants(job)))
             }
-            OwnerRequest::FindJobsByName { name, tenant, after, limit, ascending, filter } => {
+            OwnerRequest::FindJobsByDetails {
+                name,
+                kind,
+                tenant,
+                after,
+                limit,
+                ascending,
+                filter,
+            } => {
                 let jobs = jobs_after(view, *tenant, *after, *ascending);
-                let wants = |job: &Job| filter.wants(job) && job.is_named_like(name);
+                let wants = |job: &Job| {
+                    filter.wants(job)
+                        && name.as_ref().is_none_or(|name| job.is_named_like(name))
+                        && kind.is_none_or(|kind| job.lifecycle.profile().kind == kind)
+                };
                 Some(find(jobs, bounded(*limit), wants))
             }
             OwnerRequest::UsageDays(query) => view.tenants.get(query.tenant).map(|tenant| {
@@ -127,18 +162,14 @@ fn jobs_after(
     tenant: TenantId,
     after: Option<JobId>,
     ascending: bool,
-) -> impl Iterator<Item = &Job> {
-    let (forth, back) = if ascending {
-        (Some(view.jobs.of_tenant_after(tenant, after)), None)
-    } else {
-        (None, Some(view.jobs.of_tenant_before(tenant, after)))
-    };
-    forth.into_iter().flatten().chain(back.into_iter().flatten())
+) -> impl Iterator<Item = Cow<'_, Job>> {
+    let jobs = |_| view.jobs.of_tenant(tenant, after, Direction::of(ascending));
+    view.tenants.get(tenant).map(jobs).into_iter().flatten()
 }
 
 /// A page of the jobs that match a filter.
 fn find<'a>(
-    jobs: impl Iterator<Item = &'a Job>,
+    jobs: impl Iterator<Item = Cow<'a, Job>>,
     limit: usize,
     wants: impl Fn(&Job) -> bool,
 ) -> OwnerResponse {
@@ -148,11 +179,20 @@ fn find<'a>(
             return OwnerResponse::JobPage { jobs: found, next: last };
         }
         last = Some(job.id);
-        if wants(job) {
-            found.push(job.without_tasks());
+        if wants(&job) {
+            found.push(listed(&job));
         }
     }
     OwnerResponse::JobPage { jobs: found, next: None }
+}
+
+/// A job without what no list shows and what could exceed the size of an envelope.
+fn listed(job: &Job) -> Job {
+    let mut job = job.without_tasks();
+    if let Some(details) = &mut job.lifecycle.details {
+        details.profile.callback_url = None;
+    }
+    job
 }
 
 fn bounded(limit: u32) -> usize {

@@ -34,13 +34,15 @@ use crate::models::Models;
 use crate::node_stats::ClusterStats;
 use crate::node_status::{PeerHealthView, StatusReporter};
 use crate::operators::OperatorKeys;
+use crate::outbound::Outbound;
+use crate::outbox::Outbox;
 use crate::peer_heartbeat;
 use crate::remote::PeerTransport;
 use crate::router::Router;
 use crate::scans::ScanRouter;
 use crate::shard::{ShardSupervisor, Start};
 use crate::slots::Slots;
-use crate::work::Runner;
+use crate::work::Worker;
 
 mod inbound;
 
@@ -67,12 +69,13 @@ pub struct System {
     pub models: Models,
     pub blobs: Blobs,
     pub cache: ResultCache,
-    pub runner: Runner,
+    pub local_worker: Worker,
     pub scans: ScanRouter,
     pub key_cache: KeyCache,
     pub operators: OperatorKeys,
     pub cluster_stats: ClusterStats,
     pub backups: Backups,
+    pub outbound: Outbound,
     signer: Signer,
     status_reporter: StatusReporter,
     transport: Arc<OnceLock<Arc<dyn PeerTransport>>>,
@@ -94,18 +97,18 @@ impl System {
         (slots, models): (Slots, Models),
         (blobs, cache): (Blobs, ResultCache),
         signer: Signer,
-        backups: Backups,
+        (backups, outbox): (Backups, Outbox),
     ) -> Result<Self, ActorProcessingErr> {
         let identity = host.peers().identity();
         let me = NodeInstance { node: identity.node, incarnation: identity.start.incarnation };
         let (ways, others) = (router.clone(), workers.clone());
         let (stores, by) = ((blobs.clone(), cache.clone()), models.clone());
-        let runner = Runner::start(me, (slots.clone(), by), stores, ways, others);
-        let scans = ScanRouter::new(me.node, slots.clone(), runner.clone(), workers.clone());
+        let local_worker = Worker::start(me, (slots.clone(), by), stores, ways, others);
+        let scans = ScanRouter::new(me.node, slots.clone(), local_worker.clone(), workers.clone());
         let (fail, failed) = watch::channel(false);
         let key_cache = KeyCache::new(me);
         key_cache.start(router.clone());
-        let start = (router.clone(), workers.clone(), key_cache.clone(), fail);
+        let start = (router.clone(), workers.clone(), key_cache.clone(), outbox.clone(), fail);
         let (supervisor, _) = Actor::spawn(None, NodeSupervisor, start).await?;
         let supervisor = BoundedRef::new(supervisor, CHANGES_MAX);
         let transport = Arc::default();
@@ -113,7 +116,7 @@ impl System {
         tokio::spawn(follow_groups(Arc::clone(&host), supervisor, opened));
         let blob_watermarks = blobs.start_keeping();
         let status_reporter =
-            StatusReporter::new(me, &host, &slots, &runner, &workers, blob_watermarks);
+            StatusReporter::new(me, &host, &slots, &local_worker, &workers, blob_watermarks);
         tokio::spawn(status_reporter.clone().broadcast());
         tokio::spawn(status_reporter.clone().report_drained());
         let operators = OperatorKeys::new(&host);
@@ -126,12 +129,13 @@ impl System {
             models,
             blobs,
             cache,
-            runner,
+            local_worker,
             scans,
             key_cache,
             operators,
             cluster_stats,
             backups,
+            outbound: outbox.outbound,
             signer,
             status_reporter,
             transport,
@@ -217,6 +221,7 @@ struct Tree {
     router: Router,
     workers: Workers,
     key_cache: KeyCache,
+    outbox: Outbox,
     fail: watch::Sender<bool>,
     shards: BTreeMap<GroupId, Shard>,
     failures: BTreeMap<GroupId, u32>,
@@ -231,15 +236,15 @@ struct Shard {
 impl Actor for NodeSupervisor {
     type Msg = BoundedMessage<Change>;
     type State = Tree;
-    type Arguments = (Router, Workers, KeyCache, watch::Sender<bool>);
+    type Arguments = (Router, Workers, KeyCache, Outbox, watch::Sender<bool>);
 
     async fn pre_start(
         &self,
         me: ActorRef<Self::Msg>,
-        (router, workers, key_cache, fail): Self::Arguments,
+        (router, workers, key_cache, outbox, fail): Self::Arguments,
     ) -> Result<Tree, ActorProcessingErr> {
         let (shards, failures) = (BTreeMap::new(), BTreeMap::new());
-        Ok(Tree { me, router, workers, key_cache, fail, shards, failures })
+        Ok(Tree { me, router, workers, key_cache, outbox, fail, shards, failures })
     }
 
     async fn handle(
@@ -303,6 +308,7 @@ impl Tree {
             router: self.router.clone(),
             workers: self.workers.clone(),
             key_cache: self.key_cache.clone(),
+            outbox: self.outbox.clone(),
         };
         let (actor, _) =
             Actor::spawn_linked(None, ShardSupervisor, start, self.me.get_cell()).await?;

@@ -30,6 +30,7 @@ mod fetch_policy;
 mod model;
 mod poller;
 mod prefetch;
+pub mod workload;
 
 use prefetch::PrefetchTime;
 
@@ -58,7 +59,7 @@ type Key = (TenantId, JobId, u32);
 
 /// Runs tasks on this node's inference slots. Clones share the tasks.
 #[derive(Clone, Debug)]
-pub struct Runner {
+pub struct Worker {
     inner: Arc<Inner>,
 }
 
@@ -93,7 +94,7 @@ struct RunningTask {
     pace: Option<Duration>,
 }
 
-impl Runner {
+impl Worker {
     /// Creates the worker and starts to fetch tasks.
     #[must_use]
     pub fn start(
@@ -119,33 +120,33 @@ impl Runner {
             prefetch_time,
             emptied,
         };
-        let runner = Self { inner: Arc::new(inner) };
-        tokio::spawn(runner.clone().report());
-        tokio::spawn(poller::run(runner.clone()));
-        runner
+        let local_worker = Self { inner: Arc::new(inner) };
+        tokio::spawn(local_worker.clone().report());
+        tokio::spawn(poller::run(local_worker.clone()));
+        local_worker
     }
 
     /// Starts a task that is leased to this node.
     fn accept(&self, task: Assignment) {
         let key = (task.tenant, task.job, task.task);
-        let Assignment { attempt, documents, model, .. } = task;
-        let pace = model.map(|model| self.inner.models.pace(model));
+        let Assignment { attempt, documents, work, .. } = task;
+        let pace = work.model.map(|model| self.inner.models.pace(model));
         let held =
             RunningTask { attempt, waiting: documents, left: documents, is_finished: false, pace };
         // An earlier attempt that still runs here ends by itself, and its result is refused.
         self.running().insert(key, held);
-        let runner = self.clone();
+        let local_worker = self.clone();
         tokio::spawn(async move {
-            runner.run(task).await;
-            let mut running = runner.running();
+            local_worker.run(task).await;
+            let mut running = local_worker.running();
             if running.get(&key).is_some_and(|held| held.attempt == task.attempt) {
                 running.remove(&key);
             }
             if running.is_empty() {
-                runner.inner.emptied.notify_waiters();
+                local_worker.inner.emptied.notify_waiters();
             }
             drop(running);
-            runner.wake_poller();
+            local_worker.wake_poller();
         });
     }
 
@@ -227,22 +228,11 @@ impl Runner {
         let documents = documents::read(&input).map_err(text)?;
         drop(input);
         self.inner.prefetch_time.read(began.elapsed());
-        if let Some(model) = task.model {
-            return self.make_by(model, group, task, documents).await;
-        }
-        let (ids, texts): (Vec<_>, Vec<_>) =
-            documents.into_iter().map(|document| (document.id, document.content)).unzip();
-        let scored = self.score(task, texts.into()).await?;
-        let source = self.inner.slots.source();
-        let mut result = TaskResult::none(task.input);
-        // Each record is written as a line at once, because there are many.
-        let lines = documents::lines_by(ids.into_iter().zip(scored), |(id, scored), line| {
-            count(&mut result, &scored);
-            source.write(line, id, scored, task.attempt);
-        });
+        let workload::Output { lines, counts } =
+            workload::of(task.work.kind).run(self, task, documents).await?;
         timer.observe_duration();
         let output = blobs.put(group, task.tenant, lines).await;
-        Ok(TaskResult { output: output.map_err(text)?, ..result })
+        Ok(TaskResult { output: output.map_err(text)?, ..counts })
     }
 
     /// Returns one result per text, from the result cache or from the slots.
@@ -392,20 +382,9 @@ async fn with_room<T, F: Future<Output = Result<T, SlotError>>>(
     }
 }
 
-/// Counts one more document of a task.
-fn count(result: &mut TaskResult, scored: &ScoredText) {
-    match &scored.result {
-        Ok(entry) => {
-            result.done += 1;
-            result.cached += u32::from(scored.cached);
-            result.tokens += entry.words;
-        }
-        Err(_) => result.failed += 1,
-    }
-}
-
 /// Why a task has no result.
-enum TaskError {
+#[derive(Debug)]
+pub enum TaskError {
     /// The task was cancelled, or another attempt has completed it.
     Unwanted,
     /// The slots have ended: the node stops.

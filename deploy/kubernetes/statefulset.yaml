@@ -144,7 +144,7 @@ spec:
             # Until the service has stopped sending requests here.
             preStop: {exec: {command: [sleep, "5"]}}
           securityContext: *restricted
-          # All state is in memory. A limit of CPU time would delay heartbeats, so there is none.
+          # A limit of CPU time would delay heartbeats, so there is none.
           resources:
             requests: {cpu: "2", memory: 4Gi}
             limits: {memory: 4Gi}

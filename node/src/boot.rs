@@ -13,6 +13,8 @@ use actors::blobs::{Blobs, OpenError};
 use actors::cache::{self, ResultCache};
 use actors::jobs::Workers;
 use actors::models::{self, Models};
+use actors::outbound::{self, Outbound};
+use actors::outbox::Outbox;
 use actors::remote::{ClusterTransport, Inbound, PeerId, PeerTransport, Settings};
 use actors::router::Router;
 use actors::slots::{self, Slots};
@@ -202,7 +204,15 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let cache = cache.map_err(|cause| BootError::Io { what: "cache".to_owned(), cause })?;
     let (engines, stores) = ((slots, models), (blobs, cache));
     let host_of = Arc::clone(&host);
-    let system = System::start(host_of, router, workers, engines, stores, signer, backups);
+    let system = System::start(
+        host_of,
+        router,
+        workers,
+        engines,
+        stores,
+        signer,
+        (backups, outbox(&config)),
+    );
     let system = system.await.map_err(|error| failed(&error.to_string()))?;
     let transport = connect(&host, &system, &peer_services, me, cookie).await?;
     let replace_after = Some(config.cluster.replace_after_s).filter(|&seconds| seconds > 0);
@@ -266,7 +276,18 @@ fn storage(config: &Config, data: &Path) -> Storage {
         log_bytes: u64::from(storage.checkpoint_log_mib.max(1)) << 20,
         every: Duration::from_secs(u64::from(storage.checkpoint_interval_s.max(1))),
         keep_entries: u64::from(storage.log_retained_entries),
+        cache_bytes: usize::from(storage.cache_mib) << 20,
     }
+}
+
+fn outbox(config: &Config) -> Outbox {
+    let outbound = Outbound::new(outbound::Settings {
+        allow: config.fetch.allow.clone(),
+        timeout: Duration::from_secs(config.fetch.timeout_s.max(1).into()),
+        bytes_max: usize::from(config.fetch.max_mib) << 20,
+        host_rate: config.fetch.host_rate,
+    });
+    Outbox { outbound, dead_after: Duration::from_secs(config.outbox.dead_after_s.into()) }
 }
 
 fn cache_settings(config: &Config, data: &Path) -> cache::Settings {

@@ -28,6 +28,7 @@ mod limits;
 mod mbom;
 mod model;
 mod operator_key;
+mod outbox;
 mod plan;
 mod scan;
 mod settings;
@@ -36,6 +37,7 @@ mod terms;
 #[cfg(test)]
 mod tests;
 mod usage;
+mod user;
 pub(crate) mod variables;
 mod windows;
 
@@ -110,12 +112,18 @@ enum Command {
     /// Submit jobs and read their results
     #[command(subcommand)]
     Job(job::Command),
+    /// List and retry callbacks that have not been delivered
+    #[command(subcommand)]
+    Outbox(outbox::Command),
     /// Sign and verify manifests of approved batches
     #[command(subcommand)]
     Mbom(mbom::Command),
     /// Manage tenants (operator)
     #[command(subcommand)]
     Tenant(tenant::Command),
+    /// Manage users and issue their tokens
+    #[command(subcommand)]
+    User(user::Command),
     /// Manage keys
     #[command(subcommand)]
     Key(key::Command),
@@ -183,6 +191,8 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Init => init::run(context).await,
         Command::Scan(args) => scan::run(args, context).await,
         Command::Job(command) => job::run(command, context).await,
+        Command::Outbox(command) => outbox::run(command, context).await,
+        Command::User(command) => user::run(command, context).await,
         Command::Mbom(command) => mbom::run(command, context).await,
         Command::Tenant(command) => tenant::run(command, context).await,
         Command::Key(command) => key::run(command, context).await,

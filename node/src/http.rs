@@ -28,15 +28,18 @@ pub mod models;
 pub mod nodes;
 pub mod openapi;
 pub mod operators;
+pub mod outbox;
 pub mod plans;
 pub mod query;
 pub mod ready;
+pub mod records;
 pub mod report;
 pub mod scan;
 pub mod serve;
 pub mod state;
 pub mod tenants;
 pub mod usage;
+pub mod users;
 pub mod whoami;
 
 #[cfg(test)]
@@ -69,6 +72,9 @@ fn table(http_state: HttpState) -> OpenApiRouter<App> {
         .merge(scan::routes())
         .merge(mbom::routes())
         .merge(jobs::routes())
+        .merge(records::routes())
+        .merge(outbox::routes())
+        .merge(users::routes())
         .merge(usage::routes())
         .merge(audit::routes())
         .merge(cluster::routes())

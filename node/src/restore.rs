@@ -198,7 +198,7 @@ async fn fetch_blobs(
     let failed = |cause| RestoreError::Io { path: dir.clone(), cause };
     let shelf = blobs::OfflineBlobs::open(&dir).map_err(|error| failed(io::Error::other(error)))?;
     for (tenant, digest, bytes) in source.blobs(group).await? {
-        let content = source.blob(tenant, Blob { digest, bytes }).await?;
+        let content = source.blob(tenant, Blob::plain(digest, bytes)).await?;
         shelf.put(tenant, digest, content).await.map_err(failed)?;
     }
     Ok(())

@@ -16,10 +16,13 @@ pub mod limits;
 pub mod mbom;
 pub mod models;
 pub mod operators;
+pub mod outbox;
 pub mod plans;
+pub mod records;
 pub mod scan;
 pub mod tenants;
 pub mod usage;
+pub mod users;
 pub mod whoami;
 mod words;
 

@@ -128,6 +128,11 @@ pub fn decode_row<T: DeserializeOwned>(key: &[u8], frame: &[u8]) -> Result<T, Co
     decode_summed(frame, |frame| crc32c::crc32c_append(checksum(frame), key))
 }
 
+/// Checks the checksum of a row without decoding it.
+pub fn check_row(key: &[u8], frame: &[u8]) -> Result<(), CodecError> {
+    body(frame, |frame| crc32c::crc32c_append(checksum(frame), key)).map(drop)
+}
+
 fn checksum(frame: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&frame[..1]), &frame[HEADER_BYTES..])
 }

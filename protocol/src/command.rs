@@ -13,12 +13,14 @@ use crate::operators::OperatorKey;
 use crate::owner::{Epoch, OpenEpoch, Owner};
 use crate::peer::{LimitsView, QuotaBatch};
 use crate::plans::Plan;
+use crate::records::timers::TimerId;
+use crate::records::{RecordVersion, Transaction};
 use crate::tenants::Tenant;
 use crate::usage::Cached;
 use crate::versions::ProtocolRange;
 use crate::{
     CommandTime, GroupId, JobId, KeyId, NodeId, ReplicaId, TenantId, Time, audit, jobs, keys,
-    limits, models, nodes, tenants, usage,
+    limits, models, nodes, outbox, tenants, usage,
 };
 
 /// Most proposals in one log entry.
@@ -118,14 +120,27 @@ pub enum Command {
         worker: NodeInstance,
         batches: Vec<limits::ReturnedQuota>,
     },
-    /// From this entry on, the shard counts usage by day. The owner proposes it once, when the protocol version
-    /// is [`ProtocolRange::USAGE_BY_DAY`].
-    CountDays,
+    /// From this entry on, the shard counts usage by day, sets timers and has a digest that is a sum. The owner
+    /// proposes it once, when the protocol version is [`ProtocolRange::RECORDS`].
+    Upgrade,
     /// API keys that a node has used, each with the minute of its last use.
     KeysUsed(Vec<UsedKey>),
+    Transact(TenantId, Box<Transaction>),
+    FireTimer(TenantId, TimerId),
+    Outbox(TenantId, outbox::Command),
 }
 
 impl Command {
+    /// The command that fires a timer. It does nothing if the timer is not due.
+    #[must_use]
+    pub fn firing(tenant: TenantId, timer: TimerId) -> Self {
+        if let TimerId::JobDeadline(job) = timer {
+            // Earlier releases know this command, so deadlines also hold during an upgrade.
+            return Self::Job(tenant, jobs::Command::Expire { job });
+        }
+        Self::FireTimer(tenant, timer)
+    }
+
     /// The tenant that the command is about, if there is one.
     #[must_use]
     pub fn tenant(&self) -> Option<TenantId> {
@@ -135,6 +150,9 @@ impl Command {
             | Self::Usage(tenant, _)
             | Self::Job(tenant, _)
             | Self::Limits(tenant, _)
+            | Self::Transact(tenant, _)
+            | Self::Outbox(tenant, _)
+            | Self::FireTimer(tenant, _)
             | Self::Audit(tenant, _) => Some(*tenant),
             Self::OpenEpoch(_)
             | Self::DigestMarker
@@ -142,7 +160,7 @@ impl Command {
             | Self::Plan(_)
             | Self::ExpireLease { .. }
             | Self::ReturnQuota { .. }
-            | Self::CountDays
+            | Self::Upgrade
             | Self::KeysUsed(_) => None,
         }
     }
@@ -200,6 +218,9 @@ pub enum Reply {
     OperatorKey(Box<OperatorKey>),
     /// The time of the approval of a batch.
     Approved(Time),
+    /// One version for each record that was put, in order.
+    Transacted(Vec<RecordVersion>),
+    Delivery(Box<outbox::Delivery>),
 }
 
 /// The state machine rejected the command; nothing changed. The client gets a 4xx.
@@ -299,6 +320,9 @@ pub enum LimitedItem {
     Plans,
     Models,
     Versions,
+    Records,
+    RecordBytes,
+    Messages,
 }
 
 impl std::fmt::Display for LimitedItem {
@@ -311,6 +335,9 @@ impl std::fmt::Display for LimitedItem {
             Self::Plans => "plans",
             Self::Models => "models",
             Self::Versions => "versions",
+            Self::Records => "records",
+            Self::RecordBytes => "bytes of a record",
+            Self::Messages => "undelivered messages",
         })
     }
 }

@@ -58,6 +58,11 @@ uuid_id!(
     "job_"
 );
 uuid_id!(
+    /// A message of the outbox: `msg_` and 22 base62 digits. A callback has the digits of its job.
+    MessageId,
+    "msg_"
+);
+uuid_id!(
     /// A backup of the whole cluster: a version 7 UUID as `bkp_` and 22 base62 digits, so that names sort by
     /// start time.
     BackupId,

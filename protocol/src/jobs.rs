@@ -4,15 +4,18 @@
 use serde::{Deserialize, Serialize};
 
 use crate::limits::BillingContext;
-use crate::models::ModelId;
-use crate::{Digest, JobId, Name, NodeId, TenantId, Time};
+use crate::{JobId, NodeId, TenantId, Time};
 
+mod blob;
 mod details;
 mod events;
+mod kind;
 mod lifecycle;
 
-pub use details::{JobDetails, TaskLeases};
+pub use blob::Blob;
+pub use details::{JobDetails, JobProfile, TaskLeases};
 pub use events::{EVENT_PAGE_MAX, Event, EventPage, Kind, PAUSE_EVENTS_MAX};
+pub use kind::{JobType, Work};
 pub use lifecycle::{
     CAUSE_CHARS_MAX, FailedAttempt, FailureCause, FailureCode, JobLifecycle, JobSpec, backoff_ms,
 };
@@ -23,13 +26,6 @@ pub const TASK_DOCUMENTS_MAX: u32 = 256;
 pub const JOB_DOCUMENTS_MAX: u32 = 10_000;
 /// Attempts of a task, unless the job sets fewer. After the last failed attempt, the job fails.
 pub const TASK_ATTEMPTS_MAX: u32 = 10;
-
-/// Reference to a blob: its BLAKE3 hash and its length.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Blob {
-    pub digest: Digest,
-    pub bytes: u64,
-}
 
 /// How urgent a job is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -290,7 +286,7 @@ pub enum Command {
     /// Like [`Command::Enqueue`], for a job with [`JobDetails`].
     EnqueueWithDetails {
         id: JobId,
-        name: Option<Name>,
+        profile: JobProfile,
         spec: JobSpec,
         tasks: Vec<TaskSpec>,
         billing: BillingContext,
@@ -317,6 +313,5 @@ pub struct Assignment {
     pub documents: u32,
     /// Whether the tenant shares results in the result cache with other tenants.
     pub shares_cache: bool,
-    /// `None` is the built-in model.
-    pub model: Option<ModelId>,
+    pub work: Work,
 }

@@ -13,10 +13,11 @@ use crate::jobs::{
 use crate::keys::{Key, Scopes};
 use crate::limits::{self, Policies, Policy};
 use crate::owner::Epoch;
+use crate::records::{self, Record, RecordId};
 use crate::tenants::{Status, Tenant};
 use crate::usage::{DaysQuery, DaysReport, Period, Report};
 use crate::{
-    Applied, Command, Digest, GroupId, JobId, KeyId, Name, Refusal, TenantId, Time, tenants,
+    Applied, Command, Digest, GroupId, JobId, KeyId, Name, Refusal, TenantId, Time, outbox, tenants,
 };
 
 /// A request to the owner of a Raft group.
@@ -126,9 +127,10 @@ pub enum OwnerRequest {
     Queue(TenantId),
     /// Reads the events of a job. The number is how many events the client already has.
     JobEvents(TenantId, JobId, u32),
-    /// Like [`OwnerRequest::FindJobs`], for jobs whose name contains `name`.
-    FindJobsByName {
-        name: Name,
+    /// Like [`OwnerRequest::FindJobs`], for jobs of a type whose name contains `name`.
+    FindJobsByDetails {
+        name: Option<Name>,
+        kind: Option<jobs::JobType>,
         tenant: TenantId,
         after: Option<JobId>,
         limit: u32,
@@ -147,6 +149,9 @@ pub enum OwnerRequest {
         after: Option<KeyId>,
         limit: u32,
     },
+    Record(TenantId, RecordId),
+    Records(TenantId, Box<records::Query>),
+    Outbox(TenantId, outbox::Query),
 }
 
 impl LimitsView {
@@ -211,6 +216,9 @@ pub enum OwnerResponse {
     AuditPage(audit::FilteredPage),
     /// API keys, each with the minute of its last use.
     KeysWithUse(Vec<(Key, Option<Time>)>),
+    Record(Box<Record>),
+    Records(records::Page),
+    Deliveries(Vec<outbox::Delivery>),
 }
 
 /// Filter of a job list. An empty or missing field is no condition.

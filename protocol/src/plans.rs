@@ -213,6 +213,7 @@ pub struct Overrides {
     pub max_backlog: Override,
     pub max_running: Override,
     pub weight: Override,
+    pub retention_days: Override,
     /// Limits in shadow mode; `None` is as in the plan.
     pub shadow: Option<Policies>,
 }
@@ -248,6 +249,8 @@ pub struct Limits {
     /// Weight of the tenant when inference time is shared, 1 to [`WEIGHT_MAX`]. `None` is the weight of the
     /// built-in plan with the same name, and 1 for other plans.
     pub weight: Option<u64>,
+    /// Days after which finished jobs and their results are deleted.
+    pub retention_days: Option<u64>,
     /// Limits in shadow mode: they count requests and never reject them.
     pub shadow: Policies,
 }
@@ -272,6 +275,7 @@ impl Overrides {
             max_backlog: self.max_backlog.over(limits.max_backlog),
             max_running: self.max_running.over(limits.max_running),
             weight: self.weight.over(limits.weight),
+            retention_days: self.retention_days.over(limits.retention_days),
             shadow: self.shadow.unwrap_or(limits.shadow),
         }
     }

@@ -44,7 +44,7 @@ impl ProtocolRange {
     pub const AUDIT_RESPONSE_HASH: u16 = 5;
     /// First version in which the meta group stores cluster events.
     pub const CLUSTER_EVENTS: u16 = 6;
-    /// First version in which jobs have a name and the nodes of their tasks.
+    /// First version in which jobs have a type, a name and the nodes of their tasks.
     pub const JOB_DETAILS: u16 = 6;
     /// First version in which shards count usage by day.
     pub const USAGE_BY_DAY: u16 = 6;
@@ -54,6 +54,10 @@ impl ProtocolRange {
     pub const CALLERS: u16 = 6;
     /// First version with detectors in the registry, and with approvals of batches.
     pub const DETECTION: u16 = 6;
+    /// First version with records, timers, retention, and digests that are sums.
+    pub const RECORDS: u16 = 6;
+    /// First version with the outbox.
+    pub const OUTBOX: u16 = 6;
 
     /// Whether this version is supported.
     #[must_use]

@@ -4,6 +4,7 @@ use std::io;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Duration;
 
 use futures::{Stream, TryStreamExt};
 use openraft::EntryPayload;
@@ -15,7 +16,7 @@ use tracing::info;
 
 use crate::checkpoint::staging::ReceivedSnapshot;
 use crate::checkpoint::stream::SnapshotSource;
-use crate::checkpoint::{Checkpoint, CheckpointError, CheckpointHeader, Loaded};
+use crate::checkpoint::{Checkpoint, CheckpointError, CheckpointHeader, Loaded, Reader};
 use crate::state_machine::{ApplyResult, RowChange, StateMachine};
 use crate::types::{
     LogEntry, LogId, Response, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig,
@@ -23,6 +24,12 @@ use crate::types::{
 
 /// Most effects that are queued for the owner; an owner that lags must read the whole state again.
 const EFFECTS_MAX: usize = 1024;
+/// A changed row of a paged table counts as this many bytes of the log: a short entry may delete many rows.
+const ROW_BYTES: u64 = 128;
+/// If this many checkpoints are overdue, each entry is delayed by [`DELAY_PER_BYTE`]. Writers then wait for the disk
+/// instead of filling the memory.
+const OVERDUE_MAX: u64 = 2;
+const DELAY_PER_BYTE: Duration = Duration::from_micros(2);
 
 /// The state machine of a group, shared between one writer, which applies entries, and many readers.
 #[derive(Debug, Clone)]
@@ -45,6 +52,8 @@ pub(crate) struct SnapshotCounters {
     pub(crate) installed: AtomicU64,
     /// Snapshots that are being sent to peers now.
     pub(crate) sending: AtomicU64,
+    /// Those of them that a peer is installing.
+    pub(crate) installing: AtomicU64,
     /// Parts of snapshots that peers have accepted.
     pub(crate) parts: AtomicU64,
 }
@@ -57,6 +66,15 @@ struct State {
     membership: StoredMembership,
     /// Bytes of entries that were applied since the last freeze.
     bytes: u64,
+    /// False while a start applies the log, when a delay would not help.
+    has_checkpointer: bool,
+}
+
+impl State {
+    /// The size of what the next checkpoint saves.
+    fn backlog(&self) -> u64 {
+        self.bytes.max(self.machine.changed_paged_rows() as u64 * ROW_BYTES)
+    }
 }
 
 /// The state that a replica has applied. Hold it only briefly, because it blocks applying.
@@ -80,17 +98,19 @@ impl SharedState {
         log_bytes: u64,
     ) -> Self {
         let state = match loaded {
-            Some(Loaded { head, machine }) => State {
+            Some(Loaded { head, machine, .. }) => State {
                 machine,
                 applied: Some(head.applied),
                 membership: head.membership,
                 bytes: 0,
+                has_checkpointer: false,
             },
             None => State {
                 machine: StateMachine::new(group),
                 applied: None,
                 membership: StoredMembership::default(),
                 bytes: 0,
+                has_checkpointer: false,
             },
         };
         let shared = Self {
@@ -119,9 +139,25 @@ impl SharedState {
         self.effects.subscribe()
     }
 
-    /// Notified when enough entries were applied for a checkpoint.
-    pub(crate) fn checkpoint_due(&self) -> &Notify {
-        &self.checkpoint_due
+    /// Waits until enough entries were applied for a checkpoint. Returns their bytes.
+    pub(crate) async fn checkpoint_due(&self) -> u64 {
+        loop {
+            // Entries that were applied while the last checkpoint waited for its turn have left a notification.
+            self.checkpoint_due.notified().await;
+            let StateView(state) = self.view();
+            if state.backlog() >= self.log_bytes {
+                return state.bytes;
+            }
+        }
+    }
+
+    pub(crate) fn begin_checkpoints(&self) {
+        self.write().has_checkpointer = true;
+    }
+
+    fn is_overdue(&self) -> bool {
+        let StateView(state) = self.view();
+        state.has_checkpointer && state.backlog() / OVERDUE_MAX >= self.log_bytes
     }
 
     pub(crate) fn counts(&self) -> &Arc<SnapshotCounters> {
@@ -133,7 +169,7 @@ impl SharedState {
         let changes = state.machine.apply(id.index, id.committed_leader_id().term, entry);
         state.applied = Some(id);
         state.bytes += bytes;
-        if state.bytes >= self.log_bytes {
+        if state.backlog() >= self.log_bytes {
             self.checkpoint_due.notify_one();
         }
         drop(state);
@@ -188,7 +224,13 @@ impl SharedState {
         self.write().machine.take(most)
     }
 
-    fn replace(&self, Loaded { head, machine }: Loaded) {
+    /// Continues on the checkpoint that has the frozen rows, which leave the memory.
+    pub(crate) fn saved(&self, checkpoint: Reader) {
+        let garbage = self.write().machine.saved(Arc::new(checkpoint));
+        drop(garbage);
+    }
+
+    fn replace(&self, Loaded { head, machine, .. }: Loaded) {
         let mut state = self.write();
         state.machine = machine;
         state.applied = Some(head.applied);
@@ -247,6 +289,11 @@ impl RaftStateMachine<TypeConfig> for Applier {
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + Send,
     {
         while let Some((entry, responder)) = entries.try_next().await? {
+            if let EntryPayload::Normal(payload) = &entry.payload
+                && self.shared.is_overdue()
+            {
+                tokio::time::sleep(DELAY_PER_BYTE * payload.0.len() as u32).await;
+            }
             let response = self.apply_entry(entry)?;
             if let Some(responder) = responder {
                 responder.send(response);
@@ -276,7 +323,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
         let installed = tokio::task::spawn_blocking(move || {
             // A checkpoint of the old state must not overwrite the new one.
             let _hold = checkpoint.lock();
-            checkpoint.adopt(staged.path(), loaded.head.clone())?;
+            checkpoint.adopt(staged.path(), &loaded)?;
             shared.replace(loaded);
             shared.counts.installed.fetch_add(1, Ordering::Relaxed);
             Ok::<_, CheckpointError>(())

@@ -24,7 +24,7 @@ use crate::apply::{Applier, SharedState};
 use crate::checkpoint::checkpointer::{self, CheckpointStats, Checkpointer, PurgeDelay};
 use crate::checkpoint::staging::IncomingSnapshots;
 use crate::checkpoint::stream::SendLimiter;
-use crate::checkpoint::{Checkpoint, CheckpointError};
+use crate::checkpoint::{Checkpoint, CheckpointError, FileOptions};
 use crate::group::{Group, LocalNode};
 use crate::leader_contact::LeaderContact;
 use crate::log::Log;
@@ -98,6 +98,8 @@ pub struct Storage {
     pub every: Duration,
     /// Entries that stay in the log behind a checkpoint, for followers that lag a little.
     pub keep_entries: u64,
+    /// Memory for pages of checkpoints; each group gets an equal part.
+    pub cache_bytes: usize,
 }
 
 /// The groups that have a replica on this node.
@@ -141,7 +143,13 @@ impl Storage {
     /// The default settings.
     #[must_use]
     pub fn at(data: PathBuf) -> Self {
-        Self { data, log_bytes: 16 << 20, every: Duration::from_secs(60), keep_entries: 1_000 }
+        Self {
+            data,
+            log_bytes: 2 << 20,
+            every: Duration::from_secs(60),
+            keep_entries: 1_000,
+            cache_bytes: 32 << 20,
+        }
     }
 
     fn checkpoints(&self) -> PathBuf {
@@ -218,6 +226,12 @@ impl NodeHost {
     #[must_use]
     pub fn checkpoint_every(&self) -> Duration {
         self.storage.every
+    }
+
+    /// A directory for temporary states. A start removes those that were left.
+    #[must_use]
+    pub fn staging_dir(&self) -> PathBuf {
+        self.storage.checkpoints()
     }
 
     /// Counters of the membership changes that this node made as a leader.
@@ -318,7 +332,9 @@ impl NodeHost {
     ) -> Result<Group, HostError> {
         let failed = |why: String| HostError::Start { group, why };
         let dir = self.storage.checkpoints();
-        let opened = tokio::task::spawn_blocking(move || Checkpoint::open(&dir, group, replica));
+        let options = FileOptions::with_cache(self.storage.cache_bytes / (SHARDS as usize + 1));
+        let opened =
+            tokio::task::spawn_blocking(move || Checkpoint::open(&dir, group, replica, options));
         let (checkpoint, loaded) = opened.await.map_err(|error| failed(error.to_string()))??;
         let purged = self.wal.group(group.0).purged().map_or(0, |purged| purged.index);
         checkpoint.check_log_start(purged)?;

@@ -13,7 +13,7 @@ use openraft::{EntryPayload, Membership};
 use protocol::codec::{self, CodecError};
 use protocol::{GroupId, NodeId, ReplicaId};
 
-use crate::checkpoint::{Checkpoint, CheckpointError};
+use crate::checkpoint::{Checkpoint, CheckpointError, FileOptions};
 use crate::log::{Log, log_id, write_entry};
 use crate::node::create_damaged_dir;
 use crate::types::{LogEntry, Member, Vote};
@@ -120,7 +120,8 @@ impl Recovery {
             }
             end = begin;
         }
-        let (_, loaded) = Checkpoint::open(&self.checkpoints(), group, replica)?;
+        let (_, loaded) =
+            Checkpoint::open(&self.checkpoints(), group, replica, FileOptions::default())?;
         let stored = loaded.map(|loaded| loaded.head.membership.membership().clone());
         Ok(stored.unwrap_or_default())
     }

@@ -1,20 +1,24 @@
 //! The replicated state of a Raft group, and the dispatch of commands that change it. Submodules have the
 //! tables and implement the commands.
 //!
-//! Invariant: the result depends only on the state and the log entry, never on a clock, random numbers, I/O
+//! Invariant: the result depends only on the state and the log entry, never on a clock, random numbers
 //! or the order of a hash map. Replicas that applied the same entries are therefore equal to the bit, which
 //! [`StateMachine::digest`] shows.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use protocol::idempotency::IdempotencyRecord;
 use protocol::owner::{Epoch, OpenEpoch, Owner};
+use protocol::versions::ProtocolRange;
 use protocol::{
     Applied, Command, CommandTime, Digest, Effect, Entry, GroupId, MonotonicTime, Outcome,
     Proposal, Refusal, Reply, TenantId, Time,
 };
 
 pub mod audit;
+pub(crate) mod base;
+mod digest;
 pub mod events;
 pub mod idempotency;
 pub mod jobs;
@@ -23,20 +27,29 @@ pub mod limits;
 mod models;
 pub mod nodes;
 pub mod operators;
-pub mod rows;
+pub mod outbox;
+mod paged;
+pub mod records;
+mod resident;
+pub(crate) mod schema;
 mod stored;
 mod table;
 pub mod tenants;
+pub mod timers;
 pub mod usage;
 
 #[cfg(test)]
 mod tests;
 
-pub use stored::{RowChange, Scalars};
+use base::Base;
+pub use base::Direction;
+pub use stored::{BlobCursor, RowChange, Scalars};
 pub use table::Change;
 
 /// Number of digests that are kept.
 const MARKERS_MAX: usize = 64;
+/// See [`StateMachine::deletions_max`]. Replicas must agree on it.
+const DELETIONS_MAX: usize = 256;
 
 /// The state of one Raft group.
 #[derive(Debug, Clone)]
@@ -57,6 +70,11 @@ pub struct StateMachine {
     pub nodes: nodes::Tables,
     pub events: events::Tables,
     pub operators: operators::Tables,
+    pub records: records::Tables,
+    pub outbox: outbox::Tables,
+    pub timers: timers::Tables,
+    /// The newest checkpoint, if there is one.
+    base: Option<Arc<dyn Base>>,
     /// Digests at the latest [`Command::DigestMarker`]s, with their log index, for comparing replicas. Not
     /// part of the state.
     markers: VecDeque<(u64, Digest)>,
@@ -88,6 +106,10 @@ impl StateMachine {
             nodes: nodes::Tables::default(),
             events: events::Tables::default(),
             operators: operators::Tables::default(),
+            records: records::Tables::default(),
+            outbox: outbox::Tables::default(),
+            timers: timers::Tables::default(),
+            base: None,
             markers: VecDeque::new(),
         }
     }
@@ -96,6 +118,16 @@ impl StateMachine {
     #[must_use]
     pub fn epoch(&self) -> Epoch {
         self.owner.map(|owner| owner.epoch).unwrap_or_default()
+    }
+
+    /// Whether the group uses what protocol version 6 adds. Before, it must behave as earlier releases do. A shard
+    /// counts usage by day from its upgrade on.
+    #[must_use]
+    pub fn is_upgraded(&self) -> bool {
+        match self.nodes.map() {
+            Some(map) => map.protocol_version >= ProtocolRange::RECORDS,
+            None => self.usage.days.are_counted(),
+        }
     }
 
     /// Applies one log entry.
@@ -150,7 +182,7 @@ impl StateMachine {
         let Some(idempotency) = idempotency else {
             return fresh(index, self.change(index, now, command, effects));
         };
-        self.idempotency.expire_before(now.time);
+        self.idempotency.expire(now.time, idempotency.key, self.deletions_max());
         if let Some(earlier) = self.idempotency.find(&idempotency) {
             return earlier.unwrap_or_else(|refusal| fresh(index, Err(refusal)));
         }
@@ -186,11 +218,17 @@ impl StateMachine {
             Command::ExpireLease { worker, running } => {
                 limits::expire_lease(self, now, worker, &running)
             }
-            Command::CountDays => {
-                self.usage.days.begin(now.time);
+            Command::Upgrade => {
+                self.upgrade();
                 Ok(Reply::Done)
             }
+            Command::Transact(tenant, transaction) => {
+                records::transact(self, now, tenant, *transaction, effects)
+            }
+            Command::Outbox(tenant, command) => outbox::apply(self, tenant, command),
+            Command::FireTimer(tenant, id) => timers::fire(self, (index, now), tenant, id, effects),
             Command::Node(nodes::MetaCommand::Claim(claim)) => {
+                self.idempotency.expire(now.time, claim.key, self.deletions_max());
                 self.idempotency.claim(index, now.time, claim)
             }
             Command::Node(nodes::MetaCommand::Release(claim)) => self.idempotency.release(claim),
@@ -210,6 +248,18 @@ impl StateMachine {
             }
             Command::Node(command) => self.change_map(now.time, command),
         }
+    }
+
+    fn upgrade(&mut self) {
+        if !self.is_upgraded() {
+            self.usage.days.begin(self.time);
+            tenants::set_timers_where(self, |_| true);
+        }
+    }
+
+    /// Rows on disk that one command deletes. Earlier releases delete all at once.
+    fn deletions_max(&self) -> usize {
+        if self.is_upgraded() { DELETIONS_MAX } else { usize::MAX }
     }
 
     fn change_map(&mut self, now: Time, command: nodes::MetaCommand) -> Outcome {
@@ -249,24 +299,6 @@ impl StateMachine {
     #[must_use]
     pub fn digest_at(&self, index: u64) -> Option<Digest> {
         self.markers.iter().find(|(at, _)| *at == index).map(|&(_, digest)| digest)
-    }
-
-    /// SHA-256 over every row in order. Equal states have equal digests.
-    #[must_use]
-    pub fn digest(&self) -> Digest {
-        let mut hasher = rows::Hasher::new();
-        hasher.row(&(self.group, self.time, self.monotonic, self.owner));
-        self.tenants.digest(&mut hasher);
-        self.keys.digest(&mut hasher);
-        self.jobs.digest(&mut hasher);
-        self.usage.digest(&mut hasher);
-        self.limits.digest(&mut hasher);
-        self.audit.digest(&mut hasher);
-        self.idempotency.digest(&mut hasher);
-        self.nodes.digest(&mut hasher);
-        self.events.digest(&mut hasher);
-        self.operators.digest(&mut hasher);
-        hasher.finish()
     }
 }
 

@@ -54,7 +54,7 @@ use view::View;
 /// Size of a segment file.
 pub const SEGMENT_BYTES: u32 = 64 << 20;
 /// Bytes of the newest entries that each group keeps in memory.
-pub const CACHE_BYTES: usize = 4 << 20;
+pub const CACHE_BYTES: usize = 2 << 20;
 /// Size after which a batch takes no more submissions.
 const BATCH_BYTES: usize = 4 << 20;
 /// Limit of the queue in KiB; beyond it submitters wait.

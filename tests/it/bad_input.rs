@@ -163,7 +163,10 @@ async fn keys(cluster: &Cluster) -> Result<Keys> {
     let viewer = operator(cluster, 2, "POST", "/admin/v1/keys", Some(&viewer)).await?.ok(201)?;
     let scan = json!({"docs": [{"id": "a", "content": "a document"}]});
     call(cluster, 1, &home.key, "POST", "/v1/scan", Some(&scan)).await?.ok(200)?;
+    cluster.clients_of(&home.key)?.put_user("nobody", "viewer").await?;
+    let issuer = cluster.clients_of(&key(json!(["keys:write"])).await?)?;
     Ok(Keys {
+        user: issuer.user_token("nobody").await?.body.access_token,
         admin: cluster.admin_key()?.to_owned(),
         tenant: home.key,
         id: home.id,

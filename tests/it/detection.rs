@@ -94,7 +94,7 @@ async fn a_job_survives_its_owner(cluster: &Cluster, key: &str) -> Result<()> {
         |n: usize| Document::new(n.to_string(), format!("{n}. {}", [ATTACK, HARMLESS][n % 2]));
     let (job, mut details) = (NewJob::scan((0..24).map(document).collect()), JobDetails::default());
     details.depth = Some(Depth::Thorough);
-    let id = client.submit_job_with(&job, &details, "thorough").await?.body.id;
+    let id = client.submit_job_with(&job, &details, "thorough").await?.body.job.id;
     kill_owner(cluster, &client, &id).await?;
     let summary = client.job_summary(&id).await?.body;
     same("verdicts", (summary.quarantined, summary.allowed), (12, 12))?;

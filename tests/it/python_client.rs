@@ -18,7 +18,7 @@ const SCRIPT: &str = include_str!("../fixtures/sentineldf_client.py");
 #[tokio::test(flavor = "multi_thread")]
 async fn the_published_python_client_works_unchanged_on_every_node() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let python = match install(directory.path()).await {
+    let python = match install(directory.path(), PACKAGE).await {
         Ok(python) => python,
         Err(reason) => return skipped("python client", &format!("{reason:#}")),
     };
@@ -31,19 +31,20 @@ async fn the_published_python_client_works_unchanged_on_every_node() {
     .await;
 }
 
-async fn install(directory: &Path) -> Result<PathBuf> {
+/// Installs a package into a new environment and returns its Python.
+pub(crate) async fn install(directory: &Path, package: &str) -> Result<PathBuf> {
     let home = directory.join("venv");
     let made = Command::new("python3").args(["-m", "venv"]).arg(&home).output().await;
     succeeded("python3 -m venv", made?)?;
     let python = home.join("bin/python");
-    let pip = ["-m", "pip", "install", "--quiet", "--disable-pip-version-check", PACKAGE];
+    let pip = ["-m", "pip", "install", "--quiet", "--disable-pip-version-check", package];
     let installed = Command::new(&python).args(pip).kill_on_drop(true).output();
     let installed = tokio::time::timeout(std::time::Duration::from_secs(90), installed).await;
     succeeded("pip install", installed.context("pip install takes too long")??)?;
     Ok(python)
 }
 
-fn succeeded(what: &str, output: Output) -> Result<String> {
+pub(crate) fn succeeded(what: &str, output: Output) -> Result<String> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
     let (out, err) = (text(&output.stdout), text(&output.stderr));
     ensure!(output.status.success(), "{what} ended with {}: {err} {out}", output.status);

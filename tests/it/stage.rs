@@ -1,9 +1,11 @@
 //! Helpers for the tests: a cluster of three nodes, one cluster at a time, and tenants on it.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tests::raw::{Request, Response};
-use tests::{Cluster, Options};
+use tests::{Cluster, Options, Probe, until};
 use tokio::sync::Mutex;
 
 pub(crate) const NODES: usize = 3;
@@ -79,6 +81,18 @@ pub(crate) fn text(value: &Value, name: &str) -> Result<String> {
 pub(crate) fn same<T: PartialEq + std::fmt::Debug>(what: &str, got: T, wanted: T) -> Result<()> {
     ensure!(got == wanted, "{what}: {got:?}, expected {wanted:?}");
     Ok(())
+}
+
+/// Repeats a check until it succeeds. After the time limit it fails with the last error.
+pub(crate) async fn eventually<T>(
+    what: &str,
+    within: Duration,
+    check: impl AsyncFn() -> Result<T>,
+) -> Result<T> {
+    let probe = async || {
+        Ok(check().await.map_or_else(|error| Probe::NotYet(format!("{error:#}")), Probe::Done))
+    };
+    Ok(until(what, within, probe).await?)
 }
 
 /// Reports a check that this host cannot run.

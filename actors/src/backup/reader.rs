@@ -1,13 +1,14 @@
 //! Reads a backup: finds it, checks it against its manifest, and returns the state and the blobs of each group.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use protocol::jobs::{Blob, TaskState};
+use protocol::jobs::Blob;
 use protocol::{BackupId, ClusterId, Digest, GroupId, TenantId};
 use raft::backup::{BackupFileId, FileError, State, StateReader};
-use raft::state_machine::StateMachine;
+use raft::state_machine::BlobCursor;
 use tokio::sync::mpsc;
 
 use super::location::BackupLocation;
@@ -46,6 +47,7 @@ impl BackupReadError {
     #[must_use]
     pub fn is_refusal(&self) -> bool {
         match self {
+            Self::File { cause: FileError::Staging(_), .. } => false,
             Self::Manifest { .. } | Self::File { .. } | Self::Other { .. } | Self::None(_) => true,
             Self::Store(error) => {
                 matches!(error, StoreError::Gone(_) | StoreError::TooLong { .. })
@@ -113,7 +115,6 @@ impl BackupReader {
         let mut placed = BTreeSet::new();
         for group in &self.manifest.groups {
             let state = self.state(group).await?;
-            let named = named(state.machine());
             if let Some(map) = state.map() {
                 placed = map.groups.keys().map(|group| group.0).collect();
                 if map.cluster != self.manifest.cluster {
@@ -122,14 +123,14 @@ impl BackupReader {
                     return Err(BackupReadError::Other { name, what });
                 }
             }
-            drop(state);
+            let named = named(state).await?;
             let listed = self.blobs(group).await?;
             if listed != named {
                 let what = "its blobs differ from those of the state".to_owned();
                 return Err(BackupReadError::Other { name: self.list_of(group), what });
             }
             let read = stream::iter(listed).map(|(tenant, digest, bytes)| async move {
-                self.blob(tenant, Blob { digest, bytes }).await.map(drop)
+                self.blob(tenant, Blob::plain(digest, bytes)).await.map(drop)
             });
             read.buffer_unordered(BLOBS_MAX).try_collect::<()>().await?;
         }
@@ -145,7 +146,9 @@ impl BackupReader {
     /// Reads the state of a group and compares it with the manifest.
     pub async fn state(&self, group: &manifest::Group) -> Result<State, BackupReadError> {
         let label = self.label(group);
-        let state = read_state(&self.store, label).await?;
+        let dir =
+            tempfile::tempdir().map_err(|error| BackupReadError::Broken(error.to_string()))?;
+        let state = read_state(&self.store, label, dir.path()).await?;
         let (found, wanted) = (state.summary(), group.summary());
         if found != wanted {
             let what = format!("{found:?} instead of {wanted:?}");
@@ -222,16 +225,17 @@ pub(super) async fn manifest(
     Ok(manifest)
 }
 
-/// Reads the state of a group. This needs as much memory as the group itself.
+/// Reads the state of a group into a temporary file in `dir`.
 pub(super) async fn read_state(
     store: &Store,
     label: BackupFileId,
+    dir: &Path,
 ) -> Result<State, BackupReadError> {
     let name = names::group(label);
     let mut pieces = store.read(&name).await?;
     let (send, mut taken) = mpsc::channel::<Bytes>(CHUNKS_MAX);
+    let mut reading = StateReader::new(label, dir);
     let reading = tokio::task::spawn_blocking(move || {
-        let mut reading = StateReader::new(label);
         while let Some(piece) = taken.blocking_recv() {
             reading.take(&piece)?;
         }
@@ -265,19 +269,17 @@ pub(super) async fn read_blob(
 }
 
 /// The blobs that a state references.
-pub(super) fn named(machine: &StateMachine) -> BlobSet {
-    let mut named = BlobSet::new();
-    let models = machine.nodes.map().into_iter().flat_map(|map| map.models.parts());
-    named.extend(models.map(|part| (TenantId::CLUSTER, part.digest, part.bytes)));
-    for (tenant, job) in machine.jobs.after(None) {
-        for task in &job.tasks {
-            named.insert((tenant, task.input.digest, task.input.bytes));
-            if let TaskState::Done(result) = &task.state {
-                named.insert((tenant, result.output.digest, result.output.bytes));
-            }
+pub(super) async fn named(state: State) -> Result<BlobSet, BackupReadError> {
+    let listed = tokio::task::spawn_blocking(move || {
+        let (mut named, mut cursor) = (BlobSet::new(), BlobCursor::default());
+        loop {
+            let (blobs, next) = state.machine().blobs(cursor);
+            named.extend(blobs.into_iter().map(|(tenant, blob)| (tenant, blob.digest, blob.bytes)));
+            let Some(next) = next else { return named };
+            cursor = next;
         }
-    }
-    named
+    });
+    listed.await.map_err(|error| BackupReadError::Broken(error.to_string()))
 }
 
 /// Writes one line for each blob: tenant, digest, bytes.

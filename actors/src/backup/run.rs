@@ -122,14 +122,13 @@ async fn back_up(
 ) -> Result<manifest::Group, RunError> {
     let began = Instant::now();
     let (index, written) = write_state(inner, store, label).await?;
-    let state = reader::read_state(store, label).await?;
+    let state = reader::read_state(store, label, &inner.host.staging_dir()).await?;
     let summary = state.summary();
     let found = FileSummary { bytes: summary.bytes, sha256: summary.sha256 };
     if found != written || summary.index != index {
         return Err(RunError::Changed(names::group(label)));
     }
-    let named = reader::named(state.machine());
-    drop(state);
+    let named = reader::named(state).await?;
     let blobs = back_up_blobs(inner, store, label, &named).await?;
     let (group, rows, took) = (label.group, summary.rows, began.elapsed());
     info!(%group, index, rows, bytes = summary.bytes, blobs = blobs.count, ?took, "group backed up");
@@ -163,7 +162,7 @@ async fn back_up_blobs(
     named: &BlobSet,
 ) -> Result<manifest::Blobs, RunError> {
     let written = stream::iter(named.iter().copied()).map(|(tenant, digest, bytes)| async move {
-        back_up_blob(inner, store, label, tenant, Blob { digest, bytes }).await
+        back_up_blob(inner, store, label, tenant, Blob::plain(digest, bytes)).await
     });
     written.buffer_unordered(BLOBS_MAX).try_collect::<()>().await?;
     let list = Bytes::from(reader::write_list(named));

@@ -12,8 +12,8 @@ use protocol::{Digest, TenantId};
 use tokio::sync::Semaphore;
 use tracing::{info, warn};
 
-use super::index::{BlobLocation, Index};
-use super::pack::{self, Head};
+use super::index::Index;
+use super::pack;
 use super::writer::Writer;
 
 /// Blobs that are read in parallel; each occupies a blocking thread.
@@ -50,14 +50,16 @@ impl Disk {
     pub(super) fn open(dir: &Path) -> Result<Self, OpenError> {
         make_dir(dir)?;
         check_format(dir)?;
-        let index = Arc::new(Index::default());
+        let index = Arc::new(Index::open(dir)?);
         let packs = pack::numbers(dir)?;
-        for &number in &packs {
+        for &number in packs.iter().filter(|&&number| !index.has_pack(number)) {
+            // Before each pack and not after it: the usual start has one new pack and need not wait for a merge.
+            index.spill();
             let path = pack::path(dir, number);
             match pack::open(&path) {
                 Ok(found) => {
                     for (head, at) in found {
-                        index.insert(&head, BlobLocation::of(&head, number, at));
+                        index.insert(&head, number, at);
                     }
                     index.close(number);
                 }
@@ -65,7 +67,7 @@ impl Disk {
                 Err(error) => warn!(%error, pack = %path.display(), "pack of blobs skipped"),
             }
         }
-        let next = packs.last().map_or(0, |last| last + 1);
+        let next = packs.last().copied().max(index.last_listed_pack()).map_or(0, |last| last + 1);
         let writer = Writer::start(dir.to_owned(), next, Arc::clone(&index))?;
         let reads = Semaphore::new(READS_MAX);
         Ok(Self { inner: Arc::new(Inner { dir: dir.to_owned(), index, writer, reads }) })
@@ -105,10 +107,10 @@ impl Disk {
             match tokio::task::spawn_blocking(read).await.map_err(io::Error::other)? {
                 Ok(Some(content)) => return Ok(Some(content)),
                 // The blob was moved meanwhile, or its file was deleted from outside.
-                Ok(None) => index.forget(tenant, digest, location),
+                Ok(None) => index.forget(location),
                 Err(error) => {
                     if is_damage(&error) {
-                        index.forget(tenant, digest, location);
+                        index.forget(location);
                     }
                     return Err(error);
                 }
@@ -121,13 +123,10 @@ impl Disk {
     /// returns their number. Blobs of a tenant for which `rounds` returns `None` are kept.
     pub(super) async fn sweep(
         &self,
-        rounds: impl Fn(TenantId) -> Option<u32>,
+        rounds: impl Fn(TenantId) -> Option<u32> + Send + 'static,
     ) -> io::Result<usize> {
-        let index = &self.inner.index;
-        let tenants = index.tenants().into_iter();
-        let sweep = |tenant| rounds(tenant).map_or(0, |rounds| index.sweep(tenant, rounds));
-        let removed = tenants.map(sweep).sum();
-        index.end_round();
+        let index = Arc::clone(&self.inner.index);
+        let removed = tokio::task::spawn_blocking(move || index.sweep(rounds)).await??;
         // Also if nothing was deleted now: the last compaction may have failed, for lack of space.
         self.compact().await?;
         Ok(removed)
@@ -140,23 +139,43 @@ impl Disk {
 
     /// Moves the remaining blobs out of packs that are mostly empty, and deletes these packs.
     async fn compact(&self) -> io::Result<()> {
-        let Inner { dir, index, writer, .. } = &*self.inner;
-        for number in index.sparse_packs() {
-            for (tenant, digest, _) in index.of(number) {
-                match self.read(tenant, digest).await {
-                    Ok(Some(content)) => {
-                        let head = Head::of(tenant, digest, &content);
-                        writer.rewrite(head, content).await?;
-                    }
-                    Ok(None) => {}
-                    Err(error) => warn!(%error, "damaged blob deleted with its pack"),
-                }
+        let Inner { dir, index, .. } = &*self.inner;
+        for (bytes, number) in index.sparse_packs() {
+            if bytes > 0 {
+                self.empty_pack(number).await?;
             }
             if index.forget_if_empty(number) {
                 // If this fails, the pack is listed as closed and empty, and the next sweep deletes it.
                 std::fs::remove_file(pack::path(dir, number))
                     .inspect_err(|_| index.close(number))?;
                 info!(pack = number, "pack of blobs removed");
+            }
+        }
+        Ok(())
+    }
+
+    /// Copies the blobs of a pack that are still in use to the newest one.
+    async fn empty_pack(&self, number: u32) -> io::Result<()> {
+        let Inner { dir, index, writer, .. } = &*self.inner;
+        let (path, index_now) = (pack::path(dir, number), Arc::clone(index));
+        let in_use = move || -> io::Result<Vec<_>> {
+            let heads = pack::open(&path)?.into_iter().map(|(head, _)| head);
+            let found =
+                heads.filter_map(|head| Some((head, index_now.get(head.tenant, head.digest)?)));
+            Ok(found.filter(|(_, location)| location.pack == number).collect())
+        };
+        // A pack that cannot be read stays, and must not hold up the others.
+        let in_use = tokio::task::spawn_blocking(in_use).await?;
+        let in_use =
+            in_use.inspect_err(|error| warn!(%error, pack = number, "pack of blobs not read"));
+        for (head, location) in in_use.unwrap_or_default() {
+            match self.read(head.tenant, head.digest).await {
+                Ok(Some(content)) => {
+                    writer.rewrite(head, content).await?;
+                    index.forget(location);
+                }
+                Ok(None) => {}
+                Err(error) => warn!(%error, "damaged blob deleted with its pack"),
             }
         }
         Ok(())

@@ -11,14 +11,16 @@ use std::time::Duration;
 use protocol::models::ARTEFACT_BYTES_MAX;
 use protocol::{GroupId, TenantId};
 use raft::Group;
+use raft::state_machine::BlobCursor;
 use tracing::{info, warn};
 
-use super::repair::named;
 use super::{BlobError, Blobs};
 
 /// Younger parts of models may belong to an upload that is under way. The largest upload takes three days at 1 kB/s,
 /// the slowest speed that is accepted; an hour is added for the rest.
 pub const ORPHAN_AGE: Duration = Duration::from_secs(ARTEFACT_BYTES_MAX / 1_000 + 3_600);
+/// Pause after each page of the list of blobs.
+const PAGE_PAUSE: Duration = Duration::from_millis(10);
 
 impl Blobs {
     /// Sweeps once in every interval.
@@ -42,7 +44,7 @@ impl Blobs {
         }
         let (map, me) = (self.map()?, self.host.node());
         let uploads = ORPHAN_AGE.as_secs().div_ceil(self.sweep_every.as_secs().max(1)) as u32;
-        let rounds = |tenant: TenantId| {
+        let rounds = move |tenant: TenantId| {
             let is_models = tenant == TenantId::CLUSTER;
             let group = if is_models { GroupId::META } else { map.shard_of(tenant) };
             let is_here = map.groups.get(&group)?.replicas.values().any(|&node| node == me);
@@ -58,17 +60,15 @@ impl Blobs {
         if !group.age().is_some_and(is_new) {
             return false;
         }
-        let mut after = None;
+        let mut cursor = BlobCursor::default();
         loop {
-            let (blobs, last) = named(group, after);
+            let (blobs, next) = group.view().blobs(cursor);
             for (tenant, blob) in blobs {
                 self.disk.mark_used(tenant, blob.digest);
             }
-            if last.is_none() {
-                return true;
-            }
-            after = last;
-            tokio::task::yield_now().await;
+            let Some(next) = next else { return true };
+            cursor = next;
+            tokio::time::sleep(PAGE_PAUSE).await;
         }
     }
 }

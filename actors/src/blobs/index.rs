@@ -1,165 +1,249 @@
 //! Index of the blobs on this node and of their packs. A blob that is not in the index counts as missing.
+//!
+//! The blobs of the newest packs are listed in memory, all others in sorted runs on disk. Memory has two bits for each
+//! blob: whether it is removed, and whether it is still unused in this round. A start clears both.
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::{Mutex, MutexGuard};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use protocol::{Digest, TenantId};
+use tracing::{error, warn};
 
-use super::pack::{HEAD_BYTES, Head};
+use super::pack::{self, HEAD_BYTES, Head};
+use super::run::{self, BlobLocation, Entry, ListedPack, Name, Run};
 
-/// Location of a blob.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct BlobLocation {
-    pub(super) pack: u32,
-    pub(super) at: u32,
-    pub(super) bytes: u32,
-    /// Checksum of the content, as in its head.
-    pub(super) sum: u32,
-}
-
-impl BlobLocation {
-    pub(super) fn of(head: &Head, pack: u32, at: u32) -> Self {
-        Self { pack, at, bytes: head.bytes, sum: head.sum }
-    }
-
-    fn takes(self) -> u64 {
-        u64::from(self.bytes) + HEAD_BYTES as u64
-    }
-}
+/// Blobs of closed packs from which on they are written to a run; fewer in tests, so that they cover both places.
+const UNLISTED_MAX: u32 = if cfg!(test) { 16 } else { 16_384 };
+const EXTENSION: &str = "run";
 
 /// The blobs of this node, and the used part of each pack.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Index {
+    dir: PathBuf,
     state: Mutex<State>,
+    /// Held while runs are written: the number of the next one.
+    next_run: Mutex<u64>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    tenants: BTreeMap<TenantId, HashMap<Digest, Known>>,
+    /// The blobs of the packs that no run lists.
+    unlisted: BTreeSet<Entry>,
+    /// Oldest and largest first.
+    runs: Vec<Arc<Run>>,
     packs: BTreeMap<u32, Pack>,
-    /// Number of sweeps so far.
-    round: u32,
+    /// Rounds without a use, of the blobs that may stay for more than one.
+    idle_rounds: BTreeMap<BlobLocation, u32>,
+    /// A run could not be read, so a blob in use may lack its mark.
+    is_damaged: bool,
 }
 
-#[derive(Debug)]
-struct Known {
-    location: BlobLocation,
-    /// The last round in which the blob was used.
-    used_round: u32,
-}
-
-/// Bytes of the blobs in a pack, with their heads: all that were written, and those still in the index.
 #[derive(Debug, Default)]
 struct Pack {
-    all: u64,
-    known: u64,
+    /// Number of blobs and their bytes with heads: all that were written, and those still in the index.
+    all: (u32, u64),
+    known: (u32, u64),
+    removed: Bits,
+    unused: Bits,
     /// No more blobs are added to the pack.
-    closed: bool,
+    is_closed: bool,
+    is_listed: bool,
 }
 
+/// A set of slots.
+#[derive(Debug, Default)]
+struct Bits(Vec<u64>);
+
 impl Index {
-    /// Adds a blob that is durable at this location, and forgets its previous one.
-    pub(super) fn insert(&self, head: &Head, location: BlobLocation) {
-        let mut state = self.state();
-        let known = Known { location, used_round: state.round };
-        let before = state.tenants.entry(head.tenant).or_default().insert(head.digest, known);
-        if let Some(before) = before {
-            state.take_from(before.location);
+    /// Opens the runs in a directory. Deletes those that are damaged, left over from a merge, or older than a change
+    /// of one of their packs; the caller inserts the blobs of packs that the index does not have.
+    pub(super) fn open(dir: &Path) -> io::Result<Self> {
+        let (numbers, mut state) = (pack::numbered(dir, EXTENSION)?, State::default());
+        for &number in numbers.iter().rev() {
+            let path = run_path(dir, number.into());
+            if let Err(error) = Run::open(path.clone()).and_then(|run| state.adopt(dir, run)) {
+                warn!(%error, file = %path.display(), "part of the index of blobs is made again");
+                std::fs::remove_file(path)?;
+            }
         }
-        let pack = state.packs.entry(location.pack).or_default();
-        pack.all += location.takes();
-        pack.known += location.takes();
+        let next_run = numbers.last().map_or(0, |&last| u64::from(last) + 1).into();
+        Ok(Self { dir: dir.to_owned(), state: state.into(), next_run })
+    }
+
+    pub(super) fn has_pack(&self, pack: u32) -> bool {
+        self.state().packs.contains_key(&pack)
+    }
+
+    /// The highest pack that a run lists. Its number must not be used again, even if the pack is gone.
+    pub(super) fn last_listed_pack(&self) -> Option<u32> {
+        self.state().runs.iter().flat_map(|run| &run.packs).map(|pack| pack.number).max()
+    }
+
+    /// Adds a blob whose content is durable at this offset of a pack. An older copy is no longer used.
+    pub(super) fn insert(&self, head: &Head, number: u32, at: u32) {
+        let mut state = self.state();
+        let pack = state.packs.entry(number).or_default();
+        let location =
+            BlobLocation { pack: number, slot: pack.all.0, at, bytes: head.bytes, sum: head.sum };
+        for (blobs, bytes) in [&mut pack.all, &mut pack.known] {
+            *blobs += 1;
+            *bytes += stored_bytes(location);
+        }
+        state.unlisted.insert(((head.digest, head.tenant), location));
     }
 
     /// Marks a pack as closed: no more blobs are added to it.
     pub(super) fn close(&self, pack: u32) {
-        self.state().packs.entry(pack).or_default().closed = true;
+        self.state().packs.entry(pack).or_default().is_closed = true;
     }
 
     /// The location of a blob.
     pub(super) fn get(&self, tenant: TenantId, digest: Digest) -> Option<BlobLocation> {
-        self.state().tenants.get(&tenant)?.get(&digest).map(|known| known.location)
+        self.state().find((digest, tenant))
     }
 
     /// Marks a blob as used, so that the next sweep keeps it. Returns whether the blob is here.
     pub(super) fn mark_used(&self, tenant: TenantId, digest: Digest) -> bool {
         let mut state = self.state();
-        let round = state.round;
-        let known = state.tenants.get_mut(&tenant).and_then(|blobs| blobs.get_mut(&digest));
-        known.map(|known| known.used_round = round).is_some()
+        let Some(location) = state.find((digest, tenant)) else { return false };
+        state.packs.entry(location.pack).or_default().unused.remove(location.slot);
+        true
     }
 
-    /// Removes a blob that was not found, if this is still its location.
-    pub(super) fn forget(&self, tenant: TenantId, digest: Digest, location: BlobLocation) {
-        let mut state = self.state();
-        let Some(blobs) = state.tenants.get_mut(&tenant) else { return };
-        if blobs.get(&digest).is_some_and(|known| known.location == location) {
-            blobs.remove(&digest);
-            state.take_from(location);
+    /// Removes the copy of a blob at this location.
+    pub(super) fn forget(&self, location: BlobLocation) {
+        self.state().forget(location);
+    }
+
+    /// Ends a round: removes the blobs that were not used in the last `rounds(tenant)` rounds, and returns their
+    /// number. Blocks.
+    pub(super) fn sweep(&self, rounds: impl Fn(TenantId) -> Option<u32>) -> io::Result<usize> {
+        let (unlisted, runs) = {
+            let state = self.state();
+            if state.is_damaged {
+                return Err(io::Error::other(
+                    "the index of blobs is damaged; a restart repairs it",
+                ));
+            }
+            (state.unlisted.clone(), state.runs.clone())
+        };
+        let (mut removed, mut idle_rounds) = (0, BTreeMap::new());
+        let listed = runs.iter().flat_map(|run| {
+            run.iter().map(|entry| entry.inspect_err(|error| self.state().give_up(run, error)))
+        });
+        for entry in unlisted.into_iter().map(Ok).chain(listed) {
+            let ((_, tenant), location) = entry?;
+            let mut state = self.state();
+            let is_unused =
+                state.pack_of(location).is_some_and(|pack| pack.unused.has(location.slot));
+            let Some(rounds) = is_unused.then(|| rounds(tenant)).flatten() else { continue };
+            let idle = state.idle_rounds.get(&location).unwrap_or(&0) + 1;
+            if idle < rounds {
+                idle_rounds.insert(location, idle);
+            } else {
+                state.forget(location);
+                removed += 1;
+            }
         }
-    }
-
-    /// The tenants with blobs on this node.
-    pub(super) fn tenants(&self) -> Vec<TenantId> {
-        self.state().tenants.keys().copied().collect()
-    }
-
-    /// Removes the blobs of a tenant that were not used in the last `rounds` rounds, this one included. Returns their
-    /// number.
-    pub(super) fn sweep(&self, tenant: TenantId, rounds: u32) -> usize {
         let mut state = self.state();
-        let round = state.round;
-        let Some(blobs) = state.tenants.get_mut(&tenant) else { return 0 };
-        let swept = blobs.extract_if(|_, known| round - known.used_round >= rounds);
-        let swept: Vec<BlobLocation> = swept.map(|(_, known)| known.location).collect();
-        if blobs.is_empty() {
-            state.tenants.remove(&tenant);
-        }
-        swept.iter().for_each(|&location| state.take_from(location));
-        swept.len()
-    }
-
-    /// Starts the next round.
-    pub(super) fn end_round(&self) {
-        self.state().round += 1;
+        state.idle_rounds = idle_rounds;
+        state.packs.values_mut().for_each(|pack| pack.unused = Bits::below(pack.all.0));
+        Ok(removed)
     }
 
     /// Number of blobs on this node, and their bytes with heads.
     pub(super) fn held(&self) -> (u64, u64) {
-        let state = self.state();
-        let blobs = state.tenants.values().map(|blobs| blobs.len() as u64).sum();
-        (blobs, state.packs.values().map(|pack| pack.known).sum())
+        let add =
+            |(blobs, bytes), pack: &Pack| (blobs + u64::from(pack.known.0), bytes + pack.known.1);
+        self.state().packs.values().fold((0, 0), add)
     }
 
-    /// Closed packs that are empty or less than half in use, the emptiest first.
-    pub(super) fn sparse_packs(&self) -> Vec<u32> {
+    /// Closed packs that are empty or less than half in use, with the bytes in use, the emptiest first.
+    pub(super) fn sparse_packs(&self) -> BTreeSet<(u64, u32)> {
         let state = self.state();
         // A pack that was torn in its first blob never had any.
-        let is_hollow = |pack: &Pack| pack.known == 0 || pack.known * 2 < pack.all;
-        let sparse = state.packs.iter().filter(|(_, pack)| pack.closed && is_hollow(pack));
-        let mut sparse: Vec<(u64, u32)> =
-            sparse.map(|(&number, pack)| (pack.known, number)).collect();
-        sparse.sort_unstable();
-        sparse.into_iter().map(|(_, number)| number).collect()
-    }
-
-    /// The blobs of a pack.
-    pub(super) fn of(&self, pack: u32) -> Vec<(TenantId, Digest, BlobLocation)> {
-        let state = self.state();
-        let all = state.tenants.iter().flat_map(|(&tenant, blobs)| {
-            blobs.iter().map(move |(&digest, known)| (tenant, digest, known.location))
-        });
-        all.filter(|(.., location)| location.pack == pack).collect()
+        let is_sparse = |pack: &Pack| pack.known.0 == 0 || pack.known.1 * 2 < pack.all.1;
+        let sparse = state.packs.iter().filter(|(_, pack)| pack.is_closed && is_sparse(pack));
+        sparse.map(|(&number, pack)| (pack.known.1, number)).collect()
     }
 
     /// Removes a closed pack without blobs from the index. Returns whether it did.
-    pub(super) fn forget_if_empty(&self, pack: u32) -> bool {
+    pub(super) fn forget_if_empty(&self, number: u32) -> bool {
         let mut state = self.state();
-        let empty = state.packs.get(&pack).is_some_and(|pack| pack.closed && pack.known == 0);
-        if empty {
-            state.packs.remove(&pack);
+        let is_empty =
+            state.packs.get(&number).is_some_and(|pack| pack.is_closed && pack.known.0 == 0);
+        if is_empty {
+            state.packs.remove(&number);
+            state.unlisted.retain(|(_, location)| location.pack != number);
         }
-        empty
+        is_empty
+    }
+
+    /// Moves the blobs of closed packs from memory to a run, if there are enough. If that fails, they stay. Blocks.
+    pub(super) fn spill(&self) {
+        let mut next_run = self.next_run.lock().unwrap_or_else(|_| std::process::abort());
+        let mut new_path = || {
+            *next_run += 1;
+            run_path(&self.dir, *next_run - 1)
+        };
+        if let Err(error) = self.write_run(&mut new_path).and_then(|()| self.merge_runs(new_path)) {
+            warn!(%error, "index of blobs not written");
+        }
+    }
+
+    fn write_run(&self, new_path: impl FnOnce() -> PathBuf) -> io::Result<()> {
+        let state = self.state();
+        let closed = state
+            .packs
+            .iter()
+            .filter(|(_, pack)| pack.is_closed && !pack.is_listed && pack.all.0 > 0);
+        let closed: BTreeMap<_, _> = closed.map(|(&number, pack)| (number, pack.all)).collect();
+        if closed.values().map(|(blobs, _)| blobs).sum::<u32>() < UNLISTED_MAX {
+            return Ok(());
+        }
+        let is_moved = |(_, location): &Entry| closed.contains_key(&location.pack);
+        let entries: Vec<Entry> = state.unlisted.iter().copied().filter(is_moved).collect();
+        drop(state);
+        let packs = closed.iter().map(|(&number, &(blobs, bytes))| {
+            Ok(ListedPack { number, blobs, bytes, stamp: pack::stamp(&self.dir, number)? })
+        });
+        let run =
+            Run::write(new_path(), packs.collect::<io::Result<_>>()?, entries.into_iter().map(Ok))?;
+        let mut state = self.state();
+        state.runs.push(Arc::new(run));
+        state.unlisted.retain(|entry| !is_moved(entry));
+        for (number, pack) in &mut state.packs {
+            pack.is_listed |= closed.contains_key(number);
+        }
+        Ok(())
+    }
+
+    /// Merges runs until each is at least twice as large as the next, so that a lookup reads few of them.
+    fn merge_runs(&self, mut new_path: impl FnMut() -> PathBuf) -> io::Result<()> {
+        loop {
+            let state = self.state();
+            let Some([older, newer]) = state.runs.last_chunk().cloned() else { return Ok(()) };
+            if older.entries >= 2 * newer.entries || state.is_damaged {
+                return Ok(());
+            }
+            let packs = older.packs.iter().chain(&newer.packs).copied();
+            let packs: Vec<_> =
+                packs.filter(|pack| state.packs.contains_key(&pack.number)).collect();
+            drop(state);
+            let kept: BTreeSet<u32> = packs.iter().map(|pack| pack.number).collect();
+            let is_gone = |(_, location): &Entry| !kept.contains(&location.pack);
+            let entries =
+                run::merge(&older, &newer).filter(|entry| !entry.as_ref().is_ok_and(is_gone));
+            let merged = Arc::new(Run::write(new_path(), packs, entries)?);
+            let mut state = self.state();
+            let first = state.runs.len() - 2;
+            state.runs.splice(first.., [merged]);
+            drop(state);
+            std::fs::remove_file(&older.path)?;
+            std::fs::remove_file(&newer.path)?;
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -168,9 +252,97 @@ impl Index {
 }
 
 impl State {
-    fn take_from(&mut self, location: BlobLocation) {
-        if let Some(pack) = self.packs.get_mut(&location.pack) {
-            pack.known = pack.known.saturating_sub(location.takes());
+    /// Adds a run that is older than all others.
+    fn adopt(&mut self, dir: &Path, run: Run) -> io::Result<()> {
+        let mut packs = Vec::new();
+        for &ListedPack { number, blobs, bytes, stamp } in &run.packs {
+            match pack::stamp(dir, number) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                Ok(now) if now == stamp && !self.packs.contains_key(&number) => {}
+                Ok(_) | Err(_) => {
+                    return Err(io::Error::other(format!("pack {number} has changed")));
+                }
+            }
+            let all = (blobs, bytes);
+            packs.push((
+                number,
+                Pack { all, known: all, is_closed: true, is_listed: true, ..Pack::default() },
+            ));
+        }
+        self.packs.extend(packs);
+        self.runs.insert(0, Arc::new(run));
+        Ok(())
+    }
+
+    /// The newest copy of a blob that is not removed.
+    fn find(&mut self, name: Name) -> Option<BlobLocation> {
+        let least = BlobLocation { pack: 0, slot: 0, at: 0, bytes: 0, sum: 0 };
+        let unlisted = self.unlisted.range((name, least)..).take_while(|entry| entry.0 == name);
+        let mut found: Vec<BlobLocation> = unlisted.map(|&(_, location)| location).collect();
+        let mut runs = self.runs.len();
+        loop {
+            let newest = found.drain(..).filter(|&location| self.pack_of(location).is_some()).max();
+            if newest.is_some() {
+                return newest;
+            }
+            runs = runs.checked_sub(1)?;
+            if let Err(error) = self.runs[runs].find(name, &mut found) {
+                self.give_up(&Arc::clone(&self.runs[runs]), &error);
+            }
         }
     }
+
+    /// Deletes the file of a damaged run, so that the next start reads its packs. Until then the rest of it is used.
+    fn give_up(&mut self, run: &Run, error: &io::Error) {
+        self.is_damaged = true;
+        if std::fs::remove_file(&run.path).is_ok() {
+            error!(%error, file = %run.path.display(), "index of blobs cannot be read; restart the node");
+        }
+    }
+
+    /// The pack of a copy that is not removed.
+    fn pack_of(&mut self, location: BlobLocation) -> Option<&mut Pack> {
+        let has_it =
+            |pack: &&mut Pack| location.slot < pack.all.0 && !pack.removed.has(location.slot);
+        self.packs.get_mut(&location.pack).filter(has_it)
+    }
+
+    fn forget(&mut self, location: BlobLocation) {
+        if let Some(pack) = self.pack_of(location) {
+            pack.removed.insert(location.slot);
+            pack.known = (pack.known.0 - 1, pack.known.1 - stored_bytes(location));
+        }
+    }
+}
+
+impl Bits {
+    /// All slots below `end`.
+    fn below(end: u32) -> Self {
+        let mut words = vec![u64::MAX; end as usize / 64];
+        words.push((1 << (end % 64)) - 1);
+        Self(words)
+    }
+
+    fn has(&self, slot: u32) -> bool {
+        self.0.get(slot as usize / 64).is_some_and(|word| word >> (slot % 64) & 1 == 1)
+    }
+
+    fn insert(&mut self, slot: u32) {
+        self.0.resize(self.0.len().max(slot as usize / 64 + 1), 0);
+        self.0[slot as usize / 64] |= 1 << (slot % 64);
+    }
+
+    fn remove(&mut self, slot: u32) {
+        if let Some(word) = self.0.get_mut(slot as usize / 64) {
+            *word &= !(1 << (slot % 64));
+        }
+    }
+}
+
+fn stored_bytes(location: BlobLocation) -> u64 {
+    u64::from(location.bytes) + HEAD_BYTES as u64
+}
+
+fn run_path(dir: &Path, number: u64) -> PathBuf {
+    dir.join(format!("{number:010}.{EXTENSION}"))
 }

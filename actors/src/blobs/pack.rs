@@ -4,7 +4,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom, Write};
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -74,10 +74,20 @@ pub(super) fn path(dir: &Path, number: u32) -> PathBuf {
 
 /// Numbers of the packs in a directory, oldest first.
 pub(super) fn numbers(dir: &Path) -> io::Result<Vec<u32>> {
+    numbered(dir, EXTENSION)
+}
+
+/// Length and time of change of a pack. They show whether an earlier release has given its number to another pack.
+pub(super) fn stamp(dir: &Path, number: u32) -> io::Result<(u64, i64)> {
+    std::fs::metadata(path(dir, number)).map(|file| (file.len(), file.mtime()))
+}
+
+/// Numbers of the files with an extension, in order.
+pub(super) fn numbered(dir: &Path, wanted: &str) -> io::Result<Vec<u32>> {
     let mut numbers = Vec::new();
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
-        if path.extension().is_some_and(|extension| extension == EXTENSION) {
+        if path.extension().is_some_and(|extension| extension == wanted) {
             let stem = path.file_stem().and_then(|stem| stem.to_str());
             numbers.extend(stem.and_then(|stem| stem.parse::<u32>().ok()));
         }

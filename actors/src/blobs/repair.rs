@@ -14,10 +14,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
-use protocol::jobs::{Blob, TaskState};
-use protocol::{GroupId, JobId, ReplicaId, TenantId};
+use protocol::{GroupId, ReplicaId};
 use raft::Group;
 use raft::members::is_changing;
+use raft::state_machine::BlobCursor;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -30,8 +30,10 @@ use schedule::{PassOutcome, RepairPass, RepairSchedule};
 
 /// Interval of the checks for new replicas and for due passes.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// Jobs that are read under one lock of the state.
-const JOBS_MAX: usize = 256;
+/// After this many pages of the list of blobs, a pass pauses before each further one, unless a blob was missing or a
+/// move waits. So a long history takes a few per cent of a core.
+const QUICK_PAGES: usize = 8;
+const PAGE_PAUSE: Duration = Duration::from_millis(400);
 /// Blobs of a group that are fetched in parallel. Groups do not wait for each other, because a peer that one of them
 /// needs may hang.
 const BLOBS_MAX: usize = 4;
@@ -97,9 +99,9 @@ impl Blobs {
                 continue;
             }
             soonest = began + INTERVAL;
-            let pass = self.run_pass(&group).await;
+            let (pass, paused) = self.run_pass(&group).await;
             let RepairPass { nowhere, undecided, .. } = pass;
-            let is_whole = match schedule.record(pass, applied, began..Instant::now()) {
+            let is_whole = match schedule.record(pass, applied, began + paused..Instant::now()) {
                 PassOutcome::Complete => true,
                 PassOutcome::GivenUp => {
                     warn!(group = %group.id(), missing = nowhere, "no replica has these blobs");
@@ -121,11 +123,12 @@ impl Blobs {
         }
     }
 
-    /// Checks every blob that the state references, and fetches the missing ones.
-    async fn run_pass(&self, group: &Group) -> RepairPass {
-        let (mut after, mut pass) = (None, RepairPass::default());
-        loop {
-            let (named, last) = named(group, after);
+    /// Checks every blob that the state references, and fetches the missing ones. Also returns the time of its pauses.
+    async fn run_pass(&self, group: &Group) -> (RepairPass, Duration) {
+        let (mut cursor, mut pass) = (BlobCursor::default(), RepairPass::default());
+        let mut paused = Duration::ZERO;
+        for page in 1.. {
+            let (named, next) = group.view().blobs(cursor);
             let looked = stream::iter(named).map(|(tenant, blob)| async move {
                 self.ensure_local(group.id(), tenant, blob).await
             });
@@ -138,40 +141,22 @@ impl Blobs {
                     FetchOutcome::NotYet => pass.undecided += 1,
                 }
             }
-            if last.is_none() {
-                break;
+            let Some(next) = next else { break };
+            cursor = next;
+            let is_awaited = self.map().is_ok_and(|map| is_changing(&map, group.id()));
+            if page < QUICK_PAGES || is_awaited || pass.fetched > 0 {
+                tokio::task::yield_now().await;
+            } else {
+                tokio::time::sleep(PAGE_PAUSE).await;
+                paused += PAGE_PAUSE;
             }
-            after = last;
         }
         if pass.fetched > 0 {
             let missing = pass.nowhere + pass.undecided;
             info!(group = %group.id(), fetched = pass.fetched, missing, "missing blobs fetched");
         }
-        pass
+        (pass, paused)
     }
-}
-
-pub(super) type At = (TenantId, JobId);
-
-/// Blobs of the next jobs after a position, and the last of these jobs if there may be more. For the meta group, the
-/// parts of the operators' models.
-pub(super) fn named(group: &Group, after: Option<At>) -> (Vec<(TenantId, Blob)>, Option<At>) {
-    let view = group.view();
-    if let Some(map) = view.nodes.map() {
-        return (map.models.parts().map(|part| (TenantId::CLUSTER, part)).collect(), None);
-    }
-    let (mut blobs, mut last, mut jobs) = (Vec::new(), None, 0);
-    for (tenant, job) in view.jobs.after(after).take(JOBS_MAX) {
-        for task in &job.tasks {
-            blobs.push((tenant, task.input));
-            if let TaskState::Done(result) = &task.state {
-                blobs.push((tenant, result.output));
-            }
-        }
-        last = Some((tenant, job.id));
-        jobs += 1;
-    }
-    (blobs, last.filter(|_| jobs == JOBS_MAX))
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {

@@ -186,3 +186,50 @@ fn a_full_disk_and_a_used_up_quota_are_known_by_their_texts() {
     assert!(is_full(&text(Errno::NOSPC)) && is_full(&text(Errno::DQUOT)));
     assert!(!is_full(&text(Errno::IO)) && !is_full(&text(Errno::ACCESS)));
 }
+
+/// Eight packs of 40 blobs; runs list all but the last one.
+async fn with_runs(dir: &Path) -> (Disk, Vec<Bytes>) {
+    let all: Vec<Bytes> = (0..320).map(|number| format!("blob {number}").into()).collect();
+    for pack in all.chunks(40) {
+        let disk = Disk::open(dir).unwrap();
+        join_all(pack.iter().map(|content| put(&disk, content.clone()))).await;
+    }
+    let disk = Disk::open(dir).unwrap();
+    assert_eq!(pack::numbered(dir, "run").unwrap().len(), 3, "of 4, 2 and 1 packs");
+    (disk, all)
+}
+
+#[tokio::test]
+async fn blobs_in_runs_are_found_swept_and_moved() {
+    let dir = tempfile::tempdir().unwrap();
+    let (disk, all) = with_runs(dir.path()).await;
+    assert!(has_all(&disk, all.clone()).await);
+    assert!(!disk.has(TenantId(8), Digest::blake3(&all[0])), "of another tenant");
+    sweep(&disk).await.unwrap();
+    let kept = || all.iter().step_by(10).cloned();
+    assert!(kept().all(|content| disk.mark_used(TENANT, Digest::blake3(content))));
+    assert_eq!(sweep(&disk).await.unwrap(), 288);
+    drop(disk);
+    let disk = Disk::open(dir.path()).unwrap();
+    assert_eq!((disk.held().0, packs(dir.path())), (32, vec![8]));
+    assert!(has_all(&disk, kept()).await && !disk.has(TENANT, Digest::blake3(&all[1])));
+}
+
+#[tokio::test]
+async fn a_damaged_run_loses_no_blob_and_is_made_again() {
+    for is_in_footer in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let (_, all) = with_runs(dir.path()).await;
+        let run =
+            dir.path().join(format!("{:010}.run", pack::numbered(dir.path(), "run").unwrap()[0]));
+        let mut bytes = std::fs::read(&run).unwrap();
+        let at = if is_in_footer { bytes.len() - 9 } else { 720 };
+        bytes[at] ^= 0x80;
+        std::fs::write(&run, bytes).unwrap();
+        let disk = Disk::open(dir.path()).unwrap();
+        assert_eq!(has_all(&disk, all.clone()).await, is_in_footer);
+        assert_eq!(sweep(&disk).await.is_ok(), is_in_footer);
+        drop(disk);
+        assert!(has_all(&Disk::open(dir.path()).unwrap(), all).await);
+    }
+}

@@ -14,14 +14,15 @@ use raft::failpoint;
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
-use super::index::{BlobLocation, Index};
+use super::index::Index;
 use super::pack::{self, HEAD_BYTES, Head};
 
 /// Blobs in the queue of the thread. While it is full, callers wait.
 const ORDERS_MAX: usize = 64;
 /// Size at which no more blobs are added to a batch, which is synced at once.
 const BATCH_BYTES: usize = 8 << 20;
-/// Size at which a pack is sealed.
+/// Size and number of blobs at which a pack is sealed. The blobs of the open pack are listed in memory.
+const PACK_BLOBS: usize = 65_536;
 const PACK_BYTES: u32 = 64 << 20;
 /// Size of the write buffer, which joins shorter pieces.
 const BUFFER_BYTES: usize = 256 << 10;
@@ -46,7 +47,7 @@ impl Writer {
     /// Starts the thread; its first pack gets the number `next`.
     pub(super) fn start(dir: PathBuf, next: u32, index: Arc<Index>) -> io::Result<Self> {
         let (orders, queue) = mpsc::channel(ORDERS_MAX);
-        let packer = Packer { dir, next, index, pack: None };
+        let packer = Packer { dir, next, index, pack: None, spilling: None };
         let thread = std::thread::Builder::new().name("skep-blobs".to_owned());
         let thread = thread.spawn(move || packer.run(queue))?;
         Ok(Self { orders: Some(orders), thread: Some(thread) })
@@ -92,6 +93,8 @@ struct Packer {
     next: u32,
     index: Arc<Index>,
     pack: Option<Open>,
+    /// The thread that writes the index, which may take long.
+    spilling: Option<JoinHandle<()>>,
 }
 
 /// The pack that is being written.
@@ -118,6 +121,8 @@ impl Packer {
         if let Some(pack) = self.pack.take() {
             self.seal(pack);
         }
+        // The directory may be opened again as soon as this thread has ended.
+        let _ = self.spilling.map(JoinHandle::join);
     }
 
     fn serve(&mut self, batch: Vec<Order>) {
@@ -147,22 +152,32 @@ impl Packer {
             None => self.begin()?,
         };
         let durable = pack.bytes;
-        let locations = match pack.append(&new) {
-            Ok(locations) => locations,
+        let offsets = match pack.append(&new) {
+            Ok(offsets) => offsets,
             Err(error) => {
                 self.cut(pack, durable);
                 return Err(error);
             }
         };
-        for (order, location) in new.iter().zip(locations) {
-            self.index.insert(&order.head, location);
+        for (order, at) in new.iter().zip(offsets) {
+            self.index.insert(&order.head, pack.number, at);
         }
-        if pack.bytes < PACK_BYTES {
+        if pack.bytes < PACK_BYTES && pack.heads.len() < PACK_BLOBS {
             self.pack = Some(pack);
         } else {
             self.seal(pack);
+            self.spill();
         }
         Ok(())
+    }
+
+    /// If the last thread still runs or none starts, the next pack tries again.
+    fn spill(&mut self) {
+        if self.spilling.as_ref().is_none_or(JoinHandle::is_finished) {
+            let index = Arc::clone(&self.index);
+            let thread = std::thread::Builder::new().name("skep-blob-index".to_owned());
+            self.spilling = thread.spawn(move || index.spill()).ok();
+        }
     }
 
     fn begin(&mut self) -> io::Result<Open> {
@@ -203,21 +218,21 @@ impl Packer {
 }
 
 impl Open {
-    /// Appends blobs; they are durable on return.
-    fn append(&mut self, orders: &[&Order]) -> io::Result<Vec<BlobLocation>> {
-        let mut locations = Vec::with_capacity(orders.len());
+    /// Appends blobs and returns their offsets; they are durable on return.
+    fn append(&mut self, orders: &[&Order]) -> io::Result<Vec<u32>> {
+        let mut offsets = Vec::with_capacity(orders.len());
         for Order { head, content, .. } in orders {
             self.file.write_all(&head.encode())?;
             self.file.write_all(content)?;
             let at = self.bytes + HEAD_BYTES as u32;
-            locations.push(BlobLocation::of(head, self.number, at));
+            offsets.push(at);
             self.heads.push(*head);
             self.bytes = at + head.bytes;
         }
         self.file.flush()?;
         failpoint::write("blobs-write")?;
         self.sync()?;
-        Ok(locations)
+        Ok(offsets)
     }
 
     fn sync(&mut self) -> io::Result<()> {

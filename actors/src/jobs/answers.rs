@@ -53,7 +53,7 @@ async fn propose(
     // A job that had already ended is not counted again.
     let cancelled = cancelled.filter(|&(tenant, job)| {
         let view = owned.group.view();
-        view.jobs.get(tenant, job).is_some_and(|job| !job.status.is_terminal())
+        view.jobs.get_open(tenant, job).is_some()
     });
     let answered = owned.propose_idempotent(command, idempotency, note).await;
     if let (Some((tenant, _)), Ok(OwnerResponse::Applied(applied))) = (cancelled, &answered)
@@ -83,7 +83,7 @@ pub(super) async fn queue(owned: &OwnedShard, tenant: TenantId, known: QueueView
 /// Attempts whose results are no longer needed: the job has ended, or the task is not leased under this attempt.
 pub(super) fn unwanted(view: &StateMachine, tasks: &[Attempt]) -> Vec<Attempt> {
     let is_wanted = |&&(tenant, job, number, attempt): &&Attempt| {
-        let job = view.jobs.get(tenant, job).filter(|job| !job.status.is_terminal());
+        let job = view.jobs.get_open(tenant, job);
         let task = job.and_then(|job| job.tasks.get(number as usize));
         task.is_some_and(|task| {
             task.attempt == attempt && matches!(task.state, TaskState::Leased(_))
@@ -122,7 +122,7 @@ pub(super) async fn fail(
 }
 
 /// Counts the job if the answer says that it has ended.
-pub(super) fn note_end_of(
+pub(crate) fn note_end_of(
     owned: &OwnedShard,
     tenant: TenantId,
     job: JobId,

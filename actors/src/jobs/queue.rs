@@ -31,7 +31,6 @@ pub(super) struct Queue {
     lanes: BTreeMap<TenantId, TenantQueue>,
     /// Jobs with tasks that may run from a later time on.
     later: BTreeSet<(Time, Name)>,
-    deadlines: BTreeSet<(Time, Name)>,
     leased: BTreeMap<Key, (u32, NodeInstance)>,
     /// Tasks that were taken; whether they are leased is not known yet.
     taken: BTreeSet<Key>,
@@ -43,7 +42,6 @@ pub(super) struct Queue {
 struct JobPosition {
     ready: Option<(Priority, Time)>,
     later: Option<Time>,
-    deadline: Option<Time>,
     leased: Vec<u32>,
     /// Tasks that may run, and their documents.
     free: (usize, u64),
@@ -133,11 +131,6 @@ impl Queue {
         self.leased.contains_key(key)
     }
 
-    /// Jobs whose deadline has passed.
-    pub(super) fn expired(&self, now: Time) -> impl Iterator<Item = Name> + '_ {
-        self.deadlines.iter().take_while(move |(at, _)| *at <= now).map(|&(_, name)| name)
-    }
-
     /// Tasks that could be taken now. This is an estimate, which saves a look at each task.
     pub(super) fn waiting(&self, view: &StateMachine, now: Time) -> ShardBacklog {
         let mut waiting = ShardBacklog::default();
@@ -168,10 +161,9 @@ impl Queue {
     /// Updates the entries of a job.
     fn place(&mut self, name: Name, view: &StateMachine, now: Time) {
         self.displace(name);
-        let job = view.jobs.get(name.0, name.1).filter(|job| !job.status.is_terminal());
+        let job = view.jobs.get_open(name.0, name.1);
         let Some(job) = job else { return };
-        let mut position =
-            JobPosition { deadline: job.lifecycle.deadline, ..JobPosition::default() };
+        let mut position = JobPosition::default();
         for (number, task) in (0..).zip(&job.tasks) {
             if let TaskState::Leased(worker) = task.state {
                 self.leased.insert((name.0, name.1, number), (task.attempt, worker));
@@ -195,9 +187,6 @@ impl Queue {
             self.later.insert((at, name));
             position.later = Some(at);
         }
-        if let Some(at) = position.deadline {
-            self.deadlines.insert((at, name));
-        }
         self.positions.insert(name, position);
     }
 
@@ -205,9 +194,6 @@ impl Queue {
         let Some(position) = self.positions.remove(&name) else { return };
         if let Some(at) = position.later {
             self.later.remove(&(at, name));
-        }
-        if let Some(at) = position.deadline {
-            self.deadlines.remove(&(at, name));
         }
         for &number in &position.leased {
             self.leased.remove(&(name.0, name.1, number));
@@ -278,7 +264,7 @@ fn free_task(
     taken: &BTreeSet<Key>,
 ) -> Option<(Key, u32)> {
     for id in jobs {
-        let Some(job) = look.view.jobs.get(tenant, id) else { continue };
+        let Some(job) = look.view.jobs.get_open(tenant, id) else { continue };
         if job.lifecycle.deadline.is_some_and(|deadline| deadline <= look.now) {
             continue;
         }

@@ -39,10 +39,8 @@ fn look(
     let may_work = matches!(status, tenants::Status::Trial | tenants::Status::Active);
     let is_repeated =
         || idempotency.is_some_and(|idempotency| view.idempotency.find(idempotency).is_some());
-    if !may_work || is_repeated() {
-        return None;
-    }
-    never_fits(&view.limits_report(tenant, Some(key), now)?.states, documents)
+    let refusal = never_fits(&view.limits_report(tenant, Some(key), now)?.states, documents);
+    refusal.filter(|_| may_work && !is_repeated())
 }
 
 /// Tenant and key that pay for a command, and the number of documents that it adds to the month.

@@ -6,14 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use protocol::GroupId;
-use protocol::jobs::{Assignment, TASK_DOCUMENTS_MAX, TaskResult};
+use protocol::jobs::{Assignment, TASK_DOCUMENTS_MAX};
 use protocol::models::{ModelId, Task};
 
-use super::{CHUNKS_AT_ONCE, Runner, TaskError, count, text, with_room};
+use super::{CHUNKS_AT_ONCE, TaskError, Worker, text, with_room};
 use crate::cache::ScoredText;
 use crate::detectors::Detector;
-use crate::documents::{self, Document};
+use crate::documents::Document;
 use crate::models::{Key, Loaded};
 
 /// Time for which a chunk should hold a slot. Its documents have similar lengths; smaller chunks would need more
@@ -27,28 +26,21 @@ type Placed = (usize, String);
 /// Position and result of a document, and the version that computed it.
 type Done = (usize, ScoredText, Arc<Loaded>);
 
-impl Runner {
-    pub(super) async fn make_by(
+impl Worker {
+    /// Takes the contents of documents and returns their results in order, and the version that computed each.
+    pub(super) async fn infer(
         &self,
         model: ModelId,
-        group: GroupId,
         task: Assignment,
-        mut documents: Vec<Document>,
-    ) -> Result<TaskResult, TaskError> {
-        let chunks = cut(&mut documents, self.documents_at_once(model));
+        documents: &mut [Document],
+    ) -> Result<(Vec<ScoredText>, Vec<Arc<Loaded>>), TaskError> {
+        let chunks = cut(documents, self.documents_at_once(model));
         let scores = chunks.into_iter().map(|chunk| self.score_chunk(model, task, chunk));
         let scored = futures::stream::iter(scores).buffer_unordered(CHUNKS_AT_ONCE);
         let scored: Vec<Vec<Done>> = scored.try_collect().await?;
         let mut scored: Vec<Done> = scored.into_iter().flatten().collect();
         scored.sort_unstable_by_key(|&(place, ..)| place);
-        let mut result = TaskResult::none(task.input);
-        let records = documents.into_iter().zip(scored);
-        let lines = documents::lines_by(records, |(document, (_, scored, by)), line| {
-            count(&mut result, &scored);
-            by.source().write(line, document.id, scored, task.attempt);
-        });
-        let output = self.inner.blobs.put(group, task.tenant, lines).await;
-        Ok(TaskResult { output: output.map_err(text)?, ..result })
+        Ok(scored.into_iter().map(|(_, scored, by)| (scored, by)).unzip())
     }
 
     /// Number of documents that hold a slot for [`CHUNK_TIME`].

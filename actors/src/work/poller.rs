@@ -14,7 +14,7 @@ use protocol::{GroupId, NodeId};
 use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 
-use super::Runner;
+use super::Worker;
 use super::fetch_policy::{ShardFairness, would_finish_late};
 use crate::jobs::WorkerLoad;
 use crate::owner_request::OwnerResult;
@@ -25,7 +25,7 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The open polls, and what is needed to start others.
 struct TaskPoller {
-    runner: Runner,
+    local_worker: Worker,
     turns: ShardFairness,
     /// Open poll of each shard, at most one.
     open_polls: BTreeMap<GroupId, OpenPoll>,
@@ -41,10 +41,11 @@ struct OpenPoll {
 }
 
 /// Runs until the process ends.
-pub(super) async fn run(runner: Runner) {
-    let board = runner.inner.workers.backlog().clone();
+pub(super) async fn run(local_worker: Worker) {
+    let board = local_worker.inner.workers.backlog().clone();
     let (open_polls, responses) = (BTreeMap::new(), FuturesUnordered::new());
-    let mut poller = TaskPoller { runner, turns: ShardFairness::default(), open_polls, responses };
+    let mut poller =
+        TaskPoller { local_worker, turns: ShardFairness::default(), open_polls, responses };
     loop {
         let impatient = poller.impatient();
         tokio::select! {
@@ -66,17 +67,17 @@ impl TaskPoller {
     }
 
     fn poll(&mut self) {
-        let board = self.runner.inner.workers.backlog();
+        let board = self.local_worker.inner.workers.backlog();
         let waiting = board.waiting();
         if waiting.is_empty() || !self.helps(&waiting) {
             return;
         }
         let on_the_way = self.open_polls.values().filter(|asked| asked.at.elapsed() < POLL_TIMEOUT);
-        let room = self.runner.free_capacity(on_the_way.map(|asked| asked.tasks).sum());
+        let room = self.local_worker.free_capacity(on_the_way.map(|asked| asked.tasks).sum());
         if room == 0 {
             return;
         }
-        let me = self.runner.inner.me;
+        let me = self.local_worker.inner.me;
         // Nodes start with different shards, so that they do not all poll the same one.
         let distance = |group: GroupId| u64::from(group.0).wrapping_sub(me.node.0) % 1024;
         let near = |group| if board.is_owned(group) { 0 } else { 1 + distance(group) };
@@ -85,7 +86,7 @@ impl TaskPoller {
             let weight = waiting.get(&group).map_or(1, |waiting| waiting.weight);
             self.open_polls
                 .insert(group, OpenPoll { tasks: tasks as usize, at: Instant::now(), weight });
-            let router = self.runner.inner.router.clone();
+            let router = self.local_worker.inner.router.clone();
             self.responses.push(Box::pin(async move {
                 let request = OwnerRequest::PollTasks { worker: me, tasks };
                 (group, router.request(group, request).await.result)
@@ -95,7 +96,7 @@ impl TaskPoller {
 
     /// Whether this node takes new tasks, and would not finish them later than the other nodes.
     fn helps(&self, waiting: &BTreeMap<GroupId, ShardBacklog>) -> bool {
-        let inner = &self.runner.inner;
+        let inner = &self.local_worker.inner;
         let mut loads: BTreeMap<NodeId, WorkerLoad> = inner.workers.loads();
         if !loads.remove(&inner.me.node).is_some_and(|load| load.works()) {
             return false;
@@ -111,16 +112,16 @@ impl TaskPoller {
 
     fn handle_response(&mut self, group: GroupId, answered: OwnerResult) {
         let asked = self.open_polls.remove(&group);
-        let board = self.runner.inner.workers.backlog();
+        let board = self.local_worker.inner.workers.backlog();
         match answered {
             Ok(OwnerResponse::Tasks(tasks, left)) => {
                 board.update_from_owner(group, left);
                 if let Some(asked) = asked.filter(|_| !tasks.is_empty()) {
-                    self.runner.inner.prefetch_time.record_poll(asked.at.elapsed());
+                    self.local_worker.inner.prefetch_time.record_poll(asked.at.elapsed());
                 }
                 let documents = tasks.iter().map(|task| u64::from(task.documents)).sum();
                 self.turns.had(group, documents, asked.map_or(1, |asked| asked.weight));
-                tasks.into_iter().for_each(|task| self.runner.accept(task));
+                tasks.into_iter().for_each(|task| self.local_worker.accept(task));
             }
             Ok(_) => board.update_from_owner(group, ShardBacklog::default()),
             Err(error) => {

@@ -117,6 +117,12 @@ struct Among {
 pub(super) struct Submit {
     #[command(flatten)]
     files: Files,
+    /// What is computed for each document
+    #[arg(long = "type", env = "SKEP_JOB_TYPE", value_name = "TYPE", default_value = "scan")]
+    kind: String,
+    /// A URL that gets a signed message when the job ends; -o json shows the secret
+    #[arg(long, env = "SKEP_CALLBACK_URL", value_name = "URL", hide_env_values = true)]
+    callback_url: Option<String>,
     /// A name to find the job by
     #[arg(long, env = "SKEP_NAME")]
     name: Option<String>,
@@ -290,25 +296,27 @@ async fn submit(args: Submit, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     let options = args.max_attempts.map(|max| JobOptions { max_attempts: Some(max) });
     let job = NewJob {
+        kind: args.kind,
         priority: args.priority,
         model: args.model,
         run_at: args.run_at,
         deadline_s: args.deadline_s,
         options,
-        ..NewJob::scan(documents)
+        documents,
     };
     let key = key(args.idempotency_key);
     let mut details = JobDetails::default();
     (details.name, details.depth, details.labels) = (args.name, args.depth, labels);
+    details.callback_url = args.callback_url;
     let submitted = client.submit_job_with(&job, &details, &key).await?;
     context.output.detail(&format!("{:?}", submitted.meta));
     if args.wait.wait {
-        return show(&client, &submitted.id, &args.wait, context.output).await;
+        return show(&client, &submitted.job.id, &args.wait, context.output).await;
     }
     if context.output.is_json() {
         return Ok(context.output.json(&submitted.body)?);
     }
-    let id = &submitted.id;
+    let (id, submitted) = (&submitted.job.id, &submitted.job);
     context.output.line(id)?;
     context.output.note(&format!("{} documents; skep job status --wait {id}", submitted.documents));
     Ok(())

@@ -48,16 +48,9 @@ pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failu
             print_new(&created, context.output)
         }
         Command::List => {
-            let mut keys = Vec::new();
-            let mut cursor = None;
-            loop {
-                let page = client.keys(Some(PAGE), cursor.as_deref()).await?.body;
-                keys.extend(page.data);
-                cursor = page.next_cursor;
-                if !page.has_more || cursor.is_none() {
-                    return print(&keys, context.output);
-                }
-            }
+            let keys =
+                client::all_pages(async |cursor| client.keys(Some(PAGE), cursor).await).await?;
+            print(&keys, context.output)
         }
         Command::Rotate { key_id, overlap } => {
             let new =

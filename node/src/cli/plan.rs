@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use client::plans::{Limits, Plan};
+use client::plans::{Limits, Plan, PlanDetails};
 use client::{Client, ClientError};
 use protocol::models::BUILT_IN;
 use serde_json::{Map, Value};
@@ -62,7 +62,7 @@ pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failu
     let client = context.client()?;
     match command {
         Command::List => print_all(&client.plans().await?.body.data, context.output),
-        Command::Get { name } => print(&client.plan(&name).await?.body, context.output),
+        Command::Get { name } => print(&client.plan_details(&name).await?.body, context.output),
         Command::Set(set) => {
             let Set { name, file, .. } = &*set;
             let name = name.clone();
@@ -81,8 +81,8 @@ pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failu
                     .with_hint("set fields with flags, or give the whole plan with --file"));
             }
             let (terms, idempotency) = (Value::Object(base.terms), client::new_idempotency_key());
-            let plan = client.put_plan(&name, &terms, base.if_version, &idempotency).await?.body;
-            print(&plan, context.output)
+            client.put_plan(&name, &terms, base.if_version, &idempotency).await?;
+            print(&client.plan_details(&name).await?.body, context.output)
         }
     }
 }
@@ -131,7 +131,7 @@ fn named(models: &[String]) -> Value {
 
 /// The current plan, which the flags change. If there is none, it must not be created in the meantime.
 async fn in_force(client: &Client, name: &str) -> Result<Base, Failure> {
-    match client.plan(name).await {
+    match client.plan_details(name).await {
         Ok(plan) => match serde_json::to_value(plan.body) {
             Ok(Value::Object(shown)) => Ok(Base::of(shown)),
             Ok(_) | Err(_) => Err(Failure::failed(format!("plan {name} cannot be changed"))),
@@ -170,14 +170,14 @@ fn print_all(plans: &[Plan], output: Output) -> Result<(), Failure> {
     Ok(output.table(&header, rows.collect())?)
 }
 
-fn print(plan: &Plan, output: Output) -> Result<(), Failure> {
+fn print(plan: &PlanDetails, output: Output) -> Result<(), Failure> {
     if output.is_json() {
         return Ok(output.json(plan)?);
     }
     Ok(output.table(&["FIELD", "VALUE"], fields(plan))?)
 }
 
-fn fields(plan: &Plan) -> Vec<Vec<String>> {
+fn fields(PlanDetails { plan, retention_days, .. }: &PlanDetails) -> Vec<Vec<String>> {
     let limits = &plan.limits;
     let listed = |words: &[String]| {
         if words.is_empty() { "none".to_owned() } else { words.join(",") }
@@ -199,6 +199,7 @@ fn fields(plan: &Plan) -> Vec<Vec<String>> {
         ("max_backlog", shown(limits.max_backlog)),
         ("max_running", shown(limits.max_running)),
         ("weight", limits.weight.map_or_else(|| "as shipped".to_owned(), |n| n.to_string())),
+        ("retention_days", shown(*retention_days)),
         ("shadow", listed(&limits.shadow)),
         ("unit price", dollars(plan.unit_price_micros)),
         ("cached price", dollars(plan.cached_price_micros)),

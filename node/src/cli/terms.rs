@@ -77,6 +77,9 @@ pub(super) struct LimitFlags {
     /// Share of the nodes' time relative to other tenants, 1 to 100
     #[arg(long, env = "SKEP_WEIGHT", value_name = "N")]
     weight: Option<LimitValue>,
+    /// Days after which finished jobs and their results are deleted
+    #[arg(long, env = "SKEP_RETENTION_DAYS", value_name = "N")]
+    retention_days: Option<LimitValue>,
     /// Policies that count and never refuse, separated by commas; `none` for none
     #[arg(long, env = "SKEP_SHADOW", value_name = "POLICY", value_delimiter = ',')]
     shadow: Option<Vec<String>>,
@@ -100,6 +103,7 @@ impl LimitFlags {
             ("max_backlog", self.max_backlog),
             ("max_running", self.max_running),
             ("weight", self.weight),
+            ("retention_days", self.retention_days),
         ];
         let limits = limits.into_iter().filter_map(|(name, most)| Some((name, most?.into())));
         let shadow = self.shadow.map(|shadow| ("shadow", words(&shadow)));

@@ -23,6 +23,9 @@ use super::idempotency::{IdempotencyScope, IdempotentWrite, OPERATOR};
 use super::json::BodyDigests;
 
 pub mod rights;
+pub mod users;
+
+use users::{Session, TOKEN_PREFIX};
 
 /// The route that also answers on a node that reaches no majority, so that operators can look at a damaged cluster.
 /// Such a node may not know yet that a key was revoked.
@@ -44,13 +47,53 @@ pub const WORK: u8 = u8::MAX - 1;
 /// The holder of the credential of a request.
 #[derive(Debug, Clone)]
 pub enum Principal {
-    /// An API key of a tenant. Its requests are metered.
     ApiKey(Arc<CachedKey>),
-    /// Requests of operators are not metered.
+    User(Box<Session>),
     Operator(Box<OperatorKey>),
 }
 
 impl Principal {
+    /// The API key whose limits and usage count the requests. Only operators have none.
+    pub fn metered_key(&self) -> Option<&Arc<CachedKey>> {
+        match self {
+            Self::ApiKey(key) => Some(key),
+            Self::User(session) => Some(&session.issuer),
+            Self::Operator(_) => None,
+        }
+    }
+
+    /// Operators are limited by their rights instead.
+    fn scopes(&self) -> keys::Scopes {
+        match self {
+            Self::ApiKey(key) => key.scopes,
+            Self::User(session) => session.scopes(),
+            Self::Operator(_) => keys::Scopes::all(),
+        }
+    }
+
+    /// The name in audits.
+    fn name(&self) -> String {
+        match self {
+            Self::ApiKey(key) => key.key_prefix.clone(),
+            Self::User(session) => format!("user:{}", session.user.name),
+            Self::Operator(key) if key.id == FIRST_KEY => OPERATOR.to_owned(),
+            Self::Operator(key) => format!("{OPERATOR}:{}", key.id.0),
+        }
+    }
+
+    async fn of(app: &App, headers: &HeaderMap, route: &str) -> Result<Self, Problem> {
+        let credential = Credential::read(headers)?;
+        let text = credential.expose();
+        // The rare kinds are boxed, because every request would otherwise have a larger future.
+        Ok(if is_admin_key(text) {
+            Self::Operator(Box::new(Box::pin(operator_key(app, &credential, route)).await?))
+        } else if text.starts_with(TOKEN_PREFIX) {
+            Self::User(Box::new(Box::pin(Session::of(app, text)).await?))
+        } else {
+            Self::ApiKey(authenticate(app, text).await?)
+        })
+    }
+
     /// Authenticates the caller, and checks the right of an operator key for the route. `tenant` gives the one that an
     /// operator acts for.
     async fn identify(
@@ -58,23 +101,18 @@ impl Principal {
         app: &App,
         tenant: impl Fn() -> TenantId,
     ) -> Result<Self, Problem> {
-        let credential = Credential::read(&parts.headers)?;
-        if !is_admin_key(credential.expose()) {
-            let key = authenticate(app, &credential).await?;
-            let (actor, id) = (key.key_prefix.clone(), Some(key.key));
-            record_caller(parts, CallerIdentity { tenant: key.tenant.id, actor, key: id });
-            return Ok(Self::ApiKey(key));
-        }
         let route = parts.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
-        // Boxed, because every request would otherwise have a larger future.
-        let key = Box::pin(operator_key(app, &credential, route)).await?;
-        let (tenant, actor) = (tenant(), operator_name(&key));
-        record_caller(parts, CallerIdentity { tenant, actor, key: None });
-        let right = rights::needed(&parts.method, route);
-        if !key.rights.has(right) {
-            return Err(lacks(right));
+        let principal = Self::of(app, &parts.headers, route).await?;
+        let key = principal.metered_key();
+        let (tenant, key) = (key.map_or_else(tenant, |key| key.tenant.id), key.map(|key| key.key));
+        record_caller(parts, CallerIdentity { tenant, actor: principal.name(), key });
+        if let Self::Operator(key) = &principal {
+            let right = rights::needed(&parts.method, route);
+            if !key.rights.has(right) {
+                return Err(lacks(right));
+            }
         }
-        Ok(Self::Operator(Box::new(key)))
+        Ok(principal)
     }
 }
 
@@ -86,18 +124,22 @@ impl FromRequestParts<App> for Principal {
     }
 }
 
-/// The caller of a tenant route: an API key with the scope `S`, or an operator who names the tenant.
+/// The caller of a tenant route: an API key or a user with the scope `S`, or an operator who names the tenant.
 #[derive(Debug)]
 pub struct Caller<const S: u8> {
     pub tenant: TenantId,
-    /// The API key; `None` for an operator.
-    pub key: Option<Arc<CachedKey>>,
+    pub principal: Principal,
 }
 
 impl<const S: u8> Caller<S> {
+    /// See [`Principal::metered_key`].
+    pub fn key(&self) -> Option<&Arc<CachedKey>> {
+        self.principal.metered_key()
+    }
+
     /// Who is billed for the request, and its concurrency slot, which is held until it is dropped.
     pub fn billing(&self, app: &App) -> (BillingContext, Option<SlotGuard>) {
-        let Some(key) = &self.key else { return (BillingContext::default(), None) };
+        let Some(key) = self.key() else { return (BillingContext::default(), None) };
         let held = app.system.key_cache.acquire_slot(key);
         let slot = held.as_ref().map(SlotGuard::slot);
         (BillingContext { key: Some(key.key), slot }, held)
@@ -105,7 +147,7 @@ impl<const S: u8> Caller<S> {
 
     /// 413 for a request that is larger than the plan allows.
     pub fn check_size(&self, documents: usize, bytes: u64) -> Result<(), Problem> {
-        let Some(key) = &self.key else { return Ok(()) };
+        let Some(key) = self.key() else { return Ok(()) };
         let limits = key.tenant.limits();
         for (most, got) in [(limits.max_documents, documents as u64), (limits.max_bytes, bytes)] {
             if let Some(most) = most.filter(|&most| got > most) {
@@ -118,7 +160,7 @@ impl<const S: u8> Caller<S> {
     /// Refuses documents at once if they exceed a whole limit, or if the owner has reported that a limit is
     /// exhausted.
     pub fn check_exhausted(&self, app: &App, documents: usize) -> Result<(), Problem> {
-        let dry = self.key.as_ref().and_then(|key| {
+        let dry = self.key().and_then(|key| {
             let never = peer::never_fits(key.limits(), documents as u64);
             never.or_else(|| app.system.key_cache.exhausted(key))
         });
@@ -127,7 +169,7 @@ impl<const S: u8> Caller<S> {
 
     /// The scopes that this caller may give to a new key.
     pub fn scopes(&self) -> keys::Scopes {
-        self.key.as_ref().map_or_else(keys::Scopes::all, |caller| caller.scopes)
+        self.principal.scopes()
     }
 
     /// The Idempotency-Key of the caller. A tenant's key is scoped to the tenant. An operator's is scoped to the
@@ -138,9 +180,9 @@ impl<const S: u8> Caller<S> {
         body: BodyDigests,
     ) -> IdempotentWrite {
         let note = idempotency.request_info(body);
-        let scope = match &self.key {
-            Some(_) => IdempotencyScope::Tenant(self.tenant),
-            None => IdempotencyScope::Operators(Some(self.tenant)),
+        let scope = match &self.principal {
+            Principal::ApiKey(_) | Principal::User(_) => IdempotencyScope::Tenant(self.tenant),
+            Principal::Operator(_) => IdempotencyScope::Operators(Some(self.tenant)),
         };
         IdempotentWrite::new(scope, idempotency, body, note)
     }
@@ -152,16 +194,16 @@ impl<const S: u8> FromRequestParts<App> for Caller<S> {
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let named = headers::tenant_id(&parts.headers);
         let tenant = || operators_tenant(named.clone());
-        match Principal::identify(parts, app, || tenant().unwrap_or(TenantId::CLUSTER)).await? {
-            Principal::Operator(_) => Ok(Self { tenant: tenant()?, key: None }),
-            Principal::ApiKey(key) => {
-                admit::<S>(&key)?;
-                if named?.is_some() {
-                    return Err(headers::mistake(&X_TENANT_ID, "is for operators only"));
-                }
-                Ok(Self { tenant: key.tenant.id, key: Some(key) })
-            }
+        let principal =
+            Principal::identify(parts, app, || tenant().unwrap_or(TenantId::CLUSTER)).await?;
+        admit::<S>(&principal)?;
+        let Some(key) = principal.metered_key() else {
+            return Ok(Self { tenant: tenant()?, principal });
+        };
+        if named?.is_some() {
+            return Err(headers::mistake(&X_TENANT_ID, "is for operators only"));
         }
+        Ok(Self { tenant: key.tenant.id, principal })
     }
 }
 
@@ -183,7 +225,7 @@ impl FromRequestParts<App> for Operator {
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         match Principal::from_request_parts(parts, app).await? {
             Principal::Operator(_) => Ok(Self),
-            Principal::ApiKey(_) => Err(Problem::scope_missing("operator")),
+            Principal::ApiKey(_) | Principal::User(_) => Err(Problem::scope_missing("operator")),
         }
     }
 }
@@ -252,11 +294,6 @@ fn record_caller(parts: &Parts, caller: CallerIdentity) {
     }
 }
 
-/// The name of an operator in audits.
-fn operator_name(key: &OperatorKey) -> String {
-    if key.id == FIRST_KEY { OPERATOR.to_owned() } else { format!("{OPERATOR}:{}", key.id.0) }
-}
-
 async fn operator_key(
     app: &App,
     credential: &Credential,
@@ -285,8 +322,8 @@ fn operators_tenant(named: Result<Option<&str>, Problem>) -> Result<TenantId, Pr
     TenantId::parse(text).map_err(|_| Problem::not_found())
 }
 
-async fn authenticate(app: &App, credential: &Credential) -> Result<Arc<CachedKey>, Problem> {
-    let key = app.system.key_cache.authenticate(credential.expose()).await;
+async fn authenticate(app: &App, api_key: &str) -> Result<Arc<CachedKey>, Problem> {
+    let key = app.system.key_cache.authenticate(api_key).await;
     key.map_err(|no| match no {
         KeyLookupError::Unknown => Problem::unauthenticated(),
         KeyLookupError::Unanswered(error) => super::app::unanswered(&error),
@@ -295,31 +332,27 @@ async fn authenticate(app: &App, credential: &Credential) -> Result<Arc<CachedKe
 
 /// Authenticates the caller again after the owner has invalidated the cached key.
 pub async fn reauthenticate(app: &App, headers: &HeaderMap) -> Result<Arc<CachedKey>, Problem> {
-    let key = authenticate(app, &Credential::read(headers)?).await?;
-    admit::<WORK>(&key)?;
-    Ok(key)
+    let principal = Principal::of(app, headers, "").await?;
+    admit::<WORK>(&principal)?;
+    principal.metered_key().cloned().ok_or_else(Problem::unauthenticated)
 }
 
 /// Checks that the caller of a long request still has the scope `S`, or is still an operator.
 pub async fn reauthorize<const S: u8>(app: &App, headers: &HeaderMap) -> Result<(), Problem> {
-    let credential = Credential::read(headers)?;
-    if is_admin_key(credential.expose()) {
-        return Box::pin(operator_key(app, &credential, "")).await.map(drop);
-    }
-    admit::<S>(&*authenticate(app, &credential).await?)
+    admit::<S>(&Principal::of(app, headers, "").await?)
 }
 
 /// Checks the status of the tenant before the scope. A suspended tenant may still read its identity, usage and
 /// audit.
-fn admit<const S: u8>(caller: &peer::Caller) -> Result<(), Problem> {
+fn admit<const S: u8>(caller: &Principal) -> Result<(), Problem> {
     let reads_itself = S == ANY || S == USAGE_READ || S == AUDIT_READ;
-    match caller.status {
+    match caller.metered_key().map_or(Status::Active, |key| key.status) {
         Status::Suspended if !reads_itself => return Err(Problem::new(Code::TenantSuspended)),
         Status::Expired if !reads_itself => return Err(Problem::new(Code::TrialExpired)),
         Status::Trial | Status::Active | Status::Suspended | Status::Expired => {}
     }
     let wanted = Scope::ALL.into_iter().find(|scope| *scope as u8 == S);
-    match wanted.filter(|&scope| !caller.scopes.has(scope)) {
+    match wanted.filter(|&scope| !caller.scopes().has(scope)) {
         Some(scope) => Err(Problem::scope_missing(scope.name())),
         None => Ok(()),
     }

@@ -79,6 +79,11 @@ impl Conditions {
         }
     }
 
+    /// Whether the resource must exist.
+    pub fn needs_resource(&self) -> bool {
+        self.if_match.is_some()
+    }
+
     /// The response to a read of a resource in this version: 412, 304, or the resource with its tag.
     pub fn select(&self, response: Response, version: u64) -> Result<Response, Problem> {
         if !self.if_match_holds(version) {

@@ -3,6 +3,9 @@
 use actors::blobs::BlobError;
 use actors::documents::{self, Document};
 use actors::jobs::{WorkerLoad, task_documents};
+use actors::pepper::Pepper;
+use actors::work::workload;
+use actors::{outbound, outbox};
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
@@ -10,12 +13,13 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use protocol::api::{List, jobs as api};
 use protocol::jobs::{
-    Command, FailureCause, JOB_DOCUMENTS_MAX, Job, JobSpec, Priority, Status, TASK_ATTEMPTS_MAX,
-    TaskSpec,
+    Command, JOB_DOCUMENTS_MAX, Job, JobProfile, JobSpec, JobType, Priority, Status,
+    TASK_ATTEMPTS_MAX, TaskSpec,
 };
+use protocol::models::Task as ModelTask;
 use protocol::peer::{Filter, OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
-use protocol::{GroupId, JobId, Name, Reply, Time};
+use protocol::{JobId, Name, Reply, TenantId, Time};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -72,7 +76,7 @@ pub fn routes() -> OpenApiRouter<App> {
 /// Body of `POST /v1/jobs`.
 #[derive(Debug)]
 struct Submit {
-    name: Option<Name>,
+    profile: JobProfile,
     documents: Vec<Document>,
     spec: JobSpec,
     model: Option<Name>,
@@ -85,7 +89,7 @@ impl FromShape for Submit {
     const BODY_BYTES_MAX: usize = scan::BODY_BYTES_MAX;
 
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
-        let kind = object.required("type", |kind| kind.one_of(&[("scan", ())]));
+        let kind = object.required("type", |kind| kind.one_of(JobType::NAMES));
         let documents = object.required("documents", |documents| {
             documents.excess_is_413().list(1..=JOB_DOCUMENTS_MAX as usize, |document| {
                 document.named("NewDocument").object(labelled)
@@ -109,10 +113,15 @@ impl FromShape for Submit {
         if model.is_some() && depth.is_some() {
             object.mistake("model", "cannot be given together with options.depth");
         }
-        for name in ["inputs", "callback_url"] {
-            object.unsupported(name, "is not part of this build");
-        }
-        kind?;
+        object.unsupported("inputs", "is not part of this build");
+        let callback_url = object.optional("callback_url", |url| {
+            let url = url.about("Gets a signed message when the job ends");
+            url.example("https://receiver.example/jobs")
+                .parsed(outbound::parse_url)
+                .map(String::from)
+        });
+        let (kind, price_percent) = (kind?, workload::of(kind?).price_percent());
+        let profile = JobProfile { kind, price_percent, name, callback_url };
         let spec = JobSpec {
             priority: priority.unwrap_or_default(),
             run_at,
@@ -120,7 +129,7 @@ impl FromShape for Submit {
             attempts_max: attempts_max.unwrap_or(TASK_ATTEMPTS_MAX),
             model: None,
         };
-        Some(Self { name, documents: documents?, spec, model, depth })
+        Some(Self { profile, documents: documents?, spec, model, depth })
     }
 }
 
@@ -167,9 +176,9 @@ async fn submit(
     body: Json<Submit>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let Submit { name, documents, spec, model, depth } = body.value;
+    let Submit { profile, documents, spec, model, depth } = body.value;
     caller.check_size(documents.len(), body.digests.bytes)?;
-    let tenant = caller.key.as_ref().map(|key| &key.tenant);
+    let tenant = caller.key().map(|key| &key.tenant);
     let model = match depth {
         Some(depth) => depth.model(&app, tenant).await?,
         None => models::chosen(&app, tenant, model.as_ref()).await?,
@@ -181,15 +190,13 @@ async fn submit(
     if !spec.is_plain() {
         app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
     }
-    if name.is_some() {
-        app.check_protocol(ProtocolRange::JOB_DETAILS)?;
-    }
+    check_profile(&app, &profile, &spec, &documents).await?;
     let count = documents.len() as u64;
     let tasks = store(&app, &caller, documents, &spec).await?;
     let (billing, _held) = caller.billing(&app);
     let id = JobId(uuid::Uuid::now_v7().as_u128());
     let command = if app.check_protocol(ProtocolRange::JOB_DETAILS).is_ok() {
-        Command::EnqueueWithDetails { id, name, spec, tasks, billing }
+        Command::EnqueueWithDetails { id, profile, spec, tasks, billing }
     } else if spec.is_plain() {
         Command::Submit { id, priority: spec.priority, tasks, billing }
     } else {
@@ -200,7 +207,28 @@ async fn submit(
     let written = response
         .written()
         .map_err(|full| full.limit(|limit| estimate_retry_after(&app, limit, count)))?;
-    submitted(written)
+    submitted(&app, caller.tenant, written)
+}
+
+/// Refuses a job that its type cannot run, or whose callback may not be called.
+async fn check_profile(
+    app: &App,
+    profile: &JobProfile,
+    spec: &JobSpec,
+    documents: &[Document],
+) -> Result<(), Problem> {
+    if *profile != JobProfile::default() {
+        app.check_protocol(ProtocolRange::JOB_DETAILS)?;
+    }
+    let map = app.map()?;
+    let model = spec.model.and_then(|id| map.models.find(id));
+    let version = model.and_then(|(_, model)| model.versions.get(&model.target?.version));
+    let task = version.map_or(ModelTask::Detector, |version| version.task);
+    let checked = workload::of(profile.kind).check(task, documents);
+    checked.map_err(|invalid| Problem::invalid(&invalid.pointer, invalid.detail))?;
+    let Some(url) = &profile.callback_url else { return Ok(()) };
+    let checked = app.system.outbound.check(url).await;
+    checked.map_err(|error| Problem::invalid("/callback_url", error.to_string()))
 }
 
 /// Estimates when the backlog has room for the documents. It assumes that the cluster has no other work, because
@@ -222,8 +250,9 @@ fn estimate_retry_after(app: &App, limited: &mut Limited, documents: u64) {
 }
 
 /// The response to a submission or a retry.
-fn submitted(written: CommittedWrite) -> Result<Response, Problem> {
+fn submitted(app: &App, tenant: TenantId, written: CommittedWrite) -> Result<Response, Problem> {
     let Reply::Job(job) = written.reply.clone() else { return Err(Problem::new(Code::Internal)) };
+    let (map, url) = (app.map()?, job.lifecycle.profile().callback_url.as_ref());
     let body = api::Submitted {
         id: job.id.to_string(),
         status: job.status.name().to_owned(),
@@ -231,6 +260,8 @@ fn submitted(written: CommittedWrite) -> Result<Response, Problem> {
         documents: job.counts.total,
         tasks: job.tasks.len() as u32,
         retry_of: job.lifecycle.retry_of.map(|of| of.to_string()),
+        callback_secret: url
+            .map(|url| outbox::secret(&Pepper::new(&map.secrets.pepper), tenant, url)),
     };
     let location = HeaderValue::from_str(&body.status_url);
     let mut response = written.respond(StatusCode::ACCEPTED, &body);
@@ -289,6 +320,7 @@ fn unread(_: impl std::error::Error) -> Problem {
 struct Wanted {
     page: Page,
     filter: Filter,
+    kind: Option<JobType>,
     name: Option<Name>,
 }
 
@@ -298,8 +330,7 @@ impl FromQuery for Wanted {
         let statuses = Status::ALL.map(|status| (status.name(), status));
         let statuses = parameters.some_of("status", &statuses);
         let priority = parameters.one_of("priority", &priorities());
-        // `scan` is the only type, so this filter selects all jobs.
-        parameters.one_of("type", &[("scan", ())]);
+        let kind = parameters.one_of("type", JobType::NAMES);
         let since = parameters.parsed("since", time);
         let until = parameters.parsed("until", time);
         let error = parameters.parsed("error", short_text);
@@ -309,7 +340,7 @@ impl FromQuery for Wanted {
         parameters.about("until", "Submitted before");
         parameters.about("error", "Text in what is told of the failure");
         let statuses = statuses.unwrap_or_default();
-        Some(Self { page, filter: Filter { statuses, priority, since, until, error }, name })
+        Some(Self { page, filter: Filter { statuses, priority, since, until, error }, kind, name })
     }
 }
 
@@ -331,17 +362,20 @@ fn short_text(text: &str) -> Result<String, String> {
 async fn list(
     State(app): State<App>,
     caller: Caller<JOBS_READ>,
-    Query(Read { query: Wanted { page, filter, name }, consistency }): Query<Read<Wanted>>,
+    Query(Read { query: Wanted { page, filter, kind, name }, consistency }): Query<Read<Wanted>>,
 ) -> Result<Response, Problem> {
     let scope = caller.tenant.to_string();
     let cursors = app.cursors()?;
     let after = page.after(&cursors, &scope, LIST)?;
     let after = after.and_then(|bytes| bytes.try_into().ok()).map(u128::from_be_bytes).map(JobId);
     let (tenant, ascending) = (caller.tenant, page.order == Order::Ascending);
-    let request = if let Some(name) = name {
+    // Before the upgrade every job is a scan.
+    let has_types = app.check_protocol(ProtocolRange::JOB_DETAILS).is_ok();
+    let kind = kind.filter(|&kind| has_types || kind != JobType::Scan);
+    let request = if name.is_some() || kind.is_some() {
         app.check_protocol(ProtocolRange::JOB_DETAILS)?;
         let (limit, filter) = (page.limit as u32, Box::new(filter));
-        OwnerRequest::FindJobsByName { name, tenant, after, limit, ascending, filter }
+        OwnerRequest::FindJobsByDetails { name, kind, tenant, after, limit, ascending, filter }
     } else if filter == Filter::default() {
         OwnerRequest::Jobs { tenant, after, limit: page.limit as u32 + 1, ascending }
     } else {
@@ -361,7 +395,7 @@ async fn list(
             return None;
         };
         let next = last.map(|job| page.next(&cursors, &scope, LIST, &job.0.to_be_bytes()));
-        Some(List::new(jobs.iter().map(|job| shown(job, group)).collect(), next))
+        Some(List::new(jobs.iter().map(|job| api::Job::of(job, group)).collect(), next))
     })
 }
 
@@ -382,7 +416,7 @@ async fn get(
         app.read(caller.tenant, OwnerRequest::Job(caller.tenant, job), consistency).await?;
     response.render(|answer, group| {
         let OwnerResponse::Job(job) = answer else { return None };
-        Some(shown(&job, group))
+        Some(api::Job::of(&job, group))
     })
 }
 
@@ -392,36 +426,4 @@ fn job_of(response: RoutedResponse) -> Result<Job, Problem> {
         return Err(Problem::new(Code::Internal));
     };
     Ok(*job)
-}
-
-fn counts(job: &Job) -> api::Counts {
-    let protocol::jobs::Counts { total, done, failed, cached } = job.counts;
-    api::Counts { total, done, failed, cached }
-}
-
-fn failure(cause: &FailureCause) -> api::Failure {
-    api::Failure { code: cause.fault.name().to_owned(), detail: cause.detail.clone() }
-}
-
-fn shown(job: &Job, group: GroupId) -> api::Job {
-    let lifecycle = &job.lifecycle;
-    api::Job {
-        id: job.id.to_string(),
-        kind: "scan".to_owned(),
-        name: job.name().map(ToString::to_string),
-        status: job.status.name().to_owned(),
-        progress: job.progress(),
-        counts: counts(job),
-        tasks: job.task_count(),
-        priority: job.priority().name().to_owned(),
-        run_at: lifecycle.spec.run_at.map(|at| at.to_string()),
-        deadline: lifecycle.deadline.map(|at| at.to_string()),
-        max_attempts: lifecycle.spec.attempts_max,
-        error: lifecycle.failure.as_ref().map(failure),
-        retry_of: lifecycle.retry_of.map(|of| of.to_string()),
-        retried_as: lifecycle.retried_as.map(|job| job.to_string()),
-        shard: group.0,
-        created_at: job.created_at.to_string(),
-        updated_at: job.updated_at.to_string(),
-    }
 }

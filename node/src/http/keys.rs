@@ -28,7 +28,7 @@ const LIST: &str = "/v1/keys";
 /// Longest time for which a replaced key works beside its successor: a day.
 const OVERLAP_S_MAX: u64 = 86_400;
 /// Limits of the tenant as a whole, which an override for one key cannot set.
-const OF_THE_TENANT: [&str; 10] = [
+const OF_THE_TENANT: [&str; 11] = [
     "rate",
     "burst",
     "per_month",
@@ -39,6 +39,7 @@ const OF_THE_TENANT: [&str; 10] = [
     "max_backlog",
     "max_running",
     "weight",
+    "retention_days",
 ];
 
 /// The routes of this file.
@@ -142,7 +143,7 @@ async fn me(
     Query(Read { query: (), consistency }): Query<Read<()>>,
 ) -> Result<Response, Problem> {
     let tenant = caller.tenant;
-    let Some(key) = caller.key else {
+    let Some(key) = caller.key() else {
         return Err(Problem::malformed("an operator is not a tenant's key; use /v1/tenants"));
     };
     let request = OwnerRequest::Limits { tenant, key: Some(key.key) };
@@ -150,7 +151,7 @@ async fn me(
     response.render(|answer, group| {
         let OwnerResponse::Limits(view) = answer else { return None };
         Some(tenants_api::Me {
-            scopes: scope_names(key.scopes),
+            scopes: scope_names(caller.scopes()),
             plan: key.tenant.plan.name().to_owned(),
             tenant: tenants::shown(&key.tenant, key.status, group),
             key: tenants_api::MyKey {

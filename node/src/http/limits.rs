@@ -101,7 +101,7 @@ async fn check(
     body: Json<Check>,
 ) -> Result<Response, Problem> {
     let Check { units, policy } = body.value;
-    let Some(key) = caller.key.clone() else { return Err(no_key()) };
+    let Some(key) = caller.key().cloned() else { return Err(no_key()) };
     possible(&key, units, policy)?;
     if idempotency.key().is_none() && policy.is_none() {
         return warm(&app, key, units, &headers).await;
@@ -205,7 +205,7 @@ async fn list(
     caller: Caller<WORK>,
     Query(Read { query: (), consistency }): Query<Read<()>>,
 ) -> Result<Response, Problem> {
-    let key = caller.key.as_ref().map(|cached_key| cached_key.key);
+    let key = caller.key().map(|cached_key| cached_key.key);
     let request = OwnerRequest::Limits { tenant: caller.tenant, key };
     let response = app.read(caller.tenant, request, consistency).await?;
     response.render(|answer, _| {
@@ -227,10 +227,9 @@ async fn explain(
     body: Json<Explain>,
 ) -> Result<Response, Problem> {
     let Explain { route, counts_units, units } = body.value;
-    let key = caller.key.as_ref().map(|cached_key| cached_key.key);
-    let price =
-        caller.key.as_ref().map_or(0, |cached_key| cached_key.tenant.plan.unit_price_micros());
-    let size = caller.key.as_ref().and_then(|cached_key| cached_key.tenant.limits().max_documents);
+    let key = caller.key().map(|cached_key| cached_key.key);
+    let price = caller.key().map_or(0, |cached_key| cached_key.tenant.plan.unit_price_micros());
+    let size = caller.key().and_then(|cached_key| cached_key.tenant.limits().max_documents);
     let size = size.filter(|_| counts_units);
     let backlog = if route == JOBS { backlog(&app, &caller).await? } else { None };
     let response =
@@ -276,7 +275,7 @@ fn rule(state: &LimitState, takes: u64, at: Time) -> api::Rule {
 
 /// The tenant's maximum of queued documents, and how many are queued.
 async fn backlog(app: &App, caller: &Caller<WORK>) -> Result<Option<(u64, u64)>, Problem> {
-    let most = caller.key.as_ref().and_then(|key| key.tenant.limits().max_backlog);
+    let most = caller.key().and_then(|key| key.tenant.limits().max_backlog);
     let Some(most) = most.filter(|_| app.check_protocol(ProtocolRange::JOB_LIFECYCLE).is_ok())
     else {
         return Ok(None);

@@ -86,7 +86,8 @@ async fn put(
 ) -> Result<Response, Problem> {
     let Segments((name,)) = path?;
     let plan = Box::new(body.value.named(name));
-    check_limits(&app, [plan.limits.max_running, plan.limits.weight].map(|limit| limit.is_some()))?;
+    let newer = [plan.limits.max_running, plan.limits.weight, plan.limits.retention_days];
+    check_limits(&app, newer.map(|limit| limit.is_some()))?;
     let now = async {
         app.sync_map().await?;
         Ok(app.map()?.plans.get(&plan.name).map(|plan| plan.version))

@@ -412,7 +412,15 @@ macro_rules! parsed_segments {
     )+};
 }
 
-parsed_segments!(JobId, KeyId, NodeId, TenantId, Name);
+parsed_segments!(
+    JobId,
+    KeyId,
+    NodeId,
+    TenantId,
+    Name,
+    protocol::id::MessageId,
+    protocol::records::RecordKey
+);
 
 /// The variables of a path, in order: `Segments<(TenantId,)>`, `Segments<(JobId, u64)>`. A malformed id is 404,
 /// like a missing one.

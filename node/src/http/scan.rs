@@ -295,7 +295,7 @@ async fn admit_and_scan(
     if write.key.is_none() {
         caller.check_exhausted(app, texts.len())?;
     }
-    let tenant = caller.key.as_ref().map(|key| &key.tenant);
+    let tenant = caller.key().map(|key| &key.tenant);
     let model = match depth::is_thorough(depth, tenant) {
         // Boxed, here and below, because every fast scan would otherwise have a larger future.
         true => Some(Box::pin(depth::thorough(app, tenant, &texts)).await?),
@@ -365,7 +365,7 @@ async fn score(
 
 /// Which cached results the caller may use. An operator has no plan that allows shared results.
 fn cache_scope(caller: &Caller<SCAN>) -> CacheScope {
-    let shares = caller.key.as_ref().is_some_and(|key| key.tenant.plan.shares_cache());
+    let shares = caller.key().is_some_and(|key| key.tenant.plan.shares_cache());
     CacheScope::of(caller.tenant, shares)
 }
 

@@ -58,8 +58,8 @@ async fn create(
     let write = operator.idempotent_write(&idempotency, body.digests);
     let tenant = new_tenant_id(&app, &write)?;
     let api_key = ApiKey::new(tenant, rand::random::<[u8; RANDOM_BYTES]>());
-    let Create { name, plan, overrides, domain, time_zone, region } = body.value;
-    check_overrides(&app, &overrides)?;
+    let Create { name, plan, mut overrides, domain, time_zone, region } = body.value;
+    check_overrides(&app, &mut overrides)?;
     let plan = plans::find(&app, &plan).await?;
     let first = Name::parse("default").map_err(|_| Problem::new(Code::Internal))?;
     let key = NewKey {
@@ -93,13 +93,25 @@ async fn create(
 }
 
 /// Refuses newer limits until every node of the cluster can read them.
-pub fn check_limits(app: &App, said: [bool; 2]) -> Result<(), Problem> {
-    if said.contains(&true) { app.check_protocol(ProtocolRange::JOB_LIFECYCLE) } else { Ok(()) }
+pub fn check_limits(
+    app: &App,
+    [max_running, weight, retention_days]: [bool; 3],
+) -> Result<(), Problem> {
+    if retention_days {
+        return app.check_protocol(ProtocolRange::RECORDS);
+    }
+    if max_running || weight { app.check_protocol(ProtocolRange::JOB_LIFECYCLE) } else { Ok(()) }
 }
 
-fn check_overrides(app: &App, overrides: &Overrides) -> Result<(), Problem> {
-    let said = [overrides.max_running, overrides.weight].map(|over| over != Override::Plan);
-    check_limits(app, said)
+fn check_overrides(app: &App, overrides: &mut Overrides) -> Result<(), Problem> {
+    // Earlier releases accept `null`. No plan has a retention before the upgrade, so it changes nothing.
+    if overrides.retention_days == Override::Unlimited
+        && app.check_protocol(ProtocolRange::RECORDS).is_err()
+    {
+        overrides.retention_days = Override::Plan;
+    }
+    let newer = [overrides.max_running, overrides.weight, overrides.retention_days];
+    check_limits(app, newer.map(|over| over != Override::Plan))
 }
 
 /// A new id. With an Idempotency-Key its random half is derived from the key, so that a repeated request reaches
@@ -180,8 +192,8 @@ async fn set_plan(
     body: Json<SetPlan>,
 ) -> Result<Response, Problem> {
     let write = operator.idempotent_write(&idempotency, body.digests);
-    let SetPlan { plan, overrides } = body.value;
-    check_overrides(&app, &overrides.unwrap_or_default())?;
+    let SetPlan { plan, mut overrides } = body.value;
+    overrides.iter_mut().try_for_each(|overrides| check_overrides(&app, overrides))?;
     let plan = Box::new(plans::find(&app, &plan).await?);
     let command = Command::SetPlan { plan, overrides };
     let command = bound(&app, &path, &conditions, command).await?;
@@ -324,7 +336,7 @@ pub fn shown(tenant: &Tenant, status: Status, group: GroupId) -> api::Tenant {
 pub fn limits(limits: &Limits) -> api::Limits {
     let Limits { rate, burst, key_rate, key_burst, per_minute, per_day, per_month, .. } = *limits;
     let Limits { concurrency, budget, max_documents, max_bytes, max_backlog, .. } = *limits;
-    let Limits { max_running, weight, shadow, .. } = *limits;
+    let Limits { max_running, weight, retention_days, shadow, .. } = *limits;
     api::Limits {
         rate,
         burst,
@@ -340,6 +352,7 @@ pub fn limits(limits: &Limits) -> api::Limits {
         max_backlog,
         max_running,
         weight,
+        retention_days,
         shadow: shadow.iter().map(|policy| policy.name().to_owned()).collect(),
     }
 }

@@ -4,6 +4,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use protocol::api::whoami::{TenantOfKey, Whoami};
 use protocol::peer::{OwnerRequest, OwnerResponse};
+use protocol::tenants::Tenant;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -18,7 +19,7 @@ pub fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new().routes(routes!(whoami))
 }
 
-/// The caller: an operator with its rights, or the key of a tenant with its scopes
+/// The caller: an operator with its rights, or a key or user of a tenant with its scopes
 #[utoipa::path(get, path = "/v1/whoami", tag = "keys",
     operation_id = "whoami",
     responses((status = 200, description = "Kind, name and rights of the key", body = Whoami)))]
@@ -37,19 +38,33 @@ async fn whoami(
             };
             return Ok(axum::Json(caller).into_response());
         }
+        Principal::User(session) => {
+            let caller = Whoami::User {
+                key_id: session.issuer.key.0,
+                name: session.user.name.to_string(),
+                role: session.user.role,
+                scopes: scope_names(session.scopes()),
+                tenant: shown(&session.issuer.tenant),
+                expires_at: session.expires_at.to_string(),
+            };
+            return Ok(axum::Json(caller).into_response());
+        }
         Principal::ApiKey(cached) => cached,
     };
     // The key cache does not have the expiry.
     let request = OwnerRequest::Key(cached.tenant.id, cached.key);
     app.request(cached.tenant.id, request).await?.render(|answer, _| {
         let OwnerResponse::Key(key) = answer else { return None };
-        let (id, name) = (cached.tenant.id.to_string(), cached.tenant.name.to_string());
         Some(Whoami::ApiKey {
             key_id: key.id.0,
             name: key.name.to_string(),
             scopes: scope_names(key.scopes),
-            tenant: TenantOfKey { id, name },
+            tenant: shown(&cached.tenant),
             expires_at: key.expires_at.map(|at| at.to_string()),
         })
     })
+}
+
+fn shown(tenant: &Tenant) -> TenantOfKey {
+    TenantOfKey { id: tenant.id.to_string(), name: tenant.name.to_string() }
 }

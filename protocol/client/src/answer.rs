@@ -69,3 +69,18 @@ pub struct List<T> {
     #[serde(default)]
     pub next_cursor: Option<String>,
 }
+
+/// Reads all pages of a list. `page` fetches the one at a cursor.
+pub async fn all_pages<T, E>(
+    page: impl AsyncFn(Option<&str>) -> Result<Answer<List<T>>, E>,
+) -> Result<Vec<T>, E> {
+    let (mut all, mut cursor) = (Vec::new(), None);
+    loop {
+        let List { data, next_cursor, .. } = page(cursor.as_deref()).await?.body;
+        all.extend(data);
+        cursor = next_cursor;
+        if cursor.is_none() {
+            return Ok(all);
+        }
+    }
+}

@@ -12,7 +12,7 @@ mod details;
 
 pub use details::{
     JobDetails, JobDocument, JobReport, Poisoning, ReasonCount, ResultFilter, ResultSummary,
-    RiskBand, Task,
+    RiskBand, Submission, Task,
 };
 
 const NDJSON: &str = "application/x-ndjson";

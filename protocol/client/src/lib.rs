@@ -21,12 +21,14 @@ pub mod mbom;
 pub mod models;
 pub mod operations;
 pub mod operators;
+pub mod outbox;
 pub mod plans;
 pub mod scan;
 pub mod tenants;
 pub mod usage;
+pub mod users;
 
-pub use answer::{Answer, List, Meta};
+pub use answer::{Answer, List, Meta, all_pages};
 #[allow(deprecated, reason = "users of the crate may have the old name")]
 pub use call::fresh_key;
 pub use call::{Call, Method, new_idempotency_key};

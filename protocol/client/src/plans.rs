@@ -57,6 +57,16 @@ pub struct Plan {
     pub version: u64,
 }
 
+/// A plan with the fields that [`Plan`] lacks.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
+#[non_exhaustive]
+pub struct PlanDetails {
+    #[serde(flatten)]
+    pub plan: Plan,
+    /// Days after which finished jobs are deleted.
+    pub retention_days: Option<u64>,
+}
+
 const PLANS: &str = "/v1/plans";
 
 impl Client {
@@ -66,6 +76,10 @@ impl Client {
     }
 
     pub async fn plan(&self, name: &str) -> Result<Answer<Plan>, ClientError> {
+        self.json(Call::get(PLANS).segment(name)).await
+    }
+
+    pub async fn plan_details(&self, name: &str) -> Result<Answer<PlanDetails>, ClientError> {
         self.json(Call::get(PLANS).segment(name)).await
     }
 

@@ -8,7 +8,8 @@ use utoipa::ToSchema;
 
 use super::scan::{Provenance, Verdict};
 use super::words::DocumentStatus;
-use crate::jobs::{FailureCode, Priority, Status};
+use crate::GroupId;
+use crate::jobs::{self, FailureCode, Priority, Status};
 
 /// Number of documents by status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -23,7 +24,7 @@ pub struct Counts {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Job {
     pub id: String,
-    /// Always `scan`.
+    /// Such as `scan`.
     #[serde(rename = "type")]
     pub kind: String,
     #[serde(default)]
@@ -64,6 +65,45 @@ pub struct Job {
     pub created_at: String,
     #[schema(format = DateTime)]
     pub updated_at: String,
+}
+
+impl Job {
+    /// A job of a shard as the API shows it.
+    #[must_use]
+    pub fn of(job: &jobs::Job, group: GroupId) -> Self {
+        let lifecycle = &job.lifecycle;
+        Self {
+            id: job.id.to_string(),
+            kind: lifecycle.profile().kind.name().to_owned(),
+            name: job.name().map(ToString::to_string),
+            status: job.status.name().to_owned(),
+            progress: job.progress(),
+            counts: job.counts.into(),
+            tasks: job.task_count(),
+            priority: job.priority().name().to_owned(),
+            run_at: lifecycle.spec.run_at.map(|at| at.to_string()),
+            deadline: lifecycle.deadline.map(|at| at.to_string()),
+            max_attempts: lifecycle.spec.attempts_max,
+            error: lifecycle.failure.as_ref().map(Failure::from),
+            retry_of: lifecycle.retry_of.map(|of| of.to_string()),
+            retried_as: lifecycle.retried_as.map(|job| job.to_string()),
+            shard: group.0,
+            created_at: job.created_at.to_string(),
+            updated_at: job.updated_at.to_string(),
+        }
+    }
+}
+
+impl From<jobs::Counts> for Counts {
+    fn from(jobs::Counts { total, done, failed, cached }: jobs::Counts) -> Self {
+        Self { total, done, failed, cached }
+    }
+}
+
+impl From<&jobs::FailureCause> for Failure {
+    fn from(cause: &jobs::FailureCause) -> Self {
+        Self { code: cause.fault.name().to_owned(), detail: cause.detail.clone() }
+    }
 }
 
 /// Data of a job event.
@@ -207,6 +247,9 @@ pub struct Submitted {
     /// The job whose failed documents this one retries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_of: Option<String>,
+    /// Verifies the signatures of callbacks. It is the same for all jobs of the tenant with this `callback_url`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub callback_secret: Option<String>,
 }
 
 /// A label of a classifier and its score.

@@ -31,6 +31,9 @@ pub struct Limits {
     /// Weight of the tenant when inference time is shared; `null` is the weight of the built-in plan.
     #[serde(default)]
     pub weight: Option<u64>,
+    /// Days after which finished jobs and their results are deleted; `null` keeps them.
+    #[serde(default)]
+    pub retention_days: Option<u64>,
     /// Limits in shadow mode: they count requests and never reject them.
     #[serde(default)]
     #[schema(value_type = Vec<Policy>)]

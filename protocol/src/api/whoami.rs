@@ -28,6 +28,17 @@ pub enum Whoami {
         #[schema(format = DateTime)]
         expires_at: Option<String>,
     },
+    User {
+        /// The API key that issued the token.
+        key_id: u32,
+        name: String,
+        role: super::users::UserRole,
+        #[schema(value_type = Vec<Scope>)]
+        scopes: Vec<String>,
+        tenant: TenantOfKey,
+        #[schema(format = DateTime)]
+        expires_at: String,
+    },
 }
 
 /// The tenant of an API key.

@@ -4,6 +4,7 @@ use super::*;
 use crate::audit::{self, Call, CallWithResponse, RequestInfo};
 use crate::command::{Command, Entry, Proposal};
 use crate::events::{Change, Direction, Event, NodeState};
+use crate::id::MessageId;
 use crate::id::{Digest, GroupId, JobId, KeyId, NodeId, TenantId};
 use crate::jobs::{
     self, Blob, FailureCause, FailureCode, JobSpec, NodeInstance, Priority, RetrySpec, TaskResult,
@@ -18,6 +19,7 @@ use crate::owner::{Epoch, OpenEpoch};
 use crate::plans::{BuiltInPlan, Overrides};
 use crate::versions::ProtocolRange;
 use crate::{CommandTime, Name, Time, tenants, usage};
+use crate::{outbox, records};
 
 fn entry(command: Command) -> Entry {
     let proposal = Proposal::new(CommandTime::at(Time(1_795_219_200_123)), command);
@@ -75,7 +77,7 @@ fn cluster_events() -> Vec<Event> {
 fn golden_bytes_stay() {
     let tenant = TenantId(0x0190_0000_0000_7000_8000_0000_0000_0001);
     let digest = Digest([0xab; 32]);
-    let blob = Blob { digest, bytes: 300 };
+    let blob = Blob::plain(digest, 300);
     let result = TaskResult { output: blob, done: 63, failed: 0, cached: 0, tokens: 1000 };
     let key = NewKey {
         name: Name::parse("first").unwrap(),
@@ -171,15 +173,25 @@ fn golden_bytes_stay() {
         Command::Node(nodes::Command::ReportEvents(cluster_events())),
         of_job(jobs::Command::EnqueueWithDetails {
             id: JobId(9),
-            name: Some(Name::parse("May").unwrap()),
+            profile: jobs::JobProfile {
+                name: Name::parse("May").ok(),
+                callback_url: Some("u".to_owned()),
+                ..Default::default()
+            },
             spec,
             tasks,
             billing,
         }),
-        Command::CountDays,
+        Command::Upgrade,
         Command::Node(nodes::Command::Operator(operators::Command::Create(operator))),
         Command::KeysUsed(vec![UsedKey { tenant, key: KeyId(1), at: Time(60_000) }]),
         Command::Usage(tenant, usage::Command::Approve { billing }),
+        Command::Transact(tenant, Box::new(transaction(blob, billing))),
+        Command::FireTimer(tenant, crate::records::timers::TimerId::DeadLetter(MessageId(9))),
+        Command::Outbox(
+            tenant,
+            outbox::Command::Failed { id: MessageId(9), error: "e".to_owned(), pause_ms: Some(1) },
+        ),
     ];
     let written: Vec<String> =
         commands.into_iter().map(|command| hex(&encode(&entry(command)).unwrap())).collect();
@@ -240,5 +252,26 @@ proptest! {
             frame[1..5].copy_from_slice(&sum.to_le_bytes());
         }
         let _: Result<Entry, _> = decode(&frame);
+    }
+}
+
+fn transaction(blob: Blob, billing: BillingContext) -> records::Transaction {
+    let [collection, key, index, value] = ["c", "k", "i", "v"].map(records::RecordKey::constant);
+    let id = records::RecordId { collection, key };
+    let content = records::Content {
+        encryption: blob.encryption,
+        body: b"{}".to_vec(),
+        is_personal: true,
+        indexes: vec![records::IndexEntry { index, value }],
+        blobs: vec![blob],
+    };
+    let event = outbox::Event::Other { kind: "k".to_owned(), data: "{}".to_owned() };
+    let send =
+        records::Write::Send(outbox::Message { id: MessageId(9), url: "u".to_owned(), event });
+    let timer = Some(id.clone().expiry(Time(7)));
+    records::Transaction {
+        checks: vec![(id.clone(), records::Check::Version(3))],
+        admission: records::Admission::Request { billing, units: 2 },
+        writes: vec![records::Write::Put { id, content, timer, records_max: 5 }, send],
     }
 }

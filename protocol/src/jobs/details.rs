@@ -1,16 +1,45 @@
-//! The name of a job, and the attempts of its tasks.
+//! The type, name and callback of a job, and the attempts of its tasks.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{FailureCause, Job, JobLifecycle, TaskState};
+use super::{FailureCause, Job, JobLifecycle, JobType, TaskState};
 use crate::{Name, NodeId};
 
-/// The name and the attempts of a job. Jobs that were submitted before protocol version 6 have none.
+/// What a job is. A retry has the same profile.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobProfile {
+    pub kind: JobType,
+    /// Price of a document of this type, in per cent of the prices of the plan.
+    pub price_percent: u16,
+    pub name: Option<Name>,
+    /// Gets a message when the job ends.
+    pub callback_url: Option<String>,
+}
+
+/// The profile of a job without details.
+static PLAIN_SCAN: JobProfile =
+    JobProfile { kind: JobType::Scan, price_percent: 100, name: None, callback_url: None };
+
+impl Default for JobProfile {
+    fn default() -> Self {
+        PLAIN_SCAN.clone()
+    }
+}
+
+impl JobLifecycle {
+    /// The type, name and callback of the job.
+    #[must_use]
+    pub fn profile(&self) -> &JobProfile {
+        self.details.as_ref().map_or(&PLAIN_SCAN, |details| &details.profile)
+    }
+}
+
+/// The profile and the attempts of a job. Jobs that were submitted before protocol version 6 have none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobDetails {
-    pub name: Option<Name>,
+    pub profile: JobProfile,
     /// Number of tasks, also in copies of the job without its tasks.
     pub tasks: u32,
     /// Tasks that were leased at least once, by task number.
@@ -29,14 +58,14 @@ pub struct TaskLeases {
 impl JobDetails {
     /// Details of a new job.
     #[must_use]
-    pub fn new(name: Option<Name>, tasks: usize) -> Self {
-        Self { name, tasks: u32::try_from(tasks).unwrap_or(u32::MAX), leases: BTreeMap::new() }
+    pub fn new(profile: JobProfile, tasks: usize) -> Self {
+        Self { profile, tasks: u32::try_from(tasks).unwrap_or(u32::MAX), leases: BTreeMap::new() }
     }
 
     /// A copy without the leases.
     #[must_use]
     pub fn without_leases(&self) -> Self {
-        Self { name: self.name.clone(), tasks: self.tasks, leases: BTreeMap::new() }
+        Self { profile: self.profile.clone(), tasks: self.tasks, leases: BTreeMap::new() }
     }
 
     /// Records a lease. `lost` is the cause if it replaces a lease without a result.
@@ -60,7 +89,7 @@ impl Job {
     /// The name, if the client gave one.
     #[must_use]
     pub fn name(&self) -> Option<&Name> {
-        self.lifecycle.details.as_ref()?.name.as_ref()
+        self.lifecycle.profile().name.as_ref()
     }
 
     /// Number of tasks. `None` for a copy without tasks of a job without details.

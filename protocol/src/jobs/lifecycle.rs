@@ -257,7 +257,8 @@ mod tests {
         };
         let bytes = codec::encode(&lifecycle).unwrap();
         assert_eq!(codec::decode::<JobLifecycle>(&bytes).as_ref(), Ok(&lifecycle));
-        let mut details = JobDetails::new(Some(Name::parse("May").unwrap()), 3);
+        let mut details = JobDetails::new(Default::default(), 3);
+        details.profile.name = Name::parse("May").ok();
         details.record_lease(2, NodeId(1), None);
         for lifecycle in [lifecycle, Priority::Low.into()] {
             let detailed = JobLifecycle { details: Some(Box::new(details.clone())), ..lifecycle };

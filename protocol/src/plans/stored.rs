@@ -8,35 +8,33 @@ use crate::limits::Policies;
 
 /// An `Option` that was later extended by more fields. Without them, it is encoded like the `Option`.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-enum ExtendedOption<T, M> {
+enum ExtendedOption<T, L> {
     Nothing,
     Just(T),
-    With(Option<T>, M),
+    /// With `max_running` and `weight`.
+    Two(Option<T>, [L; 2]),
+    /// Also with `retention_days`.
+    Three(Option<T>, [L; 3]),
 }
 
-impl<T, M: Default + PartialEq> ExtendedOption<T, M> {
-    fn of(value: Option<T>, more: M) -> Self {
+impl<T, L: Copy + Default + PartialEq> ExtendedOption<T, L> {
+    fn of(value: Option<T>, more: [L; 3]) -> Self {
         match value {
-            value if more != M::default() => Self::With(value, more),
+            value if more[2] != L::default() => Self::Three(value, more),
+            value if more != [L::default(); 3] => Self::Two(value, [more[0], more[1]]),
             Some(value) => Self::Just(value),
             None => Self::Nothing,
         }
     }
 
-    fn parts(self) -> (Option<T>, M) {
+    fn parts(self) -> (Option<T>, [L; 3]) {
         match self {
-            Self::Nothing => (None, M::default()),
-            Self::Just(value) => (Some(value), M::default()),
-            Self::With(value, more) => (value, more),
+            Self::Nothing => (None, [L::default(); 3]),
+            Self::Just(value) => (Some(value), [L::default(); 3]),
+            Self::Two(value, [first, second]) => (value, [first, second, L::default()]),
+            Self::Three(value, more) => (value, more),
         }
     }
-}
-
-/// Fields that were added to limits and overrides.
-#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
-struct SchedulingLimits<T> {
-    max_running: T,
-    weight: T,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -53,12 +51,12 @@ pub(super) struct Overrides {
     max_documents: Override,
     max_bytes: Override,
     max_backlog: Override,
-    shadow: ExtendedOption<Policies, SchedulingLimits<Override>>,
+    shadow: ExtendedOption<Policies, Override>,
 }
 
 impl From<super::Overrides> for Overrides {
     fn from(of: super::Overrides) -> Self {
-        let shares = SchedulingLimits { max_running: of.max_running, weight: of.weight };
+        let more = [of.max_running, of.weight, of.retention_days];
         Self {
             rate: of.rate,
             burst: of.burst,
@@ -72,14 +70,14 @@ impl From<super::Overrides> for Overrides {
             max_documents: of.max_documents,
             max_bytes: of.max_bytes,
             max_backlog: of.max_backlog,
-            shadow: ExtendedOption::of(of.shadow, shares),
+            shadow: ExtendedOption::of(of.shadow, more),
         }
     }
 }
 
 impl From<Overrides> for super::Overrides {
     fn from(of: Overrides) -> Self {
-        let (shadow, SchedulingLimits { max_running, weight }) = of.shadow.parts();
+        let (shadow, [max_running, weight, retention_days]) = of.shadow.parts();
         Self {
             rate: of.rate,
             burst: of.burst,
@@ -95,6 +93,7 @@ impl From<Overrides> for super::Overrides {
             max_backlog: of.max_backlog,
             max_running,
             weight,
+            retention_days,
             shadow,
         }
     }
@@ -113,13 +112,13 @@ pub(super) struct Limits {
     budget: Option<u64>,
     max_documents: Option<u64>,
     max_bytes: Option<u64>,
-    max_backlog: ExtendedOption<u64, SchedulingLimits<Option<u64>>>,
+    max_backlog: ExtendedOption<u64, Option<u64>>,
     shadow: Policies,
 }
 
 impl From<super::Limits> for Limits {
     fn from(of: super::Limits) -> Self {
-        let shares = SchedulingLimits { max_running: of.max_running, weight: of.weight };
+        let more = [of.max_running, of.weight, of.retention_days];
         Self {
             rate: of.rate,
             burst: of.burst,
@@ -132,7 +131,7 @@ impl From<super::Limits> for Limits {
             budget: of.budget,
             max_documents: of.max_documents,
             max_bytes: of.max_bytes,
-            max_backlog: ExtendedOption::of(of.max_backlog, shares),
+            max_backlog: ExtendedOption::of(of.max_backlog, more),
             shadow: of.shadow,
         }
     }
@@ -140,7 +139,7 @@ impl From<super::Limits> for Limits {
 
 impl From<Limits> for super::Limits {
     fn from(of: Limits) -> Self {
-        let (max_backlog, SchedulingLimits { max_running, weight }) = of.max_backlog.parts();
+        let (max_backlog, [max_running, weight, retention_days]) = of.max_backlog.parts();
         Self {
             rate: of.rate,
             burst: of.burst,
@@ -156,6 +155,7 @@ impl From<Limits> for super::Limits {
             max_backlog,
             max_running,
             weight,
+            retention_days,
             shadow: of.shadow,
         }
     }
@@ -181,7 +181,12 @@ mod tests {
             (Some(100), None, Some(1_000_000), 1)
         );
         for max_backlog in [None, Some(7)] {
-            let limits = plans::Limits { max_backlog, weight: Some(4), ..limits };
+            let limits = plans::Limits {
+                max_backlog,
+                weight: Some(4),
+                retention_days: max_backlog,
+                ..limits
+            };
             assert_eq!(codec::decode(&codec::encode(&limits).unwrap()), Ok(limits));
         }
     }

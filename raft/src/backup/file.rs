@@ -2,18 +2,21 @@
 //! keys; an empty part; the SHA-256 of everything before it. Header and parts are `length u32` (little-endian)
 //! and a frame of the codec, which has a checksum.
 
+use std::path::{Path, PathBuf};
+
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
-use protocol::Digest;
 use protocol::codec::{self, CodecError, FRAME_BYTES_MAX};
 use protocol::hash::Sha256;
 use protocol::nodes::ClusterMap;
+use protocol::{Digest, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 use super::{BackupFileId, Summary};
-use crate::checkpoint::{CheckpointHeader, Row};
+use crate::checkpoint::staging::StagingFile;
+use crate::checkpoint::{CheckpointError, CheckpointHeader, Row};
 use crate::node::group_snapshot::{GroupSnapshot, GroupSnapshotError};
 use crate::state_machine::{Scalars, StateMachine};
-use crate::types::LogId;
+use crate::types::{LogId, StoredMembership};
 
 const MAGIC: &[u8; 8] = b"skepback";
 /// The format that this release writes.
@@ -21,6 +24,8 @@ pub const FORMAT: u32 = 2;
 /// The oldest format that this release reads. In format 1 each audit record is a row.
 const FORMAT_MIN: u32 = 1;
 const SUM_BYTES: usize = 32;
+/// Bytes of the file whose rows are collected before they are written to the staging file.
+const UNSTAGED_BYTES_MAX: usize = 1 << 20;
 
 /// Reason why a file is not the expected backup.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -33,6 +38,19 @@ pub enum FileError {
     WrongFile(BackupFileId),
     #[error("it is damaged: {0}")]
     Damaged(String),
+    /// A fault of this machine, not of the backup.
+    #[error("its rows cannot be stored for the check: {0}")]
+    Staging(String),
+}
+
+impl From<CheckpointError> for FileError {
+    fn from(error: CheckpointError) -> Self {
+        match error {
+            CheckpointError::Io { .. } => Self::Staging(error.to_string()),
+            CheckpointError::Damaged { detail, .. } => Self::Damaged(detail),
+            CheckpointError::Version { format, .. } => Self::UnsupportedFormat { got: format },
+        }
+    }
 }
 
 /// Reason why a file cannot be written.
@@ -149,7 +167,7 @@ fn frame<T: Serialize>(text: &mut BytesMut, value: &T) -> Result<(), CodecError>
     Ok(())
 }
 
-/// Reads a backup file in parts.
+/// Reads a backup file in parts. Its rows go to a temporary file, because they may not fit into memory.
 #[derive(Debug)]
 pub struct StateReader {
     expected: BackupFileId,
@@ -158,7 +176,10 @@ pub struct StateReader {
     bytes: u64,
     stage: Stage,
     header: Option<Header>,
-    machine: StateMachine,
+    stem: PathBuf,
+    staging: Option<Box<StagingFile>>,
+    unstaged: Vec<Row>,
+    unstaged_bytes: usize,
     rows: u64,
     last: Bytes,
 }
@@ -172,9 +193,9 @@ enum Stage {
 }
 
 impl StateReader {
-    /// Reads a file that must have this id.
+    /// Reads a file that must have this id. The temporary file is in `dir`, which only this user may write.
     #[must_use]
-    pub fn new(expected: BackupFileId) -> Self {
+    pub fn new(expected: BackupFileId, dir: &Path) -> Self {
         Self {
             expected,
             buffer: BytesMut::new(),
@@ -182,7 +203,10 @@ impl StateReader {
             bytes: 0,
             stage: Stage::Magic,
             header: None,
-            machine: StateMachine::new(expected.group),
+            stem: dir.join(format!("{}-{}", expected.backup, expected.group)),
+            staging: None,
+            unstaged: Vec::new(),
+            unstaged_bytes: 0,
             rows: 0,
             last: Bytes::new(),
         }
@@ -240,7 +264,7 @@ impl StateReader {
         }
         match &self.header {
             None => self.open(read(&text[4..])?)?,
-            Some(_) => self.load(&read::<Vec<Row>>(&text[4..])?)?,
+            Some(_) => self.load(read(&text[4..])?, length)?,
         }
         Ok(true)
     }
@@ -253,19 +277,30 @@ impl StateReader {
         Ok(())
     }
 
-    fn load(&mut self, rows: &[Row]) -> Result<(), FileError> {
-        for (name, value) in rows {
-            let Some((&table, key)) = name.split_first() else {
-                return Err(damaged("a row has no name"));
-            };
+    fn load(&mut self, rows: Vec<Row>, bytes: usize) -> Result<(), FileError> {
+        for (name, _) in &rows {
             if *name <= self.last {
                 return Err(damaged("rows are not in order"));
             }
             self.last = name.clone();
-            self.machine.load(table, key, value).map_err(|error| damaged(&error.to_string()))?;
             self.rows += 1;
         }
+        self.unstaged.extend(rows);
+        self.unstaged_bytes += bytes;
+        if self.unstaged_bytes >= UNSTAGED_BYTES_MAX {
+            self.staging = Some(Box::new(self.stage_rows()?));
+        }
         Ok(())
+    }
+
+    fn stage_rows(&mut self) -> Result<StagingFile, FileError> {
+        let file = self
+            .staging
+            .take()
+            .map_or_else(|| StagingFile::create(self.stem.clone()), |file| Ok(*file))?;
+        file.receive(&std::mem::take(&mut self.unstaged))?;
+        self.unstaged_bytes = 0;
+        Ok(file)
     }
 
     fn sum(&mut self) -> Result<bool, FileError> {
@@ -288,24 +323,26 @@ impl StateReader {
 
     /// The state, after the whole file was read. CPU-bound: call it in a blocking context.
     pub fn finish(mut self) -> Result<State, FileError> {
-        let Some(header) = self.header.filter(|_| self.stage == Stage::Over) else {
+        let Some(header) = self.header.take().filter(|_| self.stage == Stage::Over) else {
             return Err(damaged("it is truncated"));
         };
         let Header { applied, scalars, .. } = header;
         if self.rows != scalars.rows() {
             return Err(damaged(&format!("it has {} of {} rows", self.rows, scalars.rows())));
         }
-        let restored = self.machine.restore(scalars);
-        restored.map_err(|error| damaged(&error.to_string()))?;
+        let (group, members) = (self.expected.group, StoredMembership::default());
+        let head = CheckpointHeader::new(group, ReplicaId(0), applied, members, scalars);
+        // The file loses its name here, and its space when the state is dropped.
+        let machine = self.stage_rows()?.finish(&head, None)?.loaded.machine;
         let summary = Summary {
             index: applied.index,
             term: applied.committed_leader_id().term,
-            digest: self.machine.digest(),
+            digest: machine.digest(),
             rows: self.rows,
             bytes: self.bytes,
             sha256: self.hasher.finish(),
         };
-        Ok(State { label: self.expected, applied, machine: self.machine, summary })
+        Ok(State { label: self.expected, applied, machine, summary })
     }
 }
 

@@ -14,7 +14,7 @@ use protocol::nodes::{ClusterMap, Registration};
 use protocol::{ClusterId, Digest, GroupId, NodeId, ReplicaId, Time};
 
 use super::State;
-use crate::checkpoint::{Checkpoint, CheckpointError, CheckpointHeader};
+use crate::checkpoint::{Checkpoint, CheckpointError, CheckpointHeader, FileOptions};
 use crate::types::{Member, StoredMembership, Vote};
 use crate::wal::{OpenError, Record, SubmitError, Wal};
 
@@ -147,13 +147,13 @@ fn write(
     let membership = StoredMembership::new(Some(applied), membership);
     machine.change_all();
     let head = CheckpointHeader::new(group, replica, applied, membership, machine.freeze());
-    let (checkpoint, _) = Checkpoint::open(dir, group, replica)?;
+    let (checkpoint, _) = Checkpoint::open(dir, group, replica, FileOptions::default())?;
     {
         let _hold = checkpoint.lock();
         checkpoint.write(head, true, || machine.take(SLICE))?;
     }
     drop(machine);
-    let (_, loaded) = Checkpoint::open(dir, group, replica)?;
+    let (_, loaded) = Checkpoint::open(dir, group, replica, FileOptions::default())?;
     match loaded {
         Some(loaded) if loaded.machine.digest() == digest => Ok(digest),
         Some(_) | None => Err(GroupRestoreError::Different { group }),

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use super::file::{FrameEncoder, Header};
 use super::*;
-use crate::checkpoint::{Checkpoint, Row};
+use crate::checkpoint::{Checkpoint, FileOptions, Row};
 use crate::state_machine::{Change, RowChange, StateMachine};
 use crate::types::LogId;
 use crate::wal::Wal;
@@ -82,7 +82,8 @@ fn rows_of(machine: &mut StateMachine) -> Vec<Row> {
 /// The backup file of a state, in parts of a few rows.
 fn file_of(label: BackupFileId, machine: &mut StateMachine, index: u64) -> (Vec<u8>, FileSummary) {
     machine.change_all();
-    let scalars = machine.freeze();
+    let mut scalars = machine.freeze();
+    scalars.set_counts(&machine.totals());
     let rows = rows_of(machine);
     let mut pen = FrameEncoder::default();
     let head = Header { label, applied: applied(index), scalars };
@@ -96,7 +97,8 @@ fn file_of(label: BackupFileId, machine: &mut StateMachine, index: u64) -> (Vec<
 }
 
 fn read_in(label: BackupFileId, file: &[u8], piece: usize) -> Result<State, FileError> {
-    let mut reading = StateReader::new(label);
+    let dir = TempDir::new().unwrap();
+    let mut reading = StateReader::new(label, dir.path());
     for piece in file.chunks(piece.max(1)) {
         reading.take(piece)?;
     }
@@ -214,7 +216,9 @@ async fn a_state_that_is_seated_is_the_state_that_was_written_with_a_voter_of_it
     let log = wal.group(LABEL.group.0);
     assert_eq!(log.purged().map(|at| (at.term, at.index)), Some((TERM, index)));
     let checkpoints = crate::node::checkpoints(dir.path());
-    let open = |group| Checkpoint::open(&checkpoints, group, plan.replica(group).unwrap());
+    let open = |group| {
+        Checkpoint::open(&checkpoints, group, plan.replica(group).unwrap(), FileOptions::default())
+    };
     let loaded = open(LABEL.group).unwrap().1.unwrap();
     assert_eq!(loaded.head.applied, applied(index));
     let voters: Vec<u64> = loaded.head.membership.membership().voter_ids().collect();

@@ -17,11 +17,19 @@ use crate::types::Raft;
 pub(crate) const CONCURRENT_MAX: usize = 1;
 /// Rows that are taken at a time; entries cannot be applied meanwhile.
 const SLICE: usize = 256;
-/// Most checkpoints in a row after which purging is delayed while a snapshot is sent to a peer. The peer
+/// Under load, the log is purged only after this many bytes, however often checkpoints are written: a peer that is
+/// behind the log needs a snapshot of the whole history.
+const PURGE_BYTES: u64 = 16 << 20;
+/// Most purges in a row that are left out while a snapshot is sent to a peer. The peer
 /// continues with the log after the snapshot, and would otherwise need another snapshot.
-const PURGE_DELAYS_MAX: u32 = 8;
+const PURGE_DELAYS_MAX: u32 = 64;
 /// Pause after a failed checkpoint.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
+
+/// All rows of a checkpoint are read and checked this long after a start, times the number of the group, and then at
+/// this interval.
+const VERIFY_AFTER: Duration = Duration::from_secs(5 * 60);
+const VERIFY_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Statistics of the newest checkpoint.
 #[derive(Debug, Clone, Copy)]
@@ -74,7 +82,8 @@ impl PurgeDelay {
     fn is_needed(&self, counts: &SnapshotCounters) -> bool {
         let parts = counts.parts.load(Ordering::Relaxed);
         let goes_on = self.parts.swap(parts, Ordering::Relaxed) != parts;
-        let held = counts.sending.load(Ordering::Relaxed) > 0 && goes_on;
+        let is_installing = counts.installing.load(Ordering::Relaxed) > 0;
+        let held = counts.sending.load(Ordering::Relaxed) > 0 && (goes_on || is_installing);
         let looks = if held { self.checks.load(Ordering::Relaxed) + 1 } else { 0 };
         self.checks.store(looks, Ordering::Relaxed);
         (1..=PURGE_DELAYS_MAX).contains(&looks)
@@ -88,15 +97,29 @@ impl Checkpointer {
         // Spread the first checkpoints of groups that were started together.
         let mut wait = self.every.mul_f64(0.5 + f64::from(group.0 % 16) / 32.0);
         let mut ended = self.raft.server_metrics();
+        let mut verify_at = Instant::now() + VERIFY_AFTER * (group.0 + 1);
+        let mut unpurged_bytes = 0;
+        self.shared.begin_checkpoints();
         loop {
+            if Instant::now() >= verify_at {
+                verify_at += VERIFY_INTERVAL;
+                let checkpoint = self.checkpoint.clone();
+                tokio::spawn(async move { checkpoint.verify().await });
+            }
             tokio::select! {
-                () = self.shared.checkpoint_due().notified() => {}
-                () = tokio::time::sleep(wait) => {}
+                bytes = self.shared.checkpoint_due() => unpurged_bytes += bytes,
+                () = tokio::time::sleep(wait) => unpurged_bytes = PURGE_BYTES,
                 // An error means that the Raft core has ended.
                 () = async { while ended.changed().await.is_ok() {} } => return,
             }
             wait = match self.turn().await {
-                Ok(()) => self.every,
+                Ok(()) => {
+                    if unpurged_bytes >= PURGE_BYTES {
+                        unpurged_bytes = 0;
+                        self.purge().await;
+                    }
+                    self.every
+                }
                 Err(failure) => {
                     // The log keeps all entries in the meantime, so this only costs disk space.
                     error!(%group, failure, "checkpoint not written");
@@ -106,39 +129,40 @@ impl Checkpointer {
         }
     }
 
-    /// Writes a checkpoint when no other group of the node is writing one, then purges the log behind it.
+    /// Writes a checkpoint when no other group of the node is writing one.
     pub(crate) async fn turn(self: &Arc<Self>) -> Result<(), String> {
-        let group = self.checkpoint.group();
         let _one_of_few = self.permits.acquire().await.map_err(|closed| closed.to_string())?;
         let writer = Arc::clone(self);
         let written = tokio::task::spawn_blocking(move || writer.write()).await;
         let failure = match written {
-            Ok(Ok(false)) => return Ok(()),
-            Ok(Ok(true)) => None,
-            Ok(Err(error)) => Some(error.to_string()),
-            Err(panicked) => Some(panicked.to_string()),
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(error)) => error.to_string(),
+            Err(panicked) => panicked.to_string(),
         };
         // After a failure the next checkpoint is written completely.
-        self.checkpoint.mark_suspect(failure.is_some());
-        if let Some(failure) = failure {
-            return Err(failure);
-        }
-        if self.purge_delay.is_needed(self.shared.counts()) {
-            return Ok(());
-        }
-        if let Err(error) = self.raft.trigger().snapshot().await {
-            debug!(%group, %error, "log not purged");
-        }
-        Ok(())
+        self.checkpoint.mark_suspect(true);
+        Err(failure)
     }
 
-    /// Writes a checkpoint; returns whether there was anything to write. Blocks.
-    fn write(&self) -> Result<bool, CheckpointError> {
+    /// Purges the log behind the checkpoint, unless Raft knows this checkpoint already.
+    async fn purge(&self) {
+        let known = self.raft.metrics().borrow_watched().snapshot;
+        let is_new = self.checkpoint.head().map(|head| head.applied) > known;
+        if !is_new || self.purge_delay.is_needed(self.shared.counts()) {
+            return;
+        }
+        if let Err(error) = self.raft.trigger().snapshot().await {
+            debug!(group = %self.checkpoint.group(), %error, "log not purged");
+        }
+    }
+
+    /// Writes a checkpoint if there is anything to write. Blocks.
+    fn write(&self) -> Result<(), CheckpointError> {
         let (began, whole) = (Instant::now(), self.checkpoint.is_suspect());
         let _hold = self.checkpoint.lock();
         let Some(head) = self.shared.freeze(&self.checkpoint, whole) else {
             self.stats.send_modify(|figures| figures.at = began);
-            return Ok(false);
+            return Ok(());
         };
         let (index, before) = (head.applied.index, self.checkpoint.written());
         let mut rows = 0;
@@ -147,12 +171,18 @@ impl Checkpointer {
             rows += taken.len() as u64;
             taken
         })?;
+        if let Some(reader) = self.checkpoint.reader()? {
+            self.shared.saved(reader);
+        }
+        if whole {
+            self.checkpoint.mark_suspect(false);
+        }
         let (took, disk_bytes) = (began.elapsed(), self.checkpoint.written() - before);
         let figures = CheckpointStats { index, at: began, took, rows, bytes, disk_bytes };
         let group = self.checkpoint.group();
         debug!(%group, index, rows, bytes, took = ?figures.took, "checkpoint written");
         self.stats.send_replace(figures);
-        Ok(true)
+        Ok(())
     }
 }
 
@@ -175,6 +205,8 @@ mod tests {
         assert!(!held.is_needed(&counts), "nothing more gets across");
         counts.parts.fetch_add(1, Ordering::Relaxed);
         assert!(held.is_needed(&counts));
+        counts.installing.store(1, Ordering::Relaxed);
+        assert!(held.is_needed(&counts), "the peer reads it back");
         counts.sending.store(0, Ordering::Relaxed);
         counts.parts.fetch_add(1, Ordering::Relaxed);
         assert!(!held.is_needed(&counts), "it is there");

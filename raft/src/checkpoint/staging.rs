@@ -10,13 +10,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::GroupId;
-use redb::{Database, ReadableDatabase as _, WriteTransaction};
+use redb::{Database, WriteTransaction};
 use tokio::time::Instant;
 
-use super::throttled_file::WriteThrottle;
 use super::{
-    Checkpoint, CheckpointError, CheckpointHeader, Failure, Loaded, Row, locked, open_file,
-    read_head, rows, write_head,
+    Checkpoint, CheckpointError, CheckpointHeader, Failure, FileOptions, Loaded, Row, file, locked,
+    open_file, reader, rows,
 };
 use crate::types::LogId;
 
@@ -50,11 +49,7 @@ pub(crate) struct IncomingSnapshots {
 
 struct IncomingSnapshot {
     head: CheckpointHeader,
-    staged: Staged,
-    /// One transaction for all received rows. With one per part, pages were written four times, and the syncs of
-    /// the log waited for them. Declared before `database`, which must be dropped after it.
-    rows: WriteTransaction,
-    database: Database,
+    file: StagingFile,
     /// Key of the last received row.
     last: Bytes,
     /// Time of the last part.
@@ -101,13 +96,9 @@ impl IncomingSnapshots {
         if all.values().filter(|arrival| comes(arrival)).count() >= INCOMING_SNAPSHOTS_MAX {
             return Err(StagingError::Busy);
         }
-        let staged = Staged { path: self.dir.join(format!("{}.incoming", group.0)) };
-        let pace = WriteThrottle { pause_factor: SYNC_PAUSE_FACTOR, ..WriteThrottle::default() };
-        let begun = open_file(&staged.path, false, &pace)
-            .and_then(|database| Ok((database.begin_write()?, database)));
-        let (rows, database) = begun.map_err(|failure| staged.failure(failure))?;
+        let file = StagingFile::create(self.dir.join(group.to_string()))?;
         let (last, received_at) = (Bytes::new(), Instant::now());
-        let arrival = IncomingSnapshot { head, staged, rows, database, last, received_at };
+        let arrival = IncomingSnapshot { head, file, last, received_at };
         all.insert(group, Arc::new(Mutex::new(arrival)));
         Ok(Bytes::new())
     }
@@ -125,8 +116,7 @@ impl IncomingSnapshots {
         if arrival.head.applied != applied || arrival.last[..] != *after {
             return Err(StagingError::OutOfOrder);
         }
-        let taken = rows::receive(&arrival.rows, rows);
-        taken.map_err(|failure| arrival.staged.failure(failure))?;
+        arrival.file.receive(rows)?;
         arrival.received_at = Instant::now();
         if let Some((key, _)) = rows.last() {
             arrival.last = Bytes::copy_from_slice(key);
@@ -149,12 +139,8 @@ impl IncomingSnapshots {
         // If another request still adds rows, the parts are out of order.
         let arrival = Arc::try_unwrap(arrival).map_err(|_| StagingError::OutOfOrder)?;
         let arrival = arrival.into_inner().unwrap_or_else(|_| std::process::abort());
-        let IncomingSnapshot { head, staged, rows, database, .. } = arrival;
-        let sealed = seal(rows, &CheckpointHeader { replica: of.replica(), ..head });
-        sealed.map_err(|failure| staged.failure(failure))?;
-        drop(database);
-        let loaded = staged.load(of)?;
-        Ok(ReceivedSnapshot { staged, loaded })
+        let head = CheckpointHeader { replica: of.replica(), ..arrival.head };
+        Ok(arrival.file.finish(&head, Some(of))?)
     }
 
     /// Simulates a sender that has been silent for a long time.
@@ -169,13 +155,58 @@ impl IncomingSnapshots {
     }
 }
 
-fn seal(mut transaction: WriteTransaction, head: &CheckpointHeader) -> Result<(), Failure> {
-    transaction.set_quick_repair(true);
-    // Creates the table even if the state has no rows.
-    rows::receive(&transaction, &[])?;
-    write_head(&transaction, head)?;
-    transaction.commit()?;
-    Ok(())
+/// A new file that gets all rows of a state, from a peer or from a backup.
+pub(crate) struct StagingFile {
+    /// One transaction for all received rows. With one per part, pages were written four times, and the syncs of
+    /// the log waited for them. Declared before `database`, which must be dropped after it.
+    rows: WriteTransaction,
+    database: Database,
+    staged: Staged,
+}
+
+impl std::fmt::Debug for StagingFile {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.staged.fmt(f)
+    }
+}
+
+impl StagingFile {
+    /// Creates the file `STEM.incoming`.
+    pub(crate) fn create(stem: PathBuf) -> Result<Self, CheckpointError> {
+        let staged = Staged { path: stem.with_extension("incoming") };
+        let mut options = FileOptions::default();
+        options.pace.pause_factor = SYNC_PAUSE_FACTOR;
+        let begun = open_file(&staged.path, false, &options)
+            .and_then(|database| Ok((database.begin_write()?, database)));
+        let (rows, database) = begun.map_err(|failure| staged.failure(failure))?;
+        let file = Self { rows, database, staged };
+        // Creates the table even if the state has no rows.
+        file.receive(&[])?;
+        Ok(file)
+    }
+
+    pub(crate) fn receive(&self, rows: &[Row]) -> Result<(), CheckpointError> {
+        rows::receive(&self.rows, rows).map_err(|failure| self.staged.failure(failure))
+    }
+
+    /// Makes the state durable and reads it back, which proves that it is complete. It may then replace `of`.
+    pub(crate) fn finish(
+        self,
+        head: &CheckpointHeader,
+        of: Option<&Checkpoint>,
+    ) -> Result<ReceivedSnapshot, CheckpointError> {
+        let Self { rows, database, staged } = self;
+        let options = of.map(|of| of.inner.options.clone()).unwrap_or_default();
+        let read_back = || {
+            file::commit(rows, head, None)?;
+            drop(database);
+            let database = Arc::new(open_file(&staged.path, false, &options)?);
+            let path = of.map_or(&staged.path, |of| &of.inner.path);
+            reader::load(database, path)?.ok_or(Failure::Missing("header"))
+        };
+        let loaded = read_back().map_err(|failure| staged.failure(failure))?;
+        Ok(ReceivedSnapshot { staged, loaded })
+    }
 }
 
 /// A complete and verified snapshot. Raft never gets one that could be damaged.
@@ -195,21 +226,6 @@ pub(crate) struct Staged {
 impl Staged {
     pub(crate) fn path(&self) -> &Path {
         &self.path
-    }
-
-    /// Reads the state back from the file, which proves that it is complete.
-    fn load(&self, of: &Checkpoint) -> Result<Loaded, CheckpointError> {
-        let database = open_file(&self.path, false, &WriteThrottle::default());
-        let database = database.map_err(|failure| self.failure(failure))?;
-        let transaction = database.begin_read().map_err(|error| self.failure(error.into()))?;
-        let head = read_head(&transaction).map_err(|failure| self.failure(failure))?;
-        let head = head.ok_or_else(|| CheckpointError::Damaged {
-            file: self.path.clone(),
-            detail: "it has no head".to_owned(),
-        })?;
-        let head = of.parse_head(&head)?;
-        let machine = rows::load(&transaction, &head).map_err(|failure| self.failure(failure))?;
-        Ok(Loaded { head, machine })
     }
 
     fn failure(&self, failure: Failure) -> CheckpointError {

@@ -1,7 +1,7 @@
 //! Sends a snapshot to a replica that lags so far that the log no longer reaches back to it.
 
 use std::io;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use tracing::{debug, error, info};
+use tracing::{debug, info};
 
 use super::staging::ReceivedSnapshot;
 use super::{Checkpoint, CheckpointError, CheckpointHeader, Reader, Row, locked};
@@ -40,7 +40,7 @@ const SEND_PAUSE_MAX: Duration = Duration::from_millis(100);
 /// Each is synced as a new file, which delays the log of the receiver.
 const SNAPSHOT_PAUSE_MAX: Duration = Duration::from_secs(2);
 const PART_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time limit for the receiver to read the snapshot back and install it.
+/// Time limit for the receiver to read the snapshot back and install it, plus time for its size.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// A transfer without progress for this long is cancelled; the next one resumes it.
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -126,17 +126,7 @@ impl SnapshotSource {
     /// completely and sent to the peer.
     pub(super) async fn verify_checkpoint(&self) {
         self.release();
-        let checkpoint = self.checkpoint.clone();
-        let group = checkpoint.group();
-        let read = background::run(move || checkpoint.verify()).await;
-        // redb panics on some kinds of damage.
-        let failure = match read {
-            Ok(Ok(())) => return,
-            Ok(Err(error)) => error.to_string(),
-            Err(panicked) => panicked.to_string(),
-        };
-        error!(%group, failure, "checkpoint is corrupt; rewriting it");
-        self.checkpoint.mark_suspect(true);
+        self.checkpoint.verify().await;
     }
 }
 
@@ -167,18 +157,18 @@ impl SendLimiter {
 }
 
 /// Counts a transfer as running until it is dropped.
-struct SendGuard<'c>(&'c SnapshotCounters);
+struct SendGuard<'c>(&'c AtomicU64);
 
 impl<'c> SendGuard<'c> {
-    fn begin(counts: &'c SnapshotCounters) -> Self {
-        counts.sending.fetch_add(1, Ordering::Relaxed);
-        Self(counts)
+    fn begin(running: &'c AtomicU64) -> Self {
+        running.fetch_add(1, Ordering::Relaxed);
+        Self(running)
     }
 }
 
 impl Drop for SendGuard<'_> {
     fn drop(&mut self) {
-        self.0.sending.fetch_sub(1, Ordering::Relaxed);
+        self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -235,11 +225,13 @@ impl Sender {
         let applied = reader.head().applied;
         info!(%group, %node, index = applied.index, "sending snapshot to peer");
         // Counted until it is installed, because the peer continues with the log from there.
-        let _leaving = SendGuard::begin(&outgoing.counts);
+        let _leaving = SendGuard::begin(&outgoing.counts.sending);
         let sent = async {
             let bytes = self.send_rows(&reader, &outgoing.counts).await?;
+            let _installing = SendGuard::begin(&outgoing.counts.installing);
             let install = Install { replica: self.replica, vote, applied };
-            let installed = self.ask(Kind::SnapshotInstall, &install, INSTALL_TIMEOUT).await?;
+            let timeout = INSTALL_TIMEOUT + Duration::from_secs(reader.bytes() / BYTES_PER_S_MIN);
+            let installed = self.ask(Kind::SnapshotInstall, &install, timeout).await?;
             Ok((bytes, installed))
         };
         let (bytes, installed) = match sent.await {

@@ -1,9 +1,4 @@
-use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
 use openraft::vote::leader_id_std::CommittedLeaderId;
-use proptest::collection::vec;
-use proptest::prelude::*;
 use protocol::keys::{NewKey, Scopes};
 use protocol::owner::{Epoch, OpenEpoch};
 use protocol::plans::{BuiltInPlan, Overrides};
@@ -14,13 +9,35 @@ use redb::ReadableTable as _;
 use redb::backends::InMemoryBackend;
 use tempfile::TempDir;
 
+use super::file::HEAD;
 use super::staging::{IncomingSnapshots, ReceivedSnapshot, StagingError};
 use super::stream::SnapshotSource;
 use super::*;
-use crate::state_machine::Change;
+use crate::state_machine::base::Base;
+
+mod history;
 
 const GROUP: GroupId = GroupId(3);
 const REPLICA: ReplicaId = ReplicaId(4);
+
+/// A checkpoint file without a disk.
+pub(crate) struct MemoryFile(Arc<Database>);
+
+impl Default for MemoryFile {
+    fn default() -> Self {
+        Self(Arc::new(Database::builder().create_with_backend(InMemoryBackend::new()).unwrap()))
+    }
+}
+
+impl MemoryFile {
+    pub(crate) fn write(&self, mut head: CheckpointHeader, rows: Vec<RowChange>) -> Arc<dyn Base> {
+        let mut slices = rows.chunks(9).map(<[_]>::to_vec);
+        file::write(&self.0, &mut head, || slices.next().unwrap_or_default()).unwrap();
+        let reader = Reader::open(Arc::clone(&self.0), Path::new("")).unwrap();
+        reader.verify().unwrap();
+        Arc::new(reader)
+    }
+}
 
 struct World {
     machine: StateMachine,
@@ -76,6 +93,11 @@ impl World {
         let head = self.head();
         to.write(head, false, || self.machine.take(100)).unwrap()
     }
+
+    /// Continues on the written checkpoint, which keeps its file open.
+    fn saved(&mut self, to: &Checkpoint) {
+        self.machine.saved(Arc::new(to.reader().unwrap().unwrap()));
+    }
 }
 
 fn key(tenant: u128, number: u8) -> NewKey {
@@ -92,11 +114,14 @@ fn key(tenant: u128, number: u8) -> NewKey {
 }
 
 fn open(dir: &TempDir) -> (Checkpoint, Option<Loaded>) {
-    Checkpoint::open(dir.path(), GROUP, REPLICA).unwrap()
+    Checkpoint::open(dir.path(), GROUP, REPLICA, FileOptions::default()).unwrap()
 }
 
+/// The state that a start after a crash would find.
 fn loaded(dir: &TempDir) -> Loaded {
-    open(dir).1.unwrap()
+    let copy = TempDir::new().unwrap();
+    std::fs::copy(dir.path().join("3.redb"), copy.path().join("3.redb")).unwrap();
+    open(&copy).1.unwrap()
 }
 
 #[test]
@@ -126,6 +151,7 @@ fn a_frozen_state_is_read_back_unchanged_by_commands_during_the_write() {
             taken
         });
         assert!(taken.unwrap() > 0);
+        world.saved(&checkpoint);
         assert_eq!(loaded(&dir).machine.digest(), frozen, "round {round}");
         for number in 0..slices {
             let of = &world.machine.keys;
@@ -165,51 +191,15 @@ fn a_checkpoint_costs_what_changed() {
         world.create(tenant);
     }
     let first = world.write(&checkpoint);
+    world.saved(&checkpoint);
     for tenant in (0..2_000).step_by(100) {
         world.add_key(tenant, 1);
     }
     let second = world.write(&checkpoint);
+    world.saved(&checkpoint);
     assert!(second * 50 <= first, "{second} of {first} bytes");
     // Only the header is written.
     assert_eq!(world.write(&checkpoint), 0);
-}
-
-proptest! {
-    #[test]
-    fn rows_are_what_was_written_last(
-        checkpoints in vec(vec((any::<u8>(), any::<Option<u8>>()), 0..100), 1..12),
-        from in any::<u8>(),
-    ) {
-        let database = Database::builder().create_with_backend(InMemoryBackend::new()).unwrap();
-        let mut written = BTreeMap::new();
-        for changes in checkpoints {
-            let stored = changes.iter().map(|&(key, value)| {
-                let (key, value) = (vec![key], value.map(|value| vec![value]));
-                RowChange { table: 7, change: Change { key, value } }
-            });
-            let mut slices: Vec<Vec<_>> = stored.collect::<Vec<_>>().chunks(9).map(<[_]>::to_vec).collect();
-            slices.reverse();
-            let transaction = database.begin_write().unwrap();
-            rows::write(&transaction, || slices.pop().unwrap_or_default()).unwrap();
-            transaction.commit().unwrap();
-            for (key, value) in changes {
-                match value {
-                    Some(value) => written.insert(key, value),
-                    None => written.remove(&key),
-                };
-            }
-            let transaction = database.begin_read().unwrap();
-            let read = |after: Bound<&[u8]>| -> Vec<(u8, u8)> {
-                let rows = rows::after(&transaction, after).unwrap().map(Result::unwrap);
-                rows.map(|(name, value)| (name.value()[1], value.value()[0])).collect()
-            };
-            let all: Vec<(u8, u8)> = written.iter().map(|(&key, &value)| (key, value)).collect();
-            prop_assert_eq!(read(Bound::Unbounded), all);
-            let behind = written.range((Bound::Excluded(from), Bound::Unbounded));
-            let behind: Vec<(u8, u8)> = behind.map(|(&key, &value)| (key, value)).collect();
-            prop_assert_eq!(read(Bound::Excluded(&[7, from])), behind);
-        }
-    }
 }
 
 #[test]
@@ -217,7 +207,8 @@ fn the_state_of_another_replica_is_none() {
     let dir = TempDir::new().unwrap();
     let mut world = World::new();
     world.write(&open(&dir).0);
-    let (checkpoint, other) = Checkpoint::open(dir.path(), GROUP, ReplicaId(5)).unwrap();
+    let (checkpoint, other) =
+        Checkpoint::open(dir.path(), GROUP, ReplicaId(5), FileOptions::default()).unwrap();
     assert!(other.is_none() && checkpoint.head().is_none());
     assert!(open(&dir).1.is_none(), "the file is gone");
 }
@@ -238,10 +229,13 @@ fn a_damaged_file_is_refused_or_says_what_it_said() {
     for (number, &offset) in used.iter().step_by(used.len() / 400).enumerate() {
         let mut damaged = whole.clone();
         damaged[offset] ^= 1 << (number % 8);
+        // The last state may still have the file open.
+        std::fs::remove_file(&file).unwrap();
         std::fs::write(&file, &damaged).unwrap();
         // redb may panic on a damaged file; a start treats that as damage.
-        let opened =
-            catch_unwind(AssertUnwindSafe(|| Checkpoint::open(dir.path(), GROUP, REPLICA)));
+        let opened = catch_unwind(AssertUnwindSafe(|| {
+            Checkpoint::open(dir.path(), GROUP, REPLICA, FileOptions::default())
+        }));
         match opened {
             Ok(Ok((_, Some(loaded)))) => assert_eq!(loaded.machine.digest(), digest, "at {offset}"),
             Ok(Ok((_, None))) => panic!("the state is lost unseen at {offset}"),
@@ -252,9 +246,11 @@ fn a_damaged_file_is_refused_or_says_what_it_said() {
     // Many bytes that are not zero are free space with old rows.
     assert!(refused > 50, "{refused}");
     for length in [0, 1, 100, 4_096, whole.len() / 2] {
+        let _ = std::fs::remove_file(&file);
         std::fs::write(&file, &whole[..length]).unwrap();
-        let opened =
-            catch_unwind(AssertUnwindSafe(|| Checkpoint::open(dir.path(), GROUP, REPLICA)));
+        let opened = catch_unwind(AssertUnwindSafe(|| {
+            Checkpoint::open(dir.path(), GROUP, REPLICA, FileOptions::default())
+        }));
         assert!(!matches!(opened, Ok(Ok((_, Some(_))))), "{length} bytes are no state");
     }
 }
@@ -290,12 +286,14 @@ fn a_state_arrives_in_parts_and_goes_on_where_it_was_cut_off() {
         assert_eq!(arrivals.begin(GROUP, head.clone()).unwrap(), after);
     }
     assert!(parts > 5, "{parts}");
-    let (receiver, _) = Checkpoint::open(to.path(), GROUP, ReplicaId(9)).unwrap();
+    let (receiver, _) =
+        Checkpoint::open(to.path(), GROUP, ReplicaId(9), FileOptions::default()).unwrap();
     let ReceivedSnapshot { staged, loaded } = arrivals.finish(&receiver, applied).unwrap();
     assert_eq!((loaded.machine.digest(), loaded.head.replica), (sent, ReplicaId(9)));
-    receiver.adopt(staged.path(), loaded.head).unwrap();
-    drop(staged);
-    let (_, again) = Checkpoint::open(to.path(), GROUP, ReplicaId(9)).unwrap();
+    receiver.adopt(staged.path(), &loaded).unwrap();
+    drop((staged, loaded));
+    let (_, again) =
+        Checkpoint::open(to.path(), GROUP, ReplicaId(9), FileOptions::default()).unwrap();
     assert_eq!(again.unwrap().machine.digest(), sent);
 }
 
@@ -354,7 +352,7 @@ fn a_state_with_a_row_less_is_not_taken() {
 
 /// Changes a byte in a row of the file, like a faulty disk.
 fn flip_row(file: &Path) {
-    let database = open_file(file, false, &WriteThrottle::default()).unwrap();
+    let database = open_file(file, false, &FileOptions::default()).unwrap();
     let transaction = database.begin_write().unwrap();
     rows::damage(&transaction);
     transaction.commit().unwrap();
@@ -399,7 +397,7 @@ fn a_checkpoint_of_another_release_is_distinguished_from_a_damaged_one() {
     world.write(&open(&dir).0);
     let file = dir.path().join("3.redb");
     let change = |head: &dyn Fn(&mut Vec<u8>)| {
-        let database = open_file(&file, false, &WriteThrottle::default()).unwrap();
+        let database = open_file(&file, false, &FileOptions::default()).unwrap();
         let transaction = database.begin_write().unwrap();
         {
             let mut table = transaction.open_table(HEAD).unwrap();
@@ -411,7 +409,9 @@ fn a_checkpoint_of_another_release_is_distinguished_from_a_damaged_one() {
     };
     change(&|bytes| bytes[..4].copy_from_slice(&FORMAT_MIN.to_le_bytes()));
     assert_eq!(loaded(&dir).machine.digest(), world.machine.digest(), "an older one is read");
-    let refusal = || Checkpoint::open(dir.path(), GROUP, REPLICA).map(drop).unwrap_err();
+    let refusal = || {
+        Checkpoint::open(dir.path(), GROUP, REPLICA, FileOptions::default()).map(drop).unwrap_err()
+    };
     // The rest of the header may have any format in a newer release.
     change(&|bytes| *bytes = [&(FORMAT + 1).to_le_bytes()[..], b"another head"].concat());
     let CheckpointError::Version { format, .. } = refusal() else { panic!("{}", refusal()) };

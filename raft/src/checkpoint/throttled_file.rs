@@ -5,7 +5,7 @@
 use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use redb::backends::FileBackend;
@@ -14,6 +14,8 @@ use redb::{BackendError, StorageBackend};
 /// Takes a disk a few milliseconds. With 8 MiB, the p99 latency of clients of a leader was 31 ms instead of 4
 /// ms while snapshots of eight megabytes were sent.
 const UNSYNCED_MAX: u64 = 1 << 20;
+/// Pause before a write to a full disk is tried again.
+const FULL_PAUSE: Duration = Duration::from_secs(5);
 
 /// Statistics and speed of writing.
 #[derive(Debug, Clone, Default)]
@@ -22,6 +24,31 @@ pub(super) struct WriteThrottle {
     pub(super) written: Arc<AtomicU64>,
     /// Pause after each sync, as a multiple of its duration.
     pub(super) pause_factor: u32,
+    waits_for_space: Arc<AtomicBool>,
+}
+
+impl WriteThrottle {
+    /// Runs `work`, whose writes wait while the disk is full. After a failed write redb would also refuse the reads of
+    /// the state machine.
+    pub(super) fn waiting_for_space<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.waits_for_space.store(true, Ordering::Relaxed);
+        let done = work();
+        self.waits_for_space.store(false, Ordering::Relaxed);
+        done
+    }
+
+    fn retry(&self, write: impl Fn() -> io::Result<()>) -> io::Result<()> {
+        loop {
+            let Err(error) = write() else { return Ok(()) };
+            let is_full =
+                matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
+            if !is_full || !self.waits_for_space.load(Ordering::Relaxed) {
+                return Err(error);
+            }
+            tracing::error!(%error, "checkpoint waits for disk space");
+            pause(FULL_PAUSE);
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -47,7 +74,7 @@ pub(super) fn pause(time: Duration) {
 
 impl StorageBackend for ThrottledFile {
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.file.write(offset, data)?;
+        self.pace.retry(|| self.file.write(offset, data))?;
         let bytes = data.len() as u64;
         self.pace.written.fetch_add(bytes, Ordering::Relaxed);
         if self.unsynced.fetch_add(bytes, Ordering::Relaxed) + bytes < UNSYNCED_MAX {
@@ -73,7 +100,7 @@ impl StorageBackend for ThrottledFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len)
+        self.pace.retry(|| self.file.set_len(len))
     }
 
     fn close(&self) -> io::Result<()> {

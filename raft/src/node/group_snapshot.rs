@@ -173,7 +173,9 @@ impl NodeHost {
         if !here.wait_applied(index, BEHIND_TIMEOUT).await {
             return Err(format!("it has not applied entry {index} yet"));
         }
-        here.checkpoint_now().await
+        // A checkpoint waits while the disk is full.
+        let written = tokio::time::timeout(SNAPSHOT_TIMEOUT, here.checkpoint_now()).await;
+        written.map_err(|_| "its checkpoint is not written yet")?
     }
 
     pub(super) async fn snapshot_for_peer(

@@ -1,6 +1,9 @@
 //! Audit records: one hash chain per tenant. Invariant: a record is written in the log entry of the change
 //! that it describes, and its hash covers the record before it.
 
+use std::borrow::Cow;
+
+use bytes::Bytes;
 use protocol::audit::{
     Call, CallWithResponse, ChainedRecord, Command, FilteredPage, Page, Record, RecordFilter,
     RecordQuery, RequestInfo, status_and_code,
@@ -9,8 +12,8 @@ use protocol::{Applied, CommandTime, Digest, Outcome, Refusal, Reply, TenantId, 
 use serde::{Deserialize, Serialize};
 
 use super::StateMachine;
-use super::rows::Hasher;
-use super::table::Table;
+use super::paged::Paged;
+use super::resident::Table;
 
 /// Records per page. When a chain has this many new records, they are stored as one row, because a row per
 /// record costs a checkpoint more than the data itself.
@@ -27,8 +30,10 @@ pub struct Tables {
     /// The newest records of each chain, fewer than [`PAGE`]. A state from an older release has all records here.
     pub(super) records: Table<(TenantId, u64), StoredRecord>,
     /// Full pages of older records, by the number of their first record.
-    pub(super) pages: Table<(TenantId, u64), Vec<StoredRecord>>,
+    pub(super) pages: Paged<(TenantId, u64), AuditPage>,
 }
+
+type AuditPage = Vec<StoredRecord>;
 
 /// The end of a chain: number and hash of its last record.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -47,7 +52,7 @@ impl Default for ChainHead {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct StoredRecord {
     hash: Digest,
-    bytes: Box<[u8]>,
+    bytes: Bytes,
 }
 
 impl Tables {
@@ -56,7 +61,8 @@ impl Tables {
     pub fn after(&self, tenant: TenantId, after: u64, limit: usize) -> Vec<ChainedRecord> {
         let (last, _) = self.head(tenant);
         let numbers = after.saturating_add(1)..=last;
-        numbers.take(limit).filter_map(|seq| self.linked(tenant, seq)).collect()
+        let mut chain = self.chain(tenant);
+        numbers.take(limit).filter_map(|seq| chain.linked(seq)).collect()
     }
 
     /// Records before `before`, newest first, at most `limit`.
@@ -64,7 +70,8 @@ impl Tables {
     pub fn before(&self, tenant: TenantId, before: u64, limit: usize) -> Vec<ChainedRecord> {
         let (last, _) = self.head(tenant);
         let numbers = (1..before.min(last + 1)).rev();
-        numbers.take(limit).filter_map(|seq| self.linked(tenant, seq)).collect()
+        let mut chain = self.chain(tenant);
+        numbers.take(limit).filter_map(|seq| chain.linked(seq)).collect()
     }
 
     /// Answers a query. `applied` is the last applied log index.
@@ -94,14 +101,14 @@ impl Tables {
         } else {
             end = end.min(after);
         }
-        let (mut records, mut next) = (Vec::new(), None);
+        let (mut chain, mut records, mut next) = (self.chain(tenant), Vec::new(), None);
         for searched in 0..end.saturating_sub(begin) {
             if records.len() == limit as usize || searched == SEARCHED_MAX {
                 return FilteredPage { records, next };
             }
             let seq = if ascending { begin + searched } else { end - 1 - searched };
             next = Some(seq);
-            records.extend(self.linked(tenant, seq).filter(|linked| filter.wants(&linked.record)));
+            records.extend(chain.linked(seq).filter(|linked| filter.wants(&linked.record)));
         }
         FilteredPage { records, next: None }
     }
@@ -109,9 +116,10 @@ impl Tables {
     /// Number of the first record that was written at `since` or later. Times never decrease along a chain.
     fn first_since(&self, tenant: TenantId, since: Time) -> u64 {
         let (mut begin, mut end) = (1, self.head(tenant).0 + 1);
+        let mut chain = self.chain(tenant);
         while begin < end {
             let middle = begin.midpoint(end);
-            if self.linked(tenant, middle).is_some_and(|linked| linked.record.time < since) {
+            if chain.linked(middle).is_some_and(|linked| linked.record.time < since) {
                 begin = middle + 1;
             } else {
                 end = middle;
@@ -130,27 +138,11 @@ impl Tables {
     /// Hash of the record with this number. Zeros for number 0, which stands for the start of the chain.
     #[must_use]
     pub fn hash_at(&self, tenant: TenantId, seq: u64) -> Option<Digest> {
-        if seq == 0 {
-            return Some(NOTHING);
-        }
-        self.record(tenant, seq).map(|record| record.hash)
+        self.chain(tenant).hash_at(seq)
     }
 
-    fn record(&self, tenant: TenantId, seq: u64) -> Option<&StoredRecord> {
-        let place = seq.checked_sub(1)? % PAGE;
-        let page = self.pages.get(&(tenant, seq - place));
-        page.and_then(|page| page.get(place as usize)).or_else(|| self.records.get(&(tenant, seq)))
-    }
-
-    pub(super) fn remove_tenant(&mut self, tenant: TenantId) {
-        self.heads.remove(&tenant);
-        self.records.remove_range((tenant, 0)..=(tenant, u64::MAX));
-        self.pages.remove_range((tenant, 0)..=(tenant, u64::MAX));
-    }
-
-    pub(super) fn digest(&self, hasher: &mut Hasher) {
-        // The last hash of a chain covers all its records.
-        hasher.table(&self.heads);
+    fn chain(&self, tenant: TenantId) -> ChainReader<'_> {
+        ChainReader { tables: self, tenant, first: 0, page: None }
     }
 
     fn append(&mut self, tenant: TenantId, record: impl FnOnce(u64) -> Record) {
@@ -160,9 +152,10 @@ impl Tables {
         let hash = linked.computed();
         *ending = ChainHead { seq, hash };
         match codec::encode(&linked.record) {
-            Ok(bytes) => {
-                self.records.insert((tenant, seq), StoredRecord { hash, bytes: bytes.into() })
-            }
+            Ok(bytes) => self.records.insert(
+                (tenant, seq),
+                StoredRecord { hash, bytes: bytes.into_boxed_slice().into() },
+            ),
             // A record is smaller than its log entry, which was within the size limit.
             Err(error) => unreachable!("a record that does not encode: {error}"),
         };
@@ -172,12 +165,41 @@ impl Tables {
             self.pages.insert((tenant, first), page.collect());
         }
     }
+}
 
-    fn linked(&self, tenant: TenantId, seq: u64) -> Option<ChainedRecord> {
-        let stored = self.record(tenant, seq)?;
-        let prev = self.hash_at(tenant, seq - 1)?;
-        let record = codec::decode(&stored.bytes).ok()?;
-        Some(ChainedRecord { record, prev, hash: stored.hash })
+/// Reads records of one chain. It keeps the last page, which neighbouring records share.
+struct ChainReader<'t> {
+    tables: &'t Tables,
+    tenant: TenantId,
+    /// Number of the first record of `page`.
+    first: u64,
+    page: Option<Cow<'t, AuditPage>>,
+}
+
+impl ChainReader<'_> {
+    fn linked(&mut self, seq: u64) -> Option<ChainedRecord> {
+        let stored = self.record(seq)?;
+        let (record, hash) = (codec::decode(&stored.bytes).ok()?, stored.hash);
+        Some(ChainedRecord { record, prev: self.hash_at(seq - 1)?, hash })
+    }
+
+    fn hash_at(&mut self, seq: u64) -> Option<Digest> {
+        if seq == 0 {
+            return Some(NOTHING);
+        }
+        self.record(seq).map(|record| record.hash)
+    }
+
+    fn record(&mut self, seq: u64) -> Option<&StoredRecord> {
+        if let Some(record) = self.tables.records.get(&(self.tenant, seq)) {
+            return Some(record);
+        }
+        let place = seq.checked_sub(1)? % PAGE;
+        if self.first != seq - place {
+            self.first = seq - place;
+            self.page = self.tables.pages.get(&(self.tenant, self.first));
+        }
+        self.page.as_ref()?.get(place as usize)
     }
 }
 
@@ -226,6 +248,26 @@ pub(super) fn append_call(
     true
 }
 
+/// Records that the trial of a tenant has ended.
+pub(super) fn append_trial_end(machine: &mut StateMachine, index: u64, tenant: TenantId) {
+    let request_info = RequestInfo {
+        request: String::new(),
+        actor: "system".to_owned(),
+        key: None,
+        method: "TIMER".to_owned(),
+        path: format!("/v1/tenants/{tenant}"),
+        address: String::new(),
+        body: NOTHING,
+        status: 200,
+        ms: 0,
+        idempotent: false,
+    };
+    let call = Call { request_info, code: "trial_expired".to_owned(), replayed: false, count: 1 };
+    // A deleted tenant has no chain.
+    let _ =
+        apply(machine, CommandTime::at(machine.time), index, tenant, Command::Append(vec![call]));
+}
+
 pub(super) fn apply(
     machine: &mut StateMachine,
     now: CommandTime,
@@ -265,6 +307,7 @@ mod tests {
     use protocol::Time;
 
     use super::*;
+    use crate::state_machine::table::Rows as _;
 
     const TENANT: TenantId = TenantId(7);
 
@@ -299,7 +342,7 @@ mod tests {
         let mut tables = Tables::default();
         let (last, mut prev) = (2 * PAGE + 3, NOTHING);
         (0..last).for_each(|_| append(&mut tables));
-        assert_eq!((tables.pages.len(), tables.records.len()), (2, 3));
+        assert_eq!((tables.pages.keys_of(TENANT, 9).len(), tables.records.len()), (2, 3));
         let all = tables.after(TENANT, 0, usize::MAX);
         assert_eq!(all.len() as u64, last);
         for (seq, linked) in (1..).zip(&all) {
@@ -315,8 +358,6 @@ mod tests {
         let newest: Vec<_> = all.iter().rev().cloned().collect();
         assert_eq!(tables.before(TENANT, u64::MAX, usize::MAX), newest);
         assert!(tables.after(TENANT, last, 9).is_empty() && tables.before(TENANT, 1, 9).is_empty());
-        tables.remove_tenant(TENANT);
-        assert!(tables.records.is_empty() && tables.pages.is_empty());
     }
 
     #[test]
@@ -359,7 +400,7 @@ mod tests {
         }
         assert_eq!(tables.after(TENANT, 0, usize::MAX), all);
         (2..PAGE).for_each(|_| append(&mut tables));
-        assert_eq!((tables.pages.len(), tables.records.len() as u64), (1, PAGE));
+        assert_eq!((tables.pages.keys_of(TENANT, 9).len(), tables.records.len() as u64), (1, PAGE));
         assert_eq!(tables.after(TENANT, 0, all.len()), all);
     }
 }

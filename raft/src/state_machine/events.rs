@@ -8,8 +8,7 @@ use protocol::nodes::{ClusterMap, Node};
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, NodeId, Time};
 
-use super::rows::Hasher;
-use super::table::Table;
+use super::resident::Table;
 
 #[cfg(test)]
 mod tests;
@@ -109,13 +108,6 @@ impl Tables {
     /// Deletes the events of the old cluster when a backup is restored: its log indexes count again.
     pub(crate) fn reset_for_restore(&mut self) {
         self.events.remove_range(..);
-    }
-
-    pub(super) fn digest(&self, hasher: &mut Hasher) {
-        // Builds that do not know the table hash nothing for it.
-        if !self.events.is_empty() {
-            hasher.table(&self.events);
-        }
     }
 }
 

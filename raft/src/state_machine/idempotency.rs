@@ -1,20 +1,17 @@
 //! Stored outcomes of requests with an idempotency key. Invariant: an outcome is stored in the log entry that
 //! produced it.
 
-use std::collections::BTreeMap;
-
 use protocol::idempotency::{Claim, IdempotencyRecord, RETENTION_MS, StoredOutcome};
 use protocol::{Applied, Digest, Outcome, Refusal, Reply, Time};
 
-use super::rows::Hasher;
-use super::table::Table;
+use super::paged::Paged;
 
 /// The outcomes of the last 24 hours of shard time.
 #[derive(Debug, Clone, Default)]
 pub struct Tables {
-    pub(super) outcomes: Table<Digest, StoredOutcome>,
+    pub(super) outcomes: Paged<Digest, StoredOutcome>,
     /// Keys of `outcomes` by age, for expiry.
-    by_age: BTreeMap<(Time, Digest), ()>,
+    pub(super) by_age: Paged<(Time, Digest), ()>,
 }
 
 impl Tables {
@@ -48,7 +45,6 @@ impl Tables {
     /// when as many calls were released as claimed it, or after a day.
     pub(super) fn claim(&mut self, index: u64, now: Time, claim: Claim) -> Outcome {
         let Claim { key, fingerprint } = claim;
-        self.expire_before(now);
         let Some(outcome) = self.outcomes.get_mut(&key) else {
             let applied = Box::new(super::fresh(index, Ok(Reply::Claimed { calls: 1 })));
             self.insert(key, StoredOutcome { fingerprint, at: now, sealed: None, applied });
@@ -76,8 +72,7 @@ impl Tables {
         *calls = calls.saturating_sub(1);
         let left = *calls;
         if left == 0 {
-            self.by_age.remove(&(at, key));
-            self.outcomes.remove(&key);
+            self.remove((at, key));
         }
         Ok(Reply::Claimed { calls: left })
     }
@@ -87,22 +82,20 @@ impl Tables {
         self.outcomes.insert(key, outcome);
     }
 
-    pub(super) fn expire_before(&mut self, now: Time) {
-        while let Some((&(at, key), ())) = self.by_age.first_key_value() {
-            if now.ms_since(at) < RETENTION_MS {
-                return;
-            }
-            self.by_age.pop_first();
-            self.outcomes.remove(&key);
+    /// Removes up to `most` expired outcomes, and that of the key `used` if it has expired.
+    pub(super) fn expire(&mut self, now: Time, used: Digest, most: usize) {
+        let has_expired = |&(at, _): &(Time, Digest)| now.ms_since(at) >= RETENTION_MS;
+        for _ in 0..most {
+            let Some(oldest) = self.by_age.first_key().copied().filter(has_expired) else { return };
+            self.remove(oldest);
+        }
+        if let Some(used) = self.outcomes.get(&used).map(|row| (row.at, used)).filter(has_expired) {
+            self.remove(used);
         }
     }
 
-    /// Rebuilds the index after the rows were loaded.
-    pub(super) fn restore(&mut self) {
-        self.by_age = self.outcomes.iter().map(|(&key, outcome)| ((outcome.at, key), ())).collect();
-    }
-
-    pub(super) fn digest(&self, hasher: &mut Hasher) {
-        hasher.table(&self.outcomes);
+    fn remove(&mut self, (at, key): (Time, Digest)) {
+        self.by_age.remove(&(at, key));
+        self.outcomes.remove(&key);
     }
 }

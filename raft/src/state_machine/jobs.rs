@@ -2,78 +2,68 @@
 //! and the same log entry counts its usage; `open` has exactly the jobs without a final status; the reserved
 //! money of a tenant is the price of its documents without a result.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 
+use protocol::id::MessageId;
 use protocol::jobs::{Command, Job, JobDetails, JobLifecycle, Task, TaskState};
+use protocol::outbox::{Event, Message};
 use protocol::{CommandTime, Effect, JobId, Outcome, Refusal, TenantId};
 
-use super::StateMachine;
-use super::rows::Hasher;
-use super::table::Table;
+use super::paged::Paged;
+use super::resident::Table;
+use super::table::Rows as _;
+use super::{Direction, StateMachine, timers};
 
 mod changes;
 mod lifecycle;
+mod retention;
 mod run;
 mod submit;
 
 use changes::Changes;
+pub(super) use retention::delete_old;
 use submit::Submission;
 
 /// The jobs, by tenant and id.
 #[derive(Debug, Clone, Default)]
 pub struct Tables {
-    pub(super) jobs: Table<(TenantId, JobId), Job>,
-    open: BTreeSet<(TenantId, JobId)>,
+    pub(super) jobs: Paged<(TenantId, JobId), Job>,
+    pub(super) open: Table<(TenantId, JobId), ()>,
     /// Documents without a result, by tenant.
-    waiting: BTreeMap<TenantId, u64>,
+    pub(super) waiting: BTreeMap<TenantId, u64>,
     /// Latest changes, so that the owner need not read all jobs. Not part of the state.
-    changes: Changes,
+    pub(super) changes: Changes,
 }
 
 impl Tables {
     /// A tenant's job.
     #[must_use]
-    pub fn get(&self, tenant: TenantId, job: JobId) -> Option<&Job> {
+    pub fn get(&self, tenant: TenantId, job: JobId) -> Option<Cow<'_, Job>> {
         self.jobs.get(&(tenant, job))
     }
 
-    /// Jobs of a tenant by id, starting after `after`.
-    pub fn of_tenant_after(
+    /// A job without a final status. Never reads the disk.
+    #[must_use]
+    pub fn get_open(&self, tenant: TenantId, job: JobId) -> Option<&Job> {
+        self.jobs.get_pinned(&(tenant, job))
+    }
+
+    /// Jobs of a tenant by id, beginning with the one that follows `after`.
+    pub fn of_tenant(
         &self,
         tenant: TenantId,
         after: Option<JobId>,
-    ) -> impl Iterator<Item = &Job> {
-        use std::ops::Bound::{Excluded, Included};
-        let from = after.map_or(Included((tenant, JobId(0))), |after| Excluded((tenant, after)));
-        let to = Included((tenant, JobId(u128::MAX)));
-        self.jobs.range((from, to)).map(|(_, job)| job)
-    }
-
-    /// Jobs of a tenant by descending id, starting before `before`.
-    pub fn of_tenant_before(
-        &self,
-        tenant: TenantId,
-        before: Option<JobId>,
-    ) -> impl Iterator<Item = &Job> {
-        use std::ops::Bound::{Excluded, Included};
-        let last = Included((tenant, JobId(u128::MAX)));
-        let to = before.map_or(last, |before| Excluded((tenant, before)));
-        self.jobs.range((Included((tenant, JobId(0))), to)).rev().map(|(_, job)| job)
-    }
-
-    /// Jobs of all tenants by tenant and id, starting after `after`.
-    pub fn after(
-        &self,
-        after: Option<(TenantId, JobId)>,
-    ) -> impl Iterator<Item = (TenantId, &Job)> {
-        use std::ops::Bound::{Excluded, Unbounded};
-        let from = after.map_or(Unbounded, Excluded);
-        self.jobs.range((from, Unbounded)).map(|((tenant, _), job)| (*tenant, job))
+        direction: Direction,
+    ) -> impl Iterator<Item = Cow<'_, Job>> {
+        let after = after.map(|after| (tenant, after));
+        let keys = direction.bounds((tenant, JobId(0)), (tenant, JobId(u128::MAX)), after);
+        self.jobs.range(keys, direction).map(|(_, job)| job)
     }
 
     /// Jobs without a final status, with their tenants.
     pub fn open(&self) -> impl Iterator<Item = (TenantId, &Job)> {
-        self.open.iter().filter_map(|key| self.jobs.get(key).map(|job| (key.0, job)))
+        self.open.keys().filter_map(|key| self.jobs.get_pinned(key).map(|job| (key.0, job)))
     }
 
     /// Documents without a result, of all tenants.
@@ -103,25 +93,13 @@ impl Tables {
         self.changes.since(change)
     }
 
-    pub(super) fn remove_tenant(&mut self, tenant: TenantId) {
-        self.jobs.remove_range((tenant, JobId(0))..=(tenant, JobId(u128::MAX)));
-        self.open.retain(|&(of, _)| of != tenant);
-        self.waiting.remove(&tenant);
-        self.changes.forget();
-    }
-
-    pub(super) fn digest(&self, hasher: &mut Hasher) {
-        hasher.table(&self.jobs);
-    }
-
-    /// Rebuilds the derived data after the rows were loaded.
+    /// Reads the open jobs into memory after a checkpoint was opened.
     pub(super) fn restore(&mut self) {
-        let open = self.jobs.iter().filter(|(_, job)| !job.status.is_terminal());
-        self.open = open.map(|(&name, _)| name).collect();
         self.waiting.clear();
         self.changes.forget();
-        for (tenant, job) in &self.open {
-            let Some(job) = self.jobs.get(&(*tenant, *job)) else { continue };
+        for name @ (tenant, _) in self.open.keys() {
+            self.jobs.pin(*name);
+            let Some(job) = self.jobs.get_pinned(name) else { continue };
             let documents = documents_waiting(job);
             if documents > 0 {
                 *self.waiting.entry(*tenant).or_default() += documents;
@@ -132,7 +110,7 @@ impl Tables {
     fn insert(&mut self, tenant: TenantId, job: Job) {
         let name = (tenant, job.id);
         *self.waiting.entry(tenant).or_default() += documents_waiting(&job);
-        self.open.insert(name);
+        self.open.insert(name, ());
         self.changes.record(name);
         self.jobs.insert(name, job);
     }
@@ -174,8 +152,8 @@ pub(super) fn apply(
                 Submission { id, lifecycle: submit::lifecycle(spec, now), tasks, billing };
             submit::submit(machine, now, tenant, submission, effects)
         }
-        Command::EnqueueWithDetails { id, name, spec, tasks, billing } => {
-            let details = Some(Box::new(JobDetails::new(name, tasks.len())));
+        Command::EnqueueWithDetails { id, profile, spec, tasks, billing } => {
+            let details = Some(Box::new(JobDetails::new(profile, tasks.len())));
             let lifecycle = JobLifecycle { details, ..submit::lifecycle(spec, now) };
             let submission = Submission { id, lifecycle, tasks, billing };
             submit::submit(machine, now, tenant, submission, effects)
@@ -199,7 +177,19 @@ pub(super) fn apply(
     }
 }
 
-fn find(machine: &StateMachine, tenant: TenantId, job: JobId) -> Result<&Job, Refusal> {
+/// Removes the open jobs of a tenant that is being deleted.
+pub(super) fn remove_open(machine: &mut StateMachine, tenant: TenantId) {
+    for name in machine.jobs.open.keys_of(tenant, usize::MAX) {
+        let job = machine.jobs.jobs.remove(&name);
+        if let Some(deadline) = job.and_then(|job| timers::deadline(tenant, &job)) {
+            machine.timers.by_due.remove(&deadline);
+        }
+    }
+    machine.jobs.waiting.remove(&tenant);
+    machine.jobs.changes.forget();
+}
+
+fn find(machine: &StateMachine, tenant: TenantId, job: JobId) -> Result<Cow<'_, Job>, Refusal> {
     machine.tenants.get(tenant).ok_or(Refusal::NoTenant)?;
     machine.jobs.get(tenant, job).ok_or(Refusal::NotFound)
 }
@@ -213,11 +203,19 @@ fn documents_waiting(job: &Job) -> u64 {
     waits.map(|task| u64::from(task.documents)).sum()
 }
 
-/// Releases the reserved money and backlog of documents that now have a result or never get one.
+/// Releases the reserved money and backlog of documents that now have a result or never get one. If the job has
+/// ended, its callback is written.
 fn release(machine: &mut StateMachine, tenant: TenantId, job: JobId, documents: u64) {
     let Some(of) = machine.jobs.get(tenant, job) else { return };
     let (price, over) = (of.price_micros, of.status.is_terminal());
     if over {
+        if let Some(deadline) = timers::deadline(tenant, &of) {
+            machine.timers.by_due.remove(&deadline);
+        }
+        if let Some(url) = of.lifecycle.profile().callback_url.clone() {
+            let event = Event::JobEnded(Box::new(of.without_tasks()));
+            machine.outbox.send(tenant, Message { id: MessageId(job.0), url, event }, machine.time);
+        }
         machine.jobs.close(tenant, job);
         machine.usage.days.close_job(tenant, job);
     }

@@ -7,8 +7,7 @@ use protocol::keys::{Command, KEYS_MAX, Key, NewKey, UsedKey};
 use protocol::{Digest, KeyId, Outcome, Refusal, Reply, TenantId, Time};
 
 use super::StateMachine;
-use super::rows::Hasher;
-use super::table::Table;
+use super::resident::Table;
 
 /// The keys, by tenant.
 #[derive(Debug, Clone, Default)]
@@ -111,21 +110,6 @@ impl Tables {
     fn end(&mut self, tenant: TenantId, id: KeyId, end: Time) {
         if let Some(key) = self.keys.get_mut(&(tenant, id)) {
             key.expires_at = Some(key.expires_at.map_or(end, |sooner| sooner.min(end)));
-        }
-    }
-
-    pub(super) fn remove_tenant(&mut self, tenant: TenantId) {
-        self.keys.remove_range((tenant, KeyId(0))..=(tenant, KeyId(u32::MAX)));
-        self.last.remove(&tenant);
-        self.used.remove_range((tenant, KeyId(0))..=(tenant, KeyId(u32::MAX)));
-    }
-
-    pub(super) fn digest(&self, hasher: &mut Hasher) {
-        hasher.table(&self.keys);
-        hasher.table(&self.last);
-        // Builds that do not know this table have the same digest as long as it is empty.
-        if !self.used.is_empty() {
-            hasher.table(&self.used);
         }
     }
 }

@@ -14,14 +14,15 @@ use protocol::tenants::Tenant;
 use protocol::{CommandTime, Effect, KeyId, MonotonicTime, Outcome, Refusal, Reply, TenantId};
 
 use super::StateMachine;
-use super::rows::Hasher;
-use super::table::Table;
+use super::resident::Table;
 
 mod counters;
 mod quota;
 mod view;
 
-use counters::{AccountLimits, LimitCounters};
+use counters::AccountLimits;
+pub(super) use counters::LimitCounters;
+pub(super) use quota::HeldQuota;
 pub(super) use view::CENT_MICROS;
 
 /// Longest time that a request holds a concurrency slot. Afterwards it counts as ended, even without a release.
@@ -35,7 +36,7 @@ pub(super) type Row = (TenantId, Option<KeyId>);
 #[derive(Debug, Clone, Default)]
 pub struct Tables {
     pub(super) ledgers: Table<Row, LimitCounters>,
-    pub(super) held_quota: Table<(NodeInstance, TenantId, KeyId), quota::HeldQuota>,
+    pub(super) held_quota: Table<(NodeInstance, TenantId, KeyId), HeldQuota>,
     pub(super) slots: Table<(TenantId, ConcurrencySlot), MonotonicTime>,
     /// The last row of counters that was checked for removal.
     pub(super) swept: Option<Row>,
@@ -55,15 +56,6 @@ pub(super) struct Charge {
 }
 
 impl Tables {
-    pub(super) fn remove_tenant(&mut self, tenant: TenantId) {
-        self.ledgers.remove_range((tenant, None)..=(tenant, Some(KeyId(u32::MAX))));
-        self.held_quota.remove_where(|&(_, of, _)| of == tenant);
-        let slots: Vec<_> = self.of_tenant(tenant).map(|(slot, _)| (tenant, slot)).collect();
-        for slot in slots {
-            self.slots.remove(&slot);
-        }
-    }
-
     /// Nodes that hold quota batches or concurrency slots.
     #[must_use]
     pub fn holders(&self) -> BTreeSet<NodeInstance> {
@@ -82,13 +74,6 @@ impl Tables {
     #[must_use]
     pub fn outstanding(&self) -> u64 {
         self.held_quota.values().map(|quota| quota.left).sum()
-    }
-
-    pub(super) fn digest(&self, hasher: &mut Hasher) {
-        hasher.table(&self.ledgers);
-        hasher.table(&self.held_quota);
-        hasher.table(&self.slots);
-        hasher.row(&self.swept);
     }
 
     /// Reserved money of a tenant, in millionths of a US dollar.

@@ -10,8 +10,7 @@ use protocol::plans::{BuiltInPlan, PLANS_MAX, Plan};
 use protocol::{ClusterId, Digest, GroupId, NodeId, Outcome, Refusal, ReplicaId, Reply, Time};
 
 use super::models;
-use super::rows::Hasher;
-use super::table::Table;
+use super::resident::Table;
 use crate::backup::RestorePlan;
 
 #[cfg(test)]
@@ -72,10 +71,6 @@ impl Tables {
                 ..Placement::default()
             };
         }
-    }
-
-    pub(super) fn digest(&self, hasher: &mut Hasher) {
-        hasher.table(&self.map);
     }
 }
 

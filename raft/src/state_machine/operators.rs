@@ -11,8 +11,7 @@ use protocol::{Digest, KeyId, Outcome, Refusal, Reply, Time};
 use serde::{Deserialize, Serialize};
 
 use super::StateMachine;
-use super::rows::Hasher;
-use super::table::Table;
+use super::resident::Table;
 
 /// The keys that operators have made. The one that `skep init` made is in the cluster map.
 #[derive(Debug, Clone, Default)]
@@ -26,15 +25,6 @@ pub struct Tables {
 pub(super) struct Keys {
     last: u32,
     keys: BTreeMap<KeyId, OperatorKey>,
-}
-
-impl Tables {
-    pub(super) fn digest(&self, hasher: &mut Hasher) {
-        // Builds that do not know this table have the same digest as long as it is empty.
-        if !self.keys.is_empty() {
-            hasher.table(&self.keys);
-        }
-    }
 }
 
 impl StateMachine {

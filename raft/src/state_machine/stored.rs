@@ -1,17 +1,22 @@
-//! The state in the form of a checkpoint: numbered tables of rows, and a few single values.
+//! Operations on all tables of the state: checkpoints, and the list of blobs.
+
+use std::sync::Arc;
 
 use protocol::codec::CodecError;
+use protocol::jobs::Blob;
 use protocol::owner::Owner;
-use protocol::{MonotonicTime, Time};
+use protocol::{GroupId, MonotonicTime, TenantId, Time};
 use serde::{Deserialize, Serialize};
 
-use super::table::{Change, CheckpointTable};
+use super::base::{Base, Totals};
+use super::schema::FIRST_DERIVED;
+use super::table::{Change, Garbage};
 use super::{StateMachine, limits};
 
-/// Number of tables.
-const TABLES: usize = 20;
 /// Number of tables of the first release. Builds of that release refuse a checkpoint that counts more.
 const FIRST_TABLES: usize = 14;
+/// Rows that one call of [`StateMachine::blobs`] reads. Entries cannot be applied meanwhile.
+const BLOB_ROWS_MAX: usize = 256;
 
 /// The values of the state that are not in a table.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -20,7 +25,7 @@ pub struct Scalars {
     monotonic: MonotonicTime,
     owner: Option<Owner>,
     swept: Option<limits::Row>,
-    /// Number of rows in each table, to detect missing rows.
+    /// Number of rows in each table, to detect missing rows. Known when the rows are written.
     counts: Vec<u64>,
 }
 
@@ -29,6 +34,32 @@ impl Scalars {
     pub(crate) fn rows(&self) -> u64 {
         self.counts.iter().sum()
     }
+
+    pub(crate) fn set_counts(&mut self, totals: &Totals) {
+        self.counts = counts(totals);
+    }
+
+    /// Fails if rows are missing.
+    pub(crate) fn check_counts(&self, totals: &Totals) -> Result<(), CodecError> {
+        let (found, mut wanted) = (counts(totals), self.counts.clone());
+        // Checkpoints of older releases have fewer tables.
+        wanted.resize(wanted.len().max(FIRST_TABLES), 0);
+        if found == wanted {
+            return Ok(());
+        }
+        Err(CodecError::Shape(format!("tables of {found:?} rows where {wanted:?} should be")))
+    }
+}
+
+/// Later tables stay empty until every node knows them. They are left out until then, so that earlier builds can read
+/// the checkpoint.
+fn counts(totals: &Totals) -> Vec<u64> {
+    let mut counts = vec![0; FIRST_TABLES];
+    for (table, total) in totals.iter().filter(|&(table, _)| table < FIRST_DERIVED) {
+        counts.resize(counts.len().max(usize::from(table) + 1), 0);
+        counts[usize::from(table)] = total.rows;
+    }
+    counts
 }
 
 /// A change of a row in one of the tables.
@@ -38,114 +69,107 @@ pub struct RowChange {
     pub change: Change,
 }
 
+/// Position in the list of all blobs. The default is its start.
+#[derive(Debug, Clone, Default)]
+pub struct BlobCursor {
+    table: u8,
+    after: Option<Vec<u8>>,
+}
+
 impl StateMachine {
-    /// All tables. The position of a table is its number on disk, so new tables are added at the end and none
-    /// is removed.
-    fn tables(&mut self) -> [&mut dyn CheckpointTable; TABLES] {
-        [
-            &mut self.nodes.map,
-            &mut self.tenants.tenants,
-            &mut self.tenants.plans,
-            &mut self.keys.keys,
-            &mut self.keys.last,
-            &mut self.jobs.jobs,
-            &mut self.usage.months,
-            &mut self.limits.ledgers,
-            &mut self.limits.held_quota,
-            &mut self.limits.slots,
-            &mut self.audit.heads,
-            &mut self.audit.records,
-            &mut self.idempotency.outcomes,
-            &mut self.audit.pages,
-            &mut self.events.events,
-            &mut self.usage.days.rows,
-            &mut self.usage.days.payers,
-            &mut self.usage.days.began,
-            &mut self.operators.keys,
-            &mut self.keys.used,
-        ]
+    /// The state of a checkpoint. Paged tables stay on disk.
+    pub(crate) fn open(
+        group: GroupId,
+        scalars: &Scalars,
+        base: Arc<dyn Base>,
+    ) -> Result<Self, CodecError> {
+        let &Scalars { time, monotonic, owner, swept, .. } = scalars;
+        let mut machine = Self { time, monotonic, owner, ..Self::new(group) };
+        machine.limits.swept = swept;
+        let known = machine.tables().map(|(number, _)| number);
+        if let Some((table, _)) = base.totals().iter().find(|(table, _)| !known.contains(table)) {
+            return Err(CodecError::Shape(format!("table {table} is not known")));
+        }
+        for (number, table) in machine.tables_mut() {
+            table.open(number, &base)?;
+        }
+        machine.base = Some(base);
+        machine.jobs.restore();
+        Ok(machine)
     }
 
-    /// Freezes the rows that changed since the last freeze, for the next checkpoint. All rows of the last
-    /// freeze must have been taken. The time it takes does not depend on the number of rows.
+    /// Number of rows that are in memory only until the next checkpoint.
+    pub(crate) fn changed_paged_rows(&self) -> usize {
+        let paged = self.tables().into_iter().filter(|(_, table)| table.is_paged());
+        paged.map(|(_, table)| table.changed_rows()).sum()
+    }
+
+    /// Freezes the rows that changed since the last checkpoint. The time it takes does not depend on their number.
     pub(crate) fn freeze(&mut self) -> Scalars {
-        let mut counts: Vec<u64> = self.tables().iter().map(|table| table.count() as u64).collect();
-        // Later tables stay empty until every node knows them, so earlier builds can read the checkpoint until then.
-        while counts.len() > FIRST_TABLES && counts.last() == Some(&0) {
-            counts.pop();
-        }
-        for table in self.tables() {
+        for (_, table) in self.tables_mut() {
             table.freeze();
         }
         let (time, monotonic, owner, swept) =
             (self.time, self.monotonic, self.owner, self.limits.swept);
-        Scalars { time, monotonic, owner, swept, counts }
+        Scalars { time, monotonic, owner, swept, counts: Vec::new() }
     }
 
     /// Takes about `most` of the frozen rows. Empty if all were taken.
     pub(crate) fn take(&mut self, most: usize) -> Vec<RowChange> {
         let mut taken = Vec::new();
-        for (number, table) in (0..).zip(self.tables()) {
+        for (number, table) in self.tables_mut() {
             let mut changes = Vec::new();
             table.take(most.saturating_sub(taken.len()), &mut changes);
-            let stored = |change| RowChange { table: number, change };
-            taken.extend(changes.into_iter().map(stored));
+            taken.extend(changes.into_iter().map(|change| RowChange { table: number, change }));
         }
         taken
     }
 
+    /// Continues on the checkpoint that has the frozen rows.
+    pub(crate) fn saved(&mut self, base: Arc<dyn Base>) -> Garbage {
+        let rows = self.tables_mut().map(|(number, table)| table.saved(number, &base));
+        Box::new((rows, self.base.replace(base)))
+    }
+
     /// Marks every row as changed, for a complete new checkpoint.
     pub(crate) fn change_all(&mut self) {
-        for table in self.tables() {
+        for (_, table) in self.tables_mut() {
             table.mark_all_dirty();
         }
     }
 
-    /// Loads a row of a checkpoint. Call [`Self::restore`] after the last one.
-    pub(crate) fn load(&mut self, table: u8, key: &[u8], value: &[u8]) -> Result<(), CodecError> {
-        let unknown = || CodecError::Shape(format!("table {table} is not known"));
-        let mut tables = self.tables();
-        tables.get_mut(usize::from(table)).ok_or_else(unknown)?.load(key, value)
-    }
-
-    /// Completes the state after all rows were loaded. Fails if rows are missing.
-    pub(crate) fn restore(&mut self, scalars: Scalars) -> Result<(), CodecError> {
-        for table in self.tables() {
-            table.loaded();
+    /// The next blobs that rows refer to, and the position after them if there may be more.
+    #[must_use]
+    pub fn blobs(&self, cursor: BlobCursor) -> (Vec<(TenantId, Blob)>, Option<BlobCursor>) {
+        let (mut blobs, mut after) = (Vec::new(), cursor.after);
+        for (table, rows) in self.tables().into_iter().filter(|&(table, _)| table >= cursor.table) {
+            after = rows.blobs(after, BLOB_ROWS_MAX, &mut blobs);
+            if after.is_some() {
+                return (blobs, Some(BlobCursor { table, after }));
+            }
         }
-        let found: Vec<u64> = self.tables().iter().map(|table| table.count() as u64).collect();
-        let mut counts = scalars.counts;
-        // Checkpoints of older releases have fewer tables.
-        counts.resize(counts.len().max(TABLES), 0);
-        if found != counts {
-            let what = format!("tables of {found:?} rows where {counts:?} should be");
-            return Err(CodecError::Shape(what));
-        }
-        self.time = scalars.time;
-        self.monotonic = scalars.monotonic;
-        self.owner = scalars.owner;
-        self.limits.swept = scalars.swept;
-        self.jobs.restore();
-        self.idempotency.restore();
-        Ok(())
+        (blobs, None)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use protocol::GroupId;
-
     use super::*;
 
     #[test]
     fn a_state_of_fewer_tables_is_whole_and_one_that_lacks_rows_is_not() {
         let scalars = StateMachine::new(GroupId(3)).freeze();
-        let restore = |counts: Vec<u64>| {
-            StateMachine::new(GroupId(3)).restore(Scalars { counts, ..scalars.clone() })
-        };
-        assert!(restore(vec![0; TABLES - 1]).is_ok());
-        assert!(restore(vec![1; TABLES - 1]).is_err());
-        assert!(restore(vec![0; TABLES + 1]).is_err(), "of a later release");
-        assert_eq!(scalars.counts.len(), FIRST_TABLES, "later tables without rows are not counted");
+        let empty = Totals::default();
+        let check = |counts: Vec<u64>| Scalars { counts, ..scalars.clone() }.check_counts(&empty);
+        assert!(check(vec![0; FIRST_TABLES - 1]).is_ok());
+        assert!(check(vec![1; FIRST_TABLES - 1]).is_err());
+        assert!(check(vec![0; 100]).is_err(), "of a later release");
+        assert_eq!(counts(&empty).len(), FIRST_TABLES, "later tables without rows are not counted");
+    }
+
+    #[test]
+    fn tables_are_listed_once_and_in_order() {
+        let numbers = StateMachine::new(GroupId(3)).tables().map(|(number, _)| number);
+        assert!(numbers.is_sorted_by(|a, b| a < b), "{numbers:?}");
     }
 }

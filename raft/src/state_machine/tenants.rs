@@ -1,12 +1,13 @@
-//! Tenants of a shard. Invariant: API keys, jobs and usage have rows only for tenants in this table.
+//! Tenants of a shard. Invariant: other tables have rows only for tenants in this one, and for deleted tenants
+//! with a purge timer.
 
 use protocol::plans::Plan;
+use protocol::records::timers::{Action, Timer, TimerId};
 use protocol::tenants::{Command, NewTenant, Status, Tenant};
 use protocol::{Effect, Name, Outcome, Refusal, Reply, TenantId, Time};
 
-use super::StateMachine;
-use super::rows::Hasher;
-use super::table::Table;
+use super::resident::Table;
+use super::{StateMachine, jobs};
 
 /// The tenants, by id.
 #[derive(Debug, Clone, Default)]
@@ -74,11 +75,6 @@ impl Tables {
             None => plan,
         }
     }
-
-    pub(super) fn digest(&self, hasher: &mut Hasher) {
-        hasher.table(&self.tenants);
-        hasher.table(&self.plans);
-    }
 }
 
 fn create(machine: &mut StateMachine, now: Time, id: TenantId, new: NewTenant) -> Outcome {
@@ -103,6 +99,7 @@ fn create(machine: &mut StateMachine, now: Time, id: TenantId, new: NewTenant) -
         version: 1,
     };
     machine.tenants.tenants.insert(id, Box::new(tenant.clone()));
+    set_timers(machine, &tenant);
     let key = machine.keys.create(id, now, key)?;
     Ok(Reply::TenantCreated(Box::new(tenant), Box::new(key)))
 }
@@ -154,18 +151,58 @@ pub(super) fn apply(
             effects.push(Effect::Dispatch);
         }
         Command::Delete => {
-            machine.tenants.tenants.remove(&id);
-            machine.keys.remove_tenant(id);
-            machine.jobs.remove_tenant(id);
-            machine.usage.remove_tenant(id);
-            machine.limits.remove_tenant(id);
-            machine.audit.remove_tenant(id);
+            jobs::remove_open(machine, id);
+            purge(machine, id);
             return Ok(Reply::TenantDeleted);
         }
     }
     tenant.updated_at = now;
     tenant.version += 1;
-    Ok(Reply::Tenant(tenant.clone()))
+    let tenant = tenant.clone();
+    set_timers(machine, &tenant);
+    Ok(Reply::Tenant(tenant))
+}
+
+/// Deletes the rows of a tenant: all that are in memory, and a limited number on disk. A timer continues with the rest,
+/// so that a long history does not stop the shard.
+pub(super) fn purge(machine: &mut StateMachine, tenant: TenantId) {
+    let mut left = machine.deletions_max();
+    // Timers go first and with their index entries. If some remain, nothing is left for the loop.
+    left -= machine.timers.cancel_all(tenant, left);
+    for (_, table) in machine.tables_mut() {
+        if table.is_paged() {
+            left -= table.remove_tenant(tenant, left);
+        } else {
+            table.remove_tenant(tenant, usize::MAX);
+        }
+    }
+    let again = Timer { due: machine.time, action: Action::Purge };
+    machine.timers.set(tenant, TimerId::Purge, (left == 0).then_some(again));
+}
+
+/// Sets the timers that follow from the plan of a tenant.
+fn set_timers(machine: &mut StateMachine, tenant: &Tenant) {
+    if !machine.is_upgraded() {
+        return;
+    }
+    // The timer of a trial that is over has fired or is about to.
+    if tenant.trial_ends_at.is_none_or(|end| end > machine.time) {
+        let trial = tenant.trial_ends_at.map(|due| Timer { due, action: Action::EndTrial });
+        machine.timers.set(tenant.id, TimerId::TrialEnd, trial);
+    }
+    let retention = Timer { due: machine.time, action: Action::DeleteOldJobs { after: None } };
+    let retention = tenant.limits().retention_days.map(|_| retention);
+    machine.timers.set(tenant.id, TimerId::Retention, retention);
+}
+
+pub(super) fn set_timers_where(machine: &mut StateMachine, is_meant: impl Fn(&Tenant) -> bool) {
+    let mut after = None;
+    loop {
+        let next = machine.tenants.after(after).find(|tenant| is_meant(tenant)).cloned();
+        let Some(tenant) = next else { return };
+        set_timers(machine, &tenant);
+        after = Some(tenant.id);
+    }
 }
 
 /// Moves the tenants of a plan to its new version. Ignores an older version.
@@ -181,5 +218,6 @@ pub(super) fn adopt(machine: &mut StateMachine, now: Time, plan: &Plan) -> Outco
         tenant.version += 1;
     };
     tables.tenants.change(|tenant| tenant.plan.name == plan.name, |tenant| move_on(tenant));
+    set_timers_where(machine, |tenant| tenant.plan.name == plan.name);
     Ok(Reply::Done)
 }

@@ -14,6 +14,7 @@ use protocol::{
 use super::*;
 
 mod days;
+mod records;
 
 const ACME: TenantId = TenantId(1);
 /// The first API key of the tenant.
@@ -167,7 +168,7 @@ fn scan(documents: u32) -> Command {
 }
 
 fn blob() -> Blob {
-    Blob { digest: Digest([9; 32]), bytes: 100 }
+    Blob::plain(Digest([9; 32]), 100)
 }
 
 fn submit(job: u128, tasks: &[u32]) -> Command {

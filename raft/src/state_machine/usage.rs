@@ -8,8 +8,7 @@ use protocol::{CommandTime, Effect, KeyId, Outcome, Refusal, Reply, TenantId};
 
 use super::StateMachine;
 use super::limits::{self, CENT_MICROS, Charge};
-use super::rows::Hasher;
-use super::table::Table;
+use super::resident::Table;
 
 pub mod days;
 
@@ -107,18 +106,6 @@ impl Tables {
     ) {
         self.months.row((tenant, now.month())).add(usage);
         self.days.add(tenant, now, by, &usage.into());
-    }
-
-    pub(super) fn remove_tenant(&mut self, tenant: TenantId) {
-        let [first, last] =
-            [(0, 0), (u32::MAX, u8::MAX)].map(|(year, month)| Month { year, month });
-        self.months.remove_range((tenant, first)..=(tenant, last));
-        self.days.remove_tenant(tenant);
-    }
-
-    pub(super) fn digest(&self, hasher: &mut Hasher) {
-        hasher.table(&self.months);
-        self.days.digest(hasher);
     }
 }
 

@@ -45,7 +45,7 @@ const MEANINGLESS: [(&str, &str); 9] = [
     ("true", ""),
     (r#"{"surprise":1}"#, "/surprise"),
     (r#"{"sur/pr~ise":null}"#, "/sur~1pr~0ise"),
-    (r#"{"tenant_id":"x","role":"admin","balance":1}"#, "/role"),
+    (r#"{"tenant_id":"x","is_admin":"admin","balance":1}"#, "/is_admin"),
     (r#"{"surprise":1e400}"#, "/surprise"),
 ];
 

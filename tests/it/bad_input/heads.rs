@@ -55,6 +55,15 @@ fn credentials(route: &Route, keys: &Keys, cases: &mut Vec<Case>) {
     } else {
         Case::new(claim, of_operator(&keys.viewer), 403, "scope_missing")
     });
+    if matches!(route.guard, Guard::Operator | Guard::Tenant(Some(_))) {
+        let request = route.bare("surprise=1").bearer(&keys.user);
+        cases.push(Case::new(
+            format!("{name}: a user without scopes"),
+            request,
+            403,
+            "scope_missing",
+        ));
+    }
     match route.guard {
         Guard::Operator => {
             let request = route.bare("surprise=1").bearer(&keys.tenant);

@@ -24,6 +24,8 @@ pub(super) struct Keys {
     pub(super) reader: String,
     /// An operator key with the right `read` only.
     pub(super) viewer: String,
+    /// The token of a user whose role and issuing key have no scope in common.
+    pub(super) user: String,
 }
 
 /// The credential that a route needs.
@@ -160,7 +162,10 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         (_, "/v1/usage" | "/v1/usage/days" | "/v1/keys/usage") => Guard::Tenant(Some("usage:read")),
         ("GET", path) if path.starts_with("/v1/keys") => Guard::Tenant(Some("keys:read")),
         (_, path) if path.starts_with("/v1/keys") => Guard::Tenant(Some("keys:write")),
-        (_, "/v1/queue") => Guard::Tenant(Some("jobs:read")),
+        (_, "/v1/users") => Guard::Tenant(Some("keys:read")),
+        (_, path) if path.starts_with("/v1/users") => Guard::Tenant(Some("keys:write")),
+        (_, "/v1/outbox/{id}/retry") => Guard::Tenant(Some("jobs:write")),
+        (_, "/v1/queue" | "/v1/outbox") => Guard::Tenant(Some("jobs:read")),
         ("GET", path) if path.starts_with("/v1/jobs") => Guard::Tenant(Some("jobs:read")),
         (_, path) if path.starts_with("/v1/jobs") => Guard::Tenant(Some("jobs:write")),
         (_, "/v1/scan" | "/v1/analyze" | "/v1/mbom") => Guard::Tenant(Some("scan")),

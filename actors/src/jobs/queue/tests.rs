@@ -66,7 +66,7 @@ impl Bench {
     }
 
     fn submit(&mut self, tenant: u128, job: u128, tasks: &[u32], spec: JobSpec) {
-        let input = Blob { digest: Digest([1; 32]), bytes: 1 };
+        let input = Blob::plain(Digest([1; 32]), 1);
         let tasks = tasks.iter().map(|&documents| TaskSpec { input, documents }).collect();
         let (id, billing) = (JobId(job), BillingContext::default());
         self.change(tenant, Command::Enqueue { id, spec, tasks, billing }).unwrap();
@@ -93,7 +93,7 @@ impl Bench {
     fn complete(&mut self, tenant: u128, job: u128, task: u32) {
         let of = self.machine.jobs.get(TenantId(tenant), JobId(job)).unwrap();
         let Task { attempt, documents, .. } = of.tasks[task as usize];
-        let output = Blob { digest: Digest([2; 32]), bytes: 1 };
+        let output = Blob::plain(Digest([2; 32]), 1);
         let result = TaskResult { output, done: documents, failed: 0, cached: 0, tokens: 1 };
         self.change(tenant, Command::Complete { job: JobId(job), task, attempt, result }).unwrap();
     }
@@ -148,14 +148,17 @@ fn a_job_that_is_paused_early_backing_off_or_over_is_not_next() {
     assert_eq!(bench.lease(9), [(1, 0)]);
     bench.change(1, Command::Resume { job: JobId(2) }).unwrap();
     assert_eq!(bench.lease(9), [(2, 0)]);
-    assert_eq!(bench.queue.expired(bench.now).count(), 0);
+    assert_eq!(bench.machine.timers.due(bench.now).count(), 0);
     bench.now.0 += 4_000;
     bench.queue.follow(&bench.machine, bench.now);
-    assert_eq!(bench.queue.expired(bench.now).collect::<Vec<_>>(), [(TenantId(1), JobId(3))]);
+    assert_eq!(
+        bench.machine.timers.due(bench.now).collect::<Vec<_>>(),
+        [(TenantId(1), protocol::records::timers::TimerId::JobDeadline(JobId(3)))]
+    );
     bench.change(1, Command::Expire { job: JobId(3) }).unwrap();
     bench.change(1, Command::Cancel { job: JobId(1) }).unwrap();
     bench.queue.follow(&bench.machine, bench.now);
-    assert_eq!(bench.queue.expired(bench.now).count(), 0);
+    assert_eq!(bench.machine.timers.due(bench.now).count(), 0);
     let leased: Vec<_> = bench.queue.leased().map(|(key, attempt, _)| (key.1.0, attempt)).collect();
     assert_eq!(leased, [(2, 1)]);
 }
@@ -296,8 +299,8 @@ proptest! {
 
 /// State of a queue without the turns of the tenants.
 fn sketch(queue: &Queue) -> String {
-    let Queue { positions, lanes, later, deadlines, leased, .. } = queue;
+    let Queue { positions, lanes, later, leased, .. } = queue;
     let lanes: Vec<_> =
         lanes.iter().map(|(tenant, lane)| (tenant, &lane.urgent, &lane.old, lane.leased)).collect();
-    format!("{positions:?} {lanes:?} {later:?} {deadlines:?} {leased:?}")
+    format!("{positions:?} {lanes:?} {later:?} {leased:?}")
 }

@@ -15,7 +15,7 @@ use protocol::{GroupId, JobId, TenantId};
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::{Named, shown};
+use super::Named;
 use crate::http::app::App;
 use crate::http::auth::{self, Caller, JOBS_READ};
 use crate::http::error::{Code, Problem};
@@ -150,6 +150,6 @@ impl Reader {
         if kind != Kind::Done {
             job.lifecycle.failure = None;
         }
-        shown(&job, self.group)
+        api::Job::of(&job, self.group)
     }
 }

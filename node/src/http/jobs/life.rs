@@ -11,7 +11,7 @@ use protocol::versions::ProtocolRange;
 use protocol::{GroupId, JobId, Reply, TenantId};
 
 use super::records::lines;
-use super::{Named, job_of, shown, submitted, unread, unstored};
+use super::{Named, job_of, submitted, unread, unstored};
 use crate::http::app::App;
 use crate::http::auth::{Caller, Idempotency, JOBS_READ, JOBS_WRITE};
 use crate::http::error::{Code, Problem};
@@ -86,7 +86,7 @@ async fn change(
     let command = protocol::Command::Job(tenant, command(job));
     let written = app.propose(tenant, command, write, None, StatusCode::OK).await?.written()?;
     let Reply::Job(job) = written.reply.clone() else { return Err(Problem::new(Code::Internal)) };
-    let body = shown(&job, written.group);
+    let body = api::Job::of(&job, written.group);
     Ok(written.respond(StatusCode::OK, &body))
 }
 
@@ -120,7 +120,7 @@ pub(super) async fn retry(
         Command::Retry { job: of, retry: retry_spec, billing },
     );
     let asked = app.propose(caller.tenant, command, &write, None, StatusCode::ACCEPTED).await?;
-    submitted(asked.written()?)
+    submitted(&app, caller.tenant, asked.written()?)
 }
 
 /// The documents of a finished job that have no result, as tasks.

@@ -14,7 +14,7 @@ use protocol::peer::OwnerRequest;
 use protocol::{Digest, TenantId};
 
 use super::records::{Outline, Reader, lines};
-use super::{BLOBS_AT_ONCE, Named, counts, job_of, unstored};
+use super::{BLOBS_AT_ONCE, Named, job_of, unstored};
 use crate::http::app::App;
 use crate::http::auth::{Caller, JOBS_READ};
 use crate::http::error::Problem;
@@ -61,7 +61,7 @@ pub(super) async fn summary(
     let body = api::ResultSummary {
         id: job.id.to_string(),
         status: job.status.name().to_owned(),
-        counts: counts(&job),
+        counts: job.counts.into(),
         quarantined: totals.quarantined,
         allowed: totals.allowed,
         risks: totals.bands(),

@@ -6,7 +6,7 @@ use protocol::api::{List, jobs as api};
 use protocol::jobs::{Job, Status, TaskState};
 use protocol::peer::{OwnerRequest, OwnerResponse};
 
-use super::{Named, failure};
+use super::Named;
 use crate::http::app::App;
 use crate::http::auth::{Caller, JOBS_READ};
 use crate::http::error::Problem;
@@ -68,7 +68,7 @@ fn shown(job: &Job, number: u32) -> Option<api::Task> {
         state: state.to_owned(),
         attempt: task.attempt,
         node: job.node_of(number).map(|node| node.to_string()),
-        cause: job.cause_of(number).map(failure),
+        cause: job.cause_of(number).map(api::Failure::from),
     })
 }
 

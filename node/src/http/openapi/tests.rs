@@ -33,8 +33,13 @@ fn every_operation_keeps_its_id_and_shares_it_with_none() {
     let known: BTreeSet<String> = include_str!("ids.txt").lines().map(str::to_owned).collect();
     let lost: Vec<_> = known.difference(&found).collect();
     assert!(lost.is_empty(), "changed or gone: {lost:#?}");
+    if std::env::var_os("UPDATE_SDKS").is_some() {
+        let lines: String = found.iter().flat_map(|line| [line, "\n"]).collect();
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/http/openapi/ids.txt");
+        return std::fs::write(path, lines).unwrap();
+    }
     let new: Vec<_> = found.difference(&known).collect();
-    assert!(new.is_empty(), "to be added to ids.txt: {new:#?}");
+    assert!(new.is_empty(), "`just sdks` adds them to ids.txt: {new:#?}");
 }
 
 #[test]

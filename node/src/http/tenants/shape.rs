@@ -18,9 +18,7 @@ const LIMIT_MAX: u64 = 1_000_000_000_000;
 /// Largest price of a document: a thousand dollars. A larger one is a mistake.
 const PRICE_MICROS_MAX: u64 = 1_000_000_000;
 const TRIAL_DAYS_MAX: u32 = 3_650;
-/// Documented limits that this build does not support.
-const LACKING: [&str; 1] = ["retention_days"];
-const LACKING_WHY: &str = "this limit is not part of this build; null is accepted";
+const RETENTION_DAYS_MAX: u64 = 36_500;
 
 /// Body of `POST /v1/tenants`.
 #[derive(Debug)]
@@ -96,6 +94,7 @@ fn meaning(limit: &str) -> &'static str {
         "max_backlog" => "Documents that wait for a result",
         "max_running" => "Tasks that run at the same time",
         "weight" => "Share of inference time, relative to other tenants",
+        "retention_days" => "Days after which finished jobs and their results are deleted",
         _ => "",
     }
 }
@@ -118,15 +117,13 @@ fn overrides(object: &mut Object<'_, '_>) -> Option<Overrides> {
         // With 0, no task of the tenant would ever run.
         max_running: override_within(object, "max_running", 1..=LIMIT_MAX),
         weight: override_within(object, "weight", 1..=WEIGHT_MAX),
+        retention_days: override_within(object, "retention_days", 1..=RETENTION_DAYS_MAX),
         shadow: None,
     };
     let shadow = object.nullable("shadow", |limits| {
         policies(limits.about("Limits that count requests and never refuse them"))
     });
     let shadow = shadow.flatten();
-    for name in LACKING {
-        object.unsupported(name, LACKING_WHY);
-    }
     Some(Overrides { shadow, ..overrides })
 }
 

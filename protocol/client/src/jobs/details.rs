@@ -112,6 +112,19 @@ pub struct JobDetails {
     pub depth: Option<Depth>,
     /// The label of each document, in their order, for [`Client::job_report`].
     pub labels: Vec<Option<String>>,
+    /// Gets a signed message when the job ends.
+    pub callback_url: Option<String>,
+}
+
+/// Response to a submission with details.
+#[derive(Debug, Clone, Deserialize, Serialize)]
+#[non_exhaustive]
+pub struct Submission {
+    #[serde(flatten)]
+    pub job: Submitted,
+    /// Verifies the signatures of callbacks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub callback_secret: Option<String>,
 }
 
 impl Client {
@@ -123,17 +136,23 @@ impl Client {
         idempotency_key: &str,
     ) -> Result<Answer<Submitted>, ClientError> {
         let details = JobDetails { name: Some(name.to_owned()), ..JobDetails::default() };
-        self.submit_job_with(job, &details, idempotency_key).await
+        Ok(self
+            .submit_job_with(job, &details, idempotency_key)
+            .await?
+            .map(|submission| submission.job))
     }
 
-    /// Submits a job with a name, a depth or labels.
+    /// Submits a job with a name, a depth, labels or a callback.
     pub async fn submit_job_with(
         &self,
         job: &NewJob,
         details: &JobDetails,
         idempotency_key: &str,
-    ) -> Result<Answer<Submitted>, ClientError> {
+    ) -> Result<Answer<Submission>, ClientError> {
         let mut body = json!(job);
+        if let Some(url) = &details.callback_url {
+            body["callback_url"] = json!(url);
+        }
         if let Some(name) = &details.name {
             body["name"] = json!(name);
         }

@@ -10,7 +10,7 @@ const CHANGES_MAX: usize = 4096;
 
 /// Changed jobs, newest last. Changes are numbered from 1.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Changes {
+pub(in crate::state_machine) struct Changes {
     newest: u64,
     names: VecDeque<(TenantId, JobId)>,
 }

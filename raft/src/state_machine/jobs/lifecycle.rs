@@ -13,7 +13,7 @@ pub(super) fn cancel(
     tenant: TenantId,
     id: JobId,
 ) -> Outcome {
-    let job = find(machine, tenant, id)?;
+    let job = &*find(machine, tenant, id)?;
     if job.status == Status::Cancelled {
         return Ok(shown(job));
     }
@@ -46,7 +46,7 @@ pub(super) fn pause(
     tenant: TenantId,
     id: JobId,
 ) -> Outcome {
-    let job = find(machine, tenant, id)?;
+    let job = &*find(machine, tenant, id)?;
     if !matches!(job.status, Status::Queued | Status::Running) {
         return Err(Refusal::JobEnded(job.status));
     }
@@ -64,7 +64,7 @@ pub(super) fn resume(
     id: JobId,
     effects: &mut Vec<Effect>,
 ) -> Outcome {
-    let job = find(machine, tenant, id)?;
+    let job = &*find(machine, tenant, id)?;
     if job.status != Status::Paused {
         return Err(Refusal::JobEnded(job.status));
     }
@@ -84,7 +84,7 @@ pub(super) fn expire(
     tenant: TenantId,
     id: JobId,
 ) -> Outcome {
-    let job = find(machine, tenant, id)?;
+    let job = &*find(machine, tenant, id)?;
     if job.status.is_terminal() {
         return Err(Refusal::JobEnded(job.status));
     }

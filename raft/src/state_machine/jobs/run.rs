@@ -3,7 +3,7 @@
 use protocol::command::LimitedItem;
 use protocol::jobs::{
     Assignment, FailedAttempt, FailureCause, FailureCode, Job, NodeInstance, Status, Task,
-    TaskResult, TaskState, backoff_ms,
+    TaskResult, TaskState, Work, backoff_ms,
 };
 use protocol::usage::{Route, Usage};
 use protocol::{CommandTime, JobId, Outcome, Refusal, Reply, TenantId};
@@ -23,7 +23,7 @@ pub(super) fn lease(
     worker: NodeInstance,
 ) -> Outcome {
     let shares_cache = machine.tenants.admitted(tenant, now.time)?.plan.shares_cache();
-    let job = find(machine, tenant, id)?;
+    let job = &*find(machine, tenant, id)?;
     if job.status.is_terminal() || job.status == Status::Paused {
         return Err(Refusal::JobEnded(job.status));
     }
@@ -41,7 +41,7 @@ pub(super) fn lease(
     task.attempt += 1;
     let before = task.state;
     task.state = TaskState::Leased(worker);
-    let model = job.lifecycle.spec.model;
+    let work = Work { kind: job.lifecycle.profile().kind, model: job.lifecycle.spec.model };
     job.status = Status::Running;
     let (attempt, input, documents) = (task.attempt, task.input, task.documents);
     if let Some(details) = &mut job.lifecycle.details {
@@ -56,7 +56,7 @@ pub(super) fn lease(
         input,
         documents,
         shares_cache,
-        model,
+        work,
     }))
 }
 
@@ -74,7 +74,7 @@ pub(super) fn complete(
     (id, number, attempt): Attempt,
     result: TaskResult,
 ) -> Outcome {
-    let job = find(machine, tenant, id)?;
+    let job = &*find(machine, tenant, id)?;
     let task = attempted(job, number, attempt)?;
     check_deadline(job, now)?;
     if result.done + result.failed != task.documents {
@@ -119,7 +119,7 @@ pub(super) fn fail(
     (id, number, attempt): Attempt,
     cause: FailureCause,
 ) -> Outcome {
-    let job = find(machine, tenant, id)?;
+    let job = &*find(machine, tenant, id)?;
     let task = attempted(job, number, attempt)?;
     if !matches!(task.state, TaskState::Leased(_)) {
         return Err(Refusal::StaleAttempt { got: attempt, newest: task.attempt + 1 });

@@ -11,8 +11,8 @@ use protocol::usage::{Route, Usage};
 use protocol::{CommandTime, Effect, JobId, Outcome, Refusal, Reply, TenantId};
 
 use super::{Tables, find};
-use crate::state_machine::StateMachine;
 use crate::state_machine::limits::{self, Charge};
+use crate::state_machine::{StateMachine, timers};
 
 pub(super) struct Submission {
     pub(super) id: JobId,
@@ -53,7 +53,7 @@ pub(super) fn retry(
     effects: &mut Vec<Effect>,
 ) -> Outcome {
     let row = machine.tenants.admitted(tenant, now.time)?;
-    let job = find(machine, tenant, of)?;
+    let job = &*find(machine, tenant, of)?;
     if !matches!(job.status, Status::Failed | Status::Completed) {
         return Err(Refusal::JobEnded(job.status));
     }
@@ -69,7 +69,7 @@ pub(super) fn retry(
     let RetrySpec { id, tasks } = retry_spec;
     let details = job.lifecycle.details.as_ref();
     let details =
-        details.map(|details| Box::new(JobDetails::new(details.name.clone(), tasks.len())));
+        details.map(|details| Box::new(JobDetails::new(details.profile.clone(), tasks.len())));
     let lifecycle = JobLifecycle { retry_of: Some(of), details, ..lifecycle(spec, now) };
     let submission = Submission { id, lifecycle, tasks, billing };
     let reply = admit(machine, now, tenant, submission, 0, effects)?;
@@ -95,8 +95,13 @@ fn admit(
     }
     let total = documents(&tasks);
     let metered = billing.key.is_some();
-    let price_micros = if metered { row.plan.unit_price_micros() } else { 0 };
-    let cached_price_micros = if metered { row.plan.cached_price_micros() } else { 0 };
+    if lifecycle.profile().callback_url.is_some() {
+        machine.outbox.check_room(tenant)?;
+    }
+    let percent = if metered { u64::from(lifecycle.profile().price_percent) } else { 0 };
+    let [price_micros, cached_price_micros] =
+        [row.plan.unit_price_micros(), row.plan.cached_price_micros()]
+            .map(|price| (price * percent).div_ceil(100));
     if metered {
         let micros = total * price_micros;
         let BillingContext { key, slot } = billing;
@@ -127,6 +132,9 @@ fn admit(
         events: Vec::new(),
     };
     job.record_event();
+    if let Some(deadline) = timers::deadline(tenant, &job) {
+        machine.timers.by_due.insert(deadline, ());
+    }
     machine.jobs.insert(tenant, job.clone());
     effects.push(Effect::Dispatch);
     Ok(Reply::Job(Box::new(job)))

@@ -86,7 +86,7 @@ fn shown(status: Status, counts: Counts) -> String {
 }
 
 fn specs(tasks: &[u32]) -> Vec<TaskSpec> {
-    let input = Blob { digest: Digest([9; 32]), bytes: 100 };
+    let input = Blob::plain(Digest([9; 32]), 100);
     tasks.iter().map(|&documents| TaskSpec { input, documents }).collect()
 }
 
@@ -105,7 +105,7 @@ fn lease(id: u128, task: u32) -> Command {
 }
 
 fn complete(id: u128, task: u32, attempt: u32, done: u32, failed: u32) -> Command {
-    let output = Blob { digest: Digest([8; 32]), bytes: 1 };
+    let output = Blob::plain(Digest([8; 32]), 1);
     let result = TaskResult { output, done, failed, cached: 0, tokens: 1 };
     Command::Complete { job: JobId(id), task, attempt, result }
 }
@@ -141,7 +141,7 @@ fn a_cached_document_costs_its_own_price_and_all_that_was_reserved_is_given_free
     let mut script = Script::new();
     script.check(&[(submit(1, &[30]), "1 queued"), (lease(1, 0), "task 0 attempt 1")]);
     assert_eq!(script.bill(), (0, 30, 30, 1, 30));
-    let output = Blob { digest: Digest([8; 32]), bytes: 1 };
+    let output = Blob::plain(Digest([8; 32]), 1);
     // The result reports more cached documents than results.
     let result = TaskResult { output, done: 20, failed: 10, cached: 25, tokens: 1 };
     let complete = Command::Complete { job: JobId(1), task: 0, attempt: 1, result };
@@ -301,7 +301,16 @@ fn a_job_with_details_keeps_its_name_and_what_became_of_each_attempt() {
     let (id, spec, tasks) = (JobId(7), JobSpec::default(), specs(&[2, 3]));
     let named = Some(name.clone());
     script.check(&[
-        (Command::EnqueueWithDetails { id, name: named, spec, tasks, billing: PAYER }, "7 queued"),
+        (
+            Command::EnqueueWithDetails {
+                id,
+                profile: protocol::jobs::JobProfile { name: named, ..Default::default() },
+                spec,
+                tasks,
+                billing: PAYER,
+            },
+            "7 queued",
+        ),
         (lease(7, 0), "task 0 attempt 1"),
         (lease(7, 0), "task 0 attempt 2"),
         (complete(7, 0, 2, 2, 0), "running 2/0/5"),
@@ -314,7 +323,7 @@ fn a_job_with_details_keeps_its_name_and_what_became_of_each_attempt() {
     let causes = [0, 1].map(|task| job.cause_of(task).unwrap().to_string());
     assert_eq!(causes, ["worker_lost: n2 gave no result", "task_failed: no blob"]);
     assert_eq!([0, 1].map(|task| job.node_of(task)), [Some(NodeId(2)); 2]);
-    for job in [job, &job.without_tasks()] {
+    for job in [&*job, &job.without_tasks()] {
         assert_eq!((job.name(), job.task_count()), (Some(&name), Some(2)));
     }
     script.check(&[(retry(7, 8, &[1]), "8 queued")]);
@@ -420,20 +429,21 @@ proptest! {
                 prop_assert_eq!(script.bill().1, money);
             }
             let changed = script.machine.jobs.changed_since(seen).unwrap();
-            let changed: BTreeSet<JobId> = changed.map(|(_, job)| job).collect();
+            let changed: std::collections::BTreeSet<JobId> = changed.map(|(_, job)| job).collect();
             let book = &script.machine.jobs;
-            for job in book.of_tenant_after(ACME, None) {
-                prop_assert!(known.get(&job.id) == Some(job) || changed.contains(&job.id));
+            for job in book.of_tenant(ACME, None, Direction::Ascending) {
+                prop_assert!(known.get(&job.id) == Some(&*job) || changed.contains(&job.id));
                 if let Some(before) = known.get(&job.id) {
                     prop_assert!(before.counts.done <= job.counts.done);
                     prop_assert!(before.counts.failed <= job.counts.failed);
                     prop_assert!(!before.status.is_terminal() || before.status == job.status);
                 }
-                known.insert(job.id, job.clone());
+                known.insert(job.id, job.into_owned());
             }
             let mut restored = book.clone();
             restored.restore();
-            prop_assert_eq!(&restored.open, &book.open);
+            let open = known.values().filter(|job| !job.status.is_terminal());
+            prop_assert!(open.map(|job| (ACME, job.id)).eq(book.open.keys().copied()));
             prop_assert_eq!(restored.waiting(ACME), book.waiting(ACME));
             prop_assert_eq!(script.bill().1, book.waiting(ACME), "reserved for what waits");
         }

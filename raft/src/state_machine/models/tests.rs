@@ -10,7 +10,7 @@ fn name(text: &str) -> Name {
 
 fn add(content: u8) -> Command {
     let sha256 = Digest([content; 32]);
-    let artefact = Artefact { sha256, bytes: 3, parts: vec![Blob { digest: sha256, bytes: 3 }] };
+    let artefact = Artefact { sha256, bytes: 3, parts: vec![Blob::plain(sha256, 3)] };
     let version = Version {
         artefact,
         task: Task::Encoder,

@@ -10,7 +10,7 @@ fn counting() -> Script {
     let mut script = Script::new();
     script.ask(create(BuiltInPlan::Enterprise));
     script.ask(key(1));
-    assert_eq!(script.ask(Command::CountDays), "Done");
+    assert_eq!(script.ask(Command::Upgrade), "Done");
     script
 }
 
@@ -84,9 +84,9 @@ fn usage_before_the_counting_of_days_has_no_rows() {
     script.ask(refused("/v1/scan", 429, 1));
     assert!(days(&script, None).is_empty() && script.machine.usage.days.payers.is_empty());
     script.later(1000);
-    script.ask(Command::CountDays);
+    script.ask(Command::Upgrade);
     script.later(1000);
-    script.ask(Command::CountDays);
+    script.ask(Command::Upgrade);
     script.ask(lease(7, 0, 1));
     script.ask(complete(7, 0, 1, 2, 0));
     let query = DaysQuery { tenant: ACME, month: None, by: Some(By::Key) };
@@ -120,7 +120,7 @@ fn rows_of_days_are_limited_in_number_and_in_age() {
         }
         counted.add(ACME, now, (Some(KeyId(key)), Route::Job), &one);
     }
-    assert_eq!(counted.rows.len(), 2 * (DAY_KEYS_MAX + 1));
+    assert_eq!(counted.rows.range(.., Direction::Ascending).count(), 2 * (DAY_KEYS_MAX + 1));
     let rows = days(&script, Some(By::Key));
     assert_eq!(rows.len(), DAY_KEYS_MAX + 1);
     assert_eq!((rows[0].key, rows[0].usage.calls), (None, 3 * DAY_KEYS_MAX as u64));
@@ -128,12 +128,15 @@ fn rows_of_days_are_limited_in_number_and_in_age() {
 
     script.later(DAYS_KEPT * DAY);
     script.ask(scan(1));
-    assert_eq!(script.machine.usage.days.rows.len(), 2 * (DAY_KEYS_MAX + 1) + 1);
+    assert_eq!(
+        script.machine.usage.days.rows.range(.., Direction::Ascending).count(),
+        2 * (DAY_KEYS_MAX + 1) + 1
+    );
     script.later(DAY);
     for _ in 0..DAY_KEYS_MAX {
         script.ask(scan(1));
     }
-    assert_eq!(script.machine.usage.days.rows.len(), 2);
+    assert_eq!(script.machine.usage.days.rows.range(.., Direction::Ascending).count(), 2);
 }
 
 #[test]
@@ -144,5 +147,7 @@ fn a_deleted_tenant_leaves_no_days() {
     script.ask(scan(1));
     script.ask(tenant(tenants::Command::Delete));
     let counted = &script.machine.usage.days;
-    assert!(counted.rows.is_empty() && counted.payers.is_empty() && counted.are_counted());
+    assert!(
+        counted.rows.first_key().is_none() && counted.payers.is_empty() && counted.are_counted()
+    );
 }

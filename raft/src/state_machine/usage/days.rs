@@ -1,6 +1,7 @@
 //! Usage by day, API key and kind of request. Invariant: after the shard has begun to count days, the days of a month
 //! add up to the month.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use protocol::audit::RequestInfo;
@@ -9,20 +10,21 @@ use protocol::usage::{
 };
 use protocol::{CommandTime, JobId, KeyId, TenantId, Time};
 
-use super::super::rows::Hasher;
-use super::super::table::Table;
+use super::super::Direction;
+use super::super::paged::Paged;
+use super::super::resident::Table;
 
 /// Old rows that one log entry removes at most. It adds fewer, so they do not pile up.
 const EXPIRED_MAX: usize = 4;
 
 /// Day, tenant, API key and kind of request. The day is first, so that a checkpoint writes the rows of the current day
 /// next to each other. A row without a key has the usage that belongs to no single key.
-type Row = (u32, TenantId, Option<KeyId>, Route);
+pub(in crate::state_machine) type Row = (u32, TenantId, Option<KeyId>, Route);
 
 /// Usage by day. The tables are empty until every node of the cluster knows them.
 #[derive(Debug, Clone, Default)]
 pub struct Days {
-    pub(in crate::state_machine) rows: Table<Row, DayUsage>,
+    pub(in crate::state_machine) rows: Paged<Row, DayUsage>,
     /// API keys of the jobs without a final status. The results of a job are usage of its key.
     pub(in crate::state_machine) payers: Table<(TenantId, JobId), KeyId>,
     /// The time at which the shard began to count days: one row or none.
@@ -44,13 +46,13 @@ impl Days {
         let oldest = oldest_day(now.time);
         let mut found: BTreeMap<_, DayUsage> = BTreeMap::new();
         for day in month.days().start.max(oldest)..month.days().end {
-            for (&(_, _, key, route), usage) in self.of_day(day as u32, tenant) {
+            for ((_, _, key, route), usage) in self.of_day(day as u32, tenant) {
                 let part = match by {
                     None => (None, None),
                     Some(By::Key) => (key, None),
                     Some(By::Route) => (None, Some(route)),
                 };
-                found.entry((day, part)).or_default().add(usage);
+                found.entry((day, part)).or_default().add(&usage);
             }
         }
         let row = |((day, (key, route)), usage)| DayRow { day, key, route, usage };
@@ -86,7 +88,9 @@ impl Days {
             return row.add(usage);
         }
         let key = key.filter(|&key| self.has_room(day, tenant, key));
-        self.rows.row((day, tenant, key, route)).add(usage);
+        let mut row = self.rows.get(&(day, tenant, key, route)).unwrap_or_default().into_owned();
+        row.add(usage);
+        self.rows.insert((day, tenant, key, route), row);
     }
 
     /// Counts a call of the audit if a limit has refused it.
@@ -127,29 +131,10 @@ impl Days {
         self.payers.get(&(tenant, job)).copied()
     }
 
-    pub(super) fn remove_tenant(&mut self, tenant: TenantId) {
-        let ends = [self.rows.first_key_value(), self.rows.last_key_value()];
-        if let [Some((&(first, ..), _)), Some((&(last, ..), _))] = ends {
-            for day in first..=last {
-                self.rows.remove_range(first_row(day, tenant)..=last_row(day, tenant));
-            }
-        }
-        self.payers.remove_range((tenant, JobId(0))..=(tenant, JobId(u128::MAX)));
-    }
-
-    /// Adds nothing before the shard counts days, so that replicas of earlier builds have the same digest.
-    pub(super) fn digest(&self, hasher: &mut Hasher) {
-        if self.are_counted() {
-            hasher.table(&self.rows);
-            hasher.table(&self.payers);
-            hasher.table(&self.began);
-        }
-    }
-
     fn expire(&mut self, now: Time) {
         let oldest = oldest_day(now) as u32;
         for _ in 0..EXPIRED_MAX {
-            let first = self.rows.first_key_value().map(|(&row, _)| row);
+            let first = self.rows.first_key().copied();
             let Some(row) = first.filter(|&(day, ..)| day < oldest) else { return };
             self.rows.remove(&row);
         }
@@ -158,13 +143,13 @@ impl Days {
     /// Whether the key has figures of its own on this day, or may get them.
     fn has_room(&self, day: u32, tenant: TenantId, key: KeyId) -> bool {
         let mut keys: Vec<KeyId> =
-            self.of_day(day, tenant).filter_map(|(&(_, _, key, _), _)| key).collect();
+            self.of_day(day, tenant).filter_map(|((_, _, key, _), _)| key).collect();
         keys.dedup();
         keys.len() < DAY_KEYS_MAX || keys.contains(&key)
     }
 
-    fn of_day(&self, day: u32, tenant: TenantId) -> impl Iterator<Item = (&Row, &DayUsage)> {
-        self.rows.range(first_row(day, tenant)..=last_row(day, tenant))
+    fn of_day(&self, day: u32, tenant: TenantId) -> impl Iterator<Item = (Row, Cow<'_, DayUsage>)> {
+        self.rows.range(first_row(day, tenant)..=last_row(day, tenant), Direction::Ascending)
     }
 }
 

@@ -1,0 +1,299 @@
+//! The one HTTP client for URLs that tenants name.
+//!
+//! Invariant: every connection goes to an address that was checked after name resolution. The check is in the
+//! connector, so neither a redirect nor a name that changes its address gets past it. Errors contain no URL, address or
+//! text of the server.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
+use hyper_rustls::HttpsConnectorBuilder;
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use quick_cache::sync::Cache;
+use rustls::{ClientConfig, RootCertStore};
+use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+use url::{Host, Url};
+
+mod addresses;
+#[cfg(test)]
+mod tests;
+
+pub use addresses::AllowList;
+
+pub const URL_BYTES_MAX: usize = 2048;
+const REDIRECTS_MAX: usize = 5;
+/// Time limit for connecting to one address of a host, and for the check of a URL.
+const STEP_TIMEOUT: Duration = Duration::from_secs(3);
+/// Hosts whose rate is remembered.
+const HOSTS_MAX: usize = 10_000;
+/// Name resolutions at the same time. Each holds a thread, also after its caller has stopped waiting.
+static RESOLUTIONS: Semaphore = Semaphore::const_new(64);
+
+/// Why a URL cannot be called.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum OutboundError {
+    #[error("must be an http or https URL without a user, of at most {URL_BYTES_MAX} bytes")]
+    Url,
+    #[error("the address is not public, and fetch.allow does not name it")]
+    Forbidden,
+    #[error("the host name cannot be resolved")]
+    Unresolved,
+    #[error("no connection: {0}")]
+    Connect(io::ErrorKind),
+    #[error("the TLS handshake failed")]
+    Tls,
+    #[error("the answer is not complete HTTP")]
+    Broken,
+    #[error("no complete answer within {0:?}")]
+    Timeout(Duration),
+    #[error("the answer has more than {0} bytes")]
+    TooLarge(usize),
+    #[error("more than {REDIRECTS_MAX} redirects")]
+    Redirects,
+    #[error("too many requests wait for this host")]
+    Rate,
+}
+
+/// The limits of a client.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    pub allow: AllowList,
+    /// For a request with all its redirects and its body.
+    pub timeout: Duration,
+    pub bytes_max: usize,
+    /// Requests per second from this node to one host.
+    pub host_rate: u32,
+}
+
+/// A `GET`, or with a body a `POST`.
+#[derive(Debug)]
+pub struct Request<'a> {
+    pub url: &'a str,
+    pub headers: Vec<(&'static str, String)>,
+    pub body: Option<Bytes>,
+    /// Whether the caller needs the body of the response.
+    pub reads_body: bool,
+}
+
+/// The last response, after redirects.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Response {
+    pub status: u16,
+    pub body: Bytes,
+}
+
+/// Name resolution and connections. Tests supply their own.
+trait Network: std::fmt::Debug + Send + Sync {
+    fn resolve(&self, host: String) -> BoxFuture<'_, io::Result<Vec<IpAddr>>>;
+
+    fn connect(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<TcpStream>>;
+}
+
+#[derive(Debug)]
+struct SystemNetwork;
+
+impl Network for SystemNetwork {
+    fn resolve(&self, host: String) -> BoxFuture<'_, io::Result<Vec<IpAddr>>> {
+        Box::pin(async move {
+            let permit = RESOLUTIONS.acquire().await.map_err(io::Error::other)?;
+            let resolve = move || {
+                let _permit = permit;
+                Ok((host, 0).to_socket_addrs()?.map(|address| address.ip()).collect())
+            };
+            tokio::task::spawn_blocking(resolve).await?
+        })
+    }
+
+    fn connect(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<TcpStream>> {
+        Box::pin(TcpStream::connect(address))
+    }
+}
+
+/// The client. Clones share the rates.
+#[derive(Clone, Debug)]
+pub struct Outbound(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    settings: Settings,
+    network: Arc<dyn Network>,
+    /// Earliest time of the next request, by host.
+    turns: Cache<String, Arc<Mutex<Instant>>>,
+    /// Made at the first request, because reading the root certificates takes a while.
+    tls: OnceLock<Option<ClientConfig>>,
+}
+
+/// Checks the form of a URL and returns it in its normal form, in which `0x7f.1` is `127.0.0.1`.
+pub fn parse_url(text: &str) -> Result<Url, OutboundError> {
+    let mut url = Url::parse(text).map_err(|_| OutboundError::Url)?;
+    url.set_fragment(None);
+    let is_valid = matches!(url.scheme(), "http" | "https")
+        && url.username().is_empty()
+        && url.password().is_none()
+        && url.as_str().len() <= URL_BYTES_MAX;
+    is_valid.then_some(url).ok_or(OutboundError::Url)
+}
+
+impl Outbound {
+    #[must_use]
+    pub fn new(settings: Settings) -> Self {
+        Self::on(Arc::new(SystemNetwork), settings)
+    }
+
+    fn on(network: Arc<dyn Network>, settings: Settings) -> Self {
+        Self(Arc::new(Inner {
+            settings,
+            network,
+            turns: Cache::new(HOSTS_MAX),
+            tls: OnceLock::new(),
+        }))
+    }
+
+    /// Refuses a URL that may not be called, without connecting. A name that cannot be resolved now passes.
+    pub async fn check(&self, url: &str) -> Result<(), OutboundError> {
+        match timeout(STEP_TIMEOUT, self.addresses(&parse_url(url)?)).await {
+            Ok(Err(OutboundError::Unresolved)) | Err(_) => Ok(()),
+            Ok(addresses) => addresses.map(drop),
+        }
+    }
+
+    /// Sends a request. A `POST` follows only the redirects that keep its body, and never from TLS to plain HTTP.
+    pub async fn send(&self, request: &Request<'_>) -> Result<Response, OutboundError> {
+        let limit = self.0.settings.timeout;
+        timeout(limit, self.follow(request)).await.map_err(|_| OutboundError::Timeout(limit))?
+    }
+
+    async fn follow(&self, request: &Request<'_>) -> Result<Response, OutboundError> {
+        let mut url = parse_url(request.url)?;
+        for _ in 0..=REDIRECTS_MAX {
+            self.wait_for_turn(&url).await?;
+            let (head, body) = self.exchange(&url, request).await?.into_parts();
+            let status = head.status.as_u16();
+            let is_followed = |next: &Url| match request.body {
+                None => matches!(status, 301..=303 | 307 | 308),
+                Some(_) => {
+                    matches!(status, 307 | 308)
+                        && (url.scheme(), next.scheme()) != ("https", "http")
+                }
+            };
+            let location =
+                head.headers.get("location").and_then(|next| url.join(next.to_str().ok()?).ok());
+            if let Some(next) = location.filter(is_followed) {
+                url = parse_url(next.as_str())?;
+                continue;
+            }
+            if !request.reads_body {
+                return Ok(Response { status, body: Bytes::new() });
+            }
+            let bytes_max = self.0.settings.bytes_max;
+            return match Limited::new(body, bytes_max).collect().await {
+                Ok(body) => Ok(Response { status, body: body.to_bytes() }),
+                Err(error) if error.is::<LengthLimitError>() => {
+                    Err(OutboundError::TooLarge(bytes_max))
+                }
+                Err(_) => Err(OutboundError::Broken),
+            };
+        }
+        Err(OutboundError::Redirects)
+    }
+
+    /// One request on a connection of its own. Idle connections to hosts that tenants choose would have no limit.
+    async fn exchange(
+        &self,
+        url: &Url,
+        request: &Request<'_>,
+    ) -> Result<http::Response<ResponseBody>, OutboundError> {
+        let method = if request.body.is_some() { "POST" } else { "GET" };
+        let mut head = http::Request::builder().method(method).uri(url.as_str());
+        for (name, value) in &request.headers {
+            head = head.header(*name, value);
+        }
+        let head = head.header("user-agent", concat!("skep/", env!("CARGO_PKG_VERSION")));
+        let request = head.body(Full::new(request.body.clone().unwrap_or_default()));
+        let request = request.map_err(|_| OutboundError::Url)?;
+        let (outbound, url) = (self.clone(), url.clone());
+        let connector =
+            tower::service_fn(move |_: http::Uri| outbound.clone().connect(url.clone()));
+        let tls = self.0.tls.get_or_init(tls_config).clone().ok_or(OutboundError::Tls)?;
+        let tls = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1();
+        let client = Client::builder(TokioExecutor::new())
+            .pool_max_idle_per_host(0)
+            .build(tls.wrap_connector(connector));
+        match client.request(request).await {
+            Ok(response) => Ok(response.map(|body| body.map_err(io::Error::other).boxed())),
+            Err(error) if error.is_connect() => {
+                let ours = std::error::Error::source(&error).and_then(|cause| cause.downcast_ref());
+                Err(ours.cloned().unwrap_or(OutboundError::Tls))
+            }
+            Err(_) => Err(OutboundError::Broken),
+        }
+    }
+
+    async fn connect(self, url: Url) -> Result<TokioIo<TcpStream>, OutboundError> {
+        let mut failure = OutboundError::Unresolved;
+        for address in self.addresses(&url).await? {
+            let stream = timeout(STEP_TIMEOUT, self.0.network.connect(address)).await;
+            match stream.unwrap_or_else(|late| Err(late.into())) {
+                Ok(stream) => return Ok(TokioIo::new(stream)),
+                Err(error) => failure = OutboundError::Connect(error.kind()),
+            }
+        }
+        Err(failure)
+    }
+
+    /// The addresses of a URL that may be called.
+    async fn addresses(&self, url: &Url) -> Result<Vec<SocketAddr>, OutboundError> {
+        let port = url.port_or_known_default().ok_or(OutboundError::Url)?;
+        let all = match url.host().ok_or(OutboundError::Url)? {
+            Host::Ipv4(address) => vec![address.into()],
+            Host::Ipv6(address) => vec![address.into()],
+            Host::Domain(name) => self
+                .0
+                .network
+                .resolve(name.to_owned())
+                .await
+                .map_err(|_| OutboundError::Unresolved)?,
+        };
+        let all =
+            all.into_iter().map(|address: IpAddr| SocketAddr::new(address.to_canonical(), port));
+        let allowed: Vec<_> =
+            all.filter(|&address| self.0.settings.allow.permits(address)).collect();
+        if allowed.is_empty() { Err(OutboundError::Forbidden) } else { Ok(allowed) }
+    }
+
+    async fn wait_for_turn(&self, url: &Url) -> Result<(), OutboundError> {
+        let Inner { settings, turns, .. } = &*self.0;
+        let (host, now) = (url.host_str().unwrap_or_default(), Instant::now());
+        let next = turns.get_or_insert_with(host, || Ok(Arc::new(Mutex::new(now))))?;
+        let turn = {
+            let mut next = next.lock().unwrap_or_else(|_| std::process::abort());
+            let turn = now.max(*next);
+            if turn - now > settings.timeout / 2 {
+                return Err(OutboundError::Rate);
+            }
+            *next = turn + Duration::from_secs(1) / settings.host_rate.max(1);
+            turn
+        };
+        tokio::time::sleep_until(turn).await;
+        Ok(())
+    }
+}
+
+type ResponseBody = http_body_util::combinators::BoxBody<Bytes, io::Error>;
+
+fn tls_config() -> Option<ClientConfig> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let config =
+        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    Some(config.ok()?.with_root_certificates(roots).with_no_client_auth())
+}

@@ -1,0 +1,164 @@
+//! Delivers the messages of a shard that this node owns, signed by the Standard Webhooks scheme. The next message of a
+//! destination is sent only after the outcome of the last one is committed, so a new owner repeats at most one.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use protocol::id::MessageId;
+use protocol::outbox::{Command, Delivery, Event};
+use protocol::{Digest, TenantId, api};
+use ring::hmac;
+use serde_json::{Value, json};
+use tracing::{debug, warn};
+
+use crate::clock;
+use crate::metrics::metrics;
+use crate::outbound::{Outbound, Request};
+use crate::owned_shard::OwnedShard;
+use crate::pepper::Pepper;
+
+/// Longest time until a due message is noticed, and the pause after a failed proposal.
+const INTERVAL: Duration = Duration::from_millis(400);
+/// Attempts that run at the same time in a shard, and of one tenant: slow receivers must leave room for others.
+const RUNNING_MAX: usize = 32;
+const TENANT_RUNNING_MAX: usize = 4;
+/// Tenants that one round looks at. The next round continues after them.
+const TENANTS_MAX: usize = 256;
+/// The pause after a failed attempt begins with a second and doubles up to an hour.
+const PAUSE_MS_MAX: u64 = 3_600_000;
+
+/// What the delivery of messages needs.
+#[derive(Clone, Debug)]
+pub struct Outbox {
+    pub outbound: Outbound,
+    /// A message whose attempt fails this long after it was queued becomes a dead letter.
+    pub dead_after: Duration,
+}
+
+/// The secret with which a receiver verifies messages. It is derived, so it is stored nowhere.
+#[must_use]
+pub fn secret(pepper: &Pepper, tenant: TenantId, url: &str) -> String {
+    format!("whsec_{}", BASE64.encode(signing_key(pepper, tenant, url).0))
+}
+
+impl Outbox {
+    /// Runs until it is aborted.
+    pub(crate) async fn run(self, owned: Arc<OwnedShard>) {
+        let (mut attempts, mut running) = (FuturesUnordered::new(), Running::default());
+        let mut ticks = raft::ticks::ticks(INTERVAL);
+        loop {
+            for (tenant, delivery) in running.take_due(&owned) {
+                attempts.push(self.attempt(&owned, tenant, delivery));
+            }
+            tokio::select! {
+                _ = ticks.tick() => {}
+                Some(ended) = attempts.next() => drop(running.messages.remove(&ended)),
+            }
+        }
+    }
+
+    /// Sends a message once and proposes the outcome.
+    async fn attempt(
+        &self,
+        owned: &OwnedShard,
+        tenant: TenantId,
+        delivery: Delivery,
+    ) -> (TenantId, MessageId) {
+        let id = delivery.message.id;
+        let age = Duration::from_millis(owned.clock.now().ms_since(delivery.queued_at));
+        let (outcome, command) = match self.send(owned, tenant, &delivery).await {
+            Ok(()) => ("delivered", Command::Delivered(id)),
+            Err(error) if age >= self.dead_after => {
+                warn!(%tenant, %id, error, "message is a dead letter");
+                ("dead", Command::Failed { id, error, pause_ms: None })
+            }
+            Err(error) => {
+                let pause = (1000 << delivery.attempts.min(20)).min(PAUSE_MS_MAX);
+                let pause_ms = Some(pause + rand::random_range(0..=pause / 10));
+                ("failed", Command::Failed { id, error, pause_ms })
+            }
+        };
+        metrics().outbox_attempts.with_label_values(&[outcome]).inc();
+        // Only the proposal is repeated: a shard without a quorum must not flood the receiver.
+        while let Err(error) =
+            owned.propose(protocol::Command::Outbox(tenant, command.clone())).await
+        {
+            debug!(%id, %error, "outcome of a message not committed yet");
+            tokio::time::sleep(INTERVAL).await;
+        }
+        (tenant, id)
+    }
+
+    async fn send(
+        &self,
+        owned: &OwnedShard,
+        tenant: TenantId,
+        delivery: &Delivery,
+    ) -> Result<(), String> {
+        let Delivery { message, created_at, .. } = delivery;
+        let data = match &message.event {
+            Event::JobEnded(job) => json!(api::jobs::Job::of(job, owned.group.id())),
+            Event::Other { data, .. } => serde_json::from_str(data).unwrap_or(Value::Null),
+        };
+        let body = json!({"type": message.event.kind(), "timestamp": created_at.to_string(), "data": data}).to_string();
+        let map = owned.map().ok_or("the cluster map is not known yet")?;
+        let key = signing_key(&Pepper::new(&map.secrets.pepper), tenant, &message.url);
+        let (id, now) = (message.id.to_string(), (clock::wall().0 / 1000).to_string());
+        let signature = hmac::sign(
+            &hmac::Key::new(hmac::HMAC_SHA256, &key.0),
+            format!("{id}.{now}.{body}").as_bytes(),
+        );
+        let headers = vec![
+            ("content-type", "application/json".to_owned()),
+            ("webhook-id", id),
+            ("webhook-timestamp", now),
+            ("webhook-signature", format!("v1,{}", BASE64.encode(signature))),
+        ];
+        let request =
+            Request { url: &message.url, headers, body: Some(body.into()), reads_body: false };
+        match self.outbound.send(&request).await.map_err(|error| error.to_string())?.status {
+            200..300 => Ok(()),
+            status => Err(format!("the receiver answered {status}")),
+        }
+    }
+}
+
+/// The attempts that run, and the tenant whose turn is next.
+#[derive(Default)]
+struct Running {
+    messages: BTreeSet<(TenantId, MessageId)>,
+    next: u128,
+}
+
+impl Running {
+    fn take_due(&mut self, owned: &OwnedShard) -> Vec<(TenantId, Delivery)> {
+        let (view, now, mut taken) = (owned.group.view(), owned.clock.now(), Vec::new());
+        let first = TenantId(self.next);
+        let earlier = view.outbox.tenants(TenantId(0)).take_while(|&(tenant, _)| tenant < first);
+        let tenants =
+            view.outbox.tenants(first).chain(earlier).filter(|(_, counts)| counts.pending > 0);
+        for (tenant, _) in tenants.take(TENANTS_MAX) {
+            if self.messages.len() == RUNNING_MAX {
+                break;
+            }
+            self.next = tenant.0.wrapping_add(1);
+            let of_tenant = self.messages.iter().filter(|(of, _)| *of == tenant).count();
+            let room = (TENANT_RUNNING_MAX - of_tenant).min(RUNNING_MAX - self.messages.len());
+            let due = view
+                .outbox
+                .due(tenant, now)
+                .filter(|due| self.messages.insert((tenant, due.message.id)));
+            taken.extend(due.take(room).map(|due| (tenant, due.into_owned())));
+        }
+        taken
+    }
+}
+
+fn signing_key(pepper: &Pepper, tenant: TenantId, url: &str) -> Digest {
+    pepper.digest("callback", &[&tenant.0.to_be_bytes(), url.as_bytes()])
+}

@@ -1,0 +1,75 @@
+//! What distinguishes the types of jobs: input, price, and the code that turns documents into results. Leases, retries,
+//! fair shares, metering, events, callbacks and the storage of results are the same for all.
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use protocol::jobs::{Assignment, JobType, TaskResult};
+use protocol::models::Task as ModelTask;
+
+use super::{TaskError, Worker};
+use crate::cache::ScoredText;
+use crate::documents::{self, Document, ResultSource};
+
+mod scan;
+
+/// The workload of a type.
+#[must_use]
+pub fn of(kind: JobType) -> &'static dyn Workload {
+    match kind {
+        JobType::Scan => &scan::Scan,
+    }
+}
+
+/// One type of job.
+pub trait Workload: Sync {
+    /// Price of a document, in per cent of the prices of the plan.
+    fn price_percent(&self) -> u16;
+
+    /// Refuses a submission that the type cannot run. `model` is what its model computes.
+    fn check(&self, model: ModelTask, documents: &[Document]) -> Result<(), InvalidInput>;
+
+    /// Computes one result for each document, in order. It may run more than once, on any node. The models of `worker`
+    /// use the result cache.
+    fn run<'a>(
+        &self,
+        worker: &'a Worker,
+        task: Assignment,
+        documents: Vec<Document>,
+    ) -> BoxFuture<'a, Result<Output, TaskError>>;
+}
+
+/// A field of a submission, and what is wrong with it.
+#[derive(Debug)]
+pub struct InvalidInput {
+    pub pointer: String,
+    pub detail: &'static str,
+}
+
+/// The results of a task as lines of JSON, and what they count for.
+#[derive(Debug)]
+pub struct Output {
+    pub(super) lines: Bytes,
+    pub(super) counts: TaskResult,
+}
+
+impl Output {
+    /// The results of models: for each document its id, its result and the model that computed it.
+    fn of_models<'s>(
+        task: Assignment,
+        results: impl Iterator<Item = (String, ScoredText, &'s ResultSource)>,
+    ) -> Self {
+        let mut counts = TaskResult::none(task.input);
+        let lines = documents::lines_by(results, |(id, scored, source), line| {
+            match &scored.result {
+                Ok(entry) => {
+                    counts.done += 1;
+                    counts.cached += u32::from(scored.cached);
+                    counts.tokens += entry.words;
+                }
+                Err(_) => counts.failed += 1,
+            }
+            source.write(line, id, scored, task.attempt);
+        });
+        Self { lines, counts }
+    }
+}

@@ -1,0 +1,37 @@
+//! Undelivered messages in the HTTP API.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::outbox::Delivery;
+
+/// A message that has not been delivered.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OutboxMessage {
+    /// The `webhook-id` of its attempts.
+    pub id: String,
+    /// Such as `job.completed`.
+    pub event: String,
+    /// Without its query, which may contain a secret.
+    pub url: String,
+    pub attempts: u32,
+    /// Why the last attempt failed.
+    pub error: Option<String>,
+    pub created_at: String,
+    /// `null` for a dead letter, and while the message waits for earlier ones.
+    pub next_attempt_at: Option<String>,
+}
+
+impl From<Delivery> for OutboxMessage {
+    fn from(Delivery { message, created_at, due, attempts, error, .. }: Delivery) -> Self {
+        Self {
+            id: message.id.to_string(),
+            event: message.event.kind(),
+            url: message.url.split('?').next().unwrap_or_default().to_owned(),
+            attempts,
+            error,
+            created_at: created_at.to_string(),
+            next_attempt_at: due.map(|due| due.to_string()),
+        }
+    }
+}

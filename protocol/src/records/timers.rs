@@ -1,0 +1,44 @@
+//! Timers: actions of a tenant that are due at a later time. The owner of the shard proposes each firing, and the
+//! entry that performs the action also removes the timer, so it has one effect whichever owners propose it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::id::MessageId;
+use crate::records::{RecordId, Transaction};
+use crate::{JobId, Time};
+
+/// Identifies a timer of a tenant. Setting a timer replaces the one with the same id.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum TimerId {
+    TrialEnd,
+    Retention,
+    Purge,
+    /// This timer has no row of its own: it exists as long as the job is open.
+    JobDeadline(JobId),
+    Record(RecordId),
+    DeadLetter(MessageId),
+}
+
+/// An action and its time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Timer {
+    /// In shard time.
+    pub due: Time,
+    pub action: Action,
+}
+
+/// What a timer does.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Action {
+    /// Writes the end of the trial to the audit. Keys are refused from the end on, also before this has happened.
+    EndTrial,
+    /// Deletes finished jobs that are older than the tenant's `retention_days`, beginning after this job.
+    DeleteOldJobs {
+        after: Option<JobId>,
+    },
+    /// Deletes more rows of a deleted tenant.
+    Purge,
+    /// A refused transaction is not tried again.
+    Transact(Box<Transaction>),
+    DropDeadLetter(MessageId),
+}

@@ -1,0 +1,35 @@
+//! Deletes finished jobs after the `retention_days` of their tenant. Their blobs go with the next garbage collection.
+
+use protocol::records::timers::{Action, Timer, TimerId};
+use protocol::{JobId, TenantId};
+
+use crate::state_machine::{Direction, StateMachine};
+
+const HOUR_MS: u64 = 60 * 60 * 1000;
+/// Jobs that one log entry reads.
+const JOBS_MAX: usize = 256;
+
+/// Deletes old jobs among those that follow `after`, and sets the timer for the next ones or for the next hour.
+pub(in crate::state_machine) fn delete_old(
+    machine: &mut StateMachine,
+    tenant: TenantId,
+    after: Option<JobId>,
+) {
+    let days = machine.tenants.get(tenant).and_then(|tenant| tenant.limits().retention_days);
+    let Some(days) = days else { return };
+    let now = machine.time;
+    let is_old = |time| now.ms_since(time) >= days.saturating_mul(24 * HOUR_MS);
+    // Ids sort by the time of the submission.
+    let jobs = machine.jobs.of_tenant(tenant, after, Direction::Ascending).take(JOBS_MAX);
+    let jobs: Vec<(JobId, bool)> = jobs
+        .take_while(|job| is_old(job.created_at))
+        .map(|job| (job.id, job.status.is_terminal() && is_old(job.updated_at)))
+        .collect();
+    for &(id, _) in jobs.iter().filter(|(_, is_expired)| *is_expired) {
+        machine.jobs.jobs.remove(&(tenant, id));
+    }
+    let after = jobs.get(JOBS_MAX - 1).map(|&(id, _)| id);
+    let due = if after.is_some() { now } else { now.plus_ms(HOUR_MS) };
+    let timer = Timer { due, action: Action::DeleteOldJobs { after } };
+    machine.timers.set(tenant, TimerId::Retention, Some(timer));
+}

@@ -1,0 +1,220 @@
+//! Records of all tenants of a shard, and transactions. Invariants: a refused transaction changes no record; `entries`
+//! and `collections` describe exactly the rows of `records`.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use protocol::command::LimitedItem;
+use protocol::records::timers::TimerId;
+use protocol::records::{
+    Admission, Check, Content, IndexEntry, PAGE_BYTES_MAX, Page, Query, RECORD_BYTES_MAX, Record,
+    RecordId, RecordKey, RecordVersion, Transaction, Write,
+};
+use protocol::{CommandTime, Effect, Outcome, Refusal, Reply, TenantId, Time};
+use serde::{Deserialize, Serialize};
+
+use super::base::Direction;
+use super::limits::{self, Charge};
+use super::paged::Paged;
+use super::{StateMachine, jobs};
+
+/// Collection, index entry, and the key of a record that has this entry.
+pub(super) type EntryKey = (RecordKey, IndexEntry, RecordKey);
+
+/// The records and their indexes.
+#[derive(Debug, Clone, Default)]
+pub struct Tables {
+    pub(super) records: Paged<(TenantId, RecordId), Record>,
+    pub(super) entries: Paged<(TenantId, EntryKey), ()>,
+    pub(super) collections: Paged<(TenantId, RecordKey), Counters>,
+}
+
+/// Counters of one collection of a tenant.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct Counters {
+    records: u64,
+    /// Version of the last written record.
+    version: u64,
+}
+
+impl Tables {
+    /// A tenant's record.
+    #[must_use]
+    pub fn get(&self, tenant: TenantId, id: &RecordId) -> Option<Cow<'_, Record>> {
+        self.records.get(&(tenant, id.clone()))
+    }
+
+    /// Answers a query with at most `limit` records.
+    #[must_use]
+    pub fn page(&self, tenant: TenantId, query: &Query, limit: usize) -> Page {
+        let (mut page, mut bytes) = (Page::default(), 0);
+        for (id, record) in self.select(tenant, query) {
+            if page.records.len() == limit || bytes >= PAGE_BYTES_MAX {
+                page.has_more = true;
+                break;
+            }
+            bytes += record.content.body.len();
+            page.records.push((id, record.into_owned()));
+        }
+        page
+    }
+
+    fn select(
+        &self,
+        tenant: TenantId,
+        query: &Query,
+    ) -> Box<dyn Iterator<Item = (RecordId, Cow<'_, Record>)> + '_> {
+        let Query { collection, index, after, ascending, .. } = query.clone();
+        let direction = Direction::of(ascending);
+        let [first, last] = [RecordKey::default(), RecordKey::end()]
+            .map(|key| RecordId { collection: collection.as_ref().unwrap_or(&key).clone(), key });
+        let Some(entry) = index.filter(|_| collection.is_some()) else {
+            let keys =
+                direction.bounds((tenant, first), (tenant, last), after.map(|id| (tenant, id)));
+            return Box::new(self.records.range(keys, direction).map(|((_, id), row)| (id, row)));
+        };
+        let key = |id: RecordId| entry_key(tenant, &id, &entry);
+        let entries =
+            self.entries.range(direction.bounds(key(first), key(last), after.map(key)), direction);
+        Box::new(entries.filter_map(move |((_, (collection, _, key)), _)| {
+            let id = RecordId { collection, key };
+            self.get(tenant, &id).map(|record| (id, record))
+        }))
+    }
+
+    fn check(&self, tenant: TenantId, id: &RecordId, check: Check) -> Result<(), Refusal> {
+        let now = self.get(tenant, id).map_or(0, |record| record.version);
+        match check {
+            Check::Exists if now == 0 => Err(Refusal::NotFound),
+            Check::Absent if now != 0 => Err(Refusal::Exists),
+            Check::Version(expected) if now != expected => {
+                Err(Refusal::VersionMismatch { expected, now })
+            }
+            Check::Exists | Check::Absent | Check::Version(_) => Ok(()),
+        }
+    }
+
+    /// Refuses records that are too large or too many. Deletions of the same transaction make no room.
+    fn check_room(&self, tenant: TenantId, writes: &[Write]) -> Result<(), Refusal> {
+        let mut counts = BTreeMap::new();
+        for write in writes {
+            let Write::Put { id, content, records_max, .. } = write else { continue };
+            let (got, limit) = (content.body.len() as u64, RECORD_BYTES_MAX as u64);
+            if got > limit {
+                return Err(Refusal::TooMany { what: LimitedItem::RecordBytes, got, limit });
+            }
+            if self.get(tenant, id).is_some() {
+                continue;
+            }
+            let count =
+                counts.entry(&id.collection).or_insert_with(|| self.counters(tenant, id).records);
+            *count += 1;
+            if *count > *records_max {
+                return Err(Refusal::TooMany {
+                    what: LimitedItem::Records,
+                    got: *count,
+                    limit: *records_max,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn put(
+        &mut self,
+        tenant: TenantId,
+        id: RecordId,
+        content: Content,
+        now: Time,
+    ) -> RecordVersion {
+        let created_at = self.delete(tenant, &id).map_or(now, |before| before.created_at);
+        let Counters { records, version } = self.counters(tenant, &id);
+        let (records, version) = (records + 1, version + 1);
+        self.collections.insert((tenant, id.collection.clone()), Counters { records, version });
+        for entry in &content.indexes {
+            self.entries.insert(entry_key(tenant, &id, entry), ());
+        }
+        self.records.insert((tenant, id), Record { version, created_at, updated_at: now, content });
+        RecordVersion { version, created_at, updated_at: now }
+    }
+
+    fn delete(&mut self, tenant: TenantId, id: &RecordId) -> Option<Record> {
+        let record = self.records.remove(&(tenant, id.clone()))?;
+        for entry in &record.content.indexes {
+            self.entries.remove(&entry_key(tenant, id, entry));
+        }
+        self.collections.get_mut(&(tenant, id.collection.clone()))?.records -= 1;
+        Some(record)
+    }
+
+    fn counters(&self, tenant: TenantId, id: &RecordId) -> Counters {
+        self.collections.get(&(tenant, id.collection.clone())).unwrap_or_default().into_owned()
+    }
+}
+
+fn entry_key(tenant: TenantId, id: &RecordId, entry: &IndexEntry) -> (TenantId, EntryKey) {
+    (tenant, (id.collection.clone(), entry.clone(), id.key.clone()))
+}
+
+pub(super) fn transact(
+    machine: &mut StateMachine,
+    now: CommandTime,
+    tenant: TenantId,
+    transaction: Transaction,
+    effects: &mut Vec<Effect>,
+) -> Outcome {
+    let Transaction { checks, admission, writes } = transaction;
+    machine.tenants.get(tenant).ok_or(Refusal::NoTenant)?;
+    for (id, check) in &checks {
+        machine.records.check(tenant, id, *check)?;
+    }
+    machine.records.check_room(tenant, &writes)?;
+    if writes.iter().any(|write| matches!(write, Write::Send(_))) {
+        machine.outbox.check_room(tenant)?;
+    }
+    // The first step that changes something is the last one that can refuse.
+    let reply = admit(machine, now, tenant, admission, effects)?;
+    machine.upgrade();
+    let mut versions = Vec::new();
+    for write in writes {
+        match write {
+            Write::Put { id, content, timer, .. } => {
+                machine.timers.set(tenant, TimerId::Record(id.clone()), timer);
+                versions.push(machine.records.put(tenant, id, content, now.time));
+            }
+            Write::Send(message) => machine.outbox.send(tenant, message, now.time),
+            Write::Delete(id) => {
+                machine.records.delete(tenant, &id);
+                machine.timers.set(tenant, TimerId::Record(id), None);
+            }
+        }
+    }
+    Ok(reply.unwrap_or(Reply::Transacted(versions)))
+}
+
+fn admit(
+    machine: &mut StateMachine,
+    now: CommandTime,
+    tenant: TenantId,
+    admission: Admission,
+    effects: &mut Vec<Effect>,
+) -> Result<Option<Reply>, Refusal> {
+    match admission {
+        Admission::Job(command) => {
+            return jobs::apply(machine, now, tenant, command, effects).map(Some);
+        }
+        Admission::Request { billing, units } if billing.key.is_some() => {
+            let charge = Charge {
+                key: billing.key,
+                requests: 1,
+                units,
+                slot: billing.slot,
+                ..Charge::default()
+            };
+            limits::charge(machine, tenant, now, &charge, effects)?;
+            machine.usage.spend(tenant, now, units);
+        }
+        Admission::Request { .. } | Admission::Free => {}
+    }
+    Ok(None)
+}

@@ -1,0 +1,257 @@
+//! The declaration of all tables: their numbers on disk, the tenant that a row belongs to, and the blobs that it
+//! refers to. Checkpoints, snapshots, backups, digests, the garbage collection of blobs and the deletion of tenants
+//! use only this. A table, key or value that is missing here does not compile.
+
+use protocol::codec::{self, CodecError};
+use protocol::events::Event;
+use protocol::id::MessageId;
+use protocol::idempotency::StoredOutcome;
+use protocol::jobs::{Blob, Job, NodeInstance, TaskState};
+use protocol::limits::ConcurrencySlot;
+use protocol::nodes::ClusterMap;
+use protocol::outbox::{Delivery, State};
+use protocol::plans::Plan;
+use protocol::records::timers::{Timer, TimerId};
+use protocol::records::{Record, RecordId, RecordKey};
+use protocol::tenants::Tenant;
+use protocol::time::Month;
+use protocol::usage::{DayUsage, Route, Usage};
+use protocol::{Digest, JobId, KeyId, MonotonicTime, Name, TenantId, Time};
+
+use super::table::{AnyTable, Key, Value, encode};
+use super::{
+    RowChange, StateMachine, audit, events, idempotency, jobs, keys, limits, nodes, operators,
+    outbox, records, tenants, timers, usage,
+};
+
+/// Tables from this number on are indexes that each replica derives from the other tables. They are not part of
+/// snapshots, backups and digests.
+pub(crate) const FIRST_DERIVED: u8 = 128;
+/// Raise this when [`derived_rows`] changes: each replica then builds its indexes again.
+pub(crate) const DERIVED_VERSION: u32 = 1;
+
+const JOBS: u8 = 5;
+const OUTCOMES: u8 = 12;
+const TIMERS: u8 = 23;
+const OPEN_JOBS: u8 = FIRST_DERIVED;
+const OUTCOMES_BY_AGE: u8 = FIRST_DERIVED + 1;
+const TIMERS_BY_DUE: u8 = FIRST_DERIVED + 2;
+const TABLES: usize = 31;
+
+/// All tables with their numbers, which never change. The patterns name every field, so that a new one is an error
+/// until it is listed.
+#[rustfmt::skip]
+macro_rules! tables {
+    ($machine:expr) => {{
+        let StateMachine {
+            group: _, time: _, monotonic: _, owner: _, markers: _, base: _,
+            nodes: nodes::Tables { map },
+            tenants: tenants::Tables { tenants, plans },
+            keys: keys::Tables { keys, last, used },
+            jobs: jobs::Tables { jobs, open, waiting: _, changes: _ },
+            usage: usage::Tables { months, days: usage::days::Days { rows: days, payers, began } },
+            limits: limits::Tables { ledgers, held_quota, slots, swept: _ },
+            audit: audit::Tables { heads, records: newest_audit, pages },
+            idempotency: idempotency::Tables { outcomes, by_age },
+            events: events::Tables { events },
+            operators: operators::Tables { keys: operator_keys },
+            records: records::Tables { records, entries, collections },
+            timers: timers::Tables { timers, by_due },
+            outbox: outbox::Tables { messages, queues, by_due: messages_by_due, counts },
+        } = $machine;
+        [
+            (0, map as _), (1, tenants as _), (2, plans as _), (3, keys as _), (4, last as _),
+            (JOBS, jobs as _), (6, months as _), (7, ledgers as _), (8, held_quota as _), (9, slots as _),
+            (10, heads as _), (11, newest_audit as _), (OUTCOMES, outcomes as _), (13, pages as _),
+            (14, events as _), (15, days as _), (16, payers as _), (17, began as _),
+            (18, operator_keys as _), (19, used as _),
+            (20, records as _), (21, entries as _), (22, collections as _), (TIMERS, timers as _),
+            (24, messages as _), (25, queues as _), (26, messages_by_due as _), (27, counts as _),
+            (OPEN_JOBS, open as _), (OUTCOMES_BY_AGE, by_age as _), (TIMERS_BY_DUE, by_due as _),
+        ]
+    }};
+}
+
+impl StateMachine {
+    pub(super) fn tables(&self) -> [(u8, &dyn AnyTable); TABLES] {
+        tables!(self)
+    }
+
+    pub(super) fn tables_mut(&mut self) -> [(u8, &mut dyn AnyTable); TABLES] {
+        tables!(self)
+    }
+}
+
+/// The index rows of a stored row. Commands keep the indexes up to date; this builds them for a state that came from
+/// a peer, a backup or an earlier release.
+pub(crate) fn derived_rows(
+    table: u8,
+    key: &[u8],
+    value: &[u8],
+) -> Result<Vec<RowChange>, CodecError> {
+    fn row(table: u8, key: &impl Key) -> RowChange {
+        RowChange { table, change: encode(key, Some(&())) }
+    }
+    let mut rows = Vec::new();
+    match table {
+        JOBS => {
+            let (tenant, id): (TenantId, JobId) = codec::decode_key(key)?;
+            let job: Job = codec::decode_row(key, value)?;
+            if !job.status.is_terminal() {
+                rows.push(row(OPEN_JOBS, &(tenant, id)));
+                rows.extend(timers::deadline(tenant, &job).map(|due| row(TIMERS_BY_DUE, &due)));
+            }
+        }
+        OUTCOMES => {
+            let outcome: StoredOutcome = codec::decode_row(key, value)?;
+            rows.push(row(OUTCOMES_BY_AGE, &(outcome.at, codec::decode_key::<Digest>(key)?)));
+        }
+        TIMERS => {
+            let (tenant, id): (TenantId, TimerId) = codec::decode_key(key)?;
+            let timer: Timer = codec::decode_row(key, value)?;
+            rows.push(row(TIMERS_BY_DUE, &(timer.due, tenant, id)));
+        }
+        _ => codec::check_row(key, value)?,
+    }
+    Ok(rows)
+}
+
+/// Keys of rows that the deletion of a tenant does not search.
+macro_rules! keys_of_the_group {
+    ($($key:ty),+) => {$(
+        impl Key for $key {
+            fn tenant(&self) -> Option<TenantId> {
+                None
+            }
+
+            fn seek(&self, _: TenantId) -> Option<Self> {
+                None
+            }
+        }
+    )+};
+}
+
+// Outcomes of idempotency keys expire after a day, and an entry of `by_due` goes with its timer or job.
+keys_of_the_group!((), u64, Name, Digest, (Time, Digest), timers::Due);
+
+/// Keys of a tenant and a second part, with the least value of that part.
+macro_rules! keys_of_a_tenant {
+    ($($part:ty = $least:expr),+) => {$(
+        impl Key for (TenantId, $part) {
+            fn tenant(&self) -> Option<TenantId> {
+                Some(self.0)
+            }
+
+            fn seek(&self, tenant: TenantId) -> Option<Self> {
+                Some((tenant, $least))
+            }
+        }
+    )+};
+}
+
+keys_of_a_tenant!(
+    u64 = 0,
+    KeyId = KeyId(0),
+    Option<KeyId> = None,
+    JobId = JobId(0),
+    Month = Month { year: 0, month: 0 },
+    ConcurrencySlot = ConcurrencySlot { worker: NodeInstance::LEAST, number: 0 },
+    RecordKey = RecordKey::default(),
+    RecordId = RecordId::default(),
+    records::EntryKey = Default::default(),
+    (State, MessageId) = (State::Pending, MessageId(0)),
+    (Digest, u64) = (Digest([0; 32]), 0),
+    (Time, MessageId) = (Time(0), MessageId(0)),
+    TimerId = TimerId::TrialEnd
+);
+
+impl Key for TenantId {
+    fn tenant(&self) -> Option<TenantId> {
+        Some(*self)
+    }
+
+    fn seek(&self, tenant: TenantId) -> Option<Self> {
+        Some(tenant)
+    }
+}
+
+impl Key for (NodeInstance, TenantId, KeyId) {
+    fn tenant(&self) -> Option<TenantId> {
+        Some(self.1)
+    }
+
+    fn seek(&self, tenant: TenantId) -> Option<Self> {
+        let incarnation = self.0.incarnation + u64::from(self.1 > tenant);
+        Some((NodeInstance { incarnation, ..self.0 }, tenant, KeyId(0)))
+    }
+}
+
+impl Key for usage::days::Row {
+    fn tenant(&self) -> Option<TenantId> {
+        Some(self.1)
+    }
+
+    fn seek(&self, tenant: TenantId) -> Option<Self> {
+        Some((self.0 + u32::from(self.1 > tenant), tenant, None, Route::Scan))
+    }
+}
+
+macro_rules! values_without_blobs {
+    ($($value:ty),+) => {$(
+        impl Value for $value {
+            const BLOBS: Option<fn(&Self) -> Vec<Blob>> = None;
+        }
+    )+};
+}
+
+values_without_blobs!(
+    (),
+    u32,
+    KeyId,
+    Time,
+    MonotonicTime,
+    Box<Tenant>,
+    Plan,
+    Box<protocol::keys::Key>,
+    Usage,
+    DayUsage,
+    Event,
+    StoredOutcome,
+    limits::LimitCounters,
+    limits::HeldQuota,
+    audit::ChainHead,
+    audit::StoredRecord,
+    Vec<audit::StoredRecord>,
+    operators::Keys,
+    records::Counters,
+    Delivery,
+    MessageId,
+    outbox::Counts,
+    // The record of a timer names the blobs that its action needs.
+    Timer
+);
+
+impl Value for ClusterMap {
+    const BLOBS: Option<fn(&Self) -> Vec<Blob>> = Some(|map| map.models.parts().collect());
+}
+
+impl Value for Record {
+    const BLOBS: Option<fn(&Self) -> Vec<Blob>> = Some(|record| record.content.blobs.clone());
+}
+
+impl Value for Job {
+    const BLOBS: Option<fn(&Self) -> Vec<Blob>> = Some(|job| {
+        let mut blobs = Vec::new();
+        for task in &job.tasks {
+            blobs.push(task.input);
+            if let TaskState::Done(result) = task.state {
+                blobs.push(result.output);
+            }
+        }
+        blobs
+    });
+
+    fn is_pinned(&self) -> bool {
+        !self.status.is_terminal()
+    }
+}

@@ -1,0 +1,84 @@
+//! Timers of all tenants of a shard. Invariant: `by_due` has one entry for each timer and for each deadline of an open
+//! job.
+
+use protocol::jobs::Job;
+use protocol::outbox::State;
+use protocol::records::timers::{Action, Timer, TimerId};
+use protocol::{CommandTime, Effect, Outcome, Refusal, Reply, TenantId, Time};
+
+use super::base::Direction;
+use super::paged::Paged;
+use super::table::Rows as _;
+use super::{StateMachine, audit, jobs, records, tenants};
+
+/// Due time, tenant and id of a timer.
+pub(super) type Due = (Time, TenantId, TimerId);
+
+/// The timers by id and by due time.
+#[derive(Debug, Clone, Default)]
+pub struct Tables {
+    pub(super) timers: Paged<(TenantId, TimerId), Timer>,
+    pub(super) by_due: Paged<Due, ()>,
+}
+
+impl Tables {
+    /// The time of the next timer. Never reads the disk.
+    #[must_use]
+    pub fn next_due(&self) -> Option<Time> {
+        self.by_due.first_key().map(|&(due, ..)| due)
+    }
+
+    /// The timers that are due at `now`, oldest first.
+    pub fn due(&self, now: Time) -> impl Iterator<Item = (TenantId, TimerId)> {
+        let end = (now.plus_ms(1), TenantId(0), TimerId::TrialEnd);
+        self.by_due.range(..end, Direction::Ascending).map(|((_, tenant, id), _)| (tenant, id))
+    }
+
+    /// Sets or cancels a timer.
+    pub(super) fn set(&mut self, tenant: TenantId, id: TimerId, timer: Option<Timer>) {
+        if let Some(before) = self.timers.remove(&(tenant, id.clone())) {
+            self.by_due.remove(&(before.due, tenant, id.clone()));
+        }
+        if let Some(timer) = timer {
+            self.by_due.insert((timer.due, tenant, id.clone()), ());
+            self.timers.insert((tenant, id), timer);
+        }
+    }
+
+    /// Cancels up to `most` timers of a tenant, and returns their number.
+    pub(super) fn cancel_all(&mut self, tenant: TenantId, most: usize) -> usize {
+        let keys = self.timers.keys_of(tenant, most);
+        for (_, id) in &keys {
+            self.set(tenant, id.clone(), None);
+        }
+        keys.len()
+    }
+}
+
+/// The entry of an open job in `by_due`.
+pub(super) fn deadline(tenant: TenantId, job: &Job) -> Option<Due> {
+    Some((job.lifecycle.deadline?, tenant, TimerId::JobDeadline(job.id)))
+}
+
+/// Removes a due timer and performs its action. A second proposal for the same firing finds no timer.
+pub(super) fn fire(
+    machine: &mut StateMachine,
+    (index, now): (u64, CommandTime),
+    tenant: TenantId,
+    id: TimerId,
+    effects: &mut Vec<Effect>,
+) -> Outcome {
+    let timer = machine.timers.timers.get(&(tenant, id.clone()));
+    let timer = timer.filter(|timer| timer.due <= now.time).ok_or(Refusal::NotFound)?.into_owned();
+    machine.timers.set(tenant, id, None);
+    match timer.action {
+        Action::EndTrial => audit::append_trial_end(machine, index, tenant),
+        Action::DeleteOldJobs { after } => jobs::delete_old(machine, tenant, after),
+        Action::DropDeadLetter(id) => drop(machine.outbox.remove(tenant, State::Dead, id)),
+        Action::Purge => tenants::purge(machine, tenant),
+        Action::Transact(transaction) => {
+            return records::transact(machine, now, tenant, *transaction, effects);
+        }
+    }
+    Ok(Reply::Done)
+}
