@@ -18,6 +18,7 @@ pub mod signals;
 mod audit;
 mod cluster;
 mod completions;
+mod dataset;
 mod dev;
 mod doctor;
 mod init;
@@ -115,6 +116,9 @@ enum Command {
     /// List and retry callbacks that have not been delivered
     #[command(subcommand)]
     Outbox(outbox::Command),
+    /// Manage the catalogue of data sets
+    #[command(subcommand)]
+    Dataset(dataset::Command),
     /// Sign and verify manifests of approved batches
     #[command(subcommand)]
     Mbom(mbom::Command),
@@ -191,6 +195,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Init => init::run(context).await,
         Command::Scan(args) => scan::run(args, context).await,
         Command::Job(command) => job::run(command, context).await,
+        Command::Dataset(command) => dataset::run(command, context).await,
         Command::Outbox(command) => outbox::run(command, context).await,
         Command::User(command) => user::run(command, context).await,
         Command::Mbom(command) => mbom::run(command, context).await,

@@ -11,6 +11,7 @@ pub mod cluster;
 pub mod conditions;
 pub mod console;
 pub mod context;
+pub mod datasets;
 pub mod docs;
 pub mod error;
 pub mod event_stream;
@@ -72,6 +73,7 @@ fn table(http_state: HttpState) -> OpenApiRouter<App> {
         .merge(scan::routes())
         .merge(mbom::routes())
         .merge(jobs::routes())
+        .merge(datasets::routes())
         .merge(records::routes())
         .merge(outbox::routes())
         .merge(users::routes())

@@ -7,6 +7,7 @@ use utoipa::ToSchema;
 pub mod audit;
 pub mod backups;
 pub mod cluster;
+pub mod datasets;
 pub mod error;
 pub mod events;
 mod formats;

@@ -16,6 +16,7 @@ mod cluster;
 mod cluster_events;
 mod conditions;
 mod damage;
+mod datasets;
 mod detection;
 mod docs;
 mod events;

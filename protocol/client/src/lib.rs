@@ -13,6 +13,7 @@ mod tls;
 pub mod audit;
 pub mod backups;
 pub mod cluster;
+pub mod datasets;
 pub mod events;
 pub mod jobs;
 pub mod keys;

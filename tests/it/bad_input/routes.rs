@@ -168,6 +168,8 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         (_, "/v1/queue" | "/v1/outbox") => Guard::Tenant(Some("jobs:read")),
         ("GET", path) if path.starts_with("/v1/jobs") => Guard::Tenant(Some("jobs:read")),
         (_, path) if path.starts_with("/v1/jobs") => Guard::Tenant(Some("jobs:write")),
+        ("GET", path) if path.starts_with("/v1/datasets") => Guard::Tenant(Some("jobs:read")),
+        (_, path) if path.starts_with("/v1/datasets") => Guard::Tenant(Some("jobs:write")),
         (_, "/v1/scan" | "/v1/analyze" | "/v1/mbom") => Guard::Tenant(Some("scan")),
         ("GET", path) if !path.starts_with("/v1/") => Guard::Open,
         _ => bail!("{method} {path} has no policy in bad_input/routes.rs"),
