@@ -19,6 +19,7 @@ mod damage;
 mod datasets;
 mod detection;
 mod docs;
+mod embed;
 mod events;
 mod failover;
 mod house;

@@ -10,6 +10,7 @@ use super::{TaskError, Worker};
 use crate::cache::ScoredText;
 use crate::documents::{self, Document, ResultSource};
 
+mod embed;
 mod scan;
 
 /// The workload of a type.
@@ -17,6 +18,7 @@ mod scan;
 pub fn of(kind: JobType) -> &'static dyn Workload {
     match kind {
         JobType::Scan => &scan::Scan,
+        JobType::Embed => &embed::Embed,
     }
 }
 

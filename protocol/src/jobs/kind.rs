@@ -9,11 +9,12 @@ use crate::models::ModelId;
 pub enum JobType {
     #[default]
     Scan,
+    Embed,
 }
 
 impl JobType {
     /// Every type with its name in the API, in order.
-    pub const NAMES: &[(&str, Self)] = &[("scan", Self::Scan)];
+    pub const NAMES: &[(&str, Self)] = &[("scan", Self::Scan), ("embed", Self::Embed)];
 
     /// The name in the API.
     #[must_use]

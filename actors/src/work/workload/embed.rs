@@ -1,0 +1,46 @@
+//! Jobs of the type `embed`: a vector of one of the operator's encoders for each document.
+
+use futures::future::BoxFuture;
+use protocol::jobs::Assignment;
+
+use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload};
+
+pub(super) struct Embed;
+
+impl Workload for Embed {
+    fn price_percent(&self) -> u16 {
+        50
+    }
+
+    fn check(&self, model: ModelTask, _: &[Document]) -> Result<(), InvalidInput> {
+        if model != ModelTask::Encoder {
+            return Err(InvalidInput {
+                pointer: "/model".to_owned(),
+                detail: "must name an encoder",
+            });
+        }
+        Ok(())
+    }
+
+    fn run<'a>(
+        &self,
+        worker: &'a Worker,
+        task: Assignment,
+        mut documents: Vec<Document>,
+    ) -> BoxFuture<'a, Result<Output, TaskError>> {
+        Box::pin(async move {
+            let no_encoder = || TaskError::Failed("the model is no encoder".to_owned());
+            let model = task.work.model.ok_or_else(no_encoder)?;
+            let (vectors, versions) = worker.infer(model, task, &mut documents).await?;
+            // The model may have got another version since the submission.
+            if versions.iter().any(|version| version.task() != ModelTask::Encoder) {
+                return Err(no_encoder());
+            }
+            let results = documents.into_iter().zip(vectors).zip(&versions);
+            Ok(Output::of_models(
+                task,
+                results.map(|((document, vector), by)| (document.id, vector, by.source())),
+            ))
+        })
+    }
+}
