@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from ._client import Client, JobHelpers, Pages, Resource
 from ._core import Call, new_key, segment
 from .types import (
+    AccessToken,
     AnalyzeAnswer,
     AnalyzeTexts,
     AuditClusterListQuery,
@@ -21,17 +22,22 @@ from .types import (
     Cluster,
     ClusterEvent,
     ClusterEventsQuery,
+    CreateAccessToken,
     CreateJoinToken,
     CreateKey,
     CreateMbom,
     CreateModel,
     CreateOperatorKey,
     CreateTenant,
+    Dataset,
+    DatasetsListQuery,
+    DeletedRecord,
     DocumentResult,
     Event,
     Explained,
     ExplainLimits,
     Explanation,
+    ExportedRecord,
     Health,
     Initialised,
     Job,
@@ -62,9 +68,13 @@ from .types import (
     NodeChange,
     OperationsReadyzQuery,
     OperatorKey,
+    OutboxListQuery,
+    OutboxMessage,
     PlacementPlan,
     Plan,
+    PutDataset,
     PutPlan,
+    PutUser,
     Queue,
     ReadQuery,
     Ready,
@@ -91,6 +101,7 @@ from .types import (
     UsageDays,
     UsageDaysQuery,
     UsageGetQuery,
+    User,
     Version,
     VersionDeleted,
     Whoami,
@@ -302,6 +313,54 @@ class ClusterApi(Resource):
         return self._client.json(Trust, call)
 
 
+class DatasetsApi(Resource):
+    def list(self, **query: Unpack[DatasetsListQuery]) -> Pages[Dataset]:
+        """Data sets of the tenant, by name."""
+        call = Call("GET", "/v1/datasets", query=query)
+        return Pages(self._client, Dataset, call)
+
+    def delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a data set; its jobs stay."""
+        call = Call(
+            "DELETE",
+            f"/v1/datasets/{segment(name)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(DeletedRecord, call)
+
+    def get(self, name: str, /, **query: Unpack[ReadQuery]) -> Dataset:
+        """One data set."""
+        call = Call("GET", f"/v1/datasets/{segment(name)}", query=query)
+        return self._client.json(Dataset, call)
+
+    def put(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[PutDataset],
+    ) -> Dataset:
+        """Create or replace a data set."""
+        call = Call(
+            "PUT",
+            f"/v1/datasets/{segment(name)}",
+            body=body,
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(Dataset, call)
+
+
 class JobsApi(JobHelpers):
     def list(self, **query: Unpack[JobsListQuery]) -> Pages[Job]:
         """Jobs of the tenant."""
@@ -448,7 +507,7 @@ class KeysApi(Resource):
         return self._client.json(Me, call)
 
     def whoami(self) -> Whoami:
-        """The caller: an operator with its rights, or the key of a tenant with its scopes."""
+        """The caller: an operator with its rights, or a key or user of a tenant with its scopes."""
         call = Call("GET", "/v1/whoami")
         return self._client.json(Whoami, call)
 
@@ -620,6 +679,18 @@ class OperationsApi(Resource):
         return self._client.json(Version, call)
 
 
+class OutboxApi(Resource):
+    def list(self, **query: Unpack[OutboxListQuery]) -> Pages[OutboxMessage]:
+        """Messages that have not been delivered."""
+        call = Call("GET", "/v1/outbox", query=query)
+        return Pages(self._client, OutboxMessage, call)
+
+    def retry(self, id: str, /, *, idempotency_key: str | None = None) -> OutboxMessage:
+        """Queue a dead letter again, or try a pending message now."""
+        call = Call("POST", f"/v1/outbox/{segment(id)}/retry", key=idempotency_key or new_key())
+        return self._client.json(OutboxMessage, call)
+
+
 class PlansApi(Resource):
     def list(self) -> Pages[Plan]:
         """The plans, by name."""
@@ -764,6 +835,11 @@ class TenantsApi(Resource):
         )
         return self._client.json(Tenant, call)
 
+    def records(self, id: str, /, **query: Unpack[ListQuery]) -> Pages[ExportedRecord]:
+        """All records of a tenant, by collection and key."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}/records", query=query)
+        return Pages(self._client, ExportedRecord, call)
+
     def resume(
         self,
         id: str,
@@ -811,6 +887,54 @@ class UsageApi(Resource):
         return self._client.json(UsageDays, call)
 
 
+class UsersApi(Resource):
+    def list(self, **query: Unpack[ListQuery]) -> Pages[User]:
+        """Users of the tenant, by name."""
+        call = Call("GET", "/v1/users", query=query)
+        return Pages(self._client, User, call)
+
+    def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a user; the tokens end at once."""
+        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
+        return self._client.json(DeletedRecord, call)
+
+    def put(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[PutUser],
+    ) -> User:
+        """Create a user or change the role."""
+        call = Call(
+            "PUT",
+            f"/v1/users/{segment(name)}",
+            body=body,
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(User, call)
+
+    def create_token(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreateAccessToken],
+    ) -> AccessToken:
+        """Issue an access token; its requests count against the limits of the calling API key."""
+        call = Call(
+            "POST",
+            f"/v1/users/{segment(name)}/tokens",
+            body=body,
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(AccessToken, call)
+
+
 class Skep(Client):
     """A client for a cluster, with its operations by group."""
 
@@ -821,6 +945,10 @@ class Skep(Client):
     @property
     def cluster(self) -> ClusterApi:
         return ClusterApi(self)
+
+    @property
+    def datasets(self) -> DatasetsApi:
+        return DatasetsApi(self)
 
     @property
     def jobs(self) -> JobsApi:
@@ -843,6 +971,10 @@ class Skep(Client):
         return OperationsApi(self)
 
     @property
+    def outbox(self) -> OutboxApi:
+        return OutboxApi(self)
+
+    @property
     def plans(self) -> PlansApi:
         return PlansApi(self)
 
@@ -857,3 +989,7 @@ class Skep(Client):
     @property
     def usage(self) -> UsageApi:
         return UsageApi(self)
+
+    @property
+    def users(self) -> UsersApi:
+        return UsersApi(self)

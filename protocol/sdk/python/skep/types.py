@@ -52,6 +52,16 @@ Scope = Literal[
 ]
 Severity = Literal["low", "medium", "high", "critical"]
 TenantStatus = Literal["trial", "active", "suspended", "expired"]
+#: What a user may do.
+UserRole = Literal["viewer", "editor", "admin"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class AccessToken:
+    """A credential of a user."""
+
+    access_token: str
+    expires_at: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -339,6 +349,11 @@ class Counts:
     total: int
 
 
+class CreateAccessToken(TypedDict, total=False):
+    ttl_s: int
+    """Seconds until it expires; 900 if absent"""
+
+
 class CreateJoinToken(TypedDict, total=False):
     ttl_s: int
     """Seconds for which the token is valid"""
@@ -378,6 +393,19 @@ class CreateTenant(TypedDict):
     time_zone: NotRequired[str]
 
 
+class DatasetsListQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"]
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    status: Literal["draft", "approved", "rejected"]
+    """Only data sets with this status"""
+    limit: int
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"]
+    """By name: `asc`, the default, or `desc`"""
+    cursor: str
+    """`next_cursor` of the page before"""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Day:
     """Usage of one day, or of one key or kind of request on this day."""
@@ -397,6 +425,14 @@ class Day:
     route: str | None = None
     """`scan` or `job`, if the usage is divided by kinds of request."""
     tokens: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class DeletedRecord:
+    """The response to a deletion."""
+
+    deleted: bool
+    id: str
 
 
 class ExplainLimits(TypedDict):
@@ -523,7 +559,7 @@ class Job:
     protocol version.
     """
     type: str
-    """Always `scan`."""
+    """Such as `scan`."""
     updated_at: str
 
 
@@ -575,7 +611,7 @@ class JobsListQuery(TypedDict, total=False):
     """`next_cursor` of the page before"""
     status: Sequence[Literal["queued", "running", "paused", "completed", "failed", "cancelled"]]
     priority: Literal["low", "normal", "high", "urgent"]
-    type: Literal["scan"]
+    type: Literal["scan", "embed"]
     since: str
     """Submitted then or later"""
     until: str
@@ -725,6 +761,8 @@ class LimitOverrides(TypedDict, total=False):
     """Documents per calendar month in the tenant's time zone"""
     rate: int | None
     """Requests of the tenant per second"""
+    retention_days: int | None
+    """Days after which finished jobs and their results are deleted"""
     shadow: Sequence[Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget"]] | None
     """Limits that count requests and never refuse them"""
     weight: int | None
@@ -762,6 +800,8 @@ class Limits:
     per_minute: int | None = None
     per_month: int | None = None
     rate: int | None = None
+    retention_days: int | None = None
+    """Days after which finished jobs and their results are deleted; `null` keeps them."""
     shadow: list[Policy] | None = None
     """Limits in shadow mode: they count requests and never reject them."""
     weight: int | None = None
@@ -1067,6 +1107,37 @@ class NewOperatorKey(OperatorKey):
     api_key: str
 
 
+class OutboxListQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"]
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    status: Literal["pending", "dead"]
+    """`pending`, the default, or `dead` for dead letters"""
+    limit: int
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"]
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str
+    """`next_cursor` of the page before"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class OutboxMessage:
+    """A message that has not been delivered."""
+
+    attempts: int
+    created_at: str
+    error: str | None = None
+    """Why the last attempt failed."""
+    event: str
+    """Such as `job.completed`."""
+    id: str
+    """The `webhook-id` of its attempts."""
+    next_attempt_at: str | None = None
+    """`null` for a dead letter, and while the message waits for earlier ones."""
+    url: str
+    """Without its query, which may contain a secret."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class PlacementPlan:
     """Response of `GET /admin/v1/plan` and `POST /admin/v1/rebalance`."""
@@ -1202,6 +1273,15 @@ class DocumentResult(Provenance):
     """`done` or `failed`."""
 
 
+class PutDataset(TypedDict, total=False):
+    description: str
+    expires_at: str
+    """When the entry is deleted"""
+    jobs: Sequence[str]
+    status: Literal["draft", "approved", "rejected"]
+    """`draft` if absent"""
+
+
 class PutPlan(TypedDict, total=False):
     budget: int | None
     """Cents per calendar month"""
@@ -1236,6 +1316,8 @@ class PutPlan(TypedDict, total=False):
     """Documents per calendar month in the tenant's time zone"""
     rate: int | None
     """Requests of the tenant per second"""
+    retention_days: int | None
+    """Days after which finished jobs and their results are deleted"""
     shadow: Sequence[Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget"]] | None
     """Limits that count requests and never refuse them"""
     trial_days: int | None
@@ -1243,6 +1325,10 @@ class PutPlan(TypedDict, total=False):
     """Price of a document in millionths of a US dollar"""
     weight: int | None
     """Share of inference time, relative to other tenants"""
+
+
+class PutUser(TypedDict):
+    role: Literal["viewer", "editor", "admin"]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1529,6 +1615,8 @@ class Spoken:
 
 
 class SubmitJob(TypedDict):
+    callback_url: NotRequired[str]
+    """Gets a signed message when the job ends"""
     deadline_s: NotRequired[int]
     """Seconds after which the job is neither run nor billed"""
     documents: Sequence[NewDocument]
@@ -1538,13 +1626,17 @@ class SubmitJob(TypedDict):
     priority: NotRequired[Literal["low", "normal", "high", "urgent"]]
     run_at: NotRequired[str]
     """Earliest start, within a year"""
-    type: Literal["scan"]
+    type: Literal["scan", "embed"]
 
 
 @dataclass(frozen=True, kw_only=True)
 class Submitted:
     """Response of `POST /v1/jobs`."""
 
+    callback_secret: str | None = None
+    """Verifies the signatures of callbacks. It is the same for all jobs of the tenant with this
+    `callback_url`.
+    """
     documents: int
     id: str
     retry_of: str | None = None
@@ -1817,17 +1909,63 @@ class VersionDeleted:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Versioned:
+    """The version and the times of a record."""
+
+    created_at: str
+    updated_at: str
+    version: int
+    """The entity tag. It grows with each change, not always by 1."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Dataset(Versioned):
+    """A data set, and what the tenant has decided about it."""
+
+    description: str
+    expires_at: str | None = None
+    """When this entry is deleted."""
+    jobs: list[str]
+    """The jobs that scanned it."""
+    name: str
+    status: str
+    """`draft`, `approved` or `rejected`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ExportedRecord(Versioned):
+    """A record in the export of a tenant."""
+
+    collection: str
+    key: str
+    personal: bool
+    """Whether it may contain personal data."""
+    value: Any
+    """The record as it is stored."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class User(Versioned):
+    """A person who works for a tenant."""
+
+    name: str
+    """Chosen by the tenant, such as the id in its own sign-in."""
+    role: UserRole
+
+
+@dataclass(frozen=True, kw_only=True)
 class Whoami:
     """The holder of the credential of a request. `kind` says which."""
 
     expires_at: str | None = None
     key_id: int
-    kind: Literal["operator", "api_key"]
+    kind: Literal["operator", "api_key", "user"]
     name: str
     rights: list[Right] | None = None
     """`all`, or `read` with any of `tenants` and `cluster`."""
     scopes: list[Scope] | None = None
     tenant: TenantOfKey | None = None
+    role: UserRole | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -2,6 +2,7 @@
 
 import { Client, JobHelpers, Pages, path, Resource, type CallOptions } from './client.js';
 import type {
+  AccessToken,
   AnalyzeAnswer,
   AnalyzeTexts,
   AuditClusterListQuery,
@@ -14,17 +15,22 @@ import type {
   Cluster,
   ClusterEvent,
   ClusterEventsQuery,
+  CreateAccessToken,
   CreateJoinToken,
   CreateKey,
   CreateMbom,
   CreateModel,
   CreateOperatorKey,
   CreateTenant,
+  Dataset,
+  DatasetsListQuery,
+  DeletedRecord,
   DocumentResult,
   Event,
   ExplainLimits,
   Explained,
   Explanation,
+  ExportedRecord,
   Health,
   Initialised,
   Job,
@@ -55,9 +61,13 @@ import type {
   NodeChange,
   OperationsReadyzQuery,
   OperatorKey,
+  OutboxListQuery,
+  OutboxMessage,
   PlacementPlan,
   Plan,
+  PutDataset,
   PutPlan,
+  PutUser,
   Queue,
   ReadQuery,
   Ready,
@@ -84,6 +94,7 @@ import type {
   UsageDays,
   UsageDaysQuery,
   UsageGetQuery,
+  User,
   Version,
   VersionDeleted,
   Whoami,
@@ -243,6 +254,28 @@ export class ClusterApi extends Resource {
   }
 }
 
+export class DatasetsApi extends Resource {
+  /** Data sets of the tenant, by name. */
+  list(query: DatasetsListQuery = {}, options?: CallOptions): Pages<Dataset> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/datasets', query, options });
+  }
+
+  /** Delete a data set; its jobs stay. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/datasets/${name}`, options });
+  }
+
+  /** One data set. */
+  get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<Dataset> {
+    return this.client.json({ method: 'GET', path: path`/v1/datasets/${name}`, query, options });
+  }
+
+  /** Create or replace a data set. */
+  put(name: string, body: PutDataset = {}, options?: CallOptions): Promise<Dataset> {
+    return this.client.json({ method: 'PUT', path: path`/v1/datasets/${name}`, body, options });
+  }
+}
+
 export class JobsApi extends JobHelpers {
   /** Jobs of the tenant. */
   list(query: JobsListQuery = {}, options?: CallOptions): Pages<Job> {
@@ -381,7 +414,7 @@ export class KeysApi extends Resource {
     return this.client.json({ method: 'GET', path: '/v1/me', query, options });
   }
 
-  /** The caller: an operator with its rights, or the key of a tenant with its scopes. */
+  /** The caller: an operator with its rights, or a key or user of a tenant with its scopes. */
   whoami(options?: CallOptions): Promise<Whoami> {
     return this.client.json({ method: 'GET', path: '/v1/whoami', options });
   }
@@ -513,6 +546,18 @@ export class OperationsApi extends Resource {
   }
 }
 
+export class OutboxApi extends Resource {
+  /** Messages that have not been delivered. */
+  list(query: OutboxListQuery = {}, options?: CallOptions): Pages<OutboxMessage> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/outbox', query, options });
+  }
+
+  /** Queue a dead letter again, or try a pending message now. */
+  retry(id: string, options?: CallOptions): Promise<OutboxMessage> {
+    return this.client.json({ method: 'POST', path: path`/v1/outbox/${id}/retry`, options });
+  }
+}
+
 export class PlansApi extends Resource {
   /** The plans, by name. */
   list(options?: CallOptions): Pages<Plan> {
@@ -583,6 +628,16 @@ export class TenantsApi extends Resource {
     return this.client.json({ method: 'PUT', path: path`/v1/tenants/${id}/plan`, body, options });
   }
 
+  /** All records of a tenant, by collection and key. */
+  records(id: string, query: ListQuery = {}, options?: CallOptions): Pages<ExportedRecord> {
+    return new Pages(this.client, {
+      method: 'GET',
+      path: path`/v1/tenants/${id}/records`,
+      query,
+      options,
+    });
+  }
+
   /** Resume a suspended tenant. */
   resume(id: string, options?: CallOptions): Promise<Tenant> {
     return this.client.json({ method: 'POST', path: path`/v1/tenants/${id}/resume`, options });
@@ -606,17 +661,51 @@ export class UsageApi extends Resource {
   }
 }
 
+export class UsersApi extends Resource {
+  /** Users of the tenant, by name. */
+  list(query: ListQuery = {}, options?: CallOptions): Pages<User> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/users', query, options });
+  }
+
+  /** Delete a user; the tokens end at once. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/users/${name}`, options });
+  }
+
+  /** Create a user or change the role. */
+  put(name: string, body: PutUser, options?: CallOptions): Promise<User> {
+    return this.client.json({ method: 'PUT', path: path`/v1/users/${name}`, body, options });
+  }
+
+  /** Issue an access token; its requests count against the limits of the calling API key. */
+  createToken(
+    name: string,
+    body: CreateAccessToken = {},
+    options?: CallOptions,
+  ): Promise<AccessToken> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/users/${name}/tokens`,
+      body,
+      options,
+    });
+  }
+}
+
 /** A client for a cluster, with its operations by group. */
 export class Skep extends Client {
   readonly audit = new AuditApi(this);
   readonly cluster = new ClusterApi(this);
+  readonly datasets = new DatasetsApi(this);
   readonly jobs = new JobsApi(this);
   readonly keys = new KeysApi(this);
   readonly limits = new LimitsApi(this);
   readonly models = new ModelsApi(this);
   readonly operations = new OperationsApi(this);
+  readonly outbox = new OutboxApi(this);
   readonly plans = new PlansApi(this);
   readonly scan = new ScanApi(this);
   readonly tenants = new TenantsApi(this);
   readonly usage = new UsageApi(this);
+  readonly users = new UsersApi(this);
 }
