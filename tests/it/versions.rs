@@ -6,17 +6,24 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use client::datasets::DatasetFields;
+use client::jobs::NewJob;
 use client::keys::NewKey;
-use client::{Call, new_idempotency_key};
+use client::{Call, Client, all_pages, new_idempotency_key};
 use protocol::nodes::Directory;
 use protocol::versions::{BLOB_STORE, ProtocolRange};
-use tests::{Cluster, Options, Probe, until};
+use tests::{Cluster, Options, Probe, corpus, until};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::stage::{same, skipped};
 
 const REFUSED_WITHIN: Duration = Duration::from_secs(10);
+const UPGRADED_WITHIN: Duration = Duration::from_secs(60);
 /// Environment variable with the binary of the previous release. Without it, the test builds the last tag.
 const PREVIOUS: &str = "SKEP_PREVIOUS_BIN";
+/// Environment variable with a commit that is built instead of the last tag.
+const PREVIOUS_COMMIT: &str = "SKEP_PREVIOUS_COMMIT";
 
 /// Starts a node whose directory has a file of another version. It must report that and exit.
 async fn refuses(cluster: &mut Cluster, wanted: &str) -> Result<()> {
@@ -138,9 +145,13 @@ async fn the_active_protocol_version_is_reported_everywhere() -> Result<()> {
 async fn the_release_before_and_this_one_work_in_one_cluster() -> Result<()> {
     let Some(previous) = previous()? else { return Ok(()) };
     let options = Options { binary: Some(previous.clone()), ..Options::default() };
+    // Each release then opens checkpoints of the other. The setting has the name that both know.
+    let options = options.set("storage.checkpoint_s=1");
     let mut cluster = Cluster::start(3, options).await?;
     let current = tests::binary()?;
     let mut written = Vec::new();
+    let (stop, stopped) = oneshot::channel();
+    let jobs = tokio::spawn(run_jobs(cluster.clients()?, stopped));
     let steps = [(0, &current), (0, &previous), (0, &current), (1, &current), (2, &current)];
     for (step, (i, binary)) in steps.into_iter().enumerate() {
         cluster.stop(i).await?;
@@ -154,7 +165,33 @@ async fn the_release_before_and_this_one_work_in_one_cluster() -> Result<()> {
         read_everywhere(&cluster, &written).await?;
         cluster.digests().await.with_context(|| format!("after step {step}"))?;
     }
-    Ok(())
+    let client = cluster.clients()?;
+    until("the new protocol version", UPGRADED_WITHIN, async || {
+        let put = client.put_dataset("new", &DatasetFields::default(), None).await;
+        Ok(put.map_or_else(|error| Probe::NotYet(error.to_string()), |_| Probe::Done(())))
+    })
+    .await?;
+    drop(stop);
+    let completed = jobs.await??;
+    let listed = all_pages(async |cursor| client.jobs(None, cursor).await).await?;
+    same("jobs", listed.len(), completed)?;
+    cluster.digests().await.map(drop)
+}
+
+/// Runs one job after another, with the retries of the client. Returns their number.
+async fn run_jobs(client: Client, mut stopped: oneshot::Receiver<()>) -> Result<usize> {
+    let mut completed = 0;
+    while stopped.try_recv() == Err(oneshot::error::TryRecvError::Empty) {
+        let job = NewJob::scan(corpus::documents(&corpus::samples(completed as u64, 2, 2)));
+        let id = client.submit_job(&job, &new_idempotency_key()).await?.body.id;
+        let deadline = Instant::now() + UPGRADED_WITHIN;
+        while client.job(&id).await?.body.status != "completed" {
+            ensure!(Instant::now() < deadline, "{id} is not completed");
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        completed += 1;
+    }
+    Ok(completed)
 }
 
 /// Scans with a key that was created through node `i` at another node, which may run the other release.
@@ -182,6 +219,9 @@ fn previous() -> Result<Option<PathBuf>> {
         return Ok(Some(std::path::absolute(binary)?));
     }
     let root = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
+    if let Ok(commit) = std::env::var(PREVIOUS_COMMIT) {
+        return build(root, &commit).map(Some);
+    }
     let listed = git(root, &["tag", "--list", "v*", "--sort=-version:refname"])?;
     let here = git(root, &["tag", "--points-at", "HEAD"])?;
     let before = listed.lines().find(|tag| !here.lines().any(|now| now == *tag));
@@ -214,7 +254,7 @@ fn build(root: &Path, tag: &str) -> Result<PathBuf> {
     git(root, &["archive", "--output", archived, tag])?;
     run(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(&sources))?;
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["build", "--locked", "-p", "node", "--bin", "skep", "--target-dir"]).arg(&built);
+    cargo.args(["build", "--locked", "--bin", "skep", "--target-dir"]).arg(&built);
     run(cargo.current_dir(&sources))?;
     std::fs::copy(built.join("debug").join("skep"), &binary)?;
     std::fs::remove_file(archive)?;
