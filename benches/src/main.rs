@@ -12,6 +12,7 @@ mod cpu_partition;
 mod etcd;
 mod figures;
 mod growth;
+mod history;
 mod http;
 mod idle;
 mod limits;
@@ -64,6 +65,8 @@ enum Command {
     Scale(scale::Plan),
     /// State of one Raft group on disk: all of it, changes, and a start
     Checkpoints(checkpoints::Plan),
+    /// Millions of finished jobs or audit records on one node: memory, start, reads, admissions
+    History(history::Plan),
     /// Cost of idle nodes, and the time until a node is ready
     Idle(idle::Plan),
     /// Speedup by more nodes: jobs on one, two, three and five
@@ -79,6 +82,9 @@ enum Command {
     /// One process of `proposals`
     #[command(hide = true)]
     RaftNode(replicas::process::Arguments),
+    /// The process of `history` that writes
+    #[command(hide = true)]
+    HistoryWriter(history::writer::Arguments),
     /// The bare axum server of `http`
     #[command(hide = true)]
     BareAxum(bare::Arguments),
@@ -111,6 +117,8 @@ async fn run(command: Command) -> Result<()> {
         Command::Limits(plan) => limits::run(&plan).await,
         Command::Cache(plan) => cache::run(&plan).await,
         Command::Scale(plan) => scale::run(&plan).await,
+        Command::History(plan) => history::run(&plan).await,
+        Command::HistoryWriter(arguments) => history::writer::run(arguments).await,
         Command::Idle(plan) => idle::run(&plan).await,
         Command::Growth(plan) => growth::run(&plan).await,
         Command::Models(plan) => models::run(&plan).await,

@@ -4,7 +4,7 @@
 mod catch_up;
 mod cold;
 mod decisions;
-mod memory;
+pub(crate) mod memory;
 mod population;
 mod restart;
 

@@ -166,6 +166,11 @@ impl Skep {
         lengths.sum()
     }
 
+    /// The data directory of a node.
+    pub(crate) fn data(&self, i: usize) -> PathBuf {
+        self.cluster.data(i)
+    }
+
     /// URLs of the nodes.
     pub(crate) fn urls(&self) -> Vec<String> {
         self.cluster.urls()

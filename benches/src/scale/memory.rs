@@ -122,7 +122,7 @@ fn resident(skep: &Skep) -> Result<Vec<u64>> {
     skep.pids().into_iter().map(resident_kib).collect()
 }
 
-fn resident_kib(pid: u32) -> Result<u64> {
+pub(crate) fn resident_kib(pid: u32) -> Result<u64> {
     let path = format!("/proc/{pid}/status");
     let status =
         std::fs::read_to_string(&path).with_context(|| format!("{path}: has it ended?"))?;
