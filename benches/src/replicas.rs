@@ -36,7 +36,7 @@ enum Message {
 
 /// A request for a measurement, sent to the leader.
 #[derive(Debug, Serialize, Deserialize)]
-struct Asked {
+struct Load {
     writers: usize,
     time: Duration,
 }
@@ -87,7 +87,7 @@ impl Replicas {
         let pids = self.pids();
         let cpu_before = cpu::used_ms(&pids)?;
         let leader = &mut self.processes[self.leader];
-        leader.ask(&Asked { writers, time }).await?;
+        leader.ask(&Load { writers, time }).await?;
         let Message::Measured(mut sample) = leader.receive(time + READY_WITHIN).await? else {
             bail!("the leader did not measure");
         };
@@ -124,7 +124,7 @@ impl Process {
         Ok(Process { child, input, output: BufReader::new(output).lines() })
     }
 
-    async fn ask(&mut self, asked: &Asked) -> Result<()> {
+    async fn ask(&mut self, asked: &Load) -> Result<()> {
         let line = serde_json::to_string(asked)? + "\n";
         self.input.write_all(line.as_bytes()).await?;
         Ok(self.input.flush().await?)

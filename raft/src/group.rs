@@ -228,7 +228,7 @@ impl Group {
 
     /// Snapshots that this replica has sent and installed since the process started.
     #[must_use]
-    pub fn states_moved(&self) -> (u64, u64) {
+    pub fn snapshot_counts(&self) -> (u64, u64) {
         let counts = self.inner.shared.counts();
         (counts.sent.load(Ordering::Relaxed), counts.installed.load(Ordering::Relaxed))
     }

@@ -36,7 +36,7 @@ async fn bad_input_gets_the_answer_of_the_catalogue_and_changes_nothing() {
             .map(|operation| Route::of(operation, &keys))
             .collect::<Result<_>>()?;
         cluster.digests().await.context("replicas agree before")?;
-        let before = picture(cluster, &keys).await.context("before")?;
+        let before = visible_state(cluster, &keys).await.context("before")?;
         let text = changes(cluster, &keys).await.context("the audit before")?;
         let mut cases = Vec::new();
         for route in &routes {
@@ -47,7 +47,7 @@ async fn bad_input_gets_the_answer_of_the_catalogue_and_changes_nothing() {
         cases.extend(fields::cases(&keys));
         cases.extend(lines::smuggling(&keys));
         try_all(cluster, &cases).await?;
-        let after = picture(cluster, &keys).await.context("after")?;
+        let after = visible_state(cluster, &keys).await.context("after")?;
         ensure!(after == before, "bad input changed something:\n{before}\n{after}");
         let more = changes(cluster, &keys).await.context("the audit after")?;
         ensure!(more == text, "bad input is told as a change:\n{text:#?}\n{more:#?}");
@@ -177,22 +177,22 @@ async fn keys(cluster: &Cluster) -> Result<Keys> {
 }
 
 /// All state that bad input could change, as text.
-async fn picture(cluster: &Cluster, keys: &Keys) -> Result<String> {
-    let mut picture = String::new();
+async fn visible_state(cluster: &Cluster, keys: &Keys) -> Result<String> {
+    let mut visible_state = String::new();
     for target in ["/v1/usage", "/v1/keys?limit=1000", "/v1/jobs?limit=1000"] {
         let mut answer = call(cluster, 0, &keys.tenant, "GET", target, None).await?.ok(200)?;
         // Refused requests are uses of a key too.
         for row in answer["data"].as_array_mut().into_iter().flatten() {
             row.as_object_mut().map(|row| row.remove("last_used_at"));
         }
-        picture.push_str(&format!("{target} {answer}\n"));
+        visible_state.push_str(&format!("{target} {answer}\n"));
     }
     let tenants = operator(cluster, 1, "GET", "/v1/tenants?limit=1000", None).await?.ok(200)?;
-    picture.push_str(&format!("{tenants}\n"));
+    visible_state.push_str(&format!("{tenants}\n"));
     // Log indexes are left out: they rise, because refused requests are written to the audits.
     let plans = operator(cluster, 1, "GET", "/v1/plans", None).await?.ok(200)?;
-    picture.push_str(&format!("{plans}\n"));
-    Ok(picture)
+    visible_state.push_str(&format!("{plans}\n"));
+    Ok(visible_state)
 }
 
 /// Changes in the audit of the tenant, without reads and refused requests.

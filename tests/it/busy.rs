@@ -108,8 +108,9 @@ async fn a_drained_node_ends_its_tasks(cluster: &mut Cluster, home: &Account) ->
     same("results", results.len(), DOCUMENTS)?;
     let again = results.iter().find(|result| result["attempt"] != 1);
     ensure!(again.is_none(), "a task was begun anew: {again:?}");
-    let rests = |view: &ClusterView| node(view, &name).is_ok_and(|node| node.state == "drained");
-    wait("the node drained", &admin, rests).await?;
+    let is_drained =
+        |view: &ClusterView| node(view, &name).is_ok_and(|node| node.state == "drained");
+    wait("the node drained", &admin, is_drained).await?;
     admin.undrain_node(&name).await?;
     Ok(())
 }

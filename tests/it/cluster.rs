@@ -62,8 +62,9 @@ async fn a_node_is_drained_and_undrained_and_shards_are_handed_over() -> Result<
     let admin = cluster.admins()?;
     same("state", admin.drain_node("n2").await?.body.state.as_str(), "draining")?;
     // The new leaders are reported a moment after the state of the node.
-    let rests = |view: &ClusterView| node(view, "n2").is_ok_and(|node| node.state == "drained");
-    let drained = wait("n2 drained", &admin, |view| rests(view) && whole(view, 3)).await?;
+    let is_drained =
+        |view: &ClusterView| node(view, "n2").is_ok_and(|node| node.state == "drained");
+    let drained = wait("n2 drained", &admin, |view| is_drained(view) && whole(view, 3)).await?;
     same("leads", node(&drained, "n2")?.shards_led, Some(0))?;
     same("replicas", node(&drained, "n2")?.replicas, Some(16))?;
     conflict(admin.transfer_shard("1", "n2").await).context("a shard for a drained node")?;

@@ -127,10 +127,10 @@ async fn the_active_protocol_version_is_reported_everywhere() -> Result<()> {
     let admin = cluster.admin(0)?;
     let version = admin.version().await?.body;
     let newest = ProtocolRange::SUPPORTED.max;
-    let spoken = serde_json::json!({"active": newest, "min": 1, "max": newest});
-    same("/version", &version["wire"], &spoken)?;
+    let versions = serde_json::json!({"active": newest, "min": 1, "max": newest});
+    same("/version", &version["wire"], &versions)?;
     let report = admin.readiness().await?.report;
-    same("/readyz?verbose", &report["wire"], &spoken)?;
+    same("/readyz?verbose", &report["wire"], &versions)?;
     let view = admin.cluster().await?.body;
     same("cluster", (view.wire, view.nodes[0].wire.max), (newest, newest))?;
     let metrics = admin.metrics().await?.body;

@@ -29,7 +29,7 @@ use raft::{Group, NodeHost, placement};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
-use super::{Asked, Message, NODES, READY_WITHIN};
+use super::{Load, Message, NODES, READY_WITHIN};
 use crate::sample::{Sample, Seen};
 use crate::table::line;
 
@@ -109,7 +109,7 @@ fn send(said: &Message) -> Result<()> {
 async fn obey(group: &Group) -> Result<()> {
     let next = || tokio::task::spawn_blocking(|| std::io::stdin().lines().next().transpose());
     while let Some(line) = next().await?? {
-        let asked: Asked = serde_json::from_str(&line)?;
+        let asked: Load = serde_json::from_str(&line)?;
         send(&Message::Measured(measure(group, asked).await?))?;
     }
     Ok(())
@@ -283,7 +283,7 @@ fn is_whole(host: &NodeHost, map: &ClusterMap) -> bool {
 }
 
 /// Runs writers in a closed loop. Each proposal meters one scan.
-async fn measure(group: &Group, asked: Asked) -> Result<Sample> {
+async fn measure(group: &Group, asked: Load) -> Result<Sample> {
     let epoch = group.leadership().borrow().owned.context("leadership was lost")?.epoch;
     make_tenant(group, epoch).await?;
     let begin = Instant::now();

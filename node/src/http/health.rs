@@ -200,12 +200,12 @@ async fn health(State(http_state): State<HttpState>, _: NoQuery) -> Json<Health>
     (status = 200, description = "Name, version, versions of the wire, and the clock", body = Version),
 ))]
 async fn version(State(http_state): State<HttpState>, _: NoQuery) -> Json<Version> {
-    let spoken = http_state.status.wire();
+    let versions = http_state.status.wire();
     Json(Version {
         name: "skep",
         version: env!("CARGO_PKG_VERSION"),
-        protocol_versions: spoken,
-        wire: spoken,
+        protocol_versions: versions,
+        wire: versions,
         time: jiff::Timestamp::now(),
     })
 }

@@ -237,8 +237,8 @@ impl Trust {
 
     /// TLS configuration to accept a connection, depending on the protocols that the peer offers.
     pub(super) fn accepting(&self, hello: &ClientHello<'_>) -> Arc<ServerConfig> {
-        let mut spoken = hello.alpn().into_iter().flatten();
-        let joins = spoken.any(|alpn| alpn == ALPN_JOIN);
+        let mut offered = hello.alpn().into_iter().flatten();
+        let joins = offered.any(|alpn| alpn == ALPN_JOIN);
         Arc::clone(if joins { &self.join_config } else { &self.members })
     }
 

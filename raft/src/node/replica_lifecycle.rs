@@ -137,7 +137,7 @@ impl NodeHost {
         let map = self.map().borrow().clone()?;
         let placement = map.groups.get(&group.id())?;
         let stays: BTreeSet<ReplicaId> = placement.replicas.keys().copied().collect();
-        let rests = |node: &NodeId| !map.nodes.get(node).is_some_and(|node| node.takes_more());
+        let is_drained = |node: &NodeId| !map.nodes.get(node).is_some_and(|node| node.takes_more());
         let members = group.members();
         let candidates = members.into_iter().filter(|member| {
             member.node != self.node()
@@ -148,7 +148,12 @@ impl NodeHost {
                 && is_up(member.node)
         });
         candidates.min_by_key(|member| {
-            (rests(&member.node), member.node != placement.preferred, member.lag, member.replica)
+            (
+                is_drained(&member.node),
+                member.node != placement.preferred,
+                member.lag,
+                member.replica,
+            )
         })
     }
 }

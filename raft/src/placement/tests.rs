@@ -99,7 +99,7 @@ impl Meta {
     fn round(&mut self, some: impl Fn(usize) -> bool) -> bool {
         let changes = plan(self.map(), &self.up);
         let reports = self.reports();
-        let rests = changes.is_empty() && reports.is_empty();
+        let is_settled = changes.is_empty() && reports.is_empty();
         for change in changes {
             self.made += usize::from(matches!(change, Command::AddReplica { .. }));
             self.run(change);
@@ -110,7 +110,7 @@ impl Meta {
             self.run(command);
         }
         self.check();
-        !rests
+        !is_settled
     }
 
     fn settle(&mut self) {

@@ -192,8 +192,8 @@ fn set_plan(map: &mut ClusterMap, plan: Plan, if_version: Option<u64>) -> Outcom
 
 /// Raises the protocol version. It is never lowered, because nodes could then not read newer log entries.
 fn raise_protocol(map: &mut ClusterMap, to: u16) -> Outcome {
-    let spoken = map.nodes.values().all(|node| node.registration.protocol.supports(to));
-    if to <= map.protocol_version || !spoken {
+    let supported = map.nodes.values().all(|node| node.registration.protocol.supports(to));
+    if to <= map.protocol_version || !supported {
         return Err(Refusal::ProtocolNotRaised { active: map.protocol_version, to });
     }
     map.protocol_version = to;
@@ -260,7 +260,7 @@ fn register(
     registration: Registration,
     before: Vec<StartId>,
 ) -> Outcome {
-    let spoken = check_protocol(map, &registration);
+    let supported = check_protocol(map, &registration);
     let node = map.nodes.get_mut(&id).ok_or(Refusal::NotFound)?;
     let Registration { incarnation, start_id, pin, .. } = registration;
     let status = node.registration.start_status(&NodeStart { incarnation, start_id, before });
@@ -269,7 +269,7 @@ fn register(
     {
         return Err(Refusal::Exists);
     }
-    spoken?;
+    supported?;
     node.registration = registration;
     node.lost = false;
     Ok(Reply::Node(Box::new(node.clone())))

@@ -17,7 +17,7 @@ const DIGESTS_WITHIN: Duration = Duration::from_secs(30);
 
 /// Data that a tenant can see, to compare it before and after.
 #[derive(Debug, PartialEq)]
-struct Picture {
+struct VisibleState {
     usage: Usage,
     job: (String, f64, client::jobs::Counts, String),
     results: Vec<JobResult>,
@@ -83,7 +83,7 @@ impl Stage {
 
     /// All nodes stop and start again; the data has not changed.
     pub(super) async fn restart_all(&mut self) -> Result<StepResult, Failure> {
-        let before = self.picture().await?;
+        let before = self.visible_state().await?;
         let began = Instant::now();
         self.cluster.stop_all().await?;
         let stopped = seconds(began.elapsed());
@@ -93,7 +93,7 @@ impl Stage {
         }
         self.cluster.wait_formed(RESTART_WITHIN).await?;
         let ready = seconds(began.elapsed());
-        let after = self.picture().await?;
+        let after = self.visible_state().await?;
         expect(before.usage == after.usage, || {
             format!("the usage {:?}, got {:?}", before.usage, after.usage)
         })?;
@@ -117,11 +117,11 @@ impl Stage {
         Ok(StepResult::new("stop", format!("all exited with 0 in {}", seconds(began.elapsed()))))
     }
 
-    async fn picture(&self) -> Result<Picture, Failure> {
+    async fn visible_state(&self) -> Result<VisibleState, Failure> {
         let client = self.survivors()?;
         let usage = client.usage().await?.body;
         let Job { status, progress, counts, created_at, .. } = client.job(&self.job).await?.body;
         let results = client.job_results(&self.job).await?.body;
-        Ok(Picture { usage, job: (status, progress, counts, created_at), results })
+        Ok(VisibleState { usage, job: (status, progress, counts, created_at), results })
     }
 }

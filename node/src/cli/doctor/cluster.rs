@@ -115,14 +115,14 @@ fn well(view: &ClusterView, about: ProblemTopic) -> String {
 }
 
 /// What one node reports about itself.
-struct Asked {
+struct NodeCheck {
     node: String,
     ready: Finding,
     /// Milliseconds by which its clock is ahead of the local one, and the possible error.
     clock: Option<(i64, u64)>,
 }
 
-async fn ask(context: &Context, node: &NodeView) -> Asked {
+async fn ask(context: &Context, node: &NodeView) -> NodeCheck {
     let (check, id) = ("node", node.id.clone());
     let away = |why: String| {
         let found = format!("{id} at {}: {why}", node.http);
@@ -130,7 +130,7 @@ async fn ask(context: &Context, node: &NodeView) -> Asked {
     };
     let client = match context.client_of(&node.http) {
         Ok(client) => patient(client),
-        Err(failure) => return Asked { ready: away(failure.message), node: id, clock: None },
+        Err(failure) => return NodeCheck { ready: away(failure.message), node: id, clock: None },
     };
     let ready = match client.readiness().await {
         Ok(found) if found.ready => Finding::ok(check, format!("{id} is ready")),
@@ -140,7 +140,7 @@ async fn ask(context: &Context, node: &NodeView) -> Asked {
         }
         Err(error) => away(error.to_string()),
     };
-    Asked { ready, node: id, clock: clock(&client).await }
+    NodeCheck { ready, node: id, clock: clock(&client).await }
 }
 
 /// Milliseconds by which a node's clock is ahead, and the possible error: the node read its clock at some time

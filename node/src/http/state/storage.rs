@@ -57,7 +57,7 @@ impl Storage {
         self.blob_bytes.set(bytes as i64);
         for group in system.host.groups() {
             let id = group.id().to_string();
-            let (sent, taken) = group.states_moved();
+            let (sent, taken) = group.snapshot_counts();
             self.sent.with_label_values(&[&id]).inc_by(sent);
             self.taken.with_label_values(&[&id]).inc_by(taken);
             let written = group.checkpoint();
