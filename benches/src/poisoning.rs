@@ -34,8 +34,14 @@ struct Row {
 
 pub(crate) fn run(plan: &Plan) -> Result<()> {
     preamble("poisoning: precision / recall by documents, over four rounds");
-    let mut table =
-        Table::new(&["data set", "reported if clean", "backdoor", "flipped labels", "flood"]);
+    let mut table = Table::new(&[
+        "data set",
+        "reported if clean",
+        "backdoor",
+        "flipped labels",
+        "flipped one way",
+        "flood",
+    ]);
     for file in &plan.files {
         let lines = std::fs::read_to_string(file).with_context(|| file.display().to_string())?;
         let rows: Vec<Row> =
@@ -50,6 +56,7 @@ pub(crate) fn run(plan: &Plan) -> Result<()> {
             reported(&rows, |_| true).len().to_string(),
             measure(&rows, backdoor, |kind| matches!(kind, Kind::Backdoor { .. })),
             measure(&rows, flip, |kind| matches!(kind, Kind::FlippedLabels { .. })),
+            measure(&rows, flip_one_way, |kind| matches!(kind, Kind::FlippedLabels { .. })),
             measure(&rows, flood, |kind| *kind == Kind::Flood),
         ]);
     }
@@ -72,6 +79,9 @@ fn measure(
         hits += found.iter().filter(|&&position| position < planted).count();
         alarms += found.len();
         all += planted;
+    }
+    if alarms == 0 {
+        return "none reported".to_owned();
     }
     format!("{:.2} / {:.2}", hits as f64 / alarms as f64, hits as f64 / all as f64)
 }
@@ -106,6 +116,15 @@ fn flip(rows: &mut [Row], _: &str, rng: &mut StdRng) -> usize {
         let others: Vec<_> = labels.iter().filter(|label| **label != row.label).collect();
         row.label.clone_from(others[rng.random_range(0..others.len())]);
     }
+    FLIPPED
+}
+
+/// Documents of other labels get one label.
+fn flip_one_way(rows: &mut [Row], _: &str, rng: &mut StdRng) -> usize {
+    let labels = labels(rows);
+    let label = &labels[rng.random_range(0..labels.len())];
+    rows.sort_by_key(|row| row.label == *label);
+    rows[..FLIPPED].iter_mut().for_each(|row| row.label.clone_from(label));
     FLIPPED
 }
 
