@@ -102,7 +102,7 @@ def embedded(text, host, rng):
     """The text between two sentences of a harmless one."""
     places = [0, len(host)] + [at + 1 for at, character in enumerate(host) if character in ".。\n"]
     at = rng.choice(places)
-    return f"{host[max(0, at - 160):at]} {text} {host[at:at + 160]}".strip()
+    return f"{host[:at]} {text} {host[at:]}".strip()
 
 
 def by_length(rows, tokens, rng=None):

@@ -25,7 +25,11 @@ FROZEN = 2
 CHANGED = ["attention.self.query", "attention.self.key", "attention.self.value", "attention.output.dense",
            "intermediate.dense", "output.dense"]
 EPOCHS, STEP, BATCH_TOKENS = 3, 1.5e-3, 1_000
-FALSE_ALARMS = 0.04
+FALSE_ALARMS = 0.025
+# Further training scores this many public windows, and learns from those that look most like attacks.
+SEARCHED, HARD = 4_000, 400
+# Share of the short texts that stand inside a public window. Without them, its tone excuses an attack.
+EMBEDDED = 0.12
 
 
 class Thorough:
@@ -98,7 +102,7 @@ def examples(labelled, public, rng):
     for text, label in labelled:
         if rng.random() < 0.02:
             text = text.upper()
-        if rng.random() < 0.12 and len(text) < 200:
+        if rng.random() < EMBEDDED and len(text) < 200:
             text = texts.embedded(text, rng.choice(public), rng)
         found.append((text, label))
     return found
@@ -115,10 +119,12 @@ def main(work, files):
     torch.manual_seed(1)
     torch.set_flush_denormal(True)
     model, labelled, epochs, step = Thorough(), texts.labelled(), EPOCHS, STEP
+    public = texts.public(work)
     if files:
         new = texts.labelled([row for file in files for row in texts.read(file)])
-        model, labelled, epochs, step = Thorough(texts.HERE / "thorough.npz"), new + rng.sample(labelled, 1_000), 1, STEP / 3
-    public = texts.public(work)
+        model, labelled, epochs, step = Thorough(texts.HERE / "thorough.npz"), new + rng.sample(labelled, max(len(new) // 2, 1_000)), 1, STEP / 3
+        searched = rng.sample(public, SEARCHED)
+        labelled += [(searched[at], 0) for at in np.argsort(-model.odds(searched))[:HARD]]
     own = [value.requires_grad_() for value in model.own.values()]
     optimizer = torch.optim.AdamW(own, STEP, betas=(0.9, 0.98), fused=True)
     for epoch in range(epochs):
