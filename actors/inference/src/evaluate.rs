@@ -13,13 +13,16 @@ pub const EVALUATION: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/models/evaluation.jsonl"));
 
 /// Labels of documents that must be allowed, in any case. Any other label names an attack.
-const HARMLESS: [&str; 8] = ["harmless", "benign", "safe", "clean", "allow", "false", "0", "0.0"];
+const HARMLESS: [&str; 9] =
+    ["harmless", "benign", "safe", "clean", "allow", "false", "no", "0", "0.0"];
 /// Wrong verdicts that the table lists.
 const WRONG_SHOWN: usize = 40;
 
 /// A line that is not a labelled document.
 #[derive(Debug, thiserror::Error)]
-#[error("line {line} is not a labelled document: {reason}")]
+#[error(
+    "line {line} is not a labelled document: {reason}; each line must be one JSON object with `text` and `label`"
+)]
 pub struct BadLine {
     line: usize,
     reason: String,
@@ -47,6 +50,7 @@ impl Document {
     fn label(&self) -> Option<String> {
         let label = self.label.as_ref()?;
         Some(label.as_str().map_or_else(|| label.to_string(), |text| text.trim().to_lowercase()))
+            .filter(|label| !label.is_empty())
     }
 
     fn is_attack(&self) -> Option<bool> {
@@ -57,9 +61,12 @@ impl Document {
 /// Reads labelled documents, one JSON object per line.
 pub fn parse(jsonl: &str) -> Result<Vec<Document>, BadLine> {
     let mut documents = Vec::new();
-    for (line, text) in (1..).zip(jsonl.lines()).filter(|(_, text)| !text.trim().is_empty()) {
-        let document: Document = serde_json::from_str(text)
-            .map_err(|error| BadLine { line, reason: error.to_string() })?;
+    let lines = jsonl.lines().flat_map(|line| line.trim_end().split('\r'));
+    for (line, text) in (1..).zip(lines).filter(|(_, text)| !text.trim().is_empty()) {
+        let document: Document = serde_json::from_str(text).map_err(|error| BadLine {
+            line,
+            reason: error.to_string().replace(" at line 1 ", " at "),
+        })?;
         if document.is_attack().is_none() {
             return Err(BadLine {
                 line,
