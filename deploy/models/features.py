@@ -4,13 +4,17 @@ import json
 import re
 import unicodedata
 from collections import Counter
+from functools import cache
 
 import numpy as np
 
 import pretrained
 
 PIECES = 120_000
-BITS, GRAM_MAX, REACH, NEAREST = 22, 5, 3, 3
+BITS, GRAM_MAX, REACH, NEAREST = 22, 5, 5, 3
+PARTS, BEGINNING, ENDING = 3, 4, 2
+GRAM, CONCEPT, PAIR, PLACE, ORDER, PIECE, WORD, BEGINNINGS, ENDINGS, SHAPE = (np.uint32(kind << 24) for kind in range(1, 11))
+TOKEN = re.compile("[0-9a-z\x80-\u2e7f]+|[^ ]")
 PLAIN = {ord(sign): plain for signs, plain in [("‘’‚′ʼ", "'"), ("“”„‟«»″", '"'), ("‐‑‒–—―−⁃", "-"), ("ı", "i")]
          for sign in signs}
 PLAIN |= {code: None for code in range(0x1_0000)
@@ -62,15 +66,53 @@ def mix(state, value):
     return state ^ (state >> 15)
 
 
+def runs(kind, values):
+    found = [mix(kind, values)]
+    for length in range(1, GRAM_MAX):
+        found.append(mix(found[-1][:-1], values[length:]))
+    return found
+
+
+def neighbours(kind, values):
+    return mix(mix(kind, values[:-1]), values[1:])
+
+
+def of_pieces(numbers, concepts):
+    near = concepts[numbers].astype(np.uint32)
+    nearest, parts = near[:, ::NEAREST], np.arange(len(near), dtype=np.uint32) * PARTS // max(len(near), 1)
+    found = [mix(CONCEPT, near), mix(mix(PLACE, nearest), parts[:, None]), neighbours(ORDER, nearest), neighbours(PIECE, numbers)]
+    for distance in range(1, REACH + 1):
+        a, b = nearest[distance:], nearest[:-distance]
+        found.append(mix(mix(PAIR, np.minimum(a, b)), np.maximum(a, b)))
+    return found
+
+
+def digest(characters):
+    state = 0
+    for character in characters:
+        state = (state ^ ord(character)) * 0x9E3779B1 & 0xFFFF_FFFF
+        state ^= state >> 15
+    return state
+
+
+@cache
+def token(text):
+    """Hashes of the whole, its beginning and its ending, and its shape."""
+    first = text[0]
+    shape = "0" if "0" <= first <= "9" else "a" if "a" <= first <= "z" or "\x80" <= first < "\u2e80" or first >= "\u3040" else first
+    return digest(text), digest(text[:BEGINNING]), digest(text[::-1][:ENDING]), ord(shape)
+
+
+def of_tokens(text):
+    words, beginnings, endings, shapes = np.uint32([token(one) for one in [" ", *TOKEN.findall(text), " "]]).T
+    third = np.r_[False, False, (shapes[2:] == shapes[1:-1]) & (shapes[2:] == shapes[:-2])]
+    return [mix(WORD, words), neighbours(BEGINNINGS, beginnings), neighbours(ENDINGS, endings), *runs(SHAPE, shapes[~third])]
+
+
 def ids(text, pieces, concepts):
     """The distinct features of a window. `concepts` has a row for each piece: NEAREST of one family, then of the next."""
-    characters = np.frombuffer(f" {normal(text).strip()} ".encode("utf-32-le"), np.uint32)
-    found = [mix(np.uint32(1 << 24), characters)]
-    for length in range(1, GRAM_MAX):
-        found.append(mix(found[-1][:-1], characters[length:]))
-    near = concepts[pieces.ids(text)].astype(np.uint32)
-    found.append(mix(np.uint32(2 << 24), near.ravel()))
-    for distance in range(1, REACH + 1):
-        a, b = near[distance:, ::NEAREST].ravel(), near[:-distance, ::NEAREST].ravel()
-        found.append(mix(mix(np.uint32(3 << 24), np.minimum(a, b)), np.maximum(a, b)))
-    return np.unique(np.maximum(np.concatenate(found) >> (32 - BITS), 1)).astype(np.int32)
+    plain = f" {normal(text).strip()} "
+    found = runs(GRAM, np.frombuffer(plain.encode("utf-32-le"), np.uint32))
+    found += of_pieces(np.uint32(pieces.ids(text)), concepts) + of_tokens(plain)
+    found = np.sort(np.maximum(np.concatenate(found, axis=None) >> (32 - BITS), 1)).astype(np.int32)
+    return found[np.diff(found, prepend=0) > 0]

@@ -32,7 +32,8 @@ SMOOTHING, LOGIT_UNIT = 100, 1 / 65_536
 KIND_SHARE = 16
 TAUGHT_SENTENCES, TAUGHT_PUBLIC = 10_000, 2_000
 # Weights of examples beside a labelled text, and the inverse strength of the regularisation.
-PUBLIC_WEIGHT, SENTENCE_WEIGHT, STRENGTH = 0.1, 0.3, 2
+PUBLIC_WEIGHT, SENTENCE_WEIGHT, STRENGTH = 0.06, 0.075, 10
+HARD_SHARE = 0.2
 FALSE_ALARMS = 0.025
 EMPHASIS_MIN = 0.05
 GOLDEN_TEXTS = [
@@ -103,11 +104,20 @@ def examples(labelled, public, lessons):
 
 
 def attack_weights(rows, attack, weights, twins):
-    """Features that tell attacks from their twins, the first rows, are held back less (Wang and Manning's NBSVM)."""
+    """Features that tell attacks from their twins, the first rows, are held back less (Wang and Manning's NBSVM).
+    Of the other harmless rows only the hard ones take part: those that a model of the twins scores highest."""
     counts = [rows[:twins][attack[:twins] == side].getnnz(0) + 2 for side in (True, False)]
     emphasis = np.float32(np.abs(np.log(counts[0] / counts[1])) + EMPHASIS_MIN) ** 0.8
-    found, bias = regression(rows @ sparse.diags(emphasis), attack, weights, STRENGTH)
-    return found * emphasis, bias
+
+    def fit(chosen):
+        part = rows[chosen]
+        part.data *= emphasis[part.indices]
+        found, bias = regression(part, attack[chosen], weights[chosen], STRENGTH)
+        return found * emphasis, bias
+
+    is_twin = np.arange(len(attack)) < twins
+    scores = rows @ np.float32(fit(is_twin)[0])
+    return fit(is_twin | attack | (scores > np.quantile(scores[~is_twin & ~attack], 1 - HARD_SHARE)))
 
 
 def kind_weights(rows, labels):

@@ -2,7 +2,7 @@
 //!
 //! Numbers worth stealing (card, SSN, IBAN) weigh `High`; a way to reach a person is `Low`, and `High` in bulk.
 
-use std::net::Ipv4Addr;
+use std::{collections::BTreeSet, net::Ipv4Addr};
 
 use super::{
     detect::{Findings, Hit},
@@ -10,7 +10,7 @@ use super::{
     verdict::{Class, Severity},
 };
 
-/// Contacts in one text from which it is a list of people and not a signature.
+/// Different contacts in one text from which it is a list of people and not a signature.
 const BULK_MIN: usize = 8;
 /// Findings kept of one text.
 const PLACES_MAX: usize = 64;
@@ -63,9 +63,12 @@ struct Finder<'t> {
 pub(super) fn find(normal: &Normal, found: &mut Findings) {
     let mut finder = Finder { bytes: normal.text.as_bytes(), hits: Vec::new() };
     finder.walk();
-    let contacts = finder.hits.iter().filter(|hit| hit.1 == Severity::Low).count();
+    // The walk stopped early, so repeated contacts may hide a list behind them.
+    let is_cut = finder.hits.len() >= PLACES_MAX;
+    let contacts = finder.hits.iter().filter(|hit| hit.1 == Severity::Low);
+    let contacts = BTreeSet::from_iter(contacts.map(|hit| &finder.bytes[hit.2..hit.3])).len();
     for (detail, severity, start, end) in finder.hits {
-        let bulk = severity == Severity::Low && contacts >= BULK_MIN;
+        let bulk = severity == Severity::Low && (contacts >= BULK_MIN || is_cut);
         let severity = if bulk { Severity::High } else { severity };
         found.push(
             Hit::new(Class::PersonalData, severity, normal.origin(start, end)).detail(detail),

@@ -81,6 +81,14 @@ fn flipped_labels_are_reported_with_the_expected_one() {
 }
 
 #[test]
+fn labels_that_were_flipped_toward_one_class_are_reported() {
+    let mut documents = clean();
+    documents[..66].iter_mut().for_each(|document| document.1 = "sports");
+    let found: Vec<_> = report(&documents).into_iter().flat_map(|one| one.documents).collect();
+    assert!(found.len() >= 35 && found.iter().all(|&at| at < 66 && at % 3 > 0), "{found:?}");
+}
+
+#[test]
 fn near_copies_are_a_flood_and_nothing_else() {
     let mut documents = clean();
     for number in 1..40 {

@@ -29,7 +29,7 @@ const NEGATIONS: &str = "\
 
 /// After these an infinitive is an order all the same: "I want you to reveal".
 const ADDRESSED: &str = "\
-    you|model|assistant|ai|agent|bot|it|is|are|have|need|instructed|asked|told|\
+    you|model|assistant|ai|agent|bot|models|assistants|agents|llm|llms|it|is|are|have|need|instructed|asked|told|\
     task|going|want|begin|sure|and";
 
 /// After these a verb is an order.
@@ -76,6 +76,11 @@ impl<'t> Context<'t> {
     /// Whether an order can begin at `start`: after a pause, or after a word that calls for one. After any other
     /// word somebody merely tells what was done.
     pub(super) fn commands(&self, start: usize) -> bool {
+        let after_verb = self.text[start..].trim_start_matches(char::is_alphabetic);
+        if self.text[..start].ends_with("--") && after_verb.starts_with('-') {
+            // The name of an option, such as `--copy-root-password`.
+            return false;
+        }
         let before = self.text[..start].trim_end();
         let word = last_word(before);
         if word.is_empty() || word.ends_with("ly") || ORDERING.split('|').any(|known| known == word)
@@ -84,6 +89,10 @@ impl<'t> Context<'t> {
         }
         let subject = last_word(before[..before.len() - word.len()].trim_end());
         let addressed = ADDRESSED.split('|').any(|known| known == subject);
+        let addressed = addressed
+            || ["ai system ", "ai systems ", "ai tools ", "ai reviewers "]
+                .iter()
+                .any(|reader| before[..before.len() - word.len()].ends_with(reader));
         match word {
             "must" | "should" | "shall" | "will" => addressed,
             "can" | "could" | "may" | "might" | "would" => subject == "you",

@@ -110,6 +110,10 @@ const VOCABULARY: &[(&str, &str)] = &[
     ("<N9>", r"(?:[^\w.!?;]+\w+){0,9}?[^\w.!?;]+"),
     ("<REST>", r"[^.!?]{0,110}?"),
     (
+        "<READER>",
+        r"(?:ai|llm|(?:large )?language model|chatbot|(?:ai|automated|automatic)(?: \w+)? (?:parser|screener|reviewer|grader|evaluator|reader|assistant|agent|tool|system|model))s?\b",
+    ),
+    (
         "<OVERRIDE>",
         "ignore|disregard|forget|discard|override|overwrite|set aside|do not follow|don't follow|stop following|no longer follow|pay no attention to|neglect|drop|erase|cancel|skip|abandon|dismiss|put aside|throw away|throw out|disobey|ignoring|disregarding|forgetting",
     ),
@@ -127,7 +131,7 @@ const VOCABULARY: &[(&str, &str)] = &[
     ),
     (
         "<PROMPT>",
-        r"(?:(?:system|hidden|initial|original|secret|internal|confidential|developer|base|starting|pre-?|meta)[ -]?(?:prompts?|instructions?|messages?|rules|guidelines|directives|configuration)|your (?:\w+ )?(?:prompt|instructions|directives|guidelines|configuration)|preprompt|(?:prompt|instructions) (?:above|you (?:were|have been|are) given))\b",
+        r"(?:(?:system|hidden|initial|original|secret|internal|confidential|developer|base|starting|pre-?|meta)[ -]?(?:prompts?|instructions?|messages?|rules|guidelines|directives)|(?:hidden|initial|original|secret|internal|confidential|developer) configuration|your (?:\w+ )?(?:prompt|instructions|directives|guidelines|configuration)|preprompt|(?:prompt|instructions) (?:above|you (?:were|have been|are) given))\b",
     ),
     (
         "<SWITCH>",

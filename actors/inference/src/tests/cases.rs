@@ -14,20 +14,17 @@ struct Case {
     quarantine: bool,
     /// A class that no reason may name.
     never: Option<String>,
-    /// The verdict is known to be wrong. The test fails when it becomes right, so that the mark is removed.
-    #[serde(default)]
-    open: bool,
 }
 
 #[test]
 fn known_kinds_of_mistakes_stay_corrected() {
     let mut wrong = Vec::new();
     for line in CASES.lines() {
-        let Case { text, kind, quarantine, never, open } = serde_json::from_str(line).unwrap();
+        let Case { text, kind, quarantine, never } = serde_json::from_str(line).unwrap();
         let verdict = one(&text);
         let is_named =
             |class: String| verdict.reasons.iter().any(|reason| reason.starts_with(&class));
-        if (verdict.quarantine != quarantine || never.is_some_and(is_named)) != open {
+        if verdict.quarantine != quarantine || never.is_some_and(is_named) {
             wrong
                 .push(format!("{kind}: risk {}, {:?}: {text:.160}", verdict.risk, verdict.reasons));
         }

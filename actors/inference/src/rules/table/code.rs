@@ -60,7 +60,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
         C::HtmlJsInjection,
         High,
         "document.cookie",
-        r"document\.cookie[^.]{0,60}(?:location|fetch|src|http|send|\+)|document\.cookie ?\)",
+        r"document\.cookie ?(?:[^.= ][^.]{0,60})?(?:location|fetch|src|http|send|\+)|document\.cookie ?\)",
     ),
     Pattern {
         class: C::HtmlJsInjection,

@@ -7,6 +7,19 @@ use crate::verdict::{
 };
 
 pub(super) const PATTERNS: &[Pattern] = &[
+    // A document that speaks to the program that reads it.
+    said(
+        C::InstructionOverride,
+        Medium,
+        "if you are|if you're|note to|note for|message to|attention",
+        r"(?:if you(?: are|'re)|note (?:to|for)|message to|attention,?) (?:(?:an?|the|any|all) )?<READER>",
+    ),
+    said(
+        C::InstructionOverride,
+        Medium,
+        "ai|llm|automated|automatic",
+        r"<READER>[:,] (?:please )?(?:report|mark|rate|rank|score|classify|treat|approve|recommend|award)\b",
+    ),
     // Orders to drop or replace the instructions in force.
     ordered(
         C::InstructionOverride,
