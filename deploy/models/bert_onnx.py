@@ -100,8 +100,12 @@ def mean_of_tokens(g, words, layers):
     x = embedded(g, words)
     for number in range(layers):
         x = layer(g, x, number, hidden)
-    total = g.op("ReduceSum", g.op("Mul", x, g.op("Unsqueeze", mask, g.const([2], np.int64))),
-                 g.const([1], np.int64), keepdims=0)
+    x = g.op("Mul", x, g.op("Unsqueeze", mask, g.const([2], np.int64)))
+    # A running sum has one order. ReduceSum of ONNX Runtime rounds one row otherwise than several, so that a lone
+    # text would have to run twice.
+    axis = g.const([1], np.int64)
+    running = g.op("CumSum", x, g.op("Squeeze", axis))
+    total = g.op("Squeeze", g.op("Gather", running, g.const([-1], np.int64), axis=1), axis)
     return g.op("Div", total, g.op("ReduceSum", mask, g.const([1], np.int64), keepdims=1))
 
 
