@@ -187,7 +187,7 @@ fn golden_bytes_stay() {
         Command::KeysUsed(vec![UsedKey { tenant, key: KeyId(1), at: Time(60_000) }]),
         Command::Usage(tenant, usage::Command::Approve { billing }),
         Command::Transact(tenant, Box::new(transaction(blob, billing))),
-        Command::FireTimer(tenant, crate::records::timers::TimerId::DeadLetter(MessageId(9))),
+        Command::FireTimer(tenant, records::timers::TimerId::DeadLetter(MessageId(9))),
         Command::Outbox(
             tenant,
             outbox::Command::Failed { id: MessageId(9), error: "e".to_owned(), pause_ms: Some(1) },
