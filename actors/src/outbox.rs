@@ -32,7 +32,7 @@ const TENANTS_MAX: usize = 256;
 /// The pause after a failed attempt begins with a second and doubles up to an hour.
 const PAUSE_MS_MAX: u64 = 3_600_000;
 
-/// What the delivery of messages needs.
+/// The dependencies of message delivery.
 #[derive(Clone, Debug)]
 pub struct Outbox {
     pub outbound: Outbound,

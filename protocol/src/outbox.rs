@@ -29,7 +29,7 @@ impl Message {
     }
 }
 
-/// What a message reports.
+/// The event that a message reports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// The job has a final status.

@@ -42,7 +42,7 @@ pub trait Collection: Serialize + DeserializeOwned {
     /// The blobs that are kept, copied and backed up as long as the record exists.
     fn blobs(&self) -> Vec<Blob>;
 
-    /// What happens to the record at a later time, unless it is replaced or deleted before.
+    /// The record's timer. It fires unless the record is replaced or deleted first.
     fn timer(&self) -> Option<Timer>;
 }
 
@@ -142,7 +142,7 @@ pub enum Check {
     Version(u64),
 }
 
-/// What a transaction takes from the limits of its tenant. If they refuse, nothing is written.
+/// The amount that a transaction takes from the limits of its tenant. If they refuse, nothing is written.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Admission {
     /// Nothing; for work of the system. It also succeeds for a suspended tenant.

@@ -122,7 +122,9 @@ impl Packer {
             self.seal(pack);
         }
         // The directory may be opened again as soon as this thread has ended.
-        let _ = self.spilling.map(JoinHandle::join);
+        if self.spilling.is_some_and(|thread| thread.join().is_err()) {
+            warn!("blob index thread panicked");
+        }
     }
 
     fn serve(&mut self, batch: Vec<Order>) {
@@ -176,7 +178,9 @@ impl Packer {
         if self.spilling.as_ref().is_none_or(JoinHandle::is_finished) {
             let index = Arc::clone(&self.index);
             let thread = std::thread::Builder::new().name("skep-blob-index".to_owned());
-            self.spilling = thread.spawn(move || index.spill()).ok();
+            let started = thread.spawn(move || index.spill());
+            self.spilling =
+                started.inspect_err(|error| warn!(%error, "blob index thread not started")).ok();
         }
     }
 

@@ -1,4 +1,4 @@
-//! Which addresses may be called: public ones, and those that the operator names.
+//! The address policy of outbound requests. It allows public addresses and those that the operator names.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::LazyLock;

@@ -1,4 +1,4 @@
-//! What distinguishes the types of jobs: input, price, and the code that turns documents into results. Leases, retries,
+//! A workload defines a type of job: input, price, and the code that turns documents into results. Leases, retries,
 //! fair shares, metering, events, callbacks and the storage of results are the same for all.
 
 use bytes::Bytes;

@@ -117,7 +117,7 @@ struct Among {
 pub(super) struct Submit {
     #[command(flatten)]
     files: Files,
-    /// What is computed for each document
+    /// Type of the job
     #[arg(long = "type", env = "SKEP_JOB_TYPE", value_name = "TYPE", default_value = "scan")]
     kind: String,
     /// A URL that gets a signed message when the job ends; -o json shows the secret

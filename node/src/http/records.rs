@@ -1,4 +1,4 @@
-//! What the routes of all collections share: reading, listing, writing and deleting records, with cursors, entity tags
+//! Shared handlers of all collections: reading, listing, writing and deleting records, with cursors, entity tags
 //! and Idempotency-Keys. Also the export of all records of a tenant.
 
 use axum::extract::State;

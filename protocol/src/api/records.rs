@@ -1,4 +1,4 @@
-//! What the API shows of every record.
+//! API types that all records share.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

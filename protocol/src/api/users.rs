@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 use super::records::Versioned;
 use crate::keys::{Scope, Scopes};
 
-/// What a user may do.
+/// A role sets the permissions of a user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum UserRole {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{FailureCause, Job, JobLifecycle, JobType, TaskState};
 use crate::{Name, NodeId};
 
-/// What a job is. A retry has the same profile.
+/// The properties that a job is submitted with. A retry has the same profile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobProfile {
     pub kind: JobType,

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::models::ModelId;
 
-/// What the tasks of a job compute. A new type goes to the end.
+/// The type of a job. A new type goes to the end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobType {
     #[default]
@@ -23,7 +23,7 @@ impl JobType {
     }
 }
 
-/// What a worker runs for a task.
+/// The operation that a worker runs for a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredWork", into = "StoredWork")]
 pub struct Work {

@@ -27,7 +27,7 @@ pub struct Timer {
     pub action: Action,
 }
 
-/// What a timer does.
+/// The action of a timer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
     /// Writes the end of the trial to the audit. Keys are refused from the end on, also before this has happened.

@@ -34,7 +34,7 @@ impl Direction {
         })
     }
 
-    /// Which of two keys comes first in this direction.
+    /// Compares two keys in this direction.
     pub(crate) fn compare<K: Ord + ?Sized>(self, a: &K, b: &K) -> std::cmp::Ordering {
         match self {
             Self::Ascending => a.cmp(b),

@@ -1,4 +1,4 @@
-//! What all tables of the state have in common, those in memory and those on disk.
+//! The common interface of the state's tables, in memory and on disk.
 
 use std::borrow::Cow;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};

@@ -13,7 +13,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Time after the last fetched blob that counts as soon. After it, no node stores blobs by a cluster map without this
 /// replica.
 const YOUNG: Duration = Duration::from_secs(30);
-/// Time between two passes if no blob was missing for long. Such a pass only reads the index.
+/// Time between two passes if no blob was missing for long. Such a pass reads rows and the index, no blobs.
 const SELDOM: Duration = Duration::from_secs(60);
 /// While the group's leader waits for the replica, the pause is this many times as long as the last pass, which takes
 /// 5 % of a core.

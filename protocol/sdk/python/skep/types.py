@@ -52,7 +52,7 @@ Scope = Literal[
 ]
 Severity = Literal["low", "medium", "high", "critical"]
 TenantStatus = Literal["trial", "active", "suspended", "expired"]
-#: What a user may do.
+#: A role sets the permissions of a user.
 UserRole = Literal["viewer", "editor", "admin"]
 
 

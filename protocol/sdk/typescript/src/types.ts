@@ -1748,7 +1748,7 @@ export interface User extends Versioned {
   role: UserRole;
 }
 
-/** What a user may do. */
+/** A role sets the permissions of a user. */
 export type UserRole = 'viewer' | 'editor' | 'admin';
 
 /** The verdict on one document. */
