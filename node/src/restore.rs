@@ -1,6 +1,6 @@
 //! Restores a backup into the data directory of the first node of a new cluster.
 //!
-//! Invariant: nothing is written before the whole backup was read and found intact. `node.json` is written last,
+//! Invariant: only temporary files are written before the whole backup was found intact. `node.json` is written last,
 //! so that only a complete directory counts as a node's.
 
 use std::io;
@@ -100,10 +100,14 @@ pub struct VerifiedBackup {
     pub bytes: u64,
 }
 
-/// Reads and checks a backup like the first step of a restore, blobs of earlier backups included; writes nothing.
+/// Reads and checks a backup like the first step of a restore, blobs of earlier backups included.
 pub async fn check(wanted: &Wanted) -> Result<VerifiedBackup, RestoreError> {
     let source = BackupReader::find(&wanted.from, wanted.backup, wanted.cluster).await?;
-    source.verify().await?;
+    // A container with a read-only root still has `/dev/shm`.
+    let staging = tempfile::tempdir()
+        .or_else(|cause| tempfile::tempdir_in("/dev/shm").or(Err(cause)))
+        .map_err(|cause| RestoreError::Io { path: std::env::temp_dir(), cause })?;
+    source.verify(staging.path()).await?;
     let manifest = source.manifest();
     Ok(VerifiedBackup {
         backup: manifest.backup.to_string(),
@@ -118,8 +122,8 @@ pub async fn check(wanted: &Wanted) -> Result<VerifiedBackup, RestoreError> {
 pub async fn restore(wanted: &Wanted, data: &Path) -> Result<Restored, RestoreError> {
     must_be_empty(data)?;
     let source = BackupReader::find(&wanted.from, wanted.backup, wanted.cluster).await?;
-    source.verify().await?;
     let claim = TargetDirectory::take(data)?;
+    source.verify(data).await?;
     let restored = make(&source, data).await?;
     claim.keep();
     Ok(restored)
@@ -132,7 +136,7 @@ async fn make(source: &BackupReader, data: &Path) -> Result<Restored, RestoreErr
     let (plan, file) = create_identity(source, data).await?;
     let mut groups = Vec::new();
     for group in &manifest.groups {
-        let digest = target.restore_group(source.state(group).await?, &plan).await?;
+        let digest = target.restore_group(source.state(group, data).await?, &plan).await?;
         if digest != group.digest && !GroupId(group.group).is_meta() {
             return Err(RestoreError::Different(group.group));
         }
@@ -159,7 +163,7 @@ async fn create_identity(
     source: &BackupReader,
     data: &Path,
 ) -> Result<(RestorePlan, NodeFile), RestoreError> {
-    let map = map_of(source).await?;
+    let map = map_of(source, data).await?;
     let cluster = ClusterId(uuid::Uuid::now_v7().as_u128());
     let (now, start_id, cookie) = (actors::clock::wall(), StartId(rand::random()), rand::random());
     identity::save_authority(data, &CertificateAuthority::generate(cluster, now)?)?;
@@ -182,10 +186,10 @@ async fn create_identity(
     Ok((plan, file))
 }
 
-async fn map_of(source: &BackupReader) -> Result<ClusterMap, RestoreError> {
+async fn map_of(source: &BackupReader, data: &Path) -> Result<ClusterMap, RestoreError> {
     let groups = &source.manifest().groups;
     let meta = groups.iter().find(|group| GroupId(group.group).is_meta());
-    let state = source.state(meta.ok_or(RestoreError::NoMap)?).await?;
+    let state = source.state(meta.ok_or(RestoreError::NoMap)?, data).await?;
     state.map().cloned().ok_or(RestoreError::NoMap)
 }
 

@@ -111,10 +111,10 @@ impl BackupReader {
     }
 
     /// Reads all states and blobs, and checks them against the manifest and against each other.
-    pub async fn verify(&self) -> Result<(), BackupReadError> {
+    pub async fn verify(&self, staging: &Path) -> Result<(), BackupReadError> {
         let mut placed = BTreeSet::new();
         for group in &self.manifest.groups {
-            let state = self.state(group).await?;
+            let state = self.state(group, staging).await?;
             if let Some(map) = state.map() {
                 placed = map.groups.keys().map(|group| group.0).collect();
                 if map.cluster != self.manifest.cluster {
@@ -143,11 +143,15 @@ impl BackupReader {
         Ok(())
     }
 
-    /// Reads the state of a group and compares it with the manifest.
-    pub async fn state(&self, group: &manifest::Group) -> Result<State, BackupReadError> {
+    /// Reads the state of a group and compares it with the manifest. Its rows go to a temporary file in `staging`.
+    pub async fn state(
+        &self,
+        group: &manifest::Group,
+        staging: &Path,
+    ) -> Result<State, BackupReadError> {
         let label = self.label(group);
-        let dir =
-            tempfile::tempdir().map_err(|error| BackupReadError::Broken(error.to_string()))?;
+        let dir = tempfile::tempdir_in(staging)
+            .map_err(|error| BackupReadError::Broken(error.to_string()))?;
         let state = read_state(&self.store, label, dir.path()).await?;
         let (found, wanted) = (state.summary(), group.summary());
         if found != wanted {

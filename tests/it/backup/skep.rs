@@ -29,6 +29,8 @@ async fn run(from: &Path, backup: Option<&str>, how: &[&OsStr]) -> Result<Ended>
     let mut command = Command::new(tests::binary()?);
     command.args(["cluster", "restore", "--output", "json", "--from"]).arg(from);
     command.args(how).stdin(Stdio::null());
+    // As in a container with a read-only root, the temporary directory cannot be written.
+    command.env("TMPDIR", "/dev/null");
     if let Some(backup) = backup {
         command.args(["--backup", backup]);
     }
