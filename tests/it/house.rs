@@ -12,12 +12,14 @@ use crate::docs::pages;
 mod imports;
 
 /// Folders of all crates.
-const CRATES: [&str; 9] = [
+const CRATES: [&str; 11] = [
     "protocol",
     "protocol/client",
     "raft",
     "actors",
+    "actors/formats",
     "actors/inference",
+    "actors/search",
     "node",
     "tests",
     "chaos",

@@ -1,0 +1,1 @@
+//! Reads text out of files and web pages, in a process with limits.
