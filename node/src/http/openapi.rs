@@ -171,7 +171,7 @@ fn guard(method: &Method, path: &str, operation: &mut Operation) {
         return;
     }
     let is_of_tenants =
-        path.starts_with("/v1/") && path != WHOAMI && !OF_OPERATORS.into_iter().any(is_tagged);
+        !path.starts_with("/admin/") && path != WHOAMI && !OF_OPERATORS.into_iter().any(is_tagged);
     let no_scopes: [&str; 0] = [];
     let either = [BEARER, API_KEY].map(|name| SecurityRequirement::new(name, no_scopes));
     operation.security = Some(either.into());

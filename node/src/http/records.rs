@@ -203,6 +203,10 @@ impl App {
     }
 }
 
-fn internal<E>(_: E) -> Problem {
+/// The problem for a defect. The log has its place and not its cause, which may quote data of a tenant.
+#[track_caller]
+pub(super) fn internal<E>(_: E) -> Problem {
+    let (at, cause) = (std::panic::Location::caller(), std::any::type_name::<E>());
+    tracing::error!(%at, cause, "unexpected value in a request handler");
     Problem::new(Code::Internal)
 }

@@ -50,7 +50,8 @@ fn every_operation_says_which_credentials_it_takes() {
         let security = operation["security"].as_array();
         let security = security.unwrap_or_else(|| panic!("{route} has no security"));
         let (_, path) = route.split_once(' ').unwrap();
-        let is_open = !path.starts_with("/v1/") && !path.starts_with("/admin/");
+        let guarded = ["/v1/", "/admin/", "/anno/", "/apfa/", "/redline/", "/smartcompute/"];
+        let is_open = !guarded.iter().any(|prefix| path.starts_with(prefix));
         let wanted = if is_open || path == "/admin/v1/init" { 0 } else { schemes.len() };
         assert_eq!(security.len(), wanted, "{route}");
         let mut names = security.iter().flat_map(|one| one.as_object().unwrap().keys());
