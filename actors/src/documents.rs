@@ -14,13 +14,21 @@ use crate::blobs::BLOB_BYTES_MAX;
 use crate::cache::{CachedResult, ModelOutput, ScoredText};
 
 /// A document of a job.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Document {
     pub id: String,
     pub content: String,
     /// Its class or answer in a data set, for the report of the job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
+}
+
+impl Document {
+    /// A document without a label.
+    #[must_use]
+    pub fn new(id: String, content: String) -> Self {
+        Self { id, content, ..Self::default() }
+    }
 }
 
 /// A line of a blob that is not a valid document.

@@ -27,6 +27,7 @@ pub mod outbound;
 pub mod outbox;
 mod owned_shard;
 pub mod owner_request;
+pub mod parsers;
 mod peer_heartbeat;
 pub mod pepper;
 pub mod remote;

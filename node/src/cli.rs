@@ -163,6 +163,9 @@ enum Command {
     /// Run an uploaded model; nodes start this process
     #[command(hide = true)]
     ModelWorker,
+    /// Read files within limits; nodes and commands start this process
+    #[command(hide = true, name = formats::process::SUBCOMMAND)]
+    ParserWorker,
     /// Print a completion script
     Completions(completions::Args),
 }
@@ -212,6 +215,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Model(command) => model::run(command, context).await,
         // Blocks this thread, because the process has no other work.
         Command::ModelWorker => worker::run().map_err(|error| Failure::failed(error.to_string())),
+        Command::ParserWorker => Ok(formats::worker::run()?),
         Command::Demo(command) => demo::run(command, context.output).await,
         Command::Config(command) => config::run(command, context.output),
         Command::Completions(args) => completions::run(&args, context.output),

@@ -4,13 +4,12 @@
 use std::ops::RangeInclusive;
 use std::path::Path;
 
+use formats::text::{self, TextError};
 use inference::EngineChoice;
 use serde::Deserialize;
 use toml::{Table, Value};
 
 use actors::backup::{BackupLocation, S3};
-
-use crate::text::{self, TextError};
 
 mod earlier;
 mod environment;

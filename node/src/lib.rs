@@ -8,4 +8,3 @@ pub mod identity;
 pub mod restart;
 pub mod restore;
 pub mod telemetry;
-pub mod text;

@@ -1,1 +1,22 @@
 //! Reads text out of files and web pages, in a process with limits.
+
+mod archive;
+mod docx;
+mod epub;
+mod error;
+mod file;
+mod frame;
+pub mod html;
+mod json_lines;
+mod pdf;
+pub mod process;
+mod separated;
+mod sink;
+mod table;
+pub mod text;
+pub mod worker;
+mod xlsx;
+
+pub use error::ReadError;
+pub use file::read;
+pub use sink::{Document, Format, Item, Options};

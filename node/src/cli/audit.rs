@@ -6,13 +6,13 @@ use std::io::{self, BufRead, BufReader, Cursor};
 use std::path::{Path, PathBuf};
 
 use actors::audit::is_signed;
+use formats::text::{self, TextError};
 use protocol::api::audit::{CHECKPOINT, Checkpoint, FLAGS, Record, Trust, signed};
 use protocol::{ClusterId, Digest, TenantId};
 
 use super::failure::Failure;
 use super::output::Output;
 use super::{Context, input};
-use crate::text::{self, TextError};
 
 mod list;
 

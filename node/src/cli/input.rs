@@ -4,12 +4,12 @@ use std::path::Path;
 
 use client::scan::{Depth, Document};
 use encoding_rs::Encoding;
+use formats::text::{self, TextError};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::failure::{Exit, Failure};
 use super::output::Output;
-use crate::text::{self, TextError};
 
 const INPUT_BYTES_MAX: u64 = 256 << 20;
 const HINT: &str = "nothing was scanned: unpack the file, or save it as text";

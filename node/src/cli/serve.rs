@@ -9,6 +9,7 @@ use actors::System;
 use actors::audit::Auditor;
 use actors::metrics::metrics;
 use actors::remote::ClusterTransport;
+use formats::text;
 use protocol::{ClusterId, GroupId, NodeId};
 use raft::network::Reason;
 use tokio::time::Instant;
@@ -31,7 +32,7 @@ use crate::http::serve::tls::Tls;
 use crate::http::state::ClusterState;
 use crate::http::{self, serve};
 use crate::restart::RestartSignal;
-use crate::{telemetry, text};
+use crate::telemetry;
 
 /// How long a stopping node tries to write its last audit records.
 const AUDIT_DRAIN: Duration = Duration::from_secs(2);

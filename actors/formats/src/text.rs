@@ -9,7 +9,7 @@ use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use unicode_general_category::{GeneralCategory, get_general_category};
 
-mod formats;
+pub(crate) mod formats;
 #[cfg(test)]
 mod tests;
 
@@ -108,7 +108,7 @@ pub fn decode(bytes: Vec<u8>) -> Result<Text, TextError> {
 }
 
 /// Decodes in the given encoding; a byte order mark takes precedence.
-fn decode_as(encoding: &'static Encoding, bytes: &[u8]) -> Result<Text, TextError> {
+pub(crate) fn decode_as(encoding: &'static Encoding, bytes: &[u8]) -> Result<Text, TextError> {
     if let Some(text) = marked(bytes) {
         return text;
     }

@@ -62,13 +62,13 @@ const IN_ZIP: [(&[u8], &str); 8] = [
 ];
 
 /// The format of bytes that are readable, if the document shows another text.
-pub(super) fn written(bytes: &[u8]) -> Option<&'static str> {
+pub(crate) fn written(bytes: &[u8]) -> Option<&'static str> {
     let begin = bytes.trim_ascii_start();
     WRITTEN.iter().find(|(mark, _)| begin.starts_with(mark)).map(|(_, name)| *name)
 }
 
 /// The format of bytes that cannot be read as text.
-pub(super) fn packed(bytes: &[u8]) -> Option<&'static str> {
+pub(crate) fn packed(bytes: &[u8]) -> Option<&'static str> {
     let marked = |(at, mark, _): &&(usize, &[u8], &str)| {
         bytes.get(*at..).is_some_and(|rest| rest.starts_with(mark))
     };

@@ -1,0 +1,91 @@
+//! DOCX: a line for each paragraph of the body, then of notes, headers and footers.
+
+use std::io::{Read, Seek};
+
+use quick_xml::escape::unescape;
+use quick_xml::events::Event;
+
+use crate::archive::{Archive, attribute};
+use crate::error::ReadError;
+
+pub(crate) const BODY: &str = "word/document";
+const COMMENTS: &str = "word/comments";
+/// Beginnings of the names of entries with text, in the order in which they are read.
+const PARTS: [&str; 6] =
+    [BODY, "word/footnotes", "word/endnotes", "word/header", "word/footer", COMMENTS];
+
+/// Hidden text follows the visible text, so that it does not tear a sentence apart.
+#[derive(Default)]
+struct Texts {
+    visible: String,
+    hidden: String,
+    /// Local names of the open elements.
+    open: Vec<String>,
+}
+
+pub(crate) fn text(
+    archive: &mut Archive<impl Read + Seek>,
+    with_hidden: bool,
+) -> Result<String, ReadError> {
+    let (names, mut texts) = (archive.names().to_vec(), Texts::default());
+    for part in PARTS.into_iter().filter(|part| with_hidden || *part != COMMENTS) {
+        for name in names.iter().filter(|name| name.starts_with(part) && name.ends_with(".xml")) {
+            archive.walk(name, |event| texts.take(&event))?;
+        }
+    }
+    if with_hidden {
+        texts.visible.push_str(&texts.hidden);
+    }
+    texts.visible.truncate(texts.visible.trim_end().len());
+    Ok(texts.visible)
+}
+
+impl Texts {
+    fn take(&mut self, event: &Event<'_>) {
+        let parent = self.open.last().map_or("", String::as_str);
+        let is_text = matches!(parent, "t" | "delText" | "instrText");
+        match event {
+            Event::Start(element) => {
+                let name = element.local_name().into_inner();
+                match (parent, name) {
+                    ("r", "tab") => self.push("\t"),
+                    ("r", "br" | "cr") => self.push("\n"),
+                    ("r", "noBreakHyphen") => self.push("-"),
+                    (_, "docPr") => {
+                        self.hidden.extend(attribute(element, "descr").map(|text| text + "\n"))
+                    }
+                    _ => {}
+                }
+                self.open.push(name.to_owned());
+            }
+            Event::End(_) => {
+                if matches!(parent, "p" | "del" | "instrText") {
+                    self.push("\n");
+                }
+                self.open.pop();
+            }
+            Event::Text(_) | Event::CData(_) if is_text => self.push(event),
+            Event::GeneralRef(name) if is_text => {
+                let reference = format!("&{};", &**name);
+                self.push(unescape(&reference).as_deref().unwrap_or(&reference));
+            }
+            Event::Text(_)
+            | Event::CData(_)
+            | Event::GeneralRef(_)
+            | Event::Empty(_)
+            | Event::Comment(_)
+            | Event::Decl(_)
+            | Event::PI(_)
+            | Event::DocType(_)
+            | Event::Eof => {}
+        }
+    }
+
+    fn push(&mut self, text: &str) {
+        // A fallback repeats a text box for older programs.
+        let hides =
+            |name: &String| matches!(name.as_str(), "del" | "moveFrom" | "instrText" | "Fallback");
+        let target = if self.open.iter().any(hides) { &mut self.hidden } else { &mut self.visible };
+        target.push_str(text);
+    }
+}

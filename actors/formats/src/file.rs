@@ -1,0 +1,162 @@
+//! Recognizes the format of a file and hands it to the reader of that format.
+
+use std::io::{self, BufRead, Read as _, Seek, SeekFrom};
+
+use encoding_rs::Encoding;
+use memchr::memmem;
+
+use crate::archive::Archive;
+use crate::error::ReadError;
+use crate::sink::{Format, Item, Options, Sink};
+use crate::text::{self, TextError, formats};
+use crate::{docx, epub, html, json_lines, pdf, separated, xlsx};
+
+/// The beginning of a file, by which its format and its separator are guessed.
+const HEAD_BYTES: usize = 256 << 10;
+/// Largest file that is read into memory. JSON Lines and CSV in UTF-8 are read row by row instead.
+const WHOLE_MIB_MAX: u64 = 256;
+const UTF_8_MARK: &[u8] = b"\xef\xbb\xbf";
+/// Office stores a file with a password in its older container, in a stream with this name.
+const OFFICE_CONTAINER: &[u8] = b"\xd0\xcf\x11\xe0";
+const OFFICE_ENCRYPTED: &[u8] = b"E\0n\0c\0r\0y\0p\0t\0e\0d\0P\0a\0c\0k\0a\0g\0e\0";
+
+/// Reads the documents of a file in this process, without limits on memory and time. Files of users go through a
+/// [`Parser`](crate::process::Parser).
+pub fn read(
+    mut file: impl BufRead + Seek,
+    options: &Options,
+    each: &mut dyn FnMut(Item) -> io::Result<()>,
+) -> Result<(), ReadError> {
+    let sink = &mut Sink::new(options, each);
+    let mut head = Vec::new();
+    file.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut head)?;
+    let unmarked = head.strip_prefix(UTF_8_MARK).unwrap_or(&head);
+    if head.starts_with(b"PK\x03\x04") {
+        packed(file, formats::packed(&head).unwrap_or("ZIP"), sink)?;
+    } else if formats::written(unmarked) == Some("PDF") {
+        sink.whole(pdf::text(&whole(file)?)?)?;
+    } else if head.len() == HEAD_BYTES && options.encoding.is_none() && is_utf_8(&mut file)? {
+        let beginning =
+            text::decode(String::from_utf8_lossy(unmarked).into_owned().into())?.content;
+        file.seek(SeekFrom::Start((head.len() - unmarked.len()) as u64))?;
+        characters(file, &beginning, sink)?;
+    } else {
+        let content = decoded(whole(file)?, sink)?;
+        characters(content.as_bytes(), &content[..content.floor_char_boundary(HEAD_BYTES)], sink)?;
+    }
+    if sink.is_empty() { Err(ReadError::Empty) } else { Ok(()) }
+}
+
+fn packed(
+    file: impl BufRead + Seek,
+    format: &'static str,
+    sink: &mut Sink<'_>,
+) -> Result<(), ReadError> {
+    let mut archive = Archive::open(file, format)?;
+    let has = |prefix: &str| archive.names().iter().any(|name| name.starts_with(prefix));
+    if has(docx::BODY) {
+        sink.whole(docx::text(&mut archive, sink.options.with_hidden)?)
+    } else if has("xl/workbook.xml") {
+        xlsx::read(archive.into_file(), sink)
+    } else if has(epub::CONTAINER) {
+        sink.whole(epub::text(&mut archive, sink.options.with_hidden)?)
+    } else {
+        Err(TextError::Format(format).into())
+    }
+}
+
+fn whole(mut file: impl BufRead + Seek) -> Result<Vec<u8>, ReadError> {
+    let length = file.seek(SeekFrom::End(0))?;
+    if length > WHOLE_MIB_MAX << 20 {
+        return Err(ReadError::too_large(WHOLE_MIB_MAX, "MiB"));
+    }
+    let mut bytes = vec![0; length as usize];
+    file.rewind()?;
+    file.read_exact(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// Whether the whole file is UTF-8 without zeros.
+fn is_utf_8(file: &mut (impl BufRead + Seek)) -> io::Result<bool> {
+    file.rewind()?;
+    let mut piece = Vec::new();
+    while file.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut piece)? > 0 {
+        let valid = match str::from_utf8(&piece) {
+            _ if memchr::memchr(0, &piece).is_some() => return Ok(false),
+            Ok(_) => piece.len(),
+            // The rest of the last character is in the next piece.
+            Err(error) if error.error_len().is_none() => error.valid_up_to(),
+            Err(_) => return Ok(false),
+        };
+        piece.drain(..valid);
+    }
+    Ok(piece.is_empty())
+}
+
+fn decoded(bytes: Vec<u8>, sink: &mut Sink<'_>) -> Result<String, ReadError> {
+    if bytes.starts_with(OFFICE_CONTAINER) && memmem::find(&bytes, OFFICE_ENCRYPTED).is_some() {
+        return Err(ReadError::Encrypted);
+    }
+    let text = match sink
+        .options
+        .encoding
+        .as_ref()
+        .and_then(|name| Encoding::for_label(name.as_bytes()))
+    {
+        Some(encoding) => text::decode_as(encoding, &bytes)?,
+        None => text::decode(bytes)?,
+    };
+    if let Some(encoding) = text.encoding {
+        sink.note(format!("read as {encoding}"))?;
+    }
+    Ok(text.content)
+}
+
+/// Reads valid UTF-8 that begins with `head`.
+fn characters(content: impl BufRead, head: &str, sink: &mut Sink<'_>) -> Result<(), ReadError> {
+    let Options { format, with_hidden, characters_max, .. } = *sink.options;
+    let too_large = ReadError::too_large(WHOLE_MIB_MAX, "MiB");
+    match (format.map_or_else(|| guess(head, sink), Ok)?, characters_max) {
+        (Format::JsonLines, _) => json_lines::read(content, head, sink),
+        (Format::Csv, _) => separated::read(content, head, sink),
+        (Format::Html, _) => {
+            sink.whole(html::text(&at_most(content, WHOLE_MIB_MAX << 20, too_large)?, with_hidden)?)
+        }
+        (Format::Text, None) => sink.whole(at_most(content, WHOLE_MIB_MAX << 20, too_large)?),
+        (Format::Text, Some(most)) => {
+            let bytes_max = (most * char::MAX.len_utf8()) as u64;
+            sink.whole(at_most(
+                content,
+                bytes_max,
+                ReadError::too_large(most as u64, "characters"),
+            )?)
+        }
+    }
+}
+
+fn at_most(
+    content: impl BufRead,
+    bytes_max: u64,
+    too_large: ReadError,
+) -> Result<String, ReadError> {
+    let mut bytes = Vec::new();
+    if content.take(bytes_max + 1).read_to_end(&mut bytes)? as u64 > bytes_max {
+        return Err(too_large);
+    }
+    String::from_utf8(bytes).map_err(|_| TextError::Binary.into())
+}
+
+/// In doubt a file is text, because then all of it is read.
+fn guess(head: &str, sink: &mut Sink<'_>) -> Result<Format, ReadError> {
+    let (format, name) = if html::is_page(head) {
+        (Format::Html, "HTML")
+    } else if json_lines::begins(head) {
+        (Format::JsonLines, "JSON Lines")
+    } else if separated::has_header(head, sink.options) {
+        (Format::Csv, "CSV")
+    } else {
+        return Ok(Format::Text);
+    };
+    sink.note(format!("read as {name}"))?;
+    Ok(format)
+}

@@ -1,0 +1,197 @@
+//! A parser process, as its parent sees it. Invariant: whatever a file does to the process, the caller gets an error
+//! with the cause within the time limit, and the next file gets a sound process.
+
+use std::ffi::OsString;
+use std::io::{self, BufReader, Read as _};
+use std::ops::ControlFlow;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{ReadError, shortened};
+use crate::frame;
+use crate::sink::{Item, Options};
+
+/// The subcommand of this binary that calls [`run`](crate::worker::run).
+pub const SUBCOMMAND: &str = "parser-worker";
+/// A process that has used more memory is replaced, because its allocator keeps much of it.
+const REUSED_BYTES_MAX: u64 = 128 << 20;
+/// Time on the clock for each second of CPU time: the process has a lower priority than the node.
+const WALL_FACTOR: u64 = 3;
+
+/// The work that a parser process does with a file.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Request {
+    /// Sends each [`Item`], and ends with `()`.
+    Documents(Options),
+}
+
+/// The content of a file.
+#[derive(Clone, Copy, Debug)]
+pub enum Source<'a> {
+    Bytes(&'a [u8]),
+    /// A regular file, which the process opens itself. Only for [`Request::Documents`].
+    Path(&'a Path),
+}
+
+/// The memory and CPU time for one request.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Limits {
+    pub(crate) memory_mib: u64,
+    pub(crate) cpu_s: u64,
+}
+
+impl Limits {
+    /// Limits grow with the file, so that a small hostile file costs little and a large book can be read.
+    fn of(bytes: u64) -> Self {
+        let mib = bytes >> 20;
+        Self { memory_mib: (160 + 16 * mib).min(1024), cpu_s: (10 + 2 * mib).min(60) }
+    }
+}
+
+/// Head of a message to the process. Without a path, the body is the file.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Call {
+    pub(crate) request: Request,
+    pub(crate) path: Option<OsString>,
+    pub(crate) limits: Limits,
+}
+
+/// Head of a message of the process. The body is the text of a document.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Reply<T> {
+    Item(Item),
+    End(Result<T, ReadError>),
+}
+
+/// Reads one file at a time. Its process starts with the first file, and ends when this is dropped.
+#[derive(Debug, Default)]
+pub struct Parser {
+    process: Option<Process>,
+}
+
+impl Parser {
+    /// Blocks until the request has ended, or `each` breaks it off. Time in `each` does not count for the limit.
+    pub fn call<T: DeserializeOwned>(
+        &mut self,
+        request: Request,
+        source: Source<'_>,
+        each: &mut dyn FnMut(Item) -> ControlFlow<()>,
+    ) -> Result<T, ReadError> {
+        let (path, body, bytes) = match source {
+            Source::Bytes(bytes) => (None, bytes, bytes.len() as u64),
+            Source::Path(path) => (Some(path.into()), &[][..], path.metadata()?.len()),
+        };
+        let call = Call { request, path, limits: Limits::of(bytes) };
+        self.process.take_if(|process| !matches!(process.child.try_wait(), Ok(None)));
+        let mut process = self.process.take().map_or_else(Process::start, Ok)?;
+        let outcome =
+            process.call(&call, body, each).map_err(|error| process.end(&error, call.limits))?;
+        if memory(process.child.id(), "VmHWM:").is_ok_and(|peak| peak <= REUSED_BYTES_MAX) {
+            self.process = Some(process);
+        }
+        outcome
+    }
+}
+
+#[derive(Debug)]
+struct Process {
+    child: Child,
+    socket: BufReader<UnixStream>,
+}
+
+impl Process {
+    fn start() -> io::Result<Self> {
+        let (socket, theirs) = UnixStream::pair()?;
+        // The binary of this process, even if its file was replaced.
+        let mut command = Command::new("/proc/self/exe");
+        command.arg(SUBCOMMAND).process_group(0);
+        command.stdin(OwnedFd::from(theirs)).stdout(Stdio::null()).stderr(Stdio::piped());
+        // The environment may have secrets. The limit counts committed memory, so it is committed only when used.
+        command
+            .env_clear()
+            .envs([("MIMALLOC_ARENA_EAGER_COMMIT", "0"), ("TOKIO_WORKER_THREADS", "1")]);
+        Ok(Self { child: command.spawn()?, socket: BufReader::new(socket) })
+    }
+
+    fn call<T: DeserializeOwned>(
+        &mut self,
+        call: &Call,
+        body: &[u8],
+        each: &mut dyn FnMut(Item) -> ControlFlow<()>,
+    ) -> io::Result<Result<T, ReadError>> {
+        let mut left = Duration::from_secs(call.limits.cpu_s * WALL_FACTOR);
+        self.socket.get_ref().set_write_timeout(Some(left))?;
+        frame::write(self.socket.get_mut(), call, body)?;
+        while !left.is_zero() {
+            self.socket.get_ref().set_read_timeout(Some(left))?;
+            let began = Instant::now();
+            let (mut item, text) = match frame::read(&mut self.socket)? {
+                (Reply::Item(item), text) => (item, text),
+                (Reply::End(outcome), _) => return Ok(outcome),
+            };
+            left = left.saturating_sub(began.elapsed());
+            if let Item::Document(document) = &mut item {
+                document.text = String::from_utf8(text).map_err(io::Error::other)?;
+            }
+            if each(item).is_break() {
+                return Err(io::ErrorKind::Interrupted.into());
+            }
+        }
+        Err(io::ErrorKind::WouldBlock.into())
+    }
+
+    /// Ends a process that did not answer, and finds the cause.
+    fn end(&mut self, error: &io::Error, limits: Limits) -> ReadError {
+        let signal = self.kill();
+        let mut output = Vec::new();
+        if let Some(stderr) = self.child.stderr.take() {
+            // Without the output, the cause is only less exact.
+            let _ = stderr.take(4096).read_to_end(&mut output);
+        }
+        let output = String::from_utf8_lossy(&output);
+        if error.kind() == io::ErrorKind::WouldBlock {
+            ReadError::Time(limits.cpu_s * WALL_FACTOR)
+        } else if signal == Some(Signal::XCPU.as_raw()) {
+            ReadError::Time(limits.cpu_s)
+        } else if output.contains("memory allocation") {
+            ReadError::Memory(limits.memory_mib)
+        } else if output.contains("stack overflow") {
+            ReadError::TooDeep
+        } else if output.is_empty() {
+            ReadError::Crashed(format!(
+                "its process ended with signal {}",
+                signal.unwrap_or_default()
+            ))
+        } else {
+            ReadError::Crashed(shortened(output.trim()))
+        }
+    }
+
+    /// Returns the signal that ended the process.
+    fn kill(&mut self) -> Option<i32> {
+        self.child.kill().and_then(|()| self.child.wait()).ok()?.signal()
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+/// A figure of a process in bytes, by its name in `/proc/PID/status`.
+pub fn memory(pid: u32, name: &str) -> io::Result<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let kib = status
+        .split_once(name)
+        .and_then(|(_, rest)| rest.split_whitespace().next()?.parse::<u64>().ok());
+    Ok(kib.ok_or(io::ErrorKind::NotFound)? << 10)
+}

@@ -1,0 +1,79 @@
+//! CSV and TSV: finds the separator and splits the rows.
+
+use std::io::Read;
+
+use crate::error::ReadError;
+use crate::sink::{Options, Sink};
+use crate::table::{self, Row, SAMPLE_ROWS};
+
+/// Of two that fit equally well, the later one is taken: it is rarer in prose.
+const SEPARATORS: [u8; 4] = *b",|;\t";
+/// The separator of a table with one column. This byte does not occur in UTF-8.
+const NO_SEPARATOR: u8 = 0xff;
+/// A row that is appended to the file. It ends up inside a cell if a quote is never closed.
+const END: &str = "\n\u{0}end\u{0}";
+
+/// Whether the text is a table whose header names the column with the text.
+pub(crate) fn has_header(head: &str, options: &Options) -> bool {
+    SEPARATORS.into_iter().any(|separator| {
+        let rows = sample(head, separator);
+        let Some(at) = named(&rows, options) else { return false };
+        let (header, below) = (&rows[at], &rows[at + 1..]);
+        header.iter().all(|cell| table::is_name(cell))
+            && below.iter().filter(|row| row.len() == header.len()).count() * 2 > below.len()
+    })
+}
+
+pub(crate) fn read(content: impl Read, head: &str, sink: &mut Sink<'_>) -> Result<(), ReadError> {
+    let rows = rows(content.chain(END.as_bytes()), separator(head, sink.options));
+    let rows = rows.filter_map(|row| match row.as_deref() {
+        Ok([cell]) if *cell == END[1..] || cell == "\u{1a}" => None,
+        Ok([.., cell]) if cell.ends_with(END) => {
+            Some(Err(ReadError::damaged("CSV", "a quote is never closed")))
+        }
+        _ => Some(row),
+    });
+    table::read(rows, table::ExtraCells::Mistake, sink)
+}
+
+/// The separator that gives a header with the wanted column, or else the most rows of equal length.
+fn separator(head: &str, options: &Options) -> u8 {
+    let fit = |separator| {
+        let rows = sample(head, separator);
+        let (_, equal) = table::most_frequent(rows.iter().map(Vec::len).filter(|&cells| cells > 1));
+        let has_names = |row: &Row| row.len() > 1 && row.iter().all(|cell| table::is_name(cell));
+        // In a single column of sentences, commas are punctuation.
+        let is_table = equal == rows.len() || rows.iter().any(has_names);
+        (named(&rows, options).is_some(), if is_table { equal } else { 0 }, separator)
+    };
+    let best =
+        SEPARATORS.map(fit).into_iter().max_by_key(|&(is_named, equal, _)| (is_named, equal));
+    let is_one_column =
+        || sample(head, NO_SEPARATOR).iter().any(|row| options.text_column(row).is_some());
+    match best {
+        Some((is_named, equal, separator)) if is_named || equal > 1 && !is_one_column() => {
+            separator
+        }
+        _ => NO_SEPARATOR,
+    }
+}
+
+fn named(rows: &[Row], options: &Options) -> Option<usize> {
+    rows.iter().position(|row| row.len() > 1 && options.text_column(row).is_some())
+}
+
+fn sample(head: &str, separator: u8) -> Vec<Row> {
+    rows(head.as_bytes(), separator).take(SAMPLE_ROWS).map_while(Result::ok).collect()
+}
+
+fn rows(content: impl Read, separator: u8) -> impl Iterator<Item = Result<Row, ReadError>> {
+    let reader = csv::ReaderBuilder::new()
+        .has_headers(false)
+        .flexible(true)
+        .delimiter(separator)
+        .from_reader(content);
+    reader.into_records().map(|record| match record {
+        Ok(record) => Ok(record.iter().map(str::to_owned).collect()),
+        Err(error) => Err(ReadError::damaged("CSV", error)),
+    })
+}

@@ -1,0 +1,89 @@
+//! A parser process. It answers requests until its socket closes; the kernel ends it when a request exceeds a limit.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, BufWriter, Cursor, Seek, Write as _};
+use std::os::fd::AsFd as _;
+use std::os::unix::net::UnixStream;
+
+use rustix::process::{Resource, Rlimit, getrlimit, nice, setrlimit};
+use rustix::time::{ClockId, clock_gettime};
+use serde::Serialize;
+
+use crate::error::{ReadError, shortened};
+use crate::process::{Call, Reply, Request, memory};
+use crate::sink::{Item, Options};
+use crate::{file, frame};
+
+/// Gives the node priority: elections must not wait for a parser.
+const NICENESS: i32 = 5;
+
+type Out = BufWriter<UnixStream>;
+
+/// One type for bytes and files, so that the readers are compiled once.
+trait Content: BufRead + Seek {}
+
+impl<T: BufRead + Seek> Content for T {}
+
+/// Serves the parent at the other end of stdin.
+pub fn run() -> io::Result<()> {
+    let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let (mut out, mut calls) = (BufWriter::new(socket.try_clone()?), BufReader::new(socket));
+    nice(NICENESS)?;
+    // A core dump would contain the file.
+    limit(Resource::Core, 0)?;
+    // Libraries panic on some files. The parent shows the message, which needs no place in the source code.
+    std::panic::set_hook(Box::new(|panic| {
+        let _ =
+            io::stderr().write_all(shortened(panic.payload_as_str().unwrap_or("panic")).as_bytes());
+        std::process::abort();
+    }));
+    while let Ok((call, bytes)) = frame::read::<Call>(&mut calls) {
+        let used_s = clock_gettime(ClockId::ProcessCPUTime).tv_sec.unsigned_abs() + 1;
+        limit(Resource::Cpu, used_s + call.limits.cpu_s)?;
+        limit(
+            Resource::Data,
+            memory(std::process::id(), "VmData:")? + (call.limits.memory_mib << 20),
+        )?;
+        answer(call, bytes, &mut out)?;
+        // The next file may be larger than this limit.
+        limit(Resource::Data, u64::MAX)?;
+    }
+    Ok(())
+}
+
+fn answer(call: Call, bytes: Vec<u8>, out: &mut Out) -> io::Result<()> {
+    match call.request {
+        Request::Documents(options) => {
+            let outcome = match call.path.map(File::open) {
+                Some(Ok(file)) => documents(&mut BufReader::new(file), &options, out),
+                Some(Err(error)) => Err(error.into()),
+                None => documents(&mut Cursor::new(bytes), &options, out),
+            };
+            finish(out, outcome)
+        }
+    }
+}
+
+fn documents(content: &mut dyn Content, options: &Options, out: &mut Out) -> Result<(), ReadError> {
+    file::read(content, options, &mut |mut item| {
+        let text = match &mut item {
+            Item::Document(document) => std::mem::take(&mut document.text),
+            Item::Note(_) => String::new(),
+        };
+        frame::write(out, &Reply::<()>::Item(item), text.as_bytes())
+    })
+}
+
+fn finish<T: Serialize>(out: &mut Out, outcome: Result<T, ReadError>) -> io::Result<()> {
+    frame::write(out, &Reply::End(outcome), &[])?;
+    out.flush()
+}
+
+/// Sets the soft limit, which the next request can raise again.
+fn limit(resource: Resource, value: u64) -> io::Result<()> {
+    let maximum = getrlimit(resource).maximum;
+    Ok(setrlimit(
+        resource,
+        Rlimit { current: Some(value.min(maximum.unwrap_or(u64::MAX))), maximum },
+    )?)
+}

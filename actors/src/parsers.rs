@@ -1,0 +1,84 @@
+//! The parser processes of this node. They start when they are needed and are reused.
+
+use std::ops::ControlFlow;
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use formats::process::{Parser, Request, Source};
+use formats::{Item, Options, ReadError};
+use serde::de::DeserializeOwned;
+use tempfile::TempPath;
+use tokio::sync::{Semaphore, mpsc};
+
+/// Longest wait for a free process.
+const WAIT_MAX: Duration = Duration::from_secs(20);
+
+/// One for each core. At least two, so that one slow file does not hold up all others.
+static TURNS: LazyLock<Semaphore> = LazyLock::new(|| {
+    Semaphore::new(std::thread::available_parallelism().map_or(2, usize::from).clamp(2, 8))
+});
+static IDLE: Mutex<Vec<Parser>> = Mutex::new(Vec::new());
+
+/// The content of a file.
+#[derive(Debug)]
+pub enum Content {
+    Memory(Bytes),
+    Disk(TempPath),
+}
+
+/// Runs a request that has one answer.
+pub async fn call<T: DeserializeOwned + Send + 'static>(
+    request: Request,
+    content: Bytes,
+) -> Result<T, ReadError> {
+    with_parser(move |parser| {
+        parser.call(request, Source::Bytes(&content), &mut |_| ControlFlow::Continue(()))
+    })
+    .await
+}
+
+/// Reads the documents of a file, as fast as the receiver takes them. An error is the last message.
+#[must_use]
+pub fn read(content: Content, options: Options) -> mpsc::Receiver<Result<Item, ReadError>> {
+    let (items, receiver) = mpsc::channel(1);
+    let errors = items.clone();
+    let read = with_parser(move |parser| {
+        let source = match &content {
+            Content::Memory(bytes) => Source::Bytes(bytes),
+            Content::Disk(path) => Source::Path(path),
+        };
+        let mut send = |item| {
+            items.blocking_send(Ok(item)).map_or(ControlFlow::Break(()), ControlFlow::Continue)
+        };
+        parser.call::<()>(Request::Documents(options), source, &mut send)
+    });
+    tokio::spawn(async move {
+        if let Err(error) = read.await {
+            // The caller may have stopped reading.
+            let _ = errors.send(Err(error)).await;
+        }
+    });
+    receiver
+}
+
+async fn with_parser<T: Send + 'static>(
+    work: impl FnOnce(&mut Parser) -> Result<T, ReadError> + Send + 'static,
+) -> Result<T, ReadError> {
+    let Ok(Ok(turn)) = tokio::time::timeout(WAIT_MAX, TURNS.acquire()).await else {
+        return Err(ReadError::Unavailable("all are busy".to_owned()));
+    };
+    let done = tokio::task::spawn_blocking(move || {
+        let mut parser = idle().pop().unwrap_or_default();
+        let outcome = work(&mut parser);
+        idle().push(parser);
+        // The thread holds the turn, because it goes on when the caller has gone.
+        drop(turn);
+        outcome
+    });
+    done.await.map_err(|error| ReadError::Unavailable(error.to_string()))?
+}
+
+fn idle() -> MutexGuard<'static, Vec<Parser>> {
+    IDLE.lock().unwrap_or_else(PoisonError::into_inner)
+}
