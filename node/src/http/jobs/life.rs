@@ -11,7 +11,8 @@ use protocol::versions::ProtocolRange;
 use protocol::{GroupId, JobId, Reply, TenantId};
 
 use super::records::lines;
-use super::{Named, job_of, submitted, unread, unstored};
+use super::submission::submitted;
+use super::{Named, job_of, unread, unstored};
 use crate::http::app::App;
 use crate::http::auth::{Caller, Idempotency, JOBS_READ, JOBS_WRITE};
 use crate::http::error::{Code, Problem};

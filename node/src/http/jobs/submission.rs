@@ -1,0 +1,335 @@
+//! Submission of jobs: the body, its checks, and the command. Handlers of other routes submit jobs with it, too.
+
+use actors::blobs::BlobError;
+use actors::documents::{self, Document};
+use actors::jobs::{WorkerLoad, task_documents};
+use actors::pepper::Pepper;
+use actors::work::workload;
+use actors::{outbound, outbox};
+use axum::extract::State;
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::Response;
+use bytes::Bytes;
+use futures::StreamExt as _;
+use protocol::api::jobs as api;
+use protocol::jobs::{
+    Command, JOB_DOCUMENTS_MAX, JobProfile, JobSpec, JobType, TASK_ATTEMPTS_MAX, TaskSpec,
+};
+use protocol::limits::BillingContext;
+use protocol::models::Task as ModelTask;
+use protocol::versions::ProtocolRange;
+use protocol::{JobId, Name, Reply, TenantId, Time};
+
+use super::{BLOBS_AT_ONCE, LIST, priorities, unstored};
+use crate::http::app::{App, CommittedWrite};
+use crate::http::auth::{Caller, Idempotency, JOBS_WRITE};
+use crate::http::error::{Code, Limited, Problem};
+use crate::http::idempotency::IdempotentWrite;
+use crate::http::json::{FromShape, Json, Object, request_schemas};
+use crate::http::models;
+use crate::http::query::{NoQuery, time};
+use crate::http::scan::{self, Depth};
+
+/// Longest time until a job starts: a year. A later time is a mistake.
+const AHEAD_MS_MAX: u64 = 366 * 86_400_000;
+/// Longest label of a document, in characters.
+const LABEL_CHARACTERS_MAX: usize = 1_000;
+
+/// Body of `POST /v1/jobs`.
+#[derive(Debug)]
+pub struct Submit {
+    pub profile: JobProfile,
+    pub documents: Vec<Document>,
+    pub spec: JobSpec,
+    model: Option<Name>,
+    depth: Option<Depth>,
+}
+
+request_schemas!(Submit = "SubmitJob");
+
+impl FromShape for Submit {
+    const BODY_BYTES_MAX: usize = scan::BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let kind = object.required("type", |kind| kind.one_of(JobType::NAMES));
+        let documents = object.required("documents", |documents| {
+            documents.excess_is_413().list(1..=JOB_DOCUMENTS_MAX as usize, |document| {
+                document.named("NewDocument").object(labelled)
+            })
+        });
+        if let Some(documents) = &documents {
+            scan::note_repeated(object, "documents", documents);
+        }
+        let name = object.optional("name", |name| name.parsed(Name::parse));
+        let words = priorities();
+        let priority = object.optional("priority", |priority| priority.one_of(&words));
+        let deadline_s = object.optional("deadline_s", |s| {
+            let about = "Seconds after which the job is neither run nor billed";
+            s.about(about).integer(1..=AHEAD_MS_MAX / 1000)
+        });
+        let run_at =
+            object.optional("run_at", |at| at.about("Earliest start, within a year").parsed(ahead));
+        let options = object.optional("options", |value| value.named("JobOptions").object(options));
+        let (attempts_max, depth) = options.unwrap_or_default();
+        let model = object.optional("model", |model| model.parsed(Name::parse));
+        if model.is_some() && depth.is_some() {
+            object.mistake("model", "cannot be given together with options.depth");
+        }
+        object.unsupported("inputs", "is not part of this build");
+        let callback_url = object.optional("callback_url", |url| {
+            let url = url.about("Gets a signed message when the job ends");
+            url.example("https://receiver.example/jobs")
+                .parsed(outbound::parse_url)
+                .map(String::from)
+        });
+        let (kind, price_percent) = (kind?, workload::of(kind?).price_percent());
+        let profile = JobProfile { kind, price_percent, name, callback_url };
+        let spec = JobSpec {
+            priority: priority.unwrap_or_default(),
+            run_at,
+            deadline_ms: deadline_s.map(|s| s * 1000),
+            attempts_max: attempts_max.unwrap_or(TASK_ATTEMPTS_MAX),
+            model: None,
+        };
+        Some(Self { profile, documents: documents?, spec, model, depth })
+    }
+}
+
+fn labelled(object: &mut Object<'_, '_>) -> Option<Document> {
+    let document = scan::document(object);
+    let label = object.optional("label", |label| {
+        label
+            .about("Its class or answer in a data set, for the report of the job")
+            .text(1..=LABEL_CHARACTERS_MAX)
+    });
+    Some(Document { label, ..document? })
+}
+
+/// The attempts of each task, and the depth.
+fn options(object: &mut Object<'_, '_>) -> Option<(Option<u32>, Option<Depth>)> {
+    let max = object.optional("max_attempts", |max| {
+        max.about("Attempts of each task").integer(1..=TASK_ATTEMPTS_MAX)
+    });
+    Some((max, Depth::read(object)))
+}
+
+/// A time within a year. A time in the past means at once.
+fn ahead(text: &str) -> Result<Time, &'static str> {
+    let at = time(text)?;
+    let ahead = at.ms_since(actors::clock::wall());
+    if ahead <= AHEAD_MS_MAX { Ok(at) } else { Err("must be within a year") }
+}
+
+/// Submit documents
+#[utoipa::path(post, path = LIST, tag = "jobs",
+    operation_id = "jobs_submit",
+    responses((status = 202, description = "Accepted; it survives the loss of any node",
+        body = api::Submitted)))]
+pub(super) async fn submit(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Submit>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let documents = body.value.documents.len();
+    caller.check_size(documents, body.digests.bytes)?;
+    let checked = body.value.checked(&app, &caller).await?;
+    if write.key.is_none() {
+        caller.check_exhausted(&app, documents)?;
+    }
+    let prepared = checked.store(&app, &caller).await?;
+    let id = JobId(uuid::Uuid::now_v7().as_u128());
+    submitted(&app, caller.tenant, prepared.propose(&app, &caller, id, &write).await?)
+}
+
+impl Submit {
+    /// A job with the default of every option.
+    pub fn new(kind: JobType, documents: Vec<Document>) -> Self {
+        let price_percent = workload::of(kind).price_percent();
+        let profile = JobProfile { kind, price_percent, ..JobProfile::default() };
+        Self { profile, documents, spec: JobSpec::default(), model: None, depth: None }
+    }
+
+    /// Checks the job and stores its documents.
+    pub async fn prepare<const S: u8>(
+        self,
+        app: &App,
+        caller: &Caller<S>,
+    ) -> Result<Prepared, Problem> {
+        caller.check_size(self.documents.len(), 0)?;
+        self.checked(app, caller).await?.store(app, caller).await
+    }
+
+    /// Chooses the model, and refuses a job that cannot run.
+    async fn checked<const S: u8>(
+        mut self,
+        app: &App,
+        caller: &Caller<S>,
+    ) -> Result<Self, Problem> {
+        let tenant = caller.key().map(|key| &key.tenant);
+        self.spec.model = match self.depth {
+            Some(depth) => depth.model(app, tenant).await?,
+            None if self.model.is_none() && !runs_model(self.profile.kind) => None,
+            None => models::chosen(app, tenant, self.model.as_ref()).await?,
+        };
+        if !self.spec.is_plain() {
+            app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
+        }
+        check_type(app, self.profile.kind)?;
+        check_profile(app, &self.profile, &self.spec, &self.documents).await?;
+        Ok(self)
+    }
+
+    async fn store<const S: u8>(self, app: &App, caller: &Caller<S>) -> Result<Prepared, Problem> {
+        let Self { profile, documents, spec, .. } = self;
+        Ok(Prepared { tasks: store(app, caller, documents, &spec).await?, profile, spec })
+    }
+}
+
+/// A job whose documents are stored. Garbage collection deletes them unless a job or a record soon refers to them.
+#[derive(Clone, Debug)]
+pub struct Prepared {
+    pub profile: JobProfile,
+    pub spec: JobSpec,
+    pub tasks: Vec<TaskSpec>,
+}
+
+impl Prepared {
+    /// The submission, as the newest command that all nodes know.
+    pub fn command(self, app: &App, id: JobId, billing: BillingContext) -> Command {
+        let Self { profile, spec, tasks } = self;
+        if app.check_protocol(ProtocolRange::JOB_DETAILS).is_ok() {
+            Command::EnqueueWithDetails { id, profile, spec, tasks, billing }
+        } else if spec.is_plain() {
+            Command::Submit { id, priority: spec.priority, tasks, billing }
+        } else {
+            Command::Enqueue { id, spec, tasks, billing }
+        }
+    }
+
+    /// Submits the job as a request of the caller. The reply is [`Reply::Job`].
+    pub async fn propose<const S: u8>(
+        self,
+        app: &App,
+        caller: &Caller<S>,
+        id: JobId,
+        write: &IdempotentWrite,
+    ) -> Result<CommittedWrite, Problem> {
+        let count = self.tasks.iter().map(|task| u64::from(task.documents)).sum();
+        let (billing, _held) = caller.billing(app);
+        let command = protocol::Command::Job(caller.tenant, self.command(app, id, billing));
+        let response =
+            app.propose(caller.tenant, command, write, None, StatusCode::ACCEPTED).await?;
+        response
+            .written()
+            .map_err(|full| full.limit(|limit| estimate_retry_after(app, limit, count)))
+    }
+}
+
+/// Whether jobs of a type give their documents to a model.
+fn runs_model(kind: JobType) -> bool {
+    [JobType::Scan, JobType::Embed].contains(&kind)
+}
+
+/// 503 while some nodes may not know the type.
+pub(super) fn check_type(app: &App, kind: JobType) -> Result<(), Problem> {
+    if kind as u8 <= JobType::Embed as u8 {
+        Ok(())
+    } else {
+        app.check_protocol(ProtocolRange::WORKLOADS)
+    }
+}
+
+/// Refuses a job that its type cannot run, or whose callback may not be called.
+async fn check_profile(
+    app: &App,
+    profile: &JobProfile,
+    spec: &JobSpec,
+    documents: &[Document],
+) -> Result<(), Problem> {
+    if *profile != JobProfile::default() {
+        app.check_protocol(ProtocolRange::JOB_DETAILS)?;
+    }
+    let map = app.map()?;
+    let model = spec.model.and_then(|id| map.models.find(id));
+    let version = model.and_then(|(_, model)| model.versions.get(&model.target?.version));
+    let task = version.map_or(ModelTask::Detector, |version| version.task);
+    let checked = workload::of(profile.kind).check(task, documents);
+    checked.map_err(|invalid| Problem::invalid(&invalid.pointer, invalid.detail))?;
+    let Some(url) = &profile.callback_url else { return Ok(()) };
+    let checked = app.system.outbound.check(url).await;
+    checked.map_err(|error| Problem::invalid("/callback_url", error.to_string()))
+}
+
+/// Estimates when the backlog has room for the documents. It assumes that the cluster has no other work, because
+/// submissions of others cannot be foreseen.
+fn estimate_retry_after(app: &App, limited: &mut Limited, documents: u64) {
+    const WAIT_MS: std::ops::RangeInclusive<f64> = 1_000.0..=3_600_000.0;
+    if limited.policy != "max_backlog" {
+        return;
+    }
+    let per_s: f64 = app.system.workers.loads().values().map(WorkerLoad::documents_per_s).sum();
+    let waiting = limited.limit.saturating_sub(limited.remaining);
+    let over = (waiting + documents).saturating_sub(limited.limit);
+    let wait_ms = |documents: u64| {
+        let ms = documents as f64 * 1000.0 / per_s.max(0.001);
+        ms.clamp(*WAIT_MS.start(), *WAIT_MS.end()) as u64
+    };
+    limited.retry_after_ms = wait_ms(over);
+    limited.reset_s = wait_ms(waiting.max(over)).div_ceil(1000);
+}
+
+/// The response to a submission or a retry.
+pub fn submitted(
+    app: &App,
+    tenant: TenantId,
+    written: CommittedWrite,
+) -> Result<Response, Problem> {
+    let Reply::Job(job) = written.reply.clone() else { return Err(Problem::new(Code::Internal)) };
+    let (map, url) = (app.map()?, job.lifecycle.profile().callback_url.as_ref());
+    let body = api::Submitted {
+        id: job.id.to_string(),
+        status: job.status.name().to_owned(),
+        status_url: format!("{LIST}/{}", job.id),
+        documents: job.counts.total,
+        tasks: job.tasks.len() as u32,
+        retry_of: job.lifecycle.retry_of.map(|of| of.to_string()),
+        callback_secret: url
+            .map(|url| outbox::secret(&Pepper::new(&map.secrets.pepper), tenant, url)),
+    };
+    let location = HeaderValue::from_str(&body.status_url);
+    let mut response = written.respond(StatusCode::ACCEPTED, &body);
+    if let Ok(location) = location {
+        response.headers_mut().insert(axum::http::header::LOCATION, location);
+    }
+    Ok(response)
+}
+
+/// Splits the documents into tasks and stores each as a blob. Content never enters the log, and the job is
+/// acknowledged only when a quorum has its blobs.
+async fn store<const S: u8>(
+    app: &App,
+    caller: &Caller<S>,
+    documents: Vec<Document>,
+    spec: &JobSpec,
+) -> Result<Vec<TaskSpec>, Problem> {
+    let group = app.map()?.shard_of(caller.tenant);
+    let pace =
+        spec.model.map_or_else(|| app.system.workers.pace(), |model| app.system.models.pace(model));
+    let size = task_documents(documents.len(), spec.priority, pace);
+    let inputs: Vec<(u32, Bytes)> =
+        documents.chunks(size).map(|chunk| (chunk.len() as u32, documents::lines(chunk))).collect();
+    drop(documents);
+    let puts = inputs.into_iter().map(|(documents, content)| async move {
+        let input = app.system.blobs.put(group, caller.tenant, content).await?;
+        Ok::<_, BlobError>(TaskSpec { input, documents })
+    });
+    let mut stored = futures::stream::iter(puts).buffered(BLOBS_AT_ONCE);
+    let mut tasks = Vec::new();
+    while let Some(task) = stored.next().await {
+        tasks.push(task.map_err(|error| unstored(&error))?);
+    }
+    Ok(tasks)
+}
