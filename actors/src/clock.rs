@@ -58,7 +58,8 @@ fn median_wall(boot_us: u64) -> Time {
 }
 
 /// Median of the wall clocks of the nodes.
-pub(crate) fn median_wall_clock() -> Time {
+#[must_use]
+pub fn median_wall_clock() -> Time {
     median_wall(boot_us())
 }
 

@@ -185,6 +185,7 @@ impl ResultSource {
             verdict: None,
             labels: None,
             embedding: None,
+            analysis: None,
             attempt,
             provenance: self.provenance(scored.sha256, scored.cached),
             error: None,

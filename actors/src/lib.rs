@@ -3,6 +3,7 @@
 //!
 //! Only this crate uses ractor, `object_store` and sled.
 
+pub mod analyses;
 pub mod audit;
 pub mod backup;
 pub mod blobs;

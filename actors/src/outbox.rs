@@ -11,7 +11,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use protocol::id::MessageId;
 use protocol::outbox::{Command, Delivery, Event};
-use protocol::{Digest, TenantId, api};
+use protocol::{TenantId, api};
 use ring::hmac;
 use serde_json::{Value, json};
 use tracing::{debug, warn};
@@ -20,13 +20,22 @@ use crate::clock;
 use crate::metrics::metrics;
 use crate::outbound::{Outbound, Request};
 use crate::owned_shard::OwnedShard;
-use crate::pepper::Pepper;
+
+mod receiver;
+
+use receiver::Receiver;
+pub use receiver::{seal, secret, secret_text};
 
 /// Longest time until a due message is noticed, and the pause after a failed proposal.
 const INTERVAL: Duration = Duration::from_millis(400);
 /// Attempts that run at the same time in a shard, and of one tenant: slow receivers must leave room for others.
 const RUNNING_MAX: usize = 32;
-const TENANT_RUNNING_MAX: usize = 4;
+const TENANT_RUNNING_MAX: usize = 8;
+/// A message that has failed before starts only below this many attempts of its tenant. The other places are for
+/// receivers that work.
+const TENANT_RETRYING_MAX: usize = 4;
+/// Due messages of a tenant that one round looks at.
+const DUE_MAX: usize = 64;
 /// Tenants that one round looks at. The next round continues after them.
 const TENANTS_MAX: usize = 256;
 /// The pause after a failed attempt begins with a second and doubles up to an hour.
@@ -38,12 +47,6 @@ pub struct Outbox {
     pub outbound: Outbound,
     /// A message whose attempt fails this long after it was queued becomes a dead letter.
     pub dead_after: Duration,
-}
-
-/// The secret with which a receiver verifies messages. It is derived, so it is stored nowhere.
-#[must_use]
-pub fn secret(pepper: &Pepper, tenant: TenantId, url: &str) -> String {
-    format!("whsec_{}", BASE64.encode(signing_key(pepper, tenant, url).0))
 }
 
 impl Outbox {
@@ -70,20 +73,10 @@ impl Outbox {
         delivery: Delivery,
     ) -> (TenantId, MessageId) {
         let id = delivery.message.id;
-        let age = Duration::from_millis(owned.clock.now().ms_since(delivery.queued_at));
-        let (outcome, command) = match self.send(owned, tenant, &delivery).await {
-            Ok(()) => ("delivered", Command::Delivered(id)),
-            Err(error) if age >= self.dead_after => {
-                warn!(%tenant, %id, error, "message is a dead letter");
-                ("dead", Command::Failed { id, error, pause_ms: None })
-            }
-            Err(error) => {
-                let pause = (1000 << delivery.attempts.min(20)).min(PAUSE_MS_MAX);
-                let pause_ms = Some(pause + rand::random_range(0..=pause / 10));
-                ("failed", Command::Failed { id, error, pause_ms })
-            }
+        let command = match Receiver::of(owned, tenant, &delivery.message) {
+            Ok(receiver) => self.deliver(owned, tenant, &delivery, &receiver).await,
+            Err(outcome) => outcome,
         };
-        metrics().outbox_attempts.with_label_values(&[outcome]).inc();
         // Only the proposal is repeated: a shard without a quorum must not flood the receiver.
         while let Err(error) =
             owned.propose(protocol::Command::Outbox(tenant, command.clone())).await
@@ -94,11 +87,37 @@ impl Outbox {
         (tenant, id)
     }
 
-    async fn send(
+    async fn deliver(
         &self,
         owned: &OwnedShard,
         tenant: TenantId,
         delivery: &Delivery,
+        receiver: &Receiver,
+    ) -> Command {
+        let id = delivery.message.id;
+        let age = Duration::from_millis(owned.clock.now().ms_since(delivery.queued_at));
+        let (outcome, command) = match self.send(owned, delivery, receiver).await {
+            Ok(()) => ("delivered", Command::Delivered(id)),
+            Err(error) if age >= self.dead_after => {
+                warn!(%tenant, %id, error, "message is a dead letter");
+                receiver.pause(owned, tenant, &error).await;
+                ("dead", Command::Failed { id, error, pause_ms: None })
+            }
+            Err(error) => {
+                let pause = (1000 << delivery.attempts.min(20)).min(PAUSE_MS_MAX);
+                let pause_ms = Some(pause + rand::random_range(0..=pause / 10));
+                ("failed", Command::Failed { id, error, pause_ms })
+            }
+        };
+        metrics().outbox_attempts.with_label_values(&[outcome]).inc();
+        command
+    }
+
+    async fn send(
+        &self,
+        owned: &OwnedShard,
+        delivery: &Delivery,
+        receiver: &Receiver,
     ) -> Result<(), String> {
         let Delivery { message, created_at, .. } = delivery;
         let data = match &message.event {
@@ -106,11 +125,9 @@ impl Outbox {
             Event::Other { data, .. } => serde_json::from_str(data).unwrap_or(Value::Null),
         };
         let body = json!({"type": message.event.kind(), "timestamp": created_at.to_string(), "data": data}).to_string();
-        let map = owned.map().ok_or("the cluster map is not known yet")?;
-        let key = signing_key(&Pepper::new(&map.secrets.pepper), tenant, &message.url);
         let (id, now) = (message.id.to_string(), (clock::wall().0 / 1000).to_string());
         let signature = hmac::sign(
-            &hmac::Key::new(hmac::HMAC_SHA256, &key.0),
+            &hmac::Key::new(hmac::HMAC_SHA256, &receiver.key),
             format!("{id}.{now}.{body}").as_bytes(),
         );
         let headers = vec![
@@ -120,8 +137,10 @@ impl Outbox {
             ("webhook-signature", format!("v1,{}", BASE64.encode(signature))),
         ];
         let request =
-            Request { url: &message.url, headers, body: Some(body.into()), reads_body: false };
-        match self.outbound.send(&request).await.map_err(|error| error.to_string())?.status {
+            Request { url: &receiver.url, headers, body: Some(body.into()), reads_body: false };
+        let sent = tokio::time::timeout(receiver.timeout(), self.outbound.send(&request)).await;
+        let sent = sent.map_err(|_| "the receiver did not answer in time")?;
+        match sent.map_err(|error| error.to_string())?.status {
             200..300 => Ok(()),
             status => Err(format!("the receiver answered {status}")),
         }
@@ -147,18 +166,18 @@ impl Running {
                 break;
             }
             self.next = tenant.0.wrapping_add(1);
-            let of_tenant = self.messages.iter().filter(|(of, _)| *of == tenant).count();
-            let room = (TENANT_RUNNING_MAX - of_tenant).min(RUNNING_MAX - self.messages.len());
-            let due = view
-                .outbox
-                .due(tenant, now)
-                .filter(|due| self.messages.insert((tenant, due.message.id)));
-            taken.extend(due.take(room).map(|due| (tenant, due.into_owned())));
+            let mut of_tenant = self.messages.iter().filter(|(of, _)| *of == tenant).count();
+            for due in view.outbox.due(tenant, now).take(DUE_MAX) {
+                if of_tenant == TENANT_RUNNING_MAX || self.messages.len() == RUNNING_MAX {
+                    break;
+                }
+                let may_start = due.attempts == 0 || of_tenant < TENANT_RETRYING_MAX;
+                if may_start && self.messages.insert((tenant, due.message.id)) {
+                    of_tenant += 1;
+                    taken.push((tenant, due.into_owned()));
+                }
+            }
         }
         taken
     }
-}
-
-fn signing_key(pepper: &Pepper, tenant: TenantId, url: &str) -> Digest {
-    pepper.digest("callback", &[&tenant.0.to_be_bytes(), url.as_bytes()])
 }

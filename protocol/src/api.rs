@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+pub mod analyses;
 pub mod audit;
 pub mod backups;
 pub mod cluster;
@@ -21,9 +22,12 @@ pub mod outbox;
 pub mod plans;
 pub mod records;
 pub mod scan;
+pub mod schedules;
 pub mod tenants;
 pub mod usage;
 pub mod users;
+pub mod watches;
+pub mod webhooks;
 pub mod whoami;
 mod words;
 

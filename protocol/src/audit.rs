@@ -30,6 +30,25 @@ pub struct RequestInfo {
     pub idempotent: bool,
 }
 
+impl RequestInfo {
+    /// Stands for a change that the cluster makes by itself.
+    #[must_use]
+    pub fn of_system(path: String) -> Self {
+        Self {
+            request: String::new(),
+            actor: "system".to_owned(),
+            key: None,
+            method: "TIMER".to_owned(),
+            path,
+            address: String::new(),
+            body: Digest([0; 32]),
+            status: 200,
+            ms: 0,
+            idempotent: false,
+        }
+    }
+}
+
 /// Longest path in an audit record, in characters.
 pub const PATH_MAX: usize = 256;
 /// Prefixes of secrets that a client may have put into a URL by mistake.
@@ -237,6 +256,7 @@ fn refused(refusal: &Refusal) -> (u16, &'static str) {
         | Refusal::Retried { .. }
         | Refusal::VersionServes { .. }
         | Refusal::LastOperatorKey
+        | Refusal::Changed
         | Refusal::StaleQuotaRequest => (409, "conflict"),
         Refusal::StaleOwner { .. } => (503, "no_leader"),
         Refusal::ScopeMissing(_) | Refusal::ScopesExceeded => (403, "scope_missing"),

@@ -308,6 +308,9 @@ pub enum Refusal {
     VersionServes { version: u32 },
     #[error("it is the last operator key that has all rights and does not expire")]
     LastOperatorKey,
+    /// The proposer reads again and repeats its request, so this refusal is neither remembered nor audited.
+    #[error("another request changed the record at the same time")]
+    Changed,
 }
 
 /// What a fixed maximum limits.

@@ -63,6 +63,21 @@ uuid_id!(
     "msg_"
 );
 uuid_id!(
+    /// An analysis: a version 7 UUID as `ana_` and 22 base62 digits.
+    AnalysisId,
+    "ana_"
+);
+uuid_id!(
+    /// A schedule: a version 7 UUID as `sch_` and 22 base62 digits.
+    ScheduleId,
+    "sch_"
+);
+uuid_id!(
+    /// A watch of a page: a version 7 UUID as `wat_` and 22 base62 digits.
+    WatchId,
+    "wat_"
+);
+uuid_id!(
     /// A backup of the whole cluster: a version 7 UUID as `bkp_` and 22 base62 digits, so that names sort by
     /// start time.
     BackupId,

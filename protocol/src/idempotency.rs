@@ -76,6 +76,7 @@ impl Refusal {
             | Self::Concurrency { .. }
             | Self::StaleQuotaRequest
             | Self::TooMany { .. }
+            | Self::Changed
             | Self::BadToken => false,
         }
     }

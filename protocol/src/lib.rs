@@ -27,6 +27,7 @@ pub mod tenants;
 pub mod time;
 pub mod usage;
 pub mod versions;
+pub mod webhooks;
 
 pub use command::{Applied, Command, Effect, Entry, Outcome, Proposal, Refusal, Reply};
 pub use id::{BackupId, ClusterId, Digest, GroupId, JobId, KeyId, NodeId, ReplicaId, TenantId};

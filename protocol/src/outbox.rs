@@ -5,23 +5,59 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::MessageId;
 use crate::jobs::Job;
-use crate::{Digest, Time};
+use crate::{Digest, TenantId, Time};
 
 /// With this many undelivered messages, a tenant's requests that would add more are refused.
 pub const MESSAGES_MAX: u64 = 100_000;
 /// How long a dead letter is kept.
 pub const DEAD_LETTER_MS: u64 = 30 * 24 * 60 * 60 * 1000;
+/// How long a delivery stays in the history of its webhook after it has ended.
+pub const HISTORY_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+const WEBHOOKS: &str = "/v1/webhooks/";
+
+/// A webhook of one tenant: a small integer, counted from 1, never reused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct WebhookId(pub u32);
+
+impl WebhookId {
+    /// The webhook of an id that [`Self::next_message`] has made.
+    #[must_use]
+    pub fn of_message(id: MessageId) -> Self {
+        Self(id.0 as u32)
+    }
+
+    /// Its path in the API.
+    #[must_use]
+    pub fn path(self) -> String {
+        format!("{WEBHOOKS}{}", self.0)
+    }
+
+    /// An id after `last`, made without random numbers: 48 bits of time, a counter of 16, 32 of the tenant, and the
+    /// webhook.
+    #[must_use]
+    pub fn next_message(self, tenant: TenantId, last: Option<MessageId>, now: Time) -> MessageId {
+        let order = u128::from(now.0 << 16).max(last.map_or(0, |last| (last.0 >> 64) + 1));
+        MessageId(order << 64 | u128::from(tenant.0 as u32) << 32 | u128::from(self.0))
+    }
+}
 
 /// A message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
     /// The receiver sees the same id in every attempt.
     pub id: MessageId,
+    /// For a webhook its [`WebhookId::path`]: the owner reads URL and secret from the record for each attempt.
     pub url: String,
     pub event: Event,
 }
 
 impl Message {
+    /// The webhook that gets the message; `None` for a callback.
+    #[must_use]
+    pub fn webhook(&self) -> Option<WebhookId> {
+        self.url.strip_prefix(WEBHOOKS)?.parse().ok().map(WebhookId)
+    }
+
     /// Identifies the destination among those of the tenant.
     #[must_use]
     pub fn destination(&self) -> Digest {
@@ -39,6 +75,11 @@ pub enum Event {
 }
 
 impl Event {
+    /// An event with the JSON of `data`.
+    pub fn new(kind: &str, data: &impl Serialize) -> serde_json::Result<Self> {
+        Ok(Self::Other { kind: kind.to_owned(), data: serde_json::to_string(data)? })
+    }
+
     /// The type of the event, such as `job.completed`.
     #[must_use]
     pub fn kind(&self) -> String {
@@ -68,6 +109,9 @@ pub struct Delivery {
 pub enum State {
     Pending,
     Dead,
+    /// A copy in the history of a webhook. It has a due time while the message is pending, and afterwards an error
+    /// unless it was delivered.
+    History(WebhookId),
 }
 
 /// A command for the outbox.
@@ -80,7 +124,8 @@ pub enum Command {
         error: String,
         pause_ms: Option<u64>,
     },
-    /// Puts a dead letter at the end of its queue, or ends the pause of a pending message.
+    /// Puts a dead letter or a past delivery of a webhook at the end of its queue, or ends the pause of a pending
+    /// message.
     Retry(MessageId),
 }
 

@@ -11,7 +11,7 @@ use crate::Time;
 use crate::encryption::Encryption;
 use crate::jobs::{self, Blob};
 use crate::limits::BillingContext;
-use crate::outbox::Message;
+use crate::outbox::{Event, Message};
 
 mod key;
 pub mod timers;
@@ -37,13 +37,19 @@ pub trait Collection: Serialize + DeserializeOwned {
     fn key(&self) -> RecordKey;
 
     /// The values under which [`Query::index`] finds the record. A new index has only records that are written later.
-    fn indexes(&self) -> Vec<IndexEntry>;
+    fn indexes(&self) -> Vec<IndexEntry> {
+        Vec::new()
+    }
 
     /// The blobs that are kept, copied and backed up as long as the record exists.
-    fn blobs(&self) -> Vec<Blob>;
+    fn blobs(&self) -> Vec<Blob> {
+        Vec::new()
+    }
 
     /// The record's timer. It fires unless the record is replaced or deleted first.
-    fn timer(&self) -> Option<Timer>;
+    fn timer(&self) -> Option<Timer> {
+        None
+    }
 }
 
 /// Identifies a record of a tenant.
@@ -133,6 +139,15 @@ pub struct Transaction {
     pub writes: Vec<Write>,
 }
 
+impl Transaction {
+    /// Stores a value if its record still has the version that was read; 0 if there was none.
+    pub fn replace<C: Collection>(&mut self, value: &C, read: u64) -> serde_json::Result<()> {
+        self.writes.push(Write::put(value)?);
+        self.checks.push((RecordId::of::<C>(value.key()), Check::Unchanged(read)));
+        Ok(())
+    }
+}
+
 /// A precondition of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Check {
@@ -140,6 +155,8 @@ pub enum Check {
     Absent,
     /// A record that does not exist has version 0.
     Version(u64),
+    /// Like [`Self::Version`], for a version that the proposer has read and not the client.
+    Unchanged(u64),
 }
 
 /// The amount that a transaction takes from the limits of its tenant. If they refuse, nothing is written.
@@ -163,6 +180,8 @@ pub enum Write {
     Delete(RecordId),
     /// Adds a message to the outbox.
     Send(Message),
+    /// Adds a message for each webhook of the tenant that has chosen this event.
+    Publish(Event),
 }
 
 impl Write {

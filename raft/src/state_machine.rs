@@ -37,6 +37,7 @@ mod table;
 pub mod tenants;
 pub mod timers;
 pub mod usage;
+mod webhooks;
 
 #[cfg(test)]
 mod tests;

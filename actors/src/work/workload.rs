@@ -10,6 +10,7 @@ use super::{TaskError, Worker};
 use crate::cache::ScoredText;
 use crate::documents::{self, Document, ResultSource};
 
+mod analyze;
 mod embed;
 mod scan;
 
@@ -19,6 +20,7 @@ pub fn of(kind: JobType) -> &'static dyn Workload {
     match kind {
         JobType::Scan => &scan::Scan,
         JobType::Embed => &embed::Embed,
+        JobType::Analyze => &analyze::Analyze,
     }
 }
 

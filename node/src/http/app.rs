@@ -370,6 +370,7 @@ pub fn refused(refusal: Refusal) -> Problem {
         | Refusal::Retried { .. }
         | Refusal::VersionServes { .. }
         | Refusal::LastOperatorKey
+        | Refusal::Changed
         | Refusal::Initialised => Problem::new(Code::Conflict).detail(detail),
         Refusal::StaleOwner { .. } => Problem::new(Code::NoLeader),
         Refusal::ScopeMissing(scope) => Problem::scope_missing(scope.name()),

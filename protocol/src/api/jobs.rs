@@ -6,6 +6,7 @@ use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Serialize, Serializer};
 use utoipa::ToSchema;
 
+use super::analyses::Assessment;
 use super::scan::{Provenance, Verdict};
 use super::words::DocumentStatus;
 use crate::GroupId;
@@ -279,6 +280,9 @@ pub struct Record {
     /// Vector of an encoder; absent for other models.
     #[serde(default)]
     pub embedding: Option<Vec<f32>>,
+    /// The result in a job of the type `analyze`.
+    #[serde(default)]
+    pub analysis: Option<Assessment>,
     /// The attempt that produced the result.
     pub attempt: u32,
     #[serde(flatten)]
@@ -291,7 +295,17 @@ pub struct Record {
 /// Writes the flattened fields directly, which is faster; see [`Verdict`].
 impl Serialize for Record {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { doc_id, status, verdict, labels, embedding, attempt, provenance, error } = self;
+        let Self {
+            doc_id,
+            status,
+            verdict,
+            labels,
+            embedding,
+            analysis,
+            attempt,
+            provenance,
+            error,
+        } = self;
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("doc_id", doc_id)?;
         map.serialize_entry("status", status)?;
@@ -303,6 +317,9 @@ impl Serialize for Record {
         }
         if let Some(embedding) = embedding {
             map.serialize_entry("embedding", embedding)?;
+        }
+        if let Some(analysis) = analysis {
+            map.serialize_entry("analysis", analysis)?;
         }
         map.serialize_entry("attempt", attempt)?;
         provenance.write(&mut map)?;
@@ -326,6 +343,7 @@ mod tests {
             verdict: Some(verdict()),
             labels: None,
             embedding: None,
+            analysis: None,
             attempt: 2,
             provenance: provenance(),
             error: None,

@@ -12,7 +12,7 @@ pub struct OutboxMessage {
     pub id: String,
     /// Such as `job.completed`.
     pub event: String,
-    /// Without its query, which may contain a secret.
+    /// Without its query, which may contain a secret. For a webhook, its path in this API.
     pub url: String,
     pub attempts: u32,
     /// Why the last attempt failed.
@@ -27,11 +27,17 @@ impl From<Delivery> for OutboxMessage {
         Self {
             id: message.id.to_string(),
             event: message.event.kind(),
-            url: message.url.split('?').next().unwrap_or_default().to_owned(),
+            url: without_query(&message.url),
             attempts,
             error,
             created_at: created_at.to_string(),
             next_attempt_at: due.map(|due| due.to_string()),
         }
     }
+}
+
+/// A URL as responses show it: its query may contain a secret.
+#[must_use]
+pub fn without_query(url: &str) -> String {
+    url.split('?').next().unwrap_or_default().to_owned()
 }

@@ -10,11 +10,13 @@ pub enum JobType {
     #[default]
     Scan,
     Embed,
+    Analyze,
 }
 
 impl JobType {
     /// Every type with its name in the API, in order.
-    pub const NAMES: &[(&str, Self)] = &[("scan", Self::Scan), ("embed", Self::Embed)];
+    pub const NAMES: &[(&str, Self)] =
+        &[("scan", Self::Scan), ("embed", Self::Embed), ("analyze", Self::Analyze)];
 
     /// The name in the API.
     #[must_use]

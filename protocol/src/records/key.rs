@@ -34,6 +34,12 @@ impl RecordKey {
         Self::parse(text).unwrap_or_else(|error| unreachable!("{text:?} {error}"))
     }
 
+    /// The key of an id or a number that skep has made.
+    #[must_use]
+    pub fn of_id(id: impl fmt::Display) -> Self {
+        Self::parse(&id.to_string()).unwrap_or_else(|error| unreachable!("{id} {error}"))
+    }
+
     /// A bound that sorts after every key.
     #[must_use]
     pub fn end() -> Self {

@@ -33,12 +33,36 @@ pub enum Action {
     /// Writes the end of the trial to the audit. Keys are refused from the end on, also before this has happened.
     EndTrial,
     /// Deletes finished jobs that are older than the tenant's `retention_days`, beginning after this job.
-    DeleteOldJobs {
-        after: Option<JobId>,
-    },
+    DeleteOldJobs { after: Option<JobId> },
     /// Deletes more rows of a deleted tenant.
     Purge,
     /// A refused transaction is not tried again.
     Transact(Box<Transaction>),
+    /// Also removes a delivery from the history of its webhook.
     DropDeadLetter(MessageId),
+    /// The state machine cannot do this work. The timer stays due until the owner has done it and replaces the record.
+    Wake(Queue),
+}
+
+/// A queue of [`Action::Wake`] timers. Slow work in one queue delays no other timer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Queue {
+    Schedules,
+    Watches,
+}
+
+impl Queue {
+    /// Each queue has a range of its own in the index of due times, beyond every real time.
+    #[must_use]
+    pub fn position(self, due: Time) -> Time {
+        Time(((self as u64 + 1) << 56) + due.0)
+    }
+}
+
+impl Timer {
+    /// The place of the timer in the index of due times.
+    #[must_use]
+    pub fn position(&self) -> Time {
+        if let Action::Wake(queue) = self.action { queue.position(self.due) } else { self.due }
+    }
 }

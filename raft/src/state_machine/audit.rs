@@ -225,7 +225,7 @@ pub(super) fn append_call(
         Ok(Reply::TenantCreated(made, _)) => made.id,
         Ok(_) | Err(_) => tenant,
     };
-    if !has_chain(machine, tenant) {
+    if !has_chain(machine, tenant) || applied.outcome == Err(Refusal::Changed) {
         return false;
     }
     let (status, code) = status_and_code(&applied.outcome, request_info.status);
@@ -250,18 +250,7 @@ pub(super) fn append_call(
 
 /// Records that the trial of a tenant has ended.
 pub(super) fn append_trial_end(machine: &mut StateMachine, index: u64, tenant: TenantId) {
-    let request_info = RequestInfo {
-        request: String::new(),
-        actor: "system".to_owned(),
-        key: None,
-        method: "TIMER".to_owned(),
-        path: format!("/v1/tenants/{tenant}"),
-        address: String::new(),
-        body: NOTHING,
-        status: 200,
-        ms: 0,
-        idempotent: false,
-    };
+    let request_info = RequestInfo::of_system(format!("/v1/tenants/{tenant}"));
     let call = Call { request_info, code: "trial_expired".to_owned(), replayed: false, count: 1 };
     // A deleted tenant has no chain.
     let _ =

@@ -13,7 +13,7 @@ use protocol::{CommandTime, Effect, JobId, Outcome, Refusal, TenantId};
 use super::paged::Paged;
 use super::resident::Table;
 use super::table::Rows as _;
-use super::{Direction, StateMachine, timers};
+use super::{Direction, StateMachine, timers, webhooks};
 
 mod changes;
 mod lifecycle;
@@ -204,7 +204,7 @@ fn documents_waiting(job: &Job) -> u64 {
 }
 
 /// Releases the reserved money and backlog of documents that now have a result or never get one. If the job has
-/// ended, its callback is written.
+/// ended, the messages to its callback and to webhooks are written.
 fn release(machine: &mut StateMachine, tenant: TenantId, job: JobId, documents: u64) {
     let Some(of) = machine.jobs.get(tenant, job) else { return };
     let (price, over) = (of.price_micros, of.status.is_terminal());
@@ -212,8 +212,10 @@ fn release(machine: &mut StateMachine, tenant: TenantId, job: JobId, documents: 
         if let Some(deadline) = timers::deadline(tenant, &of) {
             machine.timers.by_due.remove(&deadline);
         }
-        if let Some(url) = of.lifecycle.profile().callback_url.clone() {
-            let event = Event::JobEnded(Box::new(of.without_tasks()));
+        let url = of.lifecycle.profile().callback_url.clone();
+        let event = Event::JobEnded(Box::new(of.without_tasks()));
+        webhooks::publish(machine, tenant, &event);
+        if let Some(url) = url {
             machine.outbox.send(tenant, Message { id: MessageId(job.0), url, event }, machine.time);
         }
         machine.jobs.close(tenant, job);

@@ -5,7 +5,9 @@ use std::borrow::Cow;
 
 use protocol::command::LimitedItem;
 use protocol::id::MessageId;
-use protocol::outbox::{Command, DEAD_LETTER_MS, Delivery, MESSAGES_MAX, Message, Query, State};
+use protocol::outbox::{
+    Command, DEAD_LETTER_MS, Delivery, HISTORY_MS, MESSAGES_MAX, Message, Query, State, WebhookId,
+};
 use protocol::records::timers::{Action, Timer, TimerId};
 use protocol::{Digest, Outcome, Refusal, Reply, TenantId, Time};
 use serde::{Deserialize, Serialize};
@@ -61,7 +63,7 @@ impl Tables {
 
     /// Refuses a request that will cause a message if the tenant has too many.
     pub(super) fn check_room(&self, tenant: TenantId) -> Result<(), Refusal> {
-        let got = self.counts.get(&tenant).map_or(0, |counts| counts.pending + counts.dead) + 1;
+        let got = self.count(tenant) + 1;
         if got > MESSAGES_MAX {
             return Err(Refusal::TooMany { what: LimitedItem::Messages, got, limit: MESSAGES_MAX });
         }
@@ -78,17 +80,31 @@ impl Tables {
         }
     }
 
-    pub(super) fn remove(
-        &mut self,
-        tenant: TenantId,
-        state: State,
-        id: MessageId,
-    ) -> Option<Delivery> {
+    /// Receivers that fail may fill only half of the outbox, so that the others still get their messages.
+    pub(super) fn has_room_for(&self, tenant: TenantId, message: &Message) -> bool {
+        let first = self.first(tenant, message.destination());
+        let first = first.and_then(|(_, id)| self.get(tenant, State::Pending, id));
+        let is_failing = first.is_some_and(|first| first.attempts > 0);
+        self.count(tenant) < if is_failing { MESSAGES_MAX / 2 } else { MESSAGES_MAX }
+    }
+
+    /// Removes a dead letter or a past delivery.
+    pub(super) fn forget(&mut self, tenant: TenantId, id: MessageId) {
+        self.remove(tenant, State::Dead, id);
+        self.messages.remove(&(tenant, (State::History(WebhookId::of_message(id)), id)));
+    }
+
+    fn count(&self, tenant: TenantId) -> u64 {
+        self.counts.get(&tenant).map_or(0, |counts| counts.pending + counts.dead)
+    }
+
+    fn remove(&mut self, tenant: TenantId, state: State, id: MessageId) -> Option<Delivery> {
         let delivery = self.messages.remove(&(tenant, (state, id)))?;
         let counts = self.counts.get_mut(&tenant)?;
         match state {
             State::Pending => counts.pending -= 1,
             State::Dead => counts.dead -= 1,
+            State::History(_) => {}
         }
         if counts.pending + counts.dead == 0 {
             self.counts.remove(&tenant);
@@ -141,6 +157,10 @@ impl Tables {
         if let Some(due) = due {
             self.by_due.insert((tenant, (due, id)), ());
         }
+        if let Some(webhook) = delivery.message.webhook() {
+            let copy = Delivery { due: due.or(Some(delivery.queued_at)), ..delivery.clone() };
+            self.messages.insert((tenant, (State::History(webhook), id)), copy);
+        }
     }
 
     /// The message, if it is the first of its destination.
@@ -155,8 +175,11 @@ pub(super) fn apply(machine: &mut StateMachine, tenant: TenantId, command: Comma
     let (outbox, now) = (&mut machine.outbox, machine.time);
     match command {
         Command::Delivered(id) => {
-            outbox.attempted(tenant, id)?;
-            outbox.dequeue(tenant, id, now);
+            outbox.attempted(tenant, id)?.attempts += 1;
+            let delivered = outbox.dequeue(tenant, id, now);
+            if let Some(delivered) = delivered.filter(|it| it.message.webhook().is_some()) {
+                keep(machine, tenant, Delivery { error: None, ..delivered });
+            }
         }
         Command::Failed { id, error, pause_ms } => {
             let delivery = outbox.attempted(tenant, id)?;
@@ -165,16 +188,17 @@ pub(super) fn apply(machine: &mut StateMachine, tenant: TenantId, command: Comma
             if let Some(pause_ms) = pause_ms {
                 outbox.set_due(tenant, id, Some(now.plus_ms(pause_ms)));
             } else if let Some(dead) = outbox.dequeue(tenant, id, now) {
-                outbox.messages.insert((tenant, (State::Dead, id)), dead);
-                outbox.counts.row(tenant).dead += 1;
-                let expiry =
-                    Timer { due: now.plus_ms(DEAD_LETTER_MS), action: Action::DropDeadLetter(id) };
-                machine.timers.set(tenant, TimerId::DeadLetter(id), Some(expiry));
+                keep(machine, tenant, dead);
             }
         }
         Command::Retry(id) => {
-            if let Some(dead) = outbox.remove(tenant, State::Dead, id) {
-                outbox.enqueue(tenant, dead.message, dead.created_at, now);
+            let past = outbox.get(tenant, State::History(WebhookId::of_message(id)), id);
+            let past = past.filter(|past| past.due.is_none()).map(Cow::into_owned);
+            if past.is_some() {
+                outbox.check_room(tenant)?;
+            }
+            if let Some(ended) = past.or_else(|| outbox.remove(tenant, State::Dead, id)) {
+                outbox.enqueue(tenant, ended.message, ended.created_at, now);
                 machine.timers.set(tenant, TimerId::DeadLetter(id), None);
             } else if outbox.attempted(tenant, id).is_ok() {
                 outbox.set_due(tenant, id, Some(now));
@@ -184,4 +208,18 @@ pub(super) fn apply(machine: &mut StateMachine, tenant: TenantId, command: Comma
         }
     }
     Ok(Reply::Done)
+}
+
+/// Keeps a message that is no longer tried: in the history of its webhook, or else as a dead letter.
+pub(super) fn keep(machine: &mut StateMachine, tenant: TenantId, delivery: Delivery) {
+    let (state, kept_ms) = if let Some(webhook) = delivery.message.webhook() {
+        (State::History(webhook), HISTORY_MS)
+    } else {
+        machine.outbox.counts.row(tenant).dead += 1;
+        (State::Dead, DEAD_LETTER_MS)
+    };
+    let id = delivery.message.id;
+    machine.outbox.messages.insert((tenant, (state, id)), delivery);
+    let expiry = Timer { due: machine.time.plus_ms(kept_ms), action: Action::DropDeadLetter(id) };
+    machine.timers.set(tenant, TimerId::DeadLetter(id), Some(expiry));
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::base::Direction;
 use super::limits::{self, Charge};
 use super::paged::Paged;
-use super::{StateMachine, jobs};
+use super::{StateMachine, jobs, webhooks};
 
 /// Collection, index entry, and the key of a record that has this entry.
 pub(super) type EntryKey = (RecordKey, IndexEntry, RecordKey);
@@ -90,7 +90,8 @@ impl Tables {
             Check::Version(expected) if now != expected => {
                 Err(Refusal::VersionMismatch { expected, now })
             }
-            Check::Exists | Check::Absent | Check::Version(_) => Ok(()),
+            Check::Unchanged(read) if now != read => Err(Refusal::Changed),
+            Check::Exists | Check::Absent | Check::Version(_) | Check::Unchanged(_) => Ok(()),
         }
     }
 
@@ -183,6 +184,7 @@ pub(super) fn transact(
                 versions.push(machine.records.put(tenant, id, content, now.time));
             }
             Write::Send(message) => machine.outbox.send(tenant, message, now.time),
+            Write::Publish(event) => webhooks::publish(machine, tenant, &event),
             Write::Delete(id) => {
                 machine.records.delete(tenant, &id);
                 machine.timers.set(tenant, TimerId::Record(id), None);

@@ -109,7 +109,7 @@ pub(crate) fn derived_rows(
         TIMERS => {
             let (tenant, id): (TenantId, TimerId) = codec::decode_key(key)?;
             let timer: Timer = codec::decode_row(key, value)?;
-            rows.push(row(TIMERS_BY_DUE, &(timer.due, tenant, id)));
+            rows.push(row(TIMERS_BY_DUE, &(timer.position(), tenant, id)));
         }
         _ => codec::check_row(key, value)?,
     }

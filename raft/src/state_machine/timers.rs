@@ -2,8 +2,8 @@
 //! job.
 
 use protocol::jobs::Job;
-use protocol::outbox::State;
-use protocol::records::timers::{Action, Timer, TimerId};
+use protocol::records::RecordId;
+use protocol::records::timers::{Action, Queue, Timer, TimerId};
 use protocol::{CommandTime, Effect, Outcome, Refusal, Reply, TenantId, Time};
 
 use super::base::Direction;
@@ -34,13 +34,23 @@ impl Tables {
         self.by_due.range(..end, Direction::Ascending).map(|((_, tenant, id), _)| (tenant, id))
     }
 
+    /// The records whose timers in a queue are due at `now`, oldest first.
+    pub fn woken(&self, queue: Queue, now: Time) -> impl Iterator<Item = (TenantId, RecordId)> {
+        let key = |time| (queue.position(time), TenantId(0), TimerId::TrialEnd);
+        let due = self.by_due.range(key(Time(0))..key(now.plus_ms(1)), Direction::Ascending);
+        due.filter_map(|((_, tenant, timer), _)| {
+            let TimerId::Record(id) = timer else { return None };
+            Some((tenant, id))
+        })
+    }
+
     /// Sets or cancels a timer.
     pub(super) fn set(&mut self, tenant: TenantId, id: TimerId, timer: Option<Timer>) {
         if let Some(before) = self.timers.remove(&(tenant, id.clone())) {
-            self.by_due.remove(&(before.due, tenant, id.clone()));
+            self.by_due.remove(&(before.position(), tenant, id.clone()));
         }
         if let Some(timer) = timer {
-            self.by_due.insert((timer.due, tenant, id.clone()), ());
+            self.by_due.insert((timer.position(), tenant, id.clone()), ());
             self.timers.insert((tenant, id), timer);
         }
     }
@@ -69,12 +79,15 @@ pub(super) fn fire(
     effects: &mut Vec<Effect>,
 ) -> Outcome {
     let timer = machine.timers.timers.get(&(tenant, id.clone()));
-    let timer = timer.filter(|timer| timer.due <= now.time).ok_or(Refusal::NotFound)?.into_owned();
+    let timer =
+        timer.filter(|timer| timer.position() <= now.time).ok_or(Refusal::NotFound)?.into_owned();
     machine.timers.set(tenant, id, None);
     match timer.action {
         Action::EndTrial => audit::append_trial_end(machine, index, tenant),
         Action::DeleteOldJobs { after } => jobs::delete_old(machine, tenant, after),
-        Action::DropDeadLetter(id) => drop(machine.outbox.remove(tenant, State::Dead, id)),
+        Action::DropDeadLetter(id) => machine.outbox.forget(tenant, id),
+        // Its position is never due.
+        Action::Wake(_) => {}
         Action::Purge => tenants::purge(machine, tenant),
         Action::Transact(transaction) => {
             return records::transact(machine, now, tenant, *transaction, effects);

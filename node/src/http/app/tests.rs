@@ -48,6 +48,7 @@ fn an_audit_record_has_the_status_and_code_of_the_response() {
         Refusal::Retried { job: protocol::JobId(1) },
         Refusal::VersionServes { version: 1 },
         Refusal::LastOperatorKey,
+        Refusal::Changed,
     ] {
         let code = refused(refusal.clone()).code();
         let response = protocol::audit::status_and_code(&Err(refusal), 200);

@@ -6,6 +6,7 @@ use protocol::records::timers::{Timer, TimerId};
 use protocol::records::{
     Admission, Check, Collection, IndexEntry, Query, RecordId, RecordKey, Transaction, Write,
 };
+use protocol::webhooks::Webhook;
 use serde::{Deserialize, Serialize};
 
 use super::*;
@@ -248,4 +249,24 @@ fn each_destination_has_one_due_message_and_dead_letters_expire() {
     }
     script.later(outbox::DEAD_LETTER_MS);
     assert_eq!((script.fire(), script.machine.totals()), (1, empty));
+}
+
+#[test]
+fn a_webhook_gets_its_events_in_order_and_its_history_expires() {
+    let mut script = Script::upgraded(create(BuiltInPlan::Enterprise));
+    let (id, events) = (outbox::WebhookId(7), vec![RecordKey::constant("chosen")]);
+    let webhook =
+        Webhook { id, url: String::new(), events, sealed_secret: String::new(), paused: None };
+    script.write(&[Write::put(&webhook).unwrap()]);
+    let empty = script.machine.totals();
+    let events = [("chosen", 1), ("other", 2), ("chosen", 3)]
+        .map(|(kind, data)| Event::new(kind, &data).unwrap());
+    script.write(&events.clone().map(Write::Publish));
+    for event in [&events[0], &events[2]] {
+        let due = script.machine.outbox.due(ACME, Time(START)).next().unwrap().message.clone();
+        assert_eq!((&due.event, due.webhook()), (event, Some(id)));
+        script.ask(Command::Outbox(ACME, outbox::Command::Delivered(due.id)));
+    }
+    script.later(outbox::HISTORY_MS);
+    assert_eq!((script.fire(), script.machine.totals()), (2, empty));
 }

@@ -1,0 +1,105 @@
+use protocol::records::RECORD_BYTES_MAX;
+use serde_json::{Value, json};
+
+use super::*;
+
+fn source() -> Source {
+    Source::new(RecordKey::constant("test"))
+}
+
+/// Observes, and takes the source through its stored form as a request does.
+fn observe(source: &mut Source, kind: Kind, minute: u64, data: &Value) -> Assessment {
+    let data = data.as_object().unwrap().clone();
+    let observation = Observation::read(kind, data, Time::of_day(20_000).plus_ms(minute * 60_000));
+    let assessment = source.observe(&observation.unwrap()).unwrap();
+    let stored = serde_json::to_vec(source).unwrap();
+    assert!(stored.len() < RECORD_BYTES_MAX);
+    *source = serde_json::from_slice(&stored).unwrap();
+    assessment
+}
+
+/// Nearly normal, with a deviation of 1.
+fn noise(step: u64) -> f64 {
+    let bytes = protocol::Digest::of(step.to_string()).0;
+    bytes[..12].iter().map(|&byte| f64::from(byte) / 255.0 - 0.5).sum()
+}
+
+/// The hours, of the first 1,000, in which a series has findings.
+fn findings(value: impl Fn(u64) -> f64) -> Vec<u64> {
+    let mut source = source();
+    let is_finding = |&hour: &u64| {
+        observe(&mut source, Kind::Anomaly, hour * 60, &json!({"x": value(hour)})).score >= FINDING
+    };
+    (0..1000).filter(is_finding).collect()
+}
+
+#[test]
+fn a_steady_series_reports_every_spike_and_nothing_else() {
+    let spikes = [150, 300, 301, 450, 600, 900];
+    assert_eq!(
+        findings(|hour| noise(hour) + if spikes.contains(&hour) { 65.0 } else { 50.0 }),
+        spikes
+    );
+    assert_eq!(findings(|hour| if hour == 500 { 0.2 } else { 0.1 }), [500]);
+}
+
+#[test]
+fn a_value_of_the_day_is_a_finding_at_night() {
+    let night = 24 * 5 + 3;
+    let is_busy = |hour| (8..18).contains(&(hour % 24)) || hour == night;
+    assert_eq!(
+        findings(|hour| 3.0 * noise(hour) + if is_busy(hour) { 80.0 } else { 20.0 }),
+        [night]
+    );
+}
+
+#[test]
+fn a_lasting_shift_is_reported_for_a_while_and_then_learned() {
+    let large = findings(|hour| noise(hour) + if hour < 500 { 50.0 } else { 90.0 });
+    assert!(large.starts_with(&Vec::from_iter(500..550)) && large.len() < 200, "{large:?}");
+    let small = findings(|hour| noise(hour) + if hour < 500 { 50.0 } else { 53.0 });
+    assert!((500..520).contains(&small[0]), "{small:?}");
+}
+
+#[test]
+fn rules_name_attacks_and_learn_the_usual_ports() {
+    let mut source = source();
+    let mut check = |minute, data: Value| {
+        let Assessment { verdict, indicators, .. } =
+            observe(&mut source, Kind::Threat, minute, &data);
+        indicators.iter().fold(verdict, |line, indicator| line + " " + &indicator.name)
+    };
+    let ssh = json!({"src_ip": "192.0.2.1", "dst_port": 22, "country": "DE", "bytes": 500});
+    assert_eq!(check(0, ssh.clone()), "learning suspicious_port");
+    assert_eq!(check(0, json!({"http": {"path": "/?a=1%27+OR++1=1"}})), "threat sql_injection");
+    (0..100).for_each(|minute| drop(check(minute, ssh.clone())));
+    assert_eq!(check(100, ssh), "normal");
+    assert_eq!(
+        check(100, json!({"dst_port": 445, "country": "AQ"})),
+        "threat suspicious_port new_country new_port"
+    );
+    assert_eq!(check(100, json!({"bytes": 5e9})), "threat bytes");
+    let login = |address| json!({"src_ip": address, "message": "Failed password for root"});
+    (0..9).for_each(|_| assert_eq!(check(101, login("192.0.2.2")), "normal"));
+    assert_eq!(check(101, login("192.0.2.3")), "normal");
+    assert_eq!(check(101, login("192.0.2.2")), "threat failed_logins");
+    assert_eq!(check(107, login("192.0.2.2")), "normal");
+    let scan: Vec<_> =
+        (1..=12).map(|port| check(108, json!({"src_ip": "192.0.2.4", "dst_port": port}))).collect();
+    assert_eq!(scan[10..], ["normal new_port", "threat port_scan new_port"]);
+}
+
+#[test]
+fn a_full_source_fits_a_record_and_refuses_another_number() {
+    let mut source = source();
+    for step in 0..900 {
+        let address = format!("2001:db8:ffff:ffff:ffff:ffff:ffff:{}", 1000 + step / 12);
+        let mut data = json!({"src_ip": address, "dst_port": 60_000 + step, "country": address});
+        for number in 0..SERIES_MAX {
+            data[format!("{number:\">64}")] = json!(-5e12 + noise(step) * 2e6);
+        }
+        observe(&mut source, Kind::Threat, step / 12 * 60, &data);
+    }
+    let another = Observation::read(Kind::Anomaly, [("x".to_owned(), json!(1))], Time(0));
+    assert_eq!(source.observe(&another.unwrap()), Err(TooManySeries));
+}

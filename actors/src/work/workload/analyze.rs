@@ -1,0 +1,220 @@
+//! Jobs of the type `analyze`: each document is the JSON of one analysis. A task may run twice but must teach its
+//! sources once, so the transaction that stores them also stores a receipt with the results.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use protocol::api::analyses::Assessment;
+use protocol::jobs::{Assignment, Blob, TaskResult};
+use protocol::peer::{OwnerRequest, OwnerResponse};
+use protocol::records::timers::Timer;
+use protocol::records::{Collection, RecordId, RecordKey, Transaction};
+use protocol::{Command, Digest, GroupId, Refusal, Time};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload};
+use crate::analyses::{Kind, Observation, Source};
+use crate::work::text;
+use crate::{clock, documents};
+
+/// Sources of one task. They are written in one log entry.
+const SOURCES_MAX: usize = 8;
+/// Repetitions after another writer has changed a source.
+const CONFLICTS_MAX: usize = 16;
+/// Longest wait for the preceding task, which may have failed or may wait for this worker.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
+const ORDER_PAUSE: Duration = Duration::from_millis(25);
+const RECEIPT_MS: u64 = 7 * 86_400_000;
+
+pub(super) struct Analyze;
+
+impl Workload for Analyze {
+    fn price_percent(&self) -> u16 {
+        10
+    }
+
+    fn check(&self, _: ModelTask, documents: &[Document]) -> Result<(), InvalidInput> {
+        let sources = documents.iter().filter_map(|document| parse(document).ok());
+        if sources.collect::<BTreeMap<_, _>>().len() > SOURCES_MAX {
+            return Err(InvalidInput {
+                pointer: "/documents".to_owned(),
+                detail: "must name at most 8 sources",
+            });
+        }
+        Ok(())
+    }
+
+    fn run<'a>(
+        &self,
+        worker: &'a Worker,
+        task: Assignment,
+        documents: Vec<Document>,
+    ) -> BoxFuture<'a, Result<Output, TaskError>> {
+        Box::pin(async move {
+            let group = worker.inner.router.group_of(task.tenant);
+            let run = Run { worker, task, group: group.ok_or_else(|| text("no cluster map"))? };
+            // After the time limit the task runs out of order.
+            let _ = tokio::time::timeout(ORDER_TIMEOUT, run.wait_for_preceding()).await;
+            for _ in 0..CONFLICTS_MAX {
+                if let Some(output) = run.attempt(&documents).await? {
+                    return Ok(output);
+                }
+            }
+            Err(text(Refusal::Changed))
+        })
+    }
+}
+
+/// Proves that a task has taught its sources.
+#[derive(Serialize, Deserialize)]
+struct Receipt {
+    key: RecordKey,
+    result: TaskResult,
+    expires_at: Time,
+}
+
+impl Collection for Receipt {
+    const NAME: &'static str = "analyzed_tasks";
+    const IS_PERSONAL: bool = false;
+    /// The limits on jobs bound them.
+    const RECORDS_MAX: u64 = u64::MAX;
+
+    fn key(&self) -> RecordKey {
+        self.key.clone()
+    }
+
+    fn blobs(&self) -> Vec<Blob> {
+        vec![self.result.output]
+    }
+
+    fn timer(&self) -> Option<Timer> {
+        Some(RecordId::of::<Self>(self.key()).expiry(self.expires_at))
+    }
+}
+
+/// Sources by name, each with the version that was read.
+type Sources = BTreeMap<RecordKey, (Source, u64)>;
+
+struct Run<'a> {
+    worker: &'a Worker,
+    task: Assignment,
+    group: GroupId,
+}
+
+impl Run<'_> {
+    async fn wait_for_preceding(&self) {
+        let Some(preceding) = self.task.task.checked_sub(1) else { return };
+        while !matches!(self.read::<Receipt>(self.receipt_key(preceding)).await, Ok(Some(_))) {
+            tokio::time::sleep(ORDER_PAUSE).await;
+        }
+    }
+
+    /// `None` after a conflict.
+    async fn attempt(&self, documents: &[Document]) -> Result<Option<Output>, TaskError> {
+        let (blobs, tenant) = (&self.worker.inner.blobs, self.task.tenant);
+        let key = self.receipt_key(self.task.task);
+        if let Some((Receipt { result, .. }, _)) = self.read(key.clone()).await? {
+            let lines = blobs.get(self.group, tenant, result.output).await.map_err(text)?;
+            return Ok(Some(Output { lines, counts: result }));
+        }
+        let (mut sources, mut lines) = (Sources::new(), Vec::new());
+        let mut counts = TaskResult::none(self.task.input);
+        for document in documents {
+            let outcome = match parse(document) {
+                Ok((name, observation)) => self.observe(&mut sources, name, &observation).await?,
+                Err(error) => Err(error),
+            };
+            counts.done += u32::from(outcome.is_ok());
+            counts.failed += u32::from(outcome.is_err());
+            lines.push(line(document, self.task.attempt, outcome));
+        }
+        let lines = documents::lines(lines);
+        counts.output = blobs.put(self.group, tenant, lines.clone()).await.map_err(text)?;
+        let receipt =
+            Receipt { key, result: counts, expires_at: clock::wall().plus_ms(RECEIPT_MS) };
+        Ok(self.commit(&receipt, sources).await?.then_some(Output { lines, counts }))
+    }
+
+    /// The inner error is that of the document alone.
+    async fn observe(
+        &self,
+        sources: &mut Sources,
+        name: RecordKey,
+        observation: &Observation,
+    ) -> Result<Result<Assessment, String>, TaskError> {
+        let is_full = sources.len() == SOURCES_MAX;
+        let (source, _) = match sources.entry(name.clone()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(_) if is_full => {
+                return Ok(Err(format!("a job has at most {SOURCES_MAX} sources")));
+            }
+            Entry::Vacant(new) => {
+                new.insert(self.read(name.clone()).await?.unwrap_or_else(|| (Source::new(name), 0)))
+            }
+        };
+        Ok(source.observe(observation).map_err(|error| error.to_string()))
+    }
+
+    /// Returns `false` after a conflict.
+    async fn commit(&self, receipt: &Receipt, sources: Sources) -> Result<bool, TaskError> {
+        let mut transaction = Transaction::default();
+        transaction.replace(receipt, 0).map_err(text)?;
+        for (source, version) in sources.values() {
+            transaction.replace(source, *version).map_err(text)?;
+        }
+        let command = Command::Transact(self.task.tenant, Box::new(transaction));
+        let OwnerResponse::Applied(applied) =
+            self.request(OwnerRequest::propose(Box::new(command))).await?
+        else {
+            return Err(text("the owner did not store the sources"));
+        };
+        match applied.outcome {
+            Ok(_) => Ok(true),
+            Err(Refusal::Changed) => Ok(false),
+            Err(refusal) => Err(text(refusal)),
+        }
+    }
+
+    async fn read<C: Collection>(&self, key: RecordKey) -> Result<Option<(C, u64)>, TaskError> {
+        let request = OwnerRequest::Record(self.task.tenant, RecordId::of::<C>(key));
+        let OwnerResponse::Record(record) = self.request(request).await? else { return Ok(None) };
+        Ok(Some((record.value().map_err(text)?, record.version)))
+    }
+
+    async fn request(&self, request: OwnerRequest) -> Result<OwnerResponse, TaskError> {
+        self.worker.inner.router.request(self.group, request).await.result.map_err(text)
+    }
+
+    fn receipt_key(&self, task: u32) -> RecordKey {
+        RecordKey::of_id(format_args!("{}/{task}", self.task.job))
+    }
+}
+
+fn parse(document: &Document) -> Result<(RecordKey, Observation), String> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Content {
+        #[serde(rename = "type")]
+        kind: Kind,
+        source: RecordKey,
+        data: Map<String, Value>,
+    }
+    let Content { kind, source, data } = serde_json::from_str(&document.content)
+        .map_err(|error| format!("the content must be JSON with type, source and data: {error}"))?;
+    let observation = Observation::read(kind, data, clock::wall());
+    Ok((source, observation.map_err(|mistakes| mistakes[0].to_string())?))
+}
+
+fn line(document: &Document, attempt: u32, outcome: Result<Assessment, String>) -> Value {
+    let (status, field, value) = match outcome {
+        Ok(assessment) => ("done", "analysis", json!(assessment)),
+        Err(error) => ("failed", "error", json!(error)),
+    };
+    json!({
+        "doc_id": document.id, "status": status, field: value, "attempt": attempt, "cached": false,
+        "model": "baselines@1", "engine": "skep", "sha256": Digest::of(&document.content).to_string(),
+    })
+}

@@ -1,0 +1,47 @@
+//! Turns an event into one message for each webhook that has chosen it, in the log entry of the event.
+
+use protocol::TenantId;
+use protocol::outbox::{Delivery, Event, Message, Query, State, WebhookId};
+use protocol::records::{self, Collection as _, RecordKey};
+use protocol::webhooks::Webhook;
+
+use super::{StateMachine, outbox};
+
+/// Never refuses, because the end of a job cannot be refused: a message without room is a failed delivery.
+pub(super) fn publish(machine: &mut StateMachine, tenant: TenantId, event: &Event) {
+    let now = machine.time;
+    for webhook in subscribers(machine, tenant, event) {
+        let newest =
+            Query { state: State::History(webhook), after: None, limit: 1, ascending: false };
+        let last = machine.outbox.select(tenant, &newest).next().map(|last| last.message.id);
+        let id = webhook.next_message(tenant, last, now);
+        let message = Message { id, url: webhook.path(), event: event.clone() };
+        if machine.outbox.has_room_for(tenant, &message) {
+            machine.outbox.send(tenant, message, now);
+        } else {
+            let error = Some("too many undelivered messages".to_owned());
+            let failed = Delivery {
+                message,
+                created_at: now,
+                queued_at: now,
+                due: None,
+                attempts: 0,
+                error,
+            };
+            outbox::keep(machine, tenant, failed);
+        }
+    }
+}
+
+fn subscribers(machine: &StateMachine, tenant: TenantId, event: &Event) -> Vec<WebhookId> {
+    let Ok(kind) = RecordKey::parse(&event.kind()) else { return Vec::new() };
+    let query = records::Query {
+        collection: Some(RecordKey::constant(Webhook::NAME)),
+        index: Some(Webhook::by_event(kind)),
+        after: None,
+        limit: u32::MAX,
+        ascending: true,
+    };
+    let found = machine.records.page(tenant, &query, usize::MAX).records;
+    found.iter().filter_map(|(id, _)| id.key.as_str().parse().ok()).map(WebhookId).collect()
+}
