@@ -108,7 +108,7 @@ impl ResultSource {
         Self::named(model.as_str(), "none")
     }
 
-    fn named(model: &str, engine: &str) -> Self {
+    pub(crate) fn named(model: &str, engine: &str) -> Self {
         // Cannot fail for a string.
         let json = |text: &str| serde_json::to_string(text).unwrap_or_default();
         let fields = format!(r#""model":{},"engine":{}"#, json(model), json(engine)).into();
@@ -186,6 +186,7 @@ impl ResultSource {
             labels: None,
             embedding: None,
             analysis: None,
+            extraction: None,
             attempt,
             provenance: self.provenance(scored.sha256, scored.cached),
             error: None,

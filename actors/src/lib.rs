@@ -15,6 +15,7 @@ pub mod detectors;
 mod document_time;
 pub mod documents;
 mod events;
+pub mod extract;
 pub mod jobs;
 pub mod key_cache;
 mod leases;

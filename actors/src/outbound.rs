@@ -1,8 +1,8 @@
 //! The one HTTP client for URLs that tenants name.
 //!
-//! Invariant: every connection goes to an address that was checked after name resolution. The check is in the
-//! connector, so neither a redirect nor a name that changes its address gets past it. Errors contain no URL, address or
-//! text of the server.
+//! Invariant: every connection for a tenant goes to an address that was checked after name resolution. The check is in
+//! the connector, so neither a redirect nor a name that changes its address gets past it. Errors contain no URL,
+//! address or text of the server.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use futures::stream::{BoxStream, StreamExt as _};
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy::Client;
@@ -19,7 +20,7 @@ use quick_cache::sync::Cache;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 use url::{Host, Url};
 
 mod addresses;
@@ -29,7 +30,7 @@ mod tests;
 pub use addresses::AllowList;
 
 pub const URL_BYTES_MAX: usize = 2048;
-const REDIRECTS_MAX: usize = 5;
+pub(crate) const REDIRECTS_MAX: usize = 5;
 /// Time limit for connecting to one address of a host, and for the check of a URL.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Hosts whose rate is remembered.
@@ -83,11 +84,27 @@ pub struct Request<'a> {
     pub reads_body: bool,
 }
 
-/// The last response, after redirects.
+impl<'a> Request<'a> {
+    pub(crate) fn get(url: &'a str) -> Self {
+        Self { url, headers: Vec::new(), body: None, reads_body: true }
+    }
+}
+
+/// The author of a URL. The address policy applies to tenants.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NamedBy {
+    Tenant,
+    Operator,
+}
+
+/// The response of a server.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Response {
     pub status: u16,
+    pub headers: http::HeaderMap,
     pub body: Bytes,
+    /// The target of a redirect that is still to be followed.
+    pub(crate) redirect: Option<Url>,
 }
 
 /// Name resolution and connections. Tests supply their own.
@@ -159,7 +176,7 @@ impl Outbound {
 
     /// Refuses a URL that may not be called, without connecting. A name that cannot be resolved now passes.
     pub async fn check(&self, url: &str) -> Result<(), OutboundError> {
-        match timeout(STEP_TIMEOUT, self.addresses(&parse_url(url)?)).await {
+        match timeout(STEP_TIMEOUT, self.addresses(&parse_url(url)?, NamedBy::Tenant)).await {
             Ok(Err(OutboundError::Unresolved)) | Err(_) => Ok(()),
             Ok(addresses) => addresses.map(drop),
         }
@@ -171,38 +188,68 @@ impl Outbound {
         timeout(limit, self.follow(request)).await.map_err(|_| OutboundError::Timeout(limit))?
     }
 
+    /// Sends a request to a URL that the operator has set, so any address is allowed, and follows no redirect. Returns
+    /// the status and the parts of the body as they arrive. `limit` and the size limit cover the whole body.
+    pub async fn stream_trusted(
+        &self,
+        request: &Request<'_>,
+        limit: Duration,
+    ) -> Result<(u16, BoxStream<'static, Result<Bytes, OutboundError>>), OutboundError> {
+        let (deadline, url) = (Instant::now() + limit, parse_url(request.url)?);
+        let (late, bytes_max) = (move |_| OutboundError::Timeout(limit), self.0.settings.bytes_max);
+        let response = timeout_at(deadline, self.exchange(&url, request, NamedBy::Operator));
+        let (head, body) = response.await.map_err(late)??.into_parts();
+        let body = Limited::new(body, bytes_max).into_data_stream();
+        let parts = futures::stream::try_unfold(body, move |mut body| async move {
+            let part = timeout_at(deadline, body.next()).await.map_err(late)?.transpose();
+            Ok(part.map_err(|error| body_error(&*error, bytes_max))?.map(|part| (part, body)))
+        });
+        Ok((head.status.as_u16(), parts.boxed()))
+    }
+
+    /// The time limit of a request.
+    pub(crate) fn timeout(&self) -> Duration {
+        self.0.settings.timeout
+    }
+
+    /// Sends a request and leaves its redirect and its time limit to the caller.
+    pub(crate) async fn send_once(&self, request: &Request<'_>) -> Result<Response, OutboundError> {
+        self.send_to(request.url, request).await
+    }
+
     async fn follow(&self, request: &Request<'_>) -> Result<Response, OutboundError> {
-        let mut url = parse_url(request.url)?;
+        let mut url = request.url.to_owned();
         for _ in 0..=REDIRECTS_MAX {
-            self.wait_for_turn(&url).await?;
-            let (head, body) = self.exchange(&url, request).await?.into_parts();
-            let status = head.status.as_u16();
-            let is_followed = |next: &Url| match request.body {
-                None => matches!(status, 301..=303 | 307 | 308),
-                Some(_) => {
-                    matches!(status, 307 | 308)
-                        && (url.scheme(), next.scheme()) != ("https", "http")
-                }
-            };
-            let location =
-                head.headers.get("location").and_then(|next| url.join(next.to_str().ok()?).ok());
-            if let Some(next) = location.filter(is_followed) {
-                url = parse_url(next.as_str())?;
-                continue;
-            }
-            if !request.reads_body {
-                return Ok(Response { status, body: Bytes::new() });
-            }
-            let bytes_max = self.0.settings.bytes_max;
-            return match Limited::new(body, bytes_max).collect().await {
-                Ok(body) => Ok(Response { status, body: body.to_bytes() }),
-                Err(error) if error.is::<LengthLimitError>() => {
-                    Err(OutboundError::TooLarge(bytes_max))
-                }
-                Err(_) => Err(OutboundError::Broken),
-            };
+            let response = self.send_to(&url, request).await?;
+            let Some(next) = response.redirect else { return Ok(response) };
+            url = next.into();
         }
         Err(OutboundError::Redirects)
+    }
+
+    async fn send_to(&self, url: &str, request: &Request<'_>) -> Result<Response, OutboundError> {
+        let url = parse_url(url)?;
+        self.wait_for_turn(&url).await?;
+        let (head, body) = self.exchange(&url, request, NamedBy::Tenant).await?.into_parts();
+        let (status, headers) = (head.status.as_u16(), head.headers);
+        let is_followed = |next: &Url| match request.body {
+            None => matches!(status, 301..=303 | 307 | 308),
+            Some(_) => {
+                matches!(status, 307 | 308) && (url.scheme(), next.scheme()) != ("https", "http")
+            }
+        };
+        let location = headers.get("location").map(|next| String::from_utf8_lossy(next.as_bytes()));
+        let redirect = location.and_then(|next| url.join(&next).ok()).filter(is_followed);
+        if redirect.is_some() || !request.reads_body {
+            return Ok(Response { status, headers, body: Bytes::new(), redirect });
+        }
+        let bytes_max = self.0.settings.bytes_max;
+        let (mut parts, mut body) = (Limited::new(body, bytes_max).into_data_stream(), Vec::new());
+        // The parts are copied, because a list of tiny ones would take many times their size.
+        while let Some(part) = parts.next().await {
+            body.extend_from_slice(&part.map_err(|error| body_error(&*error, bytes_max))?);
+        }
+        Ok(Response { status, headers, body: body.into_boxed_slice().into(), redirect })
     }
 
     /// One request on a connection of its own. Idle connections to hosts that tenants choose would have no limit.
@@ -210,6 +257,7 @@ impl Outbound {
         &self,
         url: &Url,
         request: &Request<'_>,
+        by: NamedBy,
     ) -> Result<http::Response<ResponseBody>, OutboundError> {
         let method = if request.body.is_some() { "POST" } else { "GET" };
         let mut head = http::Request::builder().method(method).uri(url.as_str());
@@ -221,7 +269,7 @@ impl Outbound {
         let request = request.map_err(|_| OutboundError::Url)?;
         let (outbound, url) = (self.clone(), url.clone());
         let connector =
-            tower::service_fn(move |_: http::Uri| outbound.clone().connect(url.clone()));
+            tower::service_fn(move |_: http::Uri| outbound.clone().connect(url.clone(), by));
         let tls = self.0.tls.get_or_init(tls_config).clone().ok_or(OutboundError::Tls)?;
         let tls = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1();
         let client = Client::builder(TokioExecutor::new())
@@ -237,9 +285,9 @@ impl Outbound {
         }
     }
 
-    async fn connect(self, url: Url) -> Result<TokioIo<TcpStream>, OutboundError> {
+    async fn connect(self, url: Url, by: NamedBy) -> Result<TokioIo<TcpStream>, OutboundError> {
         let mut failure = OutboundError::Unresolved;
-        for address in self.addresses(&url).await? {
+        for address in self.addresses(&url, by).await? {
             let stream = timeout(STEP_TIMEOUT, self.0.network.connect(address)).await;
             match stream.unwrap_or_else(|late| Err(late.into())) {
                 Ok(stream) => return Ok(TokioIo::new(stream)),
@@ -250,7 +298,7 @@ impl Outbound {
     }
 
     /// The addresses of a URL that may be called.
-    async fn addresses(&self, url: &Url) -> Result<Vec<SocketAddr>, OutboundError> {
+    async fn addresses(&self, url: &Url, by: NamedBy) -> Result<Vec<SocketAddr>, OutboundError> {
         let port = url.port_or_known_default().ok_or(OutboundError::Url)?;
         let all = match url.host().ok_or(OutboundError::Url)? {
             Host::Ipv4(address) => vec![address.into()],
@@ -264,8 +312,9 @@ impl Outbound {
         };
         let all =
             all.into_iter().map(|address: IpAddr| SocketAddr::new(address.to_canonical(), port));
-        let allowed: Vec<_> =
-            all.filter(|&address| self.0.settings.allow.permits(address)).collect();
+        let allowed: Vec<_> = all
+            .filter(|&address| by == NamedBy::Operator || self.0.settings.allow.permits(address))
+            .collect();
         if allowed.is_empty() { Err(OutboundError::Forbidden) } else { Ok(allowed) }
     }
 
@@ -288,6 +337,14 @@ impl Outbound {
 }
 
 type ResponseBody = http_body_util::combinators::BoxBody<Bytes, io::Error>;
+
+fn body_error(error: &(dyn std::error::Error + 'static), bytes_max: usize) -> OutboundError {
+    if error.is::<LengthLimitError>() {
+        OutboundError::TooLarge(bytes_max)
+    } else {
+        OutboundError::Broken
+    }
+}
 
 fn tls_config() -> Option<ClientConfig> {
     let mut roots = RootCertStore::empty();

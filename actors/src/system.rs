@@ -28,6 +28,7 @@ use crate::blobs::Blobs;
 use crate::bounded::{BoundedMessage, BoundedRef, NoMessage};
 use crate::cache::ResultCache;
 use crate::events::{self, OpenedEpochs};
+use crate::extract::Extractor;
 use crate::jobs::Workers;
 use crate::key_cache::KeyCache;
 use crate::models::Models;
@@ -76,6 +77,7 @@ pub struct System {
     pub cluster_stats: ClusterStats,
     pub backups: Backups,
     pub outbound: Outbound,
+    pub extractor: Extractor,
     signer: Signer,
     status_reporter: StatusReporter,
     transport: Arc<OnceLock<Arc<dyn PeerTransport>>>,
@@ -101,9 +103,11 @@ impl System {
     ) -> Result<Self, ActorProcessingErr> {
         let identity = host.peers().identity();
         let me = NodeInstance { node: identity.node, incarnation: identity.start.incarnation };
+        let extractor = Extractor::new(outbox.outbound.clone());
         let (ways, others) = (router.clone(), workers.clone());
         let (stores, by) = ((blobs.clone(), cache.clone()), models.clone());
-        let local_worker = Worker::start(me, (slots.clone(), by), stores, ways, others);
+        let local_worker =
+            Worker::start(me, (slots.clone(), by, extractor.clone()), stores, ways, others);
         let scans = ScanRouter::new(me.node, slots.clone(), local_worker.clone(), workers.clone());
         let (fail, failed) = watch::channel(false);
         let key_cache = KeyCache::new(me);
@@ -136,6 +140,7 @@ impl System {
             cluster_stats,
             backups,
             outbound: outbox.outbound,
+            extractor,
             signer,
             status_reporter,
             transport,

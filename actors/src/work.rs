@@ -5,9 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use inference::ModelIdentity;
-use protocol::jobs::{Assignment, FailureCause, FailureCode, NodeInstance, TaskResult};
+use protocol::jobs::{
+    Assignment, Command, FailureCause, FailureCode, NodeInstance, TaskResult, TaskSpec,
+};
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::{GroupId, JobId, TenantId};
 use tokio::sync::{Notify, Semaphore};
@@ -17,6 +20,7 @@ use tracing::{debug, info, warn};
 use crate::blobs::Blobs;
 use crate::cache::{CacheScope, ModelCacheKeys, ResultCache, ScopedCacheKeys, ScoredText};
 use crate::documents;
+use crate::extract::Extractor;
 use crate::jobs::{WorkerLoad, Workers};
 use crate::metrics::metrics;
 use crate::models::Models;
@@ -70,6 +74,7 @@ struct Inner {
     models: Models,
     blobs: Blobs,
     cache: ResultCache,
+    extractor: Extractor,
     router: Router,
     workers: Workers,
     running: Mutex<BTreeMap<Key, RunningTask>>,
@@ -99,7 +104,7 @@ impl Worker {
     #[must_use]
     pub fn start(
         me: NodeInstance,
-        (slots, models): (Slots, Models),
+        (slots, models, extractor): (Slots, Models, Extractor),
         (blobs, cache): (Blobs, ResultCache),
         router: Router,
         workers: Workers,
@@ -113,6 +118,7 @@ impl Worker {
             models,
             blobs,
             cache,
+            extractor,
             router,
             workers,
             running,
@@ -131,6 +137,7 @@ impl Worker {
         let key = (task.tenant, task.job, task.task);
         let Assignment { attempt, documents, work, .. } = task;
         let pace = work.model.map(|model| self.inner.models.pace(model));
+        let documents = if work.kind.fetches() { 0 } else { documents };
         let held =
             RunningTask { attempt, waiting: documents, left: documents, is_finished: false, pace };
         // An earlier attempt that still runs here ends by itself, and its result is refused.
@@ -202,7 +209,7 @@ impl Worker {
         let Some(group) = self.inner.router.group_of(task.tenant) else { return };
         let Assignment { tenant, job, task: number, attempt, .. } = task;
         let request = match self.make(group, task).await {
-            Ok(result) => OwnerRequest::CompleteTask { tenant, job, task: number, attempt, result },
+            Ok(request) => request,
             Err(TaskError::Unwanted) => {
                 info!(%job, task = number, attempt, "task cancelled by its owner");
                 return;
@@ -219,20 +226,34 @@ impl Worker {
         self.offer(group, task, request).await;
     }
 
-    async fn make(&self, group: GroupId, task: Assignment) -> Result<TaskResult, TaskError> {
-        // The semaphore is never closed. Tasks that wait here hold no documents in memory.
-        let _turn = self.inner.turns.acquire().await.map_err(text)?;
+    /// Runs a task, and returns the request that reports its result.
+    async fn make(&self, group: GroupId, task: Assignment) -> Result<OwnerRequest, TaskError> {
+        // The semaphore is never closed. Tasks that wait here hold no documents in memory. The extractor has limits of
+        // its own, and a slow site must not keep the slots idle.
+        let turns = u32::from(!task.work.kind.fetches());
+        let _turn = self.inner.turns.acquire_many(turns).await.map_err(text)?;
         let timer = metrics().task_seconds.start_timer();
         let (began, blobs) = (Instant::now(), &self.inner.blobs);
-        let input = blobs.get(group, task.tenant, task.input).await.map_err(text)?;
-        let documents = documents::read(&input).map_err(text)?;
-        drop(input);
+        let documents = documents::read(&self.input(task).await?).map_err(text)?;
         self.inner.prefetch_time.read(began.elapsed());
-        let workload::Output { lines, counts } =
+        let workload::Output { lines, counts, next } =
             workload::of(task.work.kind).run(self, task, documents).await?;
         timer.observe_duration();
-        let output = blobs.put(group, task.tenant, lines).await;
-        Ok(TaskResult { output: output.map_err(text)?, ..counts })
+        let Assignment { tenant, job, task, attempt, .. } = task;
+        let output = blobs.put(group, tenant, lines).await.map_err(text)?;
+        let result = TaskResult { output, ..counts };
+        let Some((input, documents)) = next else {
+            return Ok(OwnerRequest::CompleteTask { tenant, job, task, attempt, result });
+        };
+        let input = blobs.put(group, tenant, input).await.map_err(text)?;
+        let next = TaskSpec { input, documents };
+        let command = Command::Continue { job, task, attempt, result, next };
+        Ok(OwnerRequest::propose(Box::new(protocol::Command::Job(tenant, command))))
+    }
+
+    async fn input(&self, task: Assignment) -> Result<Bytes, TaskError> {
+        let group = self.inner.router.group_of(task.tenant).ok_or(TaskError::Ended)?;
+        self.inner.blobs.get(group, task.tenant, task.input).await.map_err(text)
     }
 
     /// Returns one result per text, from the result cache or from the slots.

@@ -10,6 +10,7 @@ mod claims;
 mod cpu;
 mod cpu_partition;
 mod etcd;
+mod extract;
 mod figures;
 mod growth;
 mod history;
@@ -73,6 +74,8 @@ enum Command {
     Growth(growth::Plan),
     /// Jobs with models, compared with a bare loop of onnxruntime in Python
     Models(models::Plan),
+    /// Extraction of articles from web pages, compared with trafilatura in Python
+    Extract(extract::Plan),
     /// Precision and recall of the report of a job, with poisoning planted in labelled data sets
     Poisoning(poisoning::Plan),
     /// The write-ahead log alone, compared with write + fdatasync
@@ -125,6 +128,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Checkpoints(plan) => {
             tokio::task::spawn_blocking(move || checkpoints::run(&plan)).await?
         }
+        Command::Extract(plan) => tokio::task::spawn_blocking(move || extract::run(&plan)).await?,
         Command::Poisoning(plan) => {
             tokio::task::spawn_blocking(move || poisoning::run(&plan)).await?
         }

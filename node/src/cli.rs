@@ -21,6 +21,7 @@ mod completions;
 mod dataset;
 mod dev;
 mod doctor;
+mod extract;
 mod init;
 mod input;
 mod job;
@@ -116,6 +117,10 @@ enum Command {
     /// List and retry callbacks that have not been delivered
     #[command(subcommand)]
     Outbox(outbox::Command),
+    /// Print the main content of a page or a file
+    Extract(extract::ExtractArgs),
+    /// Crawl a site, as a job
+    Crawl(extract::CrawlArgs),
     /// Manage the catalogue of data sets
     #[command(subcommand)]
     Dataset(dataset::Command),
@@ -198,6 +203,8 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Init => init::run(context).await,
         Command::Scan(args) => scan::run(args, context).await,
         Command::Job(command) => job::run(command, context).await,
+        Command::Extract(args) => extract::extract(args, context).await,
+        Command::Crawl(args) => extract::crawl(args, context).await,
         Command::Dataset(command) => dataset::run(command, context).await,
         Command::Outbox(command) => outbox::run(command, context).await,
         Command::User(command) => user::run(command, context).await,

@@ -2,6 +2,7 @@
 
 use utoipa_axum::router::OpenApiRouter;
 
+pub mod anno;
 pub mod app;
 pub mod audit;
 pub mod auth;
@@ -11,11 +12,13 @@ pub mod cluster;
 pub mod conditions;
 pub mod console;
 pub mod context;
+pub mod crawls;
 pub mod datasets;
 pub mod docs;
 pub mod error;
 pub mod event_stream;
 pub mod events;
+pub mod extract;
 pub mod headers;
 pub mod health;
 pub mod idempotency;
@@ -71,6 +74,9 @@ fn table(http_state: HttpState) -> OpenApiRouter<App> {
         .merge(keys::routes())
         .merge(limits::routes())
         .merge(scan::routes())
+        .merge(extract::routes())
+        .merge(crawls::routes())
+        .merge(anno::routes())
         .merge(mbom::routes())
         .merge(jobs::routes())
         .merge(datasets::routes())

@@ -11,6 +11,7 @@ pub mod cluster;
 pub mod datasets;
 pub mod error;
 pub mod events;
+pub mod extract;
 mod formats;
 pub mod jobs;
 pub mod keys;

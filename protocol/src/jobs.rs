@@ -189,6 +189,10 @@ impl Job {
     /// Share of documents that are done or failed, 0..=1.
     #[must_use]
     pub fn progress(&self) -> f64 {
+        // The total of a crawl grows until its end, and progress must never fall.
+        if self.lifecycle.profile().kind == JobType::Crawl && !self.status.is_terminal() {
+            return 0.0;
+        }
         match self.counts.total {
             0 => 1.0,
             total => f64::from(self.counts.done + self.counts.failed) / f64::from(total),
@@ -290,6 +294,14 @@ pub enum Command {
         spec: JobSpec,
         tasks: Vec<TaskSpec>,
         billing: BillingContext,
+    },
+    /// Like [`Command::Complete`], and adds a task to the job. Its input is already stored on a quorum.
+    Continue {
+        job: JobId,
+        task: u32,
+        attempt: u32,
+        result: TaskResult,
+        next: TaskSpec,
     },
 }
 

@@ -21,6 +21,7 @@ mod detection;
 mod docs;
 mod embed;
 mod events;
+mod extract;
 mod failover;
 mod house;
 mod isolation;

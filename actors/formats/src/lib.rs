@@ -8,6 +8,7 @@ mod file;
 mod frame;
 pub mod html;
 mod json_lines;
+pub mod page;
 mod pdf;
 pub mod process;
 mod separated;

@@ -25,12 +25,16 @@ pub const SUBCOMMAND: &str = "parser-worker";
 const REUSED_BYTES_MAX: u64 = 128 << 20;
 /// Time on the clock for each second of CPU time: the process has a lower priority than the node.
 const WALL_FACTOR: u64 = 3;
+/// CPU time for a page of any size, because a client waits for it.
+const PAGE_CPU_S: u64 = 8;
 
 /// The work that a parser process does with a file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Request {
     /// Sends each [`Item`], and ends with `()`.
     Documents(Options),
+    /// Ends with a [`Page`](crate::page::Page).
+    Page { media_type: String, options: crate::page::Options },
 }
 
 /// The content of a file.
@@ -89,7 +93,11 @@ impl Parser {
             Source::Bytes(bytes) => (None, bytes, bytes.len() as u64),
             Source::Path(path) => (Some(path.into()), &[][..], path.metadata()?.len()),
         };
-        let call = Call { request, path, limits: Limits::of(bytes) };
+        let mut limits = Limits::of(bytes);
+        if matches!(request, Request::Page { .. }) {
+            limits.cpu_s = PAGE_CPU_S;
+        }
+        let call = Call { request, path, limits };
         self.process.take_if(|process| !matches!(process.child.try_wait(), Ok(None)));
         let mut process = self.process.take().map_or_else(Process::start, Ok)?;
         let outcome =

@@ -53,6 +53,9 @@ pub fn run() -> io::Result<()> {
 
 fn answer(call: Call, bytes: Vec<u8>, out: &mut Out) -> io::Result<()> {
     match call.request {
+        Request::Page { media_type, options } => {
+            finish(out, crate::page::extract(&bytes, &media_type, &options))
+        }
         Request::Documents(options) => {
             let outcome = match call.path.map(File::open) {
                 Some(Ok(file)) => documents(&mut BufReader::new(file), &options, out),

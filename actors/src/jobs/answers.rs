@@ -32,7 +32,7 @@ pub(super) async fn answer(owned: &OwnedShard, request: OwnerRequest) -> OwnerRe
     owned.read(&request).await
 }
 
-/// Proposes a command after the checks of the owner, and counts the job if the command cancelled it.
+/// Proposes a command after the checks of the owner, and counts the job if the command ended it.
 async fn propose(
     owned: &OwnedShard,
     command: &protocol::Command,
@@ -56,6 +56,9 @@ async fn propose(
         view.jobs.get_open(tenant, job).is_some()
     });
     let answered = owned.propose_idempotent(command, idempotency, note).await;
+    if let protocol::Command::Job(tenant, Command::Continue { job, .. }) = command {
+        note_end_of(owned, *tenant, *job, &answered);
+    }
     if let (Some((tenant, _)), Ok(OwnerResponse::Applied(applied))) = (cancelled, &answered)
         && let Ok(Reply::Job(job)) = &applied.outcome
     {

@@ -19,6 +19,8 @@ use super::fair_queue::DeficitRoundRobin;
 
 /// One task in this many is taken from the job that has waited longest.
 const AGED: u32 = 8;
+/// Running tasks of a tenant that fetch pages. Without a limit, a slow site would fill all workers.
+const FETCHING_MAX: usize = 4;
 
 type Name = (TenantId, JobId);
 
@@ -43,6 +45,8 @@ struct JobPosition {
     ready: Option<(Priority, Time)>,
     later: Option<Time>,
     leased: Vec<u32>,
+    /// Leased tasks that fetch pages.
+    fetching: usize,
     /// Tasks that may run, and their documents.
     free: (usize, u64),
 }
@@ -52,8 +56,9 @@ struct JobPosition {
 struct TenantQueue {
     urgent: BTreeSet<(Reverse<Priority>, Time, JobId)>,
     old: BTreeSet<(Time, JobId)>,
-    /// Running tasks.
+    /// Running tasks, and those of them that fetch pages.
     leased: usize,
+    fetching: usize,
     /// Tasks that may run, and their documents.
     free: (usize, u64),
     /// Number of tasks taken so far.
@@ -168,10 +173,13 @@ impl Queue {
             if let TaskState::Leased(worker) = task.state {
                 self.leased.insert((name.0, name.1, number), (task.attempt, worker));
                 position.leased.push(number);
+                position.fetching += usize::from(job.lifecycle.profile().kind.fetches());
             }
         }
         if !position.leased.is_empty() {
-            self.lanes.entry(name.0).or_default().leased += position.leased.len();
+            let lane = self.lanes.entry(name.0).or_default();
+            lane.leased += position.leased.len();
+            lane.fetching += position.fetching;
         }
         position.free = free(job, now);
         if position.free.0 > 0 {
@@ -200,6 +208,7 @@ impl Queue {
         }
         let Some(lane) = self.lanes.get_mut(&name.0) else { return };
         lane.leased -= position.leased.len();
+        lane.fetching -= position.fetching;
         lane.free.0 -= position.free.0;
         lane.free.1 -= position.free.1;
         if let Some((priority, since)) = position.ready {
@@ -220,13 +229,13 @@ impl TenantQueue {
             return 0;
         }
         let Some(most) = tenant.limits().max_running else { return usize::MAX };
-        let running = self.leased + taken_of(tenant.id, taken);
+        let running = self.leased + taken_of(tenant.id, taken).count();
         usize::try_from(most).unwrap_or(usize::MAX).saturating_sub(running)
     }
 
     /// Number of tasks that could be taken now.
     fn takes(&self, tenant: &Tenant, now: Time, taken: &BTreeSet<Key>) -> usize {
-        let free = self.free.0.saturating_sub(taken_of(tenant.id, taken));
+        let free = self.free.0.saturating_sub(taken_of(tenant.id, taken).count());
         free.min(self.room(tenant, now, taken))
     }
 
@@ -240,9 +249,16 @@ impl TenantQueue {
         if self.room(tenant, look.now, taken) == 0 {
             return None;
         }
-        let urgent = self.urgent.iter().map(|&(_, _, job)| job);
+        let fetches = |id: JobId| {
+            let job = look.view.jobs.get_open(tenant.id, id);
+            job.is_some_and(|job| job.lifecycle.profile().kind.fetches())
+        };
+        let fetching =
+            || self.fetching + taken_of(tenant.id, taken).filter(|key| fetches(key.1)).count();
+        let has_room = |&job: &JobId| !fetches(job) || fetching() < FETCHING_MAX;
+        let urgent = self.urgent.iter().map(|&(_, _, job)| job).filter(has_room);
         let found = if self.count % AGED == AGED - 1 {
-            free_task(tenant.id, self.old.iter().map(|&(_, job)| job), look, taken)
+            free_task(tenant.id, self.old.iter().map(|&(_, job)| job).filter(has_room), look, taken)
         } else {
             free_task(tenant.id, urgent, look, taken)
         };
@@ -251,9 +267,9 @@ impl TenantQueue {
     }
 }
 
-fn taken_of(tenant: TenantId, taken: &BTreeSet<Key>) -> usize {
+fn taken_of(tenant: TenantId, taken: &BTreeSet<Key>) -> impl Iterator<Item = &Key> {
     let all = (tenant, JobId(0), 0)..=(tenant, JobId(u128::MAX), u32::MAX);
-    taken.range(all).count()
+    taken.range(all)
 }
 
 /// The first task that may run, from the first of these jobs that has one.

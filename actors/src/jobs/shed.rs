@@ -47,6 +47,7 @@ fn submitted<'a>(
         }
         Command::Lease { .. }
         | Command::Complete { .. }
+        | Command::Continue { .. }
         | Command::Fail { .. }
         | Command::Expire { .. }
         | Command::Cancel { .. }

@@ -6,6 +6,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 use super::*;
+use crate::extract::{ExtractError, Extractor, Options};
 
 #[derive(Debug)]
 struct TestNetwork {
@@ -66,22 +67,35 @@ async fn client(change: impl FnOnce(&mut Settings)) -> (Outbound, Arc<TestNetwor
 }
 
 async fn get(client: &Outbound, url: &str) -> Result<Bytes, OutboundError> {
-    Ok(client.send(&Request { url, headers: Vec::new(), body: None, reads_body: true }).await?.body)
+    Ok(client.send(&Request::get(url)).await?.body)
+}
+
+async fn page_error(client: &Outbound, url: &str) -> ExtractError {
+    let extractor = Extractor::new(client.clone());
+    extractor.url(protocol::TenantId(1), url, Options::default()).await.unwrap_err()
 }
 
 #[tokio::test]
 async fn private_addresses_are_refused_in_every_spelling_and_after_redirects() {
     let (client, network) = client(|_| ()).await;
     let hosts = "127.0.0.1 0 0x7f.1 2130706433 10.1.2.3 172.31.0.1 192.168.0.1 169.254.0.7 100.64.0.1 255.255.255.255 \
-        [::1] [::] [::ffff:127.0.0.1] [fc00::1] [fe80::1] [64:ff9b::a00:1] [2002:a00:1::] private.test";
+        [::1] [::] [::ffff:127.0.0.1] [fc00::1] [fe80::1] [64:ff9b::a00:1] [2002:a00:1::] private.test \
+        127.1 0177.0.0.1 017700000001 0x7f000001 127.0.0.1. %31%32%37.0.0.1 ①②⑦.0.0.1 [::ffff:7f00:1] [::127.0.0.1]";
     for url in hosts.split_whitespace().map(|host| format!("http://{host}/")) {
         assert_eq!(client.check(&url).await, Err(OutboundError::Forbidden), "{url}");
         for url in [format!("http://public.test/302/{url}"), url] {
             assert_eq!(get(&client, &url).await, Err(OutboundError::Forbidden), "{url}");
+            assert_eq!(page_error(&client, &url).await, OutboundError::Forbidden.into(), "{url}");
         }
     }
     assert_eq!(client.check("http://rebinding.test/").await, Ok(()));
     assert_eq!(get(&client, "http://rebinding.test/").await, Err(OutboundError::Forbidden));
+    // The name is public for robots.txt, and private for the page.
+    network.has_rebound.store(false, Ordering::Relaxed);
+    assert_eq!(
+        page_error(&client, "http://rebinding.test/").await,
+        OutboundError::Forbidden.into()
+    );
     assert_eq!(get(&client, "http://public.test/302/http://both.test/").await.unwrap(), "hello");
     let mut wanted = network.wanted.lock().unwrap().clone();
     wanted.dedup();
@@ -135,4 +149,13 @@ async fn an_endless_answer_times_out_and_a_host_gets_only_its_rate() {
     let endless = || get(&client, "http://public.test/299/");
     let (first, second) = futures::join!(endless(), endless());
     assert_eq!((first, second), (Err(OutboundError::Timeout(timeout)), Err(OutboundError::Rate)));
+}
+
+#[tokio::test]
+async fn a_trusted_stream_reaches_a_private_address_and_ends_at_its_time_limit() {
+    let ((client, _), limit) = (client(|_| ()).await, Duration::from_secs(2));
+    let request = Request::get("http://private.test/299/");
+    let (status, parts) = client.stream_trusted(&request, limit).await.unwrap();
+    let wanted = vec![Ok("hello".into()), Err(OutboundError::Timeout(limit))];
+    assert_eq!((status, parts.collect().await), (299, wanted));
 }

@@ -11,7 +11,9 @@ use crate::cache::ScoredText;
 use crate::documents::{self, Document, ResultSource};
 
 mod analyze;
+pub mod crawl;
 mod embed;
+mod extract;
 mod scan;
 
 /// The workload of a type.
@@ -21,6 +23,8 @@ pub fn of(kind: JobType) -> &'static dyn Workload {
         JobType::Scan => &scan::Scan,
         JobType::Embed => &embed::Embed,
         JobType::Analyze => &analyze::Analyze,
+        JobType::Extract => &extract::Extract,
+        JobType::Crawl => &crawl::Crawl,
     }
 }
 
@@ -54,6 +58,8 @@ pub struct InvalidInput {
 pub struct Output {
     pub(super) lines: Bytes,
     pub(super) counts: TaskResult,
+    /// The input of a task that the result adds to the job, and its number of documents.
+    pub(super) next: Option<(Bytes, u32)>,
 }
 
 impl Output {
@@ -74,6 +80,6 @@ impl Output {
             }
             source.write(line, id, scored, task.attempt);
         });
-        Self { lines, counts }
+        Self { lines, counts, next: None }
     }
 }

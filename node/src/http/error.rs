@@ -45,6 +45,7 @@ struct More {
     detail: Option<String>,
     outcome: Option<Outcome>,
     mistakes: Vec<InvalidField>,
+    reason: Option<&'static str>,
     size: Option<(u64, u64)>,
     /// The limit that is smaller than the request.
     policy: Option<String>,
@@ -128,6 +129,14 @@ impl Problem {
     /// 422 for one mistake that is found after the body was parsed.
     pub fn invalid(pointer: impl Into<String>, detail: impl Into<String>) -> Self {
         Self::validation(vec![InvalidField { pointer: pointer.into(), detail: detail.into() }])
+    }
+
+    /// 422 for a URL that cannot be fetched.
+    pub fn fetch_failed(reason: &'static str, detail: String) -> Self {
+        let mistake = InvalidField { pointer: "/url".to_owned(), detail };
+        let mut problem = Self::listing(Code::FetchFailed, vec![mistake]);
+        problem.more.reason = Some(reason);
+        problem
     }
 
     /// 413 with the limit and the size of the request.
@@ -291,6 +300,7 @@ impl Problem {
             retryable: meaning.retryable,
             outcome: self.more.outcome,
             errors: self.more.mistakes.iter().take(MISTAKES_MAX).map(shorten_mistake).collect(),
+            reason: self.more.reason.map(str::to_owned),
             policy: policy.map(|policy| shorten(policy, POINTER_CHARS_MAX)),
             limit: limit.map(|limit| limit.limit).or(size_limit),
             got: size.map(|(_, got)| got),
@@ -305,7 +315,11 @@ impl Problem {
         let mut body = self.body(instance, request_id);
         loop {
             // A struct of strings and integers always serializes; an empty body beats a panic.
-            let bytes = serde_json::to_vec(&body).unwrap_or_default();
+            let bytes = if instance.starts_with("/anno/") {
+                for_anno(&body)
+            } else {
+                serde_json::to_vec(&body).unwrap_or_default()
+            };
             if bytes.len() < BODY_BYTES_MAX || body.errors.pop().is_none() {
                 return self.with_report(&body, bytes);
             }
@@ -359,6 +373,15 @@ impl Problem {
 /// Response extension of a refusal that has an audit record in the log.
 #[derive(Debug, Clone, Copy)]
 pub struct InLog;
+
+/// A problem with the additional fields that clients of Anno read.
+fn for_anno(body: &api::Problem) -> Vec<u8> {
+    let mut fields = serde_json::json!(body);
+    fields["error"] = body.code.as_str().into();
+    fields["message"] = body.detail.as_str().into();
+    fields["retryAfter"] = body.retry_after_ms.map(|ms| ms.div_ceil(1000)).into();
+    fields.to_string().into()
+}
 
 impl From<Code> for Problem {
     fn from(code: Code) -> Self {

@@ -181,7 +181,7 @@ fn under_all_names(mut checks: Vec<Check>) -> Vec<Check> {
     operation_id = "operations_health", responses(
     (status = 200, description = "The node answers; `status` says how it is", body = Health),
 ))]
-async fn health(State(http_state): State<HttpState>, _: NoQuery) -> Json<Health> {
+pub(super) async fn health(State(http_state): State<HttpState>, _: NoQuery) -> Json<Health> {
     let checks = http_state.status.checks();
     let ready = checks.iter().all(|check| check.ok);
     Json(Health {

@@ -18,8 +18,9 @@ use super::openapi::ProblemResponse;
 use super::query::{FromQuery, Order, Page, Parameters, Query, Read, Segments, time};
 
 mod document;
-mod events;
+pub(super) mod events;
 mod life;
+pub(super) mod pages;
 mod poisoning;
 mod records;
 mod results;
@@ -184,7 +185,7 @@ async fn get(
 }
 
 /// The job in a response of the owner.
-fn job_of(response: RoutedResponse) -> Result<Job, Problem> {
+pub(super) fn job_of(response: RoutedResponse) -> Result<Job, Problem> {
     let OwnerResponse::Job(job) = response.known()? else {
         return Err(Problem::new(Code::Internal));
     };

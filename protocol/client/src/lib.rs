@@ -15,6 +15,7 @@ pub mod backups;
 pub mod cluster;
 pub mod datasets;
 pub mod events;
+pub mod extract;
 pub mod jobs;
 pub mod keys;
 pub mod limits;

@@ -51,6 +51,9 @@ pub struct Problem {
     /// All mistakes in the request, at most 20.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<InvalidField>,
+    /// Why a page was not fetched (`fetch_failed`), such as `robots` or `timeout`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
     /// The limit that rejected the request (402, 429).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<String>,

@@ -283,6 +283,9 @@ pub struct Record {
     /// The result in a job of the type `analyze`.
     #[serde(default)]
     pub analysis: Option<Assessment>,
+    /// Content of a page; only in jobs of the types `extract` and `crawl`.
+    #[serde(default)]
+    pub extraction: Option<Box<super::extract::Extraction>>,
     /// The attempt that produced the result.
     pub attempt: u32,
     #[serde(flatten)]
@@ -302,6 +305,7 @@ impl Serialize for Record {
             labels,
             embedding,
             analysis,
+            extraction,
             attempt,
             provenance,
             error,
@@ -320,6 +324,9 @@ impl Serialize for Record {
         }
         if let Some(analysis) = analysis {
             map.serialize_entry("analysis", analysis)?;
+        }
+        if let Some(extraction) = extraction {
+            map.serialize_entry("extraction", extraction)?;
         }
         map.serialize_entry("attempt", attempt)?;
         provenance.write(&mut map)?;
@@ -344,6 +351,7 @@ mod tests {
             labels: None,
             embedding: None,
             analysis: None,
+            extraction: None,
             attempt: 2,
             provenance: provenance(),
             error: None,

@@ -11,12 +11,31 @@ pub enum JobType {
     Scan,
     Embed,
     Analyze,
+    Extract,
+    Crawl,
 }
 
 impl JobType {
     /// Every type with its name in the API, in order.
-    pub const NAMES: &[(&str, Self)] =
-        &[("scan", Self::Scan), ("embed", Self::Embed), ("analyze", Self::Analyze)];
+    pub const NAMES: &[(&str, Self)] = &[
+        ("scan", Self::Scan),
+        ("embed", Self::Embed),
+        ("analyze", Self::Analyze),
+        ("extract", Self::Extract),
+        ("crawl", Self::Crawl),
+    ];
+
+    /// Whether tasks of this type wait for other servers instead of inference slots.
+    #[must_use]
+    pub fn fetches(self) -> bool {
+        matches!(self, Self::Extract | Self::Crawl)
+    }
+
+    /// Most documents in one task. Pages are slow, and their results are large.
+    #[must_use]
+    pub fn task_documents_max(self) -> usize {
+        if self.fetches() { 8 } else { super::TASK_DOCUMENTS_MAX as usize }
+    }
 
     /// The name in the API.
     #[must_use]

@@ -16,6 +16,7 @@ use super::table::Rows as _;
 use super::{Direction, StateMachine, timers, webhooks};
 
 mod changes;
+mod grow;
 mod lifecycle;
 mod retention;
 mod run;
@@ -165,7 +166,11 @@ pub(super) fn apply(
         Command::Complete { job, task, attempt, result } => {
             // The worker has capacity for another task.
             effects.push(Effect::Dispatch);
-            run::complete(machine, now, tenant, (job, task, attempt), result)
+            run::complete(machine, now, tenant, (job, task, attempt), result, None)
+        }
+        Command::Continue { job, task, attempt, result, next } => {
+            let attempt = (job, task, attempt);
+            grow::complete_and_add(machine, now, tenant, attempt, (result, next), effects)
         }
         Command::Fail { job, task, attempt, cause } => {
             run::fail(machine, now, tenant, (job, task, attempt), cause)

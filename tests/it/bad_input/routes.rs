@@ -143,7 +143,7 @@ impl Route {
     pub(super) fn body_bytes_max(&self) -> usize {
         match self.operation.path.as_str() {
             "/v1/scan" | "/v1/analyze" | "/v1/jobs" => 64 << 20,
-            "/v1/mbom" => 16 << 20,
+            "/v1/mbom" | "/v1/extract" => 16 << 20,
             _ => 1 << 20,
         }
     }
@@ -158,6 +158,12 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         (_, path) if path.starts_with("/v1/audit") => Guard::Tenant(Some("audit:read")),
         (_, path) if path.starts_with("/v1/limits") => Guard::Tenant(None),
         (_, "/v1/me" | "/v1/mbom/key") => Guard::Tenant(None),
+        (_, "/anno/health") => Guard::Open,
+        (_, path) if path.starts_with("/anno/v1/content/") => Guard::Tenant(Some("scan")),
+        ("GET", path) if path.starts_with("/anno/") => Guard::Tenant(Some("jobs:read")),
+        (_, path) if path.starts_with("/anno/") => Guard::Tenant(Some("jobs:write")),
+        (_, "/v1/crawls") => Guard::Tenant(Some("jobs:write")),
+        (_, "/v1/extract") => Guard::Tenant(Some("scan")),
         (_, "/v1/whoami") => Guard::Any,
         (_, "/v1/usage" | "/v1/usage/days" | "/v1/keys/usage") => Guard::Tenant(Some("usage:read")),
         ("GET", path) if path.starts_with("/v1/keys") => Guard::Tenant(Some("keys:read")),

@@ -135,7 +135,7 @@ impl Run<'_> {
         counts.output = blobs.put(self.group, tenant, lines.clone()).await.map_err(text)?;
         let receipt =
             Receipt { key, result: counts, expires_at: clock::wall().plus_ms(RECEIPT_MS) };
-        Ok(self.commit(&receipt, sources).await?.then_some(Output { lines, counts }))
+        Ok(self.commit(&receipt, sources).await?.then_some(Output { lines, counts, next: None }))
     }
 
     /// The inner error is that of the document alone.

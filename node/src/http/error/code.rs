@@ -42,6 +42,8 @@ pub enum Code {
     Validation,
     /// 422: the Idempotency-Key was used for another request.
     IdempotencyMismatch,
+    /// 422: the URL cannot be fetched.
+    FetchFailed,
     /// 428: `If-Match` is required here.
     PreconditionRequired,
     /// 429: a rate limit is reached.
@@ -91,7 +93,7 @@ pub struct Meaning {
 
 impl Code {
     /// All codes, ordered by status.
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 33] = [
         Self::Malformed,
         Self::Unauthenticated,
         Self::PlanLimit,
@@ -110,6 +112,7 @@ impl Code {
         Self::UnsupportedMediaType,
         Self::Validation,
         Self::IdempotencyMismatch,
+        Self::FetchFailed,
         Self::PreconditionRequired,
         Self::RateLimited,
         Self::QuotaExceeded,
@@ -199,6 +202,8 @@ impl Code {
                 "`errors` has a JSON pointer and a reason for each mistake, at most 20."),
             Self::IdempotencyMismatch => row("idempotency_mismatch", 422, "the Idempotency-Key was used for another request", false, None,
                 "A key belongs to one method, path, query and body for 24 hours. Use a new one."),
+            Self::FetchFailed => row("fetch_failed", 422, "the URL cannot be fetched", false, None,
+                "`reason` names the cause. A private address needs the operator's setting `fetch.allow`."),
             Self::PreconditionRequired => row("precondition_required", 428, "If-Match is required", false, None,
                 "Send `If-Match` with the ETag that you read."),
             Self::RateLimited => row("rate_limited", 429, "too many requests", true, None,

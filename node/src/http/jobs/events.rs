@@ -37,7 +37,7 @@ const OWNER_POLL_INTERVAL: Duration = Duration::from_millis(500);
             gap and alike on every node: the job as it then stood"),
         (status = 204, description = "`Last-Event-ID` is the last event: there is nothing to wait for"),
         (status = 404, response = ProblemResponse)))]
-pub(super) async fn events(
+pub(in crate::http) async fn events(
     State(app): State<App>,
     caller: Caller<JOBS_READ>,
     path: Named,

@@ -184,7 +184,11 @@ impl Submit {
 
     async fn store<const S: u8>(self, app: &App, caller: &Caller<S>) -> Result<Prepared, Problem> {
         let Self { profile, documents, spec, .. } = self;
-        Ok(Prepared { tasks: store(app, caller, documents, &spec).await?, profile, spec })
+        Ok(Prepared {
+            tasks: store(app, caller, documents, &spec, profile.kind).await?,
+            profile,
+            spec,
+        })
     }
 }
 
@@ -314,11 +318,13 @@ async fn store<const S: u8>(
     caller: &Caller<S>,
     documents: Vec<Document>,
     spec: &JobSpec,
+    kind: JobType,
 ) -> Result<Vec<TaskSpec>, Problem> {
     let group = app.map()?.shard_of(caller.tenant);
     let pace =
         spec.model.map_or_else(|| app.system.workers.pace(), |model| app.system.models.pace(model));
     let size = task_documents(documents.len(), spec.priority, pace);
+    let size = size.min(kind.task_documents_max());
     let inputs: Vec<(u32, Bytes)> =
         documents.chunks(size).map(|chunk| (chunk.len() as u32, documents::lines(chunk))).collect();
     drop(documents);

@@ -12,7 +12,7 @@ use super::{find, has_ended, release};
 use crate::state_machine::StateMachine;
 
 /// Job id, task number and attempt number.
-type Attempt = (JobId, u32, u32);
+pub(super) type Attempt = (JobId, u32, u32);
 
 pub(super) fn lease(
     machine: &mut StateMachine,
@@ -67,22 +67,17 @@ fn lost(before: TaskState) -> Option<FailureCause> {
     Some(FailureCause::new(FailureCode::WorkerLost, &detail))
 }
 
+/// Stores a result. With a `failure`, the job fails if this was its last task.
 pub(super) fn complete(
     machine: &mut StateMachine,
     now: CommandTime,
     tenant: TenantId,
-    (id, number, attempt): Attempt,
+    attempt @ (id, number, _): Attempt,
     result: TaskResult,
+    failure: Option<FailureCause>,
 ) -> Outcome {
     let job = &*find(machine, tenant, id)?;
-    let task = attempted(job, number, attempt)?;
-    check_deadline(job, now)?;
-    if result.done + result.failed != task.documents {
-        let got = u64::from(result.done + result.failed);
-        let limit = u64::from(task.documents);
-        return Err(Refusal::TooMany { what: LimitedItem::Documents, got, limit });
-    }
-    let documents = u64::from(task.documents);
+    let documents = check_result(job, now, attempt, &result)?;
     let (prices, metered) = ((job.price_micros, job.cached_price_micros), job.metered);
     let job = machine.jobs.get_mut(tenant, id).ok_or(Refusal::NotFound)?;
     if let Some(task) = job.tasks.get_mut(number as usize) {
@@ -94,7 +89,12 @@ pub(super) fn complete(
     job.counts.cached += cached;
     job.updated_at = now.time;
     job.lifecycle.failed_attempts.remove(&number);
-    finish_if_complete(job);
+    if failure.is_some() && job.tasks.iter().all(has_ended) {
+        (job.status, job.lifecycle.failure) = (Status::Failed, failure);
+        job.record_event();
+    } else {
+        finish_if_complete(job);
+    }
     let (status, counts) = (job.status, job.counts);
     let payer = machine.usage.days.payer(tenant, id);
     release(machine, tenant, id, documents);
@@ -109,6 +109,22 @@ pub(super) fn complete(
         machine.usage.add(tenant, now, (payer, Route::Job), &used);
     }
     Ok(Reply::Completed { status, counts })
+}
+
+/// Refuses a result that is late or incomplete; returns the number of its documents.
+pub(super) fn check_result(
+    job: &Job,
+    now: CommandTime,
+    (_, number, attempt): Attempt,
+    result: &TaskResult,
+) -> Result<u64, Refusal> {
+    let limit = u64::from(attempted(job, number, attempt)?.documents);
+    check_deadline(job, now)?;
+    let got = u64::from(result.done + result.failed);
+    if got != limit {
+        return Err(Refusal::TooMany { what: LimitedItem::Documents, got, limit });
+    }
+    Ok(got)
 }
 
 /// Records a failed attempt. The task is retried after a backoff, or becomes a dead letter after its last attempt.

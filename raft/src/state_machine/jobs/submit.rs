@@ -37,7 +37,8 @@ pub(super) fn submit(
 ) -> Outcome {
     let row = machine.tenants.admitted(tenant, now.time)?;
     let total = documents(&submission.tasks);
-    check_size(&machine.jobs, row, total)?;
+    check_documents(row, total)?;
+    check_backlog(&machine.jobs, row, total)?;
     admit(machine, now, tenant, submission, total, effects)
 }
 
@@ -112,12 +113,6 @@ fn admit(
         machine.usage.add(tenant, now, (key, Route::Job), &used);
         machine.usage.days.open_job(tenant, id, key);
     }
-    let queued = |spec: TaskSpec| Task {
-        input: spec.input,
-        documents: spec.documents,
-        attempt: 0,
-        state: TaskState::Queued,
-    };
     let mut job = Job {
         id,
         lifecycle,
@@ -140,17 +135,21 @@ fn admit(
     Ok(Reply::Job(Box::new(job)))
 }
 
+pub(super) fn queued(TaskSpec { input, documents }: TaskSpec) -> Task {
+    Task { input, documents, attempt: 0, state: TaskState::Queued }
+}
+
 fn documents(tasks: &[TaskSpec]) -> u64 {
     tasks.iter().map(|task| u64::from(task.documents)).sum()
 }
 
-fn check_size(tables: &Tables, tenant: &Tenant, documents: u64) -> Result<(), Refusal> {
+pub(super) fn check_documents(tenant: &Tenant, documents: u64) -> Result<(), Refusal> {
     let own = tenant.limits().max_documents.unwrap_or(u64::MAX);
     let limit = own.min(u64::from(JOB_DOCUMENTS_MAX));
     if documents > limit {
         return Err(Refusal::TooMany { what: LimitedItem::Documents, got: documents, limit });
     }
-    check_backlog(tables, tenant, documents)
+    Ok(())
 }
 
 fn check_backlog(tables: &Tables, tenant: &Tenant, documents: u64) -> Result<(), Refusal> {

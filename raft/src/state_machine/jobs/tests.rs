@@ -449,3 +449,26 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_result_adds_its_next_task_once_and_within_the_limits() {
+    let grow = |task, attempt, done, documents| {
+        let next = specs(&[documents])[0];
+        let result = TaskResult { done, ..TaskResult::none(next.input) };
+        Command::Continue { job: JobId(1), task, attempt, result, next }
+    };
+    let mut script = Script::new();
+    script.check(&[
+        (submit(1, &[1]), "1 queued"),
+        (lease(1, 0), "task 0 attempt 1"),
+        (grow(0, 1, 1, 3), "running 1/0/4"),
+        (grow(0, 1, 1, 3), &Refusal::TaskDone.to_string()),
+        (lease(1, 1), "task 1 attempt 1"),
+    ]);
+    script.change(protocol::Command::Tenant(ACME, tenants::Command::Suspend)).unwrap();
+    script.check(&[(grow(1, 1, 3, 2), "again, running 1/0/4")]);
+    script.change(protocol::Command::Tenant(ACME, tenants::Command::Resume)).unwrap();
+    assert_eq!(script.bill(), (1, 3, 4, 1, 3));
+    script.check(&[(lease(1, 1), "task 1 attempt 2"), (grow(1, 2, 3, 10_000), "failed 4/0/4")]);
+    assert_eq!(script.bill(), (4, 0, 4, 1, 0));
+}

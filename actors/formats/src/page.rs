@@ -1,0 +1,178 @@
+//! Extracts the main content of a web page: its text, tables and code, with metadata, links and token counts.
+//!
+//! A hostile page can take any time and memory here, so a node calls this module only in the parser process.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use dom_query::{Document, NodeRef};
+use dom_smoothie::{Config, Readability};
+use encoding_rs::Encoding;
+use serde::{Deserialize, Serialize};
+use url::Url;
+
+mod blocks;
+mod confidence;
+mod input;
+mod tokens;
+mod trim;
+
+pub use blocks::{Block, Kind};
+pub use confidence::overlap;
+pub use input::extract;
+pub use tokens::count_tokens;
+
+const LINKS_MAX: usize = 2_000;
+const URL_BYTES_MAX: usize = 2_048;
+/// Longest title, byline, date or text of a link.
+const LABEL_CHARS_MAX: usize = 300;
+/// Bytes at the start of a page in which its encoding is looked for.
+const HEAD_BYTES: usize = 4_096;
+/// Parts of a page that are never its main content.
+const FURNITURE: &str = "nav, aside, body > footer, figcaption, dialog, svg";
+/// The detector names languages by ISO 639-3, pages by ISO 639-1. Each word is the first code and then the second.
+const LANGUAGES: &str = "afraf akaak amham araar azeaz belbe benbn bulbg catca cescs cmnzh cymcy danda deude ellel \
+    engen epoeo estet finfi frafr gujgu hebhe hinhi hrvhr hunhu hyehy indid itait javjv jpnja kankn katka khmkm korko \
+    latla lavlv litlt malml marmr mkdmk myamy nepne nldnl nobnb orior panpa pesfa polpl porpt ronro rusru sinsi slksk \
+    slvsl snasn spaes srpsr swesv tamta telte tgltl thath tuktk turtr ukruk urdur uzbuz vievi yidyi zulzu";
+
+/// Selects the output of an extraction.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Options {
+    /// The base of relative links. Without one they stay as they are.
+    pub url: Option<String>,
+    pub markdown: bool,
+    /// Returns [`Page::blocks`] instead of [`Page::content`].
+    pub as_blocks: bool,
+    pub blocks_max: Option<usize>,
+    pub confidence: bool,
+    /// Lists the links of the whole page that a crawler may follow, instead of those of the main content.
+    pub all_links: bool,
+}
+
+/// The main content of a page.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Page {
+    pub title: Option<String>,
+    pub byline: Option<String>,
+    pub language: Option<String>,
+    pub published_at: Option<String>,
+    pub content: String,
+    pub blocks: Vec<Block>,
+    /// Whether blocks were left out because of [`Options::blocks_max`].
+    pub is_truncated: bool,
+    /// The URL and the text of each link.
+    pub links: Vec<(String, String)>,
+    pub tokens_original: u64,
+    pub tokens_extracted: u64,
+    pub confidence: Option<f64>,
+}
+
+/// Extracts the main content of HTML. The whole body is the content of a page in which no article is found.
+#[must_use]
+pub fn of_html(html: &str, options: &Options) -> Page {
+    let mut reader = Readability::from(trim::trim(html));
+    // The default of 500 characters gives short articles the banners around them.
+    reader.config = Config { keep_classes: true, char_threshold: 200, ..Config::default() };
+    let base = base_url(&reader.doc, options);
+    let all_links = options.all_links.then(|| links_to_follow(&reader.doc, base.as_ref()));
+    reader.doc.select(FURNITURE).remove();
+    let time = reader.doc.select_single("time[datetime]").attr("datetime");
+    let second = options.confidence.then(|| confidence::densest_text(reader.doc.root()));
+    let mut page = Page::default();
+    let mut root = "body";
+    if let Ok(article) = reader.parse() {
+        page.title = label(&article.title);
+        page.byline = article.byline.as_deref().and_then(label);
+        page.language = article.lang.as_deref().and_then(label);
+        page.published_at = article.published_time.as_deref().or(time.as_deref()).and_then(label);
+        root = "#readability-page-1";
+    }
+    let main = reader.doc.select_single(root);
+    let root = main.nodes().first().copied().unwrap_or_else(|| reader.doc.root());
+    page.links = all_links.unwrap_or_else(|| links(main.select("a[href]").nodes(), base.as_ref()));
+    page.confidence =
+        second.map(|second| confidence::agreement(&blocks::plain_text(root), &second));
+    page.with_content(html, blocks::of(root, options.markdown), options)
+}
+
+/// Splits a text into paragraphs. Nothing is left out, so the confidence is 1.
+#[must_use]
+pub fn of_text(text: &str, options: &Options) -> Page {
+    let unix = text.replace("\r\n", "\n");
+    let paragraphs = unix.split("\n\n").filter(|part| !part.trim().is_empty());
+    let blocks = paragraphs
+        .map(|part| Block { kind: Kind::Paragraph, text: part.trim_matches('\n').to_owned() });
+    let page = Page { confidence: options.confidence.then_some(1.0), ..Page::default() };
+    page.with_content(text, blocks.collect(), options)
+}
+
+/// Decodes a page that declares its encoding in its media type or its head. A byte order mark overrides both.
+#[must_use]
+pub fn decode_declared<'a>(bytes: &'a [u8], media_type: &str) -> Option<Cow<'a, str>> {
+    let declared = |text: &str| {
+        let text = text.to_ascii_lowercase();
+        let name = text.split_once("charset=")?.1.trim_start_matches(['"', '\'']);
+        Encoding::for_label(name.split(['"', '\'', ';', ' ', '/', '>']).next()?.as_bytes())
+    };
+    // A page that was saved as UTF-8 often keeps the declaration of its first encoding.
+    let in_head = || match std::str::from_utf8(bytes) {
+        Ok(_) => None,
+        Err(_) => declared(&String::from_utf8_lossy(&bytes[..bytes.len().min(HEAD_BYTES)])),
+    };
+    Some(declared(media_type).or_else(in_head)?.decode(bytes).0)
+}
+
+impl Page {
+    fn with_content(mut self, original: &str, mut blocks: Vec<Block>, options: &Options) -> Self {
+        let most = options.blocks_max.unwrap_or(usize::MAX);
+        self.is_truncated = blocks.len() > most;
+        blocks.truncate(most);
+        let content = blocks::join(&blocks);
+        self.language = self.language.or_else(|| detect_language(&content));
+        self.tokens_original = count_tokens(original);
+        self.tokens_extracted = count_tokens(&content);
+        if options.as_blocks { Self { blocks, ..self } } else { Self { content, ..self } }
+    }
+}
+
+fn detect_language(text: &str) -> Option<String> {
+    let sample: String = text.chars().take(1_000).collect();
+    let code = whatlang::detect(&sample).filter(whatlang::Info::is_reliable)?.lang().code();
+    Some(LANGUAGES.split(' ').find_map(|codes| codes.strip_prefix(code)).unwrap_or(code).to_owned())
+}
+
+fn label(text: &str) -> Option<String> {
+    let words = text.split_whitespace().flat_map(|word| " ".chars().chain(word.chars()));
+    Some(words.skip(1).take(LABEL_CHARS_MAX).collect::<String>()).filter(|text| !text.is_empty())
+}
+
+fn base_url(document: &Document, options: &Options) -> Option<Url> {
+    let url = options.url.as_deref().and_then(|url| Url::parse(url).ok());
+    let resolve = |base: &str| Url::options().base_url(url.as_ref()).parse(base).ok();
+    document.base_uri().as_deref().and_then(resolve).or(url)
+}
+
+fn links_to_follow(document: &Document, base: Option<&Url>) -> Vec<(String, String)> {
+    if document.select_single("meta[name=robots i][content*=nofollow i]").exists() {
+        return Vec::new();
+    }
+    links(document.select("a[href]:not([rel~=nofollow])").nodes(), base)
+}
+
+/// The links to web pages, each once and without its fragment.
+fn links(anchors: &[NodeRef<'_>], base: Option<&Url>) -> Vec<(String, String)> {
+    let mut seen = BTreeSet::new();
+    let links = anchors.iter().filter_map(|anchor| {
+        let href = anchor.attr("href")?;
+        let href = href.trim().split('#').next().filter(|href| !href.is_empty())?;
+        let url = match Url::options().base_url(base).parse(href) {
+            Ok(url) if matches!(url.scheme(), "http" | "https") => String::from(url),
+            Err(url::ParseError::RelativeUrlWithoutBase) => href.to_owned(),
+            Ok(_) | Err(_) => return None,
+        };
+        let is_new = url.len() <= URL_BYTES_MAX && seen.insert(url.clone());
+        is_new.then(|| (url, label(&anchor.text()).unwrap_or_default()))
+    });
+    links.take(LINKS_MAX).collect()
+}

@@ -1,0 +1,64 @@
+//! The confidence of an extraction: its agreement with a second extractor, which uses only the density of text.
+
+use std::collections::HashMap;
+
+use dom_query::NodeRef;
+
+use super::blocks;
+
+/// Characters that a block costs, so that many short ones count against their parent.
+const BLOCK_COST: i64 = 12;
+/// Words in a shingle.
+const SHINGLE_WORDS: usize = 4;
+
+/// The text of the element whose text outweighs its links and markup the most.
+pub(super) fn densest_text(root: NodeRef<'_>) -> String {
+    let mut best = (0, root);
+    weigh(root, false, &mut best);
+    blocks::plain_text(best.1)
+}
+
+fn weigh<'a>(node: NodeRef<'a>, in_link: bool, best: &mut (i64, NodeRef<'a>)) -> i64 {
+    if node.is_text() {
+        let length = node.text().trim().len() as i64;
+        return if in_link { -length } else { length };
+    }
+    let name = node.node_name().unwrap_or_default();
+    if blocks::is_invisible(&name) {
+        return 0;
+    }
+    let in_link = in_link || &*name == "a";
+    let weight = node.children_it(false).map(|child| weigh(child, in_link, best)).sum();
+    if weight > best.0 {
+        *best = (weight, node);
+    }
+    if blocks::is_block(&name) { weight - BLOCK_COST } else { weight }
+}
+
+/// F1 of two texts, to three places; 0 if one of them is empty.
+pub(super) fn agreement(first: &str, second: &str) -> f64 {
+    let [shared, first, second] = overlap(first, second);
+    (2_000.0 * shared as f64 / (first + second).max(1) as f64).round() / 1_000.0
+}
+
+/// Counts shingles of four words: those that two texts share, those of the first, and those of the second.
+#[must_use]
+pub fn overlap(first: &str, second: &str) -> [usize; 3] {
+    let (first, second) = (shingles(first), shingles(second));
+    let mut counts: HashMap<u64, [usize; 2]> = HashMap::with_capacity(first.len());
+    for (side, shingles) in [&first, &second].into_iter().enumerate() {
+        for &shingle in shingles {
+            counts.entry(shingle).or_default()[side] += 1;
+        }
+    }
+    [counts.values().map(|[first, second]| first.min(second)).sum(), first.len(), second.len()]
+}
+
+fn shingles(text: &str) -> Vec<u64> {
+    let mix = |hash: u64, part: u64| (hash.rotate_left(5) ^ part).wrapping_mul(0x100_0000_01b3);
+    let words = text.split(|sign: char| !sign.is_alphanumeric() && sign != '_');
+    let words = words.filter(|word| !word.is_empty());
+    let hashes: Vec<u64> = words.map(|word| word.bytes().map(u64::from).fold(1, mix)).collect();
+    let shingles = hashes.windows(hashes.len().clamp(1, SHINGLE_WORDS));
+    shingles.map(|words| words.iter().copied().fold(1, mix)).collect()
+}

@@ -1,0 +1,129 @@
+//! Shortens HTML in one pass before it is parsed. Scripts, styles, comments and unused attributes are most of a page.
+//! The time of the parser grows with the square of the depth, so tags below [`DEPTH_MAX`] go too; their text stays.
+
+use memchr::{memchr, memmem};
+
+const DEPTH_MAX: usize = 96;
+
+pub(super) fn trim(html: &str) -> String {
+    let mut out = String::with_capacity(html.len() / 2);
+    let (mut rest, mut name, mut open) = (html, String::new(), OpenElements::default());
+    while let Some(at) = memchr(b'<', rest.as_bytes()) {
+        out.push_str(&rest[..at]);
+        rest = &rest[at + 1..];
+        if rest.starts_with("!--") {
+            rest = memmem::find(rest.as_bytes(), b"-->").map_or("", |end| &rest[end + 3..]);
+            continue;
+        }
+        let is_end = rest.starts_with('/');
+        let tag = &rest[usize::from(is_end)..];
+        if !tag.starts_with(|first: char| first.is_ascii_alphabetic()) {
+            out.push_str(if rest.starts_with(['!', '?', '/']) { "<" } else { "&lt;" });
+            continue;
+        }
+        let (written, attributes) = split(tag, ends_name);
+        written.clone_into(&mut name);
+        name.make_ascii_lowercase();
+        let start = out.len();
+        out.extend([if is_end { "</" } else { "<" }, &name]);
+        rest = copy_attributes(attributes, &mut out);
+        match name.as_str() {
+            "script" | "style" | "noscript" | "title" if !is_end => {
+                let (text, after) = rest.split_at(end_tag(rest, &name));
+                if name == "title" || out[start..].contains("ld+json") {
+                    out.extend([text, "</", &name, ">"]);
+                } else {
+                    out.truncate(start);
+                }
+                rest = after.split_once('>').map_or("", |(_, after)| after);
+            }
+            "link" | "source" | "path" | "use" | "g" => out.truncate(start),
+            _ if is_leaf(&name) || open.keeps(written, is_end) => {}
+            _ => out.replace_range(start.., " "),
+        }
+    }
+    out + rest
+}
+
+/// An estimate of the parser's stack.
+#[derive(Default)]
+struct OpenElements<'a> {
+    names: Vec<&'a str>,
+    /// Start tags that were dropped and have not ended.
+    dropped: usize,
+}
+
+impl<'a> OpenElements<'a> {
+    fn keeps(&mut self, name: &'a str, is_end: bool) -> bool {
+        if is_end && self.dropped > 0 {
+            self.dropped -= 1;
+            return false;
+        }
+        if is_end {
+            let start = self.names.iter().rposition(|open| open.eq_ignore_ascii_case(name));
+            self.names.truncate(start.unwrap_or(DEPTH_MAX));
+        } else if self.names.len() < DEPTH_MAX {
+            self.names.push(name);
+        } else {
+            self.dropped += 1;
+        }
+        self.dropped == 0
+    }
+}
+
+/// Whether an element adds no depth when it is repeated: it is empty, or the next one ends it.
+#[rustfmt::skip]
+fn is_leaf(name: &str) -> bool {
+    matches!(name, "a" | "area" | "base" | "br" | "col" | "dd" | "dt" | "embed" | "hr" | "img" | "input" | "li" | "meta"
+        | "option" | "p" | "param" | "td" | "th" | "tr" | "track" | "wbr"
+        | "circle" | "ellipse" | "line" | "polygon" | "polyline" | "rect" | "stop")
+}
+
+#[rustfmt::skip]
+fn is_used(attribute: &str) -> bool {
+    matches!(attribute, "aria-hidden" | "aria-modal" | "class" | "colspan" | "content" | "datetime" | "hidden" | "href"
+        | "id" | "itemprop" | "lang" | "name" | "property" | "rel" | "role" | "src" | "start" | "style" | "type")
+        || (attribute.bytes().any(|byte| byte.is_ascii_uppercase()) && is_used(&attribute.to_ascii_lowercase()))
+}
+
+/// Copies the used attributes and the end of a tag, and returns the text after the tag.
+fn copy_attributes<'a>(mut rest: &'a str, out: &mut String) -> &'a str {
+    loop {
+        let (gap, attribute) = split(rest, |byte| !byte.is_ascii_whitespace() && byte != b'/');
+        if attribute.is_empty() || attribute.starts_with('>') {
+            out.push_str(if gap.ends_with('/') { " />" } else { ">" });
+            return attribute.get(1..).unwrap_or_default();
+        }
+        let (name, after) = split(attribute, |byte| ends_name(byte) || byte == b'=');
+        rest = after.trim_ascii_start().strip_prefix('=').map_or(after, skip_value);
+        if is_used(name) {
+            out.extend([" ", &attribute[..attribute.len() - rest.len()]]);
+        }
+    }
+}
+
+fn skip_value(text: &str) -> &str {
+    let text = text.trim_ascii_start();
+    match text.as_bytes() {
+        [quote @ (b'"' | b'\''), value @ ..] => {
+            memchr(*quote, value).map_or("", |end| &text[end + 2..])
+        }
+        _ => split(text, |byte| byte.is_ascii_whitespace() || byte == b'>').1,
+    }
+}
+
+/// The position of the first end tag with this name, or the end of the text.
+fn end_tag(text: &str, name: &str) -> usize {
+    let is_named = |at: &usize| {
+        text.get(at + 2..at + 2 + name.len()).is_some_and(|found| found.eq_ignore_ascii_case(name))
+    };
+    memmem::find_iter(text.as_bytes(), b"</").find(is_named).unwrap_or(text.len())
+}
+
+fn ends_name(byte: u8) -> bool {
+    byte.is_ascii_whitespace() || byte == b'/' || byte == b'>'
+}
+
+fn split(text: &str, is_end: impl Fn(u8) -> bool) -> (&str, &str) {
+    text.split_at(text.bytes().position(is_end).unwrap_or(text.len()))
+}

@@ -1,0 +1,104 @@
+//! Extraction of web pages.
+
+use formats::page::{Options, count_tokens, decode_declared, of_html, of_text};
+
+const PROSE: &str = "Bees keep the brood warm through the winter, and they do so by shivering, which burns the honey \
+    that the colony has gathered in the summer, so a keeper leaves them enough of it to last until the spring.";
+
+fn article(inner: &str) -> String {
+    format!(
+        "<!doctype html><HTML LANG=en-GB><title>How bees get through a winter</title>\
+        <meta name=author content='A. Keeper'><script>let a = '<p>script</p>'</SCRIPT><!-- <p>comment -->\
+        <script type='application/ld+json'>{{\"@context\": \"https://schema.org\", \"@type\": \"Article\", \
+        \"datePublished\": \"2026-01-02\"}}</script>\
+        <nav><a href=/home>Home</a><a rel=nofollow href=/login>Login</a></nav>\
+        <article><p data-x='a > b'>{PROSE}</p>{inner}<p>{PROSE}</p></article><footer>Imprint</footer>"
+    )
+}
+
+#[test]
+fn each_kind_of_block_becomes_markdown_and_plain_text() {
+    for (html, markdown, text) in [
+        ("<h3>Stores</h3>", "### Stores", "Stores"),
+        ("<p>a <b>b</b>\n c<br>d <code>e<i>f</i></code></p>", "a b c\nd `ef`", "a b c\nd ef"),
+        ("<p># &lt;b> [a](b) 1 < 2</p>", r"\# \<b> [a]\(b) 1 \< 2", "# <b> [a](b) 1 < 2"),
+        ("<ol start=9><li>a<ul><li>b</ul><li>c</ol>", "9. a\n   - b\n10. c", "a\nb\nc"),
+        ("<blockquote>a<br>b</blockquote>", "> a\n> b", "a\nb"),
+        (
+            "<pre><code class=language-sh>a\n  ```</code></pre>",
+            "````sh\na\n  ```\n````",
+            "a\n  ```",
+        ),
+        (
+            "<table><tr><th colspan=2>a<tr><td>b|c<td>d</table>",
+            "| a |  |\n| --- | --- |\n| b\\|c | d |",
+            "a\t\nb|c\td",
+        ),
+    ] {
+        for (markdown, wanted) in [(true, markdown), (false, text)] {
+            let page = of_html(&article(html), &Options { markdown, ..Options::default() });
+            assert_eq!(page.content.replace(PROSE, "P"), format!("P\n\n{wanted}\n\nP"));
+        }
+    }
+}
+
+#[test]
+fn a_page_has_its_metadata_and_links() {
+    let html = article(
+        "<p>See <a href='b#x'>this</a>, <a href=b>that</a> or <a href=mailto:a>ask</a>.</p>",
+    );
+    let url = Some("https://bees.test/a/".to_owned());
+    let options = Options { url, confidence: true, ..Options::default() };
+    let page = of_html(&html, &options);
+    assert_eq!(
+        [page.title, page.byline, page.language, page.published_at].map(Option::unwrap),
+        ["How bees get through a winter", "A. Keeper", "en-GB", "2026-01-02"]
+    );
+    assert_eq!(page.links, [("https://bees.test/a/b".to_owned(), "this".to_owned())]);
+    assert_eq!((page.confidence, of_html("", &options).confidence), (Some(1.0), Some(0.0)));
+    assert_eq!(of_text(PROSE, &options).language.unwrap(), "en");
+    let crawl = Options { all_links: true, ..options };
+    let texts: Vec<_> = of_html(&html, &crawl).links.into_iter().map(|link| link.1).collect();
+    assert_eq!(texts, ["Home", "this"]);
+    assert_eq!(of_html(&(html + "<meta name=ROBOTS content=NOFOLLOW>"), &crawl).links, []);
+}
+
+#[test]
+fn the_media_type_overrides_the_encoding_in_the_head() {
+    let page = b"<meta charset='windows-1251'>\xe4";
+    assert!(decode_declared(page, "text/html").unwrap().ends_with('д'));
+    assert!(decode_declared(page, "text/html; Charset=latin1").unwrap().ends_with('ä'));
+}
+
+#[test]
+fn deeply_nested_pages_keep_their_text() {
+    for tags in ["<div>", "<ul><li>", "<span>", "<b>", "<a><i>", "<table><tr><td>"] {
+        let page = of_html(&(tags.repeat(20_000) + PROSE), &Options::default());
+        assert!(page.content.contains(PROSE), "{tags}");
+    }
+}
+
+/// Every text of four of the parts.
+fn combinations(parts: &str) -> impl Iterator<Item = String> {
+    let parts: Vec<&str> = parts.split('|').collect();
+    let count = parts.len();
+    (0..count.pow(4)).map(move |n| (0..4).map(|at| parts[n / count.pow(at) % count]).collect())
+}
+
+#[test]
+fn broken_markup_causes_no_panic() {
+    for html in combinations("<|<a |/|=|'|ä|>|<!--|<title>") {
+        let page = of_html(&format!("<p>start {html}"), &Options::default());
+        assert!(page.content.starts_with("start"), "{html}");
+    }
+}
+
+#[test]
+fn token_counts_equal_those_of_the_library() {
+    for text in
+        combinations("the|S|ll|'|12|٣| |  |\t|\n|\r|\u{b}|\u{a0}|\0|\">|ä|—|internationalized")
+    {
+        let wanted = bpe_openai::cl100k_base().count(text.as_str());
+        assert_eq!(count_tokens(&text), wanted as u64, "{text:?}");
+    }
+}

@@ -1,0 +1,196 @@
+//! Turns URLs, HTML and files into their main content. Pages are parsed in a parser process, never in the node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use formats::ReadError;
+use formats::page::{self, Block, Kind, Page};
+use formats::process::Request;
+pub use protocol::api::extract::Format;
+use protocol::api::extract::{ContentNode, Extraction, PageLink, PageSource, TokenCounts};
+use protocol::{Digest, TenantId};
+use quick_cache::sync::Cache;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::outbound::{Outbound, OutboundError, parse_url};
+use crate::{clock, parsers};
+
+mod fetch;
+pub(crate) mod robots;
+
+use fetch::Fetcher;
+
+/// Pages in the memory of this node at a time: of all tenants, and of one.
+const PAGES_MAX: usize = 32;
+const TENANT_PAGES_MAX: usize = 12;
+/// Tenants whose pages are counted.
+const TENANTS_MAX: usize = 4_096;
+/// Longest wait for a place among these pages.
+const WAIT_MAX: Duration = Duration::from_secs(8);
+
+/// Selects the output of an extraction.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    pub format: Format,
+    pub max_nodes: Option<usize>,
+    pub confidence: bool,
+    /// Lists the links of the whole page instead of those of the main content.
+    pub all_links: bool,
+}
+
+/// Why there is no content. Messages may be shown to the tenant.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ExtractError {
+    #[error(transparent)]
+    Outbound(#[from] OutboundError),
+    #[error("the robots.txt of the site disallows the page")]
+    Robots,
+    #[error("the server answered {0} for its robots.txt")]
+    RobotsStatus(u16),
+    #[error("the server answered {0}")]
+    Status(u16),
+    #[error(transparent)]
+    Unreadable(ReadError),
+    /// The only error that does not depend on the page.
+    #[error("the node has no capacity for another page")]
+    Busy,
+}
+
+impl ExtractError {
+    /// The cause as a word of the API.
+    #[must_use]
+    pub fn reason(&self) -> &'static str {
+        match self {
+            Self::Outbound(OutboundError::Url) => "invalid_url",
+            Self::Outbound(OutboundError::Forbidden) => "private_address",
+            Self::Outbound(OutboundError::Unresolved) => "unresolved",
+            Self::Outbound(OutboundError::Connect(_) | OutboundError::Broken) => "connection",
+            Self::Outbound(OutboundError::Tls) => "tls",
+            Self::Outbound(OutboundError::Timeout(_)) => "timeout",
+            Self::Outbound(OutboundError::TooLarge(_)) => "too_large",
+            Self::Outbound(OutboundError::Redirects) => "redirects",
+            Self::Outbound(OutboundError::Rate) | Self::Busy => "busy",
+            Self::Robots | Self::RobotsStatus(_) => "robots",
+            Self::Status(_) => "status",
+            Self::Unreadable(_) => "unreadable",
+        }
+    }
+}
+
+/// Fetches and extracts pages. Clones share the caches and the limits.
+#[derive(Clone, Debug)]
+pub struct Extractor {
+    fetcher: Arc<Fetcher>,
+    places: Arc<Semaphore>,
+    tenant_places: Arc<Cache<TenantId, Arc<Semaphore>>>,
+}
+
+impl Extractor {
+    #[must_use]
+    pub fn new(outbound: Outbound) -> Self {
+        Self {
+            fetcher: Arc::new(Fetcher::new(outbound)),
+            places: Arc::new(Semaphore::new(PAGES_MAX)),
+            tenant_places: Arc::new(Cache::new(TENANTS_MAX)),
+        }
+    }
+
+    /// Fetches a page and extracts it.
+    pub async fn url(
+        &self,
+        tenant: TenantId,
+        url: &str,
+        options: Options,
+    ) -> Result<Extraction, ExtractError> {
+        let _places = self.enter(tenant).await?;
+        let page = match self.fetcher.get(tenant, parse_url(url)?).await {
+            Err(ExtractError::Outbound(OutboundError::Rate)) => return Err(ExtractError::Busy),
+            page => page?,
+        };
+        let media_type = page.content_type.clone().unwrap_or_default();
+        let source = PageSource {
+            url: Some(url.to_owned()),
+            final_url: Some(page.url.into()),
+            content_type: page.content_type,
+            fetched_at: Some(clock::wall().to_string()),
+            not_modified: page.not_modified,
+            ..PageSource::default()
+        };
+        parse(page.body, media_type, source, options).await
+    }
+
+    /// Extracts a page or a file. With an empty media type, the format is recognized by the content.
+    pub async fn bytes(
+        &self,
+        tenant: TenantId,
+        content: Bytes,
+        media_type: &str,
+        options: Options,
+    ) -> Result<Extraction, ExtractError> {
+        let _places = self.enter(tenant).await?;
+        parse(content, media_type.to_owned(), PageSource::default(), options).await
+    }
+
+    async fn enter(&self, tenant: TenantId) -> Result<[OwnedSemaphorePermit; 2], ExtractError> {
+        let new = || Ok::<_, ExtractError>(Arc::new(Semaphore::new(TENANT_PAGES_MAX)));
+        let (own, all) =
+            (self.tenant_places.get_or_insert_with(&tenant, new)?, Arc::clone(&self.places));
+        let both =
+            async { Some([own.acquire_owned().await.ok()?, all.acquire_owned().await.ok()?]) };
+        tokio::time::timeout(WAIT_MAX, both).await.ok().flatten().ok_or(ExtractError::Busy)
+    }
+}
+
+async fn parse(
+    content: Bytes,
+    media_type: String,
+    mut source: PageSource,
+    Options { format, max_nodes, confidence, all_links }: Options,
+) -> Result<Extraction, ExtractError> {
+    source.sha256 = Digest::of(&content).to_string();
+    let options = page::Options {
+        url: source.final_url.clone(),
+        markdown: format == Format::Markdown,
+        as_blocks: format == Format::Nodes,
+        blocks_max: max_nodes,
+        confidence,
+        all_links,
+    };
+    match parsers::call(Request::Page { media_type, options }, content).await {
+        Ok(page) => Ok(extraction(page, format, source)),
+        Err(ReadError::Unavailable(_)) => Err(ExtractError::Busy),
+        Err(error) => Err(ExtractError::Unreadable(error)),
+    }
+}
+
+fn extraction(page: Page, format: Format, source: PageSource) -> Extraction {
+    let (original, extracted) = (page.tokens_original, page.tokens_extracted);
+    let reduction = if original == 0 { 0.0 } else { 1.0 - extracted as f64 / original as f64 };
+    Extraction {
+        title: page.title,
+        byline: page.byline,
+        language: page.language,
+        published_at: page.published_at,
+        content: (format != Format::Nodes).then_some(page.content),
+        nodes: (format == Format::Nodes).then(|| page.blocks.into_iter().map(node).collect()),
+        truncated: page.is_truncated,
+        links: page.links.into_iter().map(|(url, text)| PageLink { url, text }).collect(),
+        // Rounded, so that the number is the same after it was stored as JSON.
+        tokens: TokenCounts { original, extracted, reduction: (reduction * 1e12).round() / 1e12 },
+        confidence: page.confidence,
+        source,
+    }
+}
+
+fn node(Block { kind, text }: Block) -> ContentNode {
+    let (kind, level) = match kind {
+        Kind::Paragraph => ("paragraph", None),
+        Kind::Heading(level) => ("heading", Some(level)),
+        Kind::ListItem => ("list_item", None),
+        Kind::Quote => ("quote", None),
+        Kind::Code => ("code", None),
+        Kind::Table => ("table", None),
+    };
+    ContentNode { kind: kind.to_owned(), level, text }
+}

@@ -1,0 +1,193 @@
+//! Jobs of the type `crawl`: the pages of a site, breadth first.
+//!
+//! A crawl is a chain of tasks. The log entry with the result of one task adds the next, whose input carries the
+//! [`Frontier`]. So a crawl has no state on a worker, and the loss of a node repeats at most one task.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use protocol::api::extract::{Extraction, Format};
+use protocol::jobs::{Assignment, JobType};
+use serde::{Deserialize, Serialize};
+use url::Url;
+
+use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload, extract};
+use crate::documents;
+use crate::extract::{Options, robots};
+use crate::outbound::parse_url;
+use crate::work::text;
+
+pub const CONCURRENCY_MAX: usize = 10;
+pub const DEPTH_MAX: u8 = 10;
+pub const PAGES_MAX: usize = 500;
+pub const PATTERNS_MAX: usize = 20;
+pub const PATTERN_CHARS_MAX: usize = 200;
+
+/// The start and the bounds of a crawl.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Rules {
+    pub url: String,
+    pub max_depth: u8,
+    pub max_pages: usize,
+    /// Most pages that are fetched at a time.
+    pub concurrency: usize,
+    /// Patterns of paths, as in robots.txt. An empty list includes all.
+    pub include: Vec<String>,
+    pub exclude: Vec<String>,
+    pub format: Format,
+}
+
+impl Default for Rules {
+    fn default() -> Self {
+        let (url, include, exclude, format) = Default::default();
+        Self {
+            url,
+            max_depth: 2,
+            max_pages: 20,
+            concurrency: extract::PAGES_AT_ONCE,
+            include,
+            exclude,
+            format,
+        }
+    }
+}
+
+impl Rules {
+    /// The one document that a crawl is submitted with.
+    #[must_use]
+    pub fn document(&self) -> Document {
+        // Cannot fail for texts and numbers.
+        Document::new(self.url.clone(), serde_json::to_string(self).unwrap_or_default())
+    }
+
+    fn of(document: &Document) -> Option<Self> {
+        let rules: Self = serde_json::from_str(&document.content).ok()?;
+        let is_short = |list: &[String]| {
+            list.len() <= PATTERNS_MAX
+                && list.iter().all(|pattern| pattern.chars().count() <= PATTERN_CHARS_MAX)
+        };
+        let is_valid = rules.max_depth <= DEPTH_MAX
+            && (1..=PAGES_MAX).contains(&rules.max_pages)
+            && (1..=CONCURRENCY_MAX).contains(&rules.concurrency)
+            && is_short(&rules.include)
+            && is_short(&rules.exclude);
+        is_valid.then_some(Self { url: parse_url(&rules.url).ok()?.into(), ..rules })
+    }
+}
+
+pub(super) struct Crawl;
+
+impl Workload for Crawl {
+    fn price_percent(&self) -> u16 {
+        100
+    }
+
+    fn check(&self, _: ModelTask, documents: &[Document]) -> Result<(), InvalidInput> {
+        if matches!(documents, [only] if Rules::of(only).is_some()) {
+            return Ok(());
+        }
+        let detail = "must be one document whose content is the JSON of a crawl";
+        Err(InvalidInput { pointer: "/documents".to_owned(), detail })
+    }
+
+    fn run<'a>(
+        &self,
+        worker: &'a Worker,
+        task: Assignment,
+        mut documents: Vec<Document>,
+    ) -> BoxFuture<'a, Result<Output, TaskError>> {
+        Box::pin(async move {
+            let rules = documents.iter().map(Rules::of).collect::<Option<Vec<_>>>();
+            let rules = rules.filter(|rules| !rules.is_empty());
+            let rules = rules.ok_or_else(|| text("the input is no crawl"))?;
+            for (document, rules) in documents.iter_mut().zip(&rules) {
+                document.content.clone_from(&rules.url);
+            }
+            let input = worker.input(task).await?;
+            let first = serde_json::Deserializer::from_slice(&input).into_iter::<Line>().next();
+            let stored = first.transpose().map_err(text)?.and_then(|line| line.frontier);
+            let mut frontier = stored.unwrap_or_else(|| Frontier::new(rules[0].clone()));
+            let options =
+                Options { format: frontier.rules.format, all_links: true, ..extract::OPTIONS };
+            let pages =
+                extract::pages(worker, task, &documents, options, frontier.rules.concurrency)
+                    .await?;
+            pages.iter().for_each(|page| frontier.advance(page.as_ref().ok()));
+            Ok(Output { next: frontier.into_task(), ..extract::output(task, documents, pages) })
+        })
+    }
+}
+
+/// A line of the input of a task. The document is a crawl of one page, and the first line also has the frontier. A
+/// retry of failed pages copies only their documents, so it follows no links; a retry of a dead letter goes on.
+#[derive(Serialize, Deserialize)]
+struct Line {
+    #[serde(flatten)]
+    document: Document,
+    frontier: Option<Frontier>,
+}
+
+/// The state of a crawl between two tasks.
+#[derive(Serialize, Deserialize)]
+struct Frontier {
+    rules: Rules,
+    /// The origin of the first page, after its redirects.
+    origin: Option<String>,
+    /// Pages without a result, each with its depth.
+    queue: VecDeque<(String, u8)>,
+    /// Number of pages that were ever queued.
+    found: usize,
+    /// The URLs of these pages, and the targets of their redirects.
+    seen: BTreeSet<String>,
+}
+
+impl Frontier {
+    fn new(mut rules: Rules) -> Self {
+        for pattern in rules.include.iter_mut().chain(&mut rules.exclude) {
+            *pattern = robots::normalize(pattern);
+        }
+        let (queue, seen) = ([(rules.url.clone(), 0)].into(), [rules.url.clone()].into());
+        Self { rules, origin: None, queue, found: 1, seen }
+    }
+
+    /// Replaces the first page of the queue by its new links.
+    fn advance(&mut self, page: Option<&Extraction>) {
+        let (Some((_, depth)), Some(page)) = (self.queue.pop_front(), page) else { return };
+        if let Some(Ok(url)) = page.source.final_url.as_deref().map(parse_url) {
+            self.origin.get_or_insert_with(|| url.origin().ascii_serialization());
+            self.seen.insert(url.into());
+        }
+        for url in page.links.iter().filter_map(|link| parse_url(&link.url).ok()) {
+            if depth >= self.rules.max_depth || self.found >= self.rules.max_pages {
+                return;
+            }
+            if self.wants(&url) && self.seen.insert(url.to_string()) {
+                self.queue.push_back((url.into(), depth + 1));
+                self.found += 1;
+            }
+        }
+    }
+
+    fn wants(&self, url: &Url) -> bool {
+        let (Rules { include, exclude, .. }, target) = (&self.rules, robots::target(url));
+        let is_in = |list: &[String]| list.iter().any(|pattern| robots::matches(pattern, &target));
+        self.origin == Some(url.origin().ascii_serialization())
+            && (include.is_empty() || is_in(include))
+            && !is_in(exclude)
+    }
+
+    /// The input of the next task, and its number of documents.
+    fn into_task(self) -> Option<(Bytes, u32)> {
+        let single = Rules { max_depth: 0, format: self.rules.format, ..Rules::default() };
+        let line = |(url, _): &(String, u8)| Line {
+            document: Rules { url: url.clone(), ..single.clone() }.document(),
+            frontier: None,
+        };
+        let mut lines: Vec<_> =
+            self.queue.iter().take(JobType::Crawl.task_documents_max()).map(line).collect();
+        lines.first_mut()?.frontier = Some(self);
+        Some((documents::lines(&lines), lines.len() as u32))
+    }
+}

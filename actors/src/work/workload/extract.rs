@@ -1,0 +1,123 @@
+//! Jobs of the type `extract`: the main content of each document, which is a URL or HTML.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::{StreamExt as _, TryStreamExt as _};
+use protocol::Digest;
+use protocol::api::extract::{Extraction, Format};
+use protocol::api::jobs::Record;
+use protocol::jobs::{Assignment, TaskResult};
+use tokio::time::Instant;
+
+use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload};
+use crate::blobs::BLOB_BYTES_MAX;
+use crate::cache::ScoredText;
+use crate::documents::{self, ResultSource};
+use crate::extract::{ExtractError, Options};
+use crate::outbound::parse_url;
+use crate::work::text;
+
+pub(super) const OPTIONS: Options =
+    Options { format: Format::Markdown, max_nodes: None, confidence: true, all_links: false };
+pub(super) const PAGES_AT_ONCE: usize = 2;
+/// Time for which a page waits for a busy node before the attempt fails, and the pause between two tries.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(60);
+const BUSY_PAUSE: Duration = Duration::from_millis(200);
+
+type PageResult = Result<Extraction, ExtractError>;
+
+pub(super) struct Extract;
+
+impl Workload for Extract {
+    fn price_percent(&self) -> u16 {
+        100
+    }
+
+    fn check(&self, _: ModelTask, _: &[Document]) -> Result<(), InvalidInput> {
+        Ok(())
+    }
+
+    fn run<'a>(
+        &self,
+        worker: &'a Worker,
+        task: Assignment,
+        documents: Vec<Document>,
+    ) -> BoxFuture<'a, Result<Output, TaskError>> {
+        Box::pin(async move {
+            let pages = pages(worker, task, &documents, OPTIONS, PAGES_AT_ONCE).await?;
+            Ok(output(task, documents, pages))
+        })
+    }
+}
+
+/// One result for each document. A page that cannot be fetched or read fails alone.
+pub(super) async fn pages(
+    worker: &Worker,
+    task: Assignment,
+    documents: &[Document],
+    options: Options,
+    at_once: usize,
+) -> Result<Vec<PageResult>, TaskError> {
+    let pages: Vec<_> = documents.iter().map(|one| page(worker, task, one, options)).collect();
+    futures::stream::iter(pages).buffered(at_once).try_collect().await
+}
+
+async fn page(
+    worker: &Worker,
+    task: Assignment,
+    document: &Document,
+    options: Options,
+) -> Result<PageResult, TaskError> {
+    let (extractor, began) = (&worker.inner.extractor, Instant::now());
+    let content = document.content.trim();
+    let is_url = !content.contains(char::is_whitespace) && parse_url(content).is_ok();
+    while began.elapsed() < BUSY_TIMEOUT {
+        if !worker.change(task, |_| ()) {
+            return Err(TaskError::Unwanted);
+        }
+        let page = if is_url {
+            extractor.url(task.tenant, content, options).await
+        } else {
+            let bytes = document.content.clone().into();
+            extractor.bytes(task.tenant, bytes, "text/html; charset=utf-8", options).await
+        };
+        if !matches!(page, Err(ExtractError::Busy)) {
+            return Ok(page);
+        }
+        tokio::time::sleep(BUSY_PAUSE).await;
+    }
+    Err(text(ExtractError::Busy))
+}
+
+pub(super) fn output(task: Assignment, documents: Vec<Document>, pages: Vec<PageResult>) -> Output {
+    let mut counts = TaskResult::none(task.input);
+    let source = ResultSource::named("extract@1", "dom_smoothie");
+    let line_bytes_max = BLOB_BYTES_MAX / documents.len().max(1);
+    let lines = documents::lines_by(documents.into_iter().zip(pages), |(document, page), out| {
+        let sha256 = Digest::of(&document.content);
+        let why = match &page {
+            Ok(_) => format!("too_large: the result has more than {line_bytes_max} bytes"),
+            Err(error) => format!("{}: {error}", error.reason()),
+        };
+        let failure = ScoredText { sha256, result: Err(why), cached: false };
+        let failed = source.record(document.id, failure, task.attempt);
+        let done = page.ok().and_then(|page| {
+            let (status, tokens) = ("done".to_owned(), page.tokens.extracted);
+            let extraction = Some(Box::new(page));
+            let line =
+                serde_json::to_vec(&Record { status, extraction, error: None, ..failed.clone() });
+            Some((line.ok().filter(|line| line.len() < line_bytes_max)?, tokens))
+        });
+        if let Some((line, tokens)) = done {
+            counts.done += 1;
+            counts.tokens += tokens;
+            out.extend(line);
+        } else {
+            counts.failed += 1;
+            // Cannot fail: a record is serialized into a `Vec`.
+            let _ = serde_json::to_writer(out, &failed);
+        }
+    });
+    Output { lines, counts, next: None }
+}

@@ -1,0 +1,65 @@
+//! Extraction of pages and files, and crawls.
+
+pub use protocol::api::extract::{Extraction, Format};
+use serde::Serialize;
+
+use crate::jobs::Submitted;
+use crate::{Answer, Call, Client, ClientError, new_idempotency_key};
+
+/// The page or file to extract.
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Input {
+    Url(String),
+    Html(String),
+    FileId(String),
+}
+
+/// The output of an extraction. `None` is the default of the server.
+#[derive(Debug, Clone, Copy, Default, Serialize)]
+pub struct ExtractOptions {
+    pub format: Format,
+    pub max_nodes: Option<u32>,
+    pub confidence: Option<bool>,
+}
+
+/// A crawl to submit. `None` is the default of the server.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct NewCrawl {
+    pub url: String,
+    pub max_depth: Option<u8>,
+    pub max_pages: Option<u32>,
+    pub concurrency: Option<u8>,
+    /// Beginnings of paths; `*` is any text, and a last `$` is the end.
+    pub include: Vec<String>,
+    pub exclude: Vec<String>,
+    pub format: Format,
+    pub name: Option<String>,
+    pub callback_url: Option<String>,
+}
+
+#[derive(Serialize)]
+struct ExtractBody<'a> {
+    #[serde(flatten)]
+    input: &'a Input,
+    #[serde(flatten)]
+    options: ExtractOptions,
+}
+
+impl Client {
+    /// The main content of a page or a file.
+    pub async fn extract(
+        &self,
+        input: &Input,
+        options: ExtractOptions,
+    ) -> Result<Answer<Extraction>, ClientError> {
+        let call = Call::post("/v1/extract").json(&ExtractBody { input, options })?;
+        self.json(call.idempotency_key(new_idempotency_key())).await
+    }
+
+    /// Submits a crawl as a job. Each of its results has a page in the field `extraction`.
+    pub async fn crawl(&self, crawl: &NewCrawl) -> Result<Answer<Submitted>, ClientError> {
+        self.json(Call::post("/v1/crawls").json(crawl)?.idempotency_key(new_idempotency_key()))
+            .await
+    }
+}

@@ -1,0 +1,59 @@
+//! Jobs that find their documents while they run. A new task is charged like those of the submission.
+
+use protocol::jobs::{FailureCause, FailureCode, TaskResult, TaskSpec};
+use protocol::usage::{Route, Usage};
+use protocol::{CommandTime, Effect, JobId, Outcome, Refusal, TenantId};
+
+use super::run::{self, Attempt};
+use super::{find, submit};
+use crate::state_machine::StateMachine;
+use crate::state_machine::limits::{self, Charge};
+
+/// Stores a result and adds the next task. If the limits refuse the task, the result stays and the job fails.
+pub(super) fn complete_and_add(
+    machine: &mut StateMachine,
+    now: CommandTime,
+    tenant: TenantId,
+    attempt: Attempt,
+    (result, next): (TaskResult, TaskSpec),
+    effects: &mut Vec<Effect>,
+) -> Outcome {
+    let cause = |refusal: Refusal| FailureCause::new(FailureCode::TaskFailed, &refusal.to_string());
+    run::check_result(&*find(machine, tenant, attempt.0)?, now, attempt, &result)?;
+    if let Err(refusal) = machine.tenants.admitted(tenant, now.time) {
+        // A suspended tenant cannot be charged. The task runs again when the tenant is resumed.
+        return run::fail(machine, now, tenant, attempt, cause(refusal));
+    }
+    effects.push(Effect::Dispatch);
+    let failure = add(machine, now, (tenant, attempt.0), next, effects).err().map(cause);
+    run::complete(machine, now, tenant, attempt, result, failure)
+}
+
+fn add(
+    machine: &mut StateMachine,
+    now: CommandTime,
+    (tenant, id): (TenantId, JobId),
+    next: TaskSpec,
+    effects: &mut Vec<Effect>,
+) -> Result<(), Refusal> {
+    let job = machine.jobs.get_open(tenant, id).ok_or(Refusal::NotFound)?;
+    let units = u64::from(next.documents);
+    let row = machine.tenants.admitted(tenant, now.time)?;
+    submit::check_documents(row, u64::from(job.counts.total) + units)?;
+    if job.metered {
+        let micros = units * job.price_micros;
+        let charge = Charge { key: None, requests: 0, units, micros, slot: None, only: None };
+        limits::charge(machine, tenant, now, &charge, effects)?;
+        machine.limits.reserve(tenant, micros);
+        let payer = machine.usage.days.payer(tenant, id);
+        machine.usage.add(tenant, now, (payer, Route::Job), &Usage { units, ..Usage::default() });
+    }
+    *machine.jobs.waiting.entry(tenant).or_default() += units;
+    let job = machine.jobs.get_mut(tenant, id).ok_or(Refusal::NotFound)?;
+    job.tasks.push(submit::queued(next));
+    job.counts.total += next.documents;
+    if let Some(details) = &mut job.lifecycle.details {
+        details.tasks += 1;
+    }
+    Ok(())
+}

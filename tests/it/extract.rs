@@ -1,0 +1,146 @@
+//! Extraction, fetching, crawls and the facade of Anno. Every URL names a listener of the test.
+
+mod anno;
+mod crawls;
+mod site;
+
+use anyhow::{Context, Result, ensure};
+use client::extract::{ExtractOptions, Format, Input};
+use formats::process::memory;
+use serde_json::{Value, json};
+use tests::Cluster;
+use tests::raw::{Request, Response};
+
+use crate::stage::{account, call, on_three_nodes, same};
+use site::{PROSE, Site};
+
+const EXTRACT: &str = "/v1/extract";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_become_text_and_bad_ones_are_refused() -> Result<()> {
+    let site = Site::start().await?;
+    on_three_nodes(
+        site.options().set("fetch.max_mib=1").set("fetch.timeout_s=4"),
+        async |cluster| {
+            each_format_has_the_main_content(cluster).await?;
+            refusals_name_their_reason_and_cost_nothing(cluster, &site).await?;
+            pages_are_revalidated_for_each_tenant(cluster, &site).await?;
+            a_repeated_request_gets_the_first_page(cluster, &site).await?;
+            hostile_pages_leave_the_node_small(cluster).await?;
+            anno::fetches(cluster, &site).await?;
+            anno::runs_jobs(cluster, &site).await
+        },
+    )
+    .await;
+    Ok(())
+}
+
+async fn post(cluster: &Cluster, target: &str, body: Value) -> Result<Response> {
+    call(cluster, 0, &cluster.tenant()?.api_key, "POST", target, Some(&body)).await
+}
+
+async fn get(cluster: &Cluster, target: &str) -> Result<Value> {
+    Ok(cluster.clients()?.json(client::Call::get(target)).await?.body)
+}
+
+async fn each_format_has_the_main_content(cluster: &Cluster) -> Result<()> {
+    let html = site::page("Menu");
+    let page = post(cluster, EXTRACT, json!({"html": html})).await?.ok(200)?;
+    same(
+        "page",
+        json!([page["title"], page["language"], page["content"], page["source"]["sha256"]]),
+        json!([
+            "Bees",
+            "en",
+            format!("## Winter\n\n{PROSE}"),
+            protocol::Digest::of(&html).to_string()
+        ]),
+    )?;
+    ensure!(page["confidence"].as_f64() > Some(0.9), "{page}");
+    ensure!(page["tokens"]["reduction"].as_f64() > Some(0.5), "{page}");
+    let options =
+        ExtractOptions { format: Format::Nodes, max_nodes: Some(1), confidence: Some(false) };
+    let page = cluster.client(0)?.extract(&Input::Html(html), options).await?.body;
+    same(
+        "nodes",
+        json!([page.nodes, page.truncated, page.confidence]),
+        json!([[{"type": "heading", "level": 2, "text": "Winter"}], true, null]),
+    )
+}
+
+async fn refusals_name_their_reason_and_cost_nothing(cluster: &Cluster, site: &Site) -> Result<()> {
+    let (private, usage) = (Site::start().await?, get(cluster, "/v1/usage").await?);
+    site.hold("/slow");
+    for (url, reason) in [
+        (private.url("/0/"), "private_address"),
+        (site.url(&format!("/to?{}", private.url("/0/"))), "private_address"),
+        (site.url("/secret"), "robots"),
+        (site.url("/to?/secret"), "robots"),
+        (site.url(&("/to?".repeat(6) + "/0/")), "redirects"),
+        (site.url("/missing"), "status"),
+        (site.url("/large"), "too_large"),
+        (site.url("/slow"), "timeout"),
+        (site.url("/image"), "unreadable"),
+    ] {
+        let response = post(cluster, EXTRACT, json!({"url": url})).await?;
+        same(&url, &response.problem(422, "fetch_failed")?["reason"], &json!(reason))?;
+    }
+    post(cluster, "/v1/crawls", json!({"url": private.url("/")}))
+        .await?
+        .problem(422, "fetch_failed")?;
+    for body in [json!({}), json!({"html": "a", "url": site.url("/0/")})] {
+        post(cluster, EXTRACT, body).await?.problem(422, "validation")?;
+    }
+    let requests = [private.requests("/"), site.requests("/secret"), site.requests("/robots.txt")];
+    same("requests", requests, [0, 0, 1])?;
+    same("usage", get(cluster, "/v1/usage").await?, usage)
+}
+
+async fn pages_are_revalidated_for_each_tenant(cluster: &Cluster, site: &Site) -> Result<()> {
+    let (own, other) =
+        (&cluster.tenant()?.api_key, &account(cluster, "other", json!({})).await?.key);
+    for path in ["/tagged", "/dated"] {
+        let body = json!({"url": site.url(&("/to?".repeat(5) + path)), "format": "text"});
+        for (key, not_modified) in [(own, false), (own, true), (other, false)] {
+            let page = call(cluster, 0, key, "POST", EXTRACT, Some(&body)).await?.ok(200)?;
+            same(
+                path,
+                json!([
+                    page["content"],
+                    page["source"]["final_url"],
+                    page["source"]["not_modified"]
+                ]),
+                json!([format!("Winter\n\n{PROSE}"), site.url(path), not_modified]),
+            )?;
+        }
+    }
+    Ok(())
+}
+
+async fn a_repeated_request_gets_the_first_page(cluster: &Cluster, site: &Site) -> Result<()> {
+    let body = json!({"url": site.url("/count")});
+    let request = Request::post(EXTRACT).bearer(&cluster.tenant()?.api_key).json(body.to_string());
+    let request = request.header("Idempotency-Key", "once");
+    let first = request.send(&cluster.url(0)).await?.ok(200)?;
+    same("repeated", request.send(&cluster.url(1)).await?.ok(200)?, first)?;
+    same("changed", &post(cluster, EXTRACT, body).await?.ok(200)?["content"], &json!("2"))
+}
+
+async fn hostile_pages_leave_the_node_small(cluster: &Cluster) -> Result<()> {
+    let pid = cluster.pid(0).context("no process")?;
+    let before = memory(pid, "VmHWM:")?;
+    // The parser copies every open `b` into each later paragraph.
+    let bold: String = (0..80).map(|id| format!("<b id={id}>")).collect();
+    for (html, status) in [
+        (format!("<p>{bold}{}", "<p>x".repeat(100_000)), 422),
+        ("<div>".repeat(100_000), 200),
+        ("<ul><li>".repeat(4_000), 200),
+        ("<span>".repeat(50_000), 200),
+    ] {
+        let response = post(cluster, EXTRACT, json!({"html": html})).await?;
+        same(&format!("{html:.20}: {:.300}", response.text()), response.status, status)?;
+    }
+    let grown = memory(pid, "VmHWM:")?.saturating_sub(before);
+    ensure!(grown < 64 << 20, "the node grew by {grown} bytes");
+    Ok(())
+}
