@@ -118,7 +118,7 @@ impl Run<'_> {
         let key = self.receipt_key(self.task.task);
         if let Some((Receipt { result, .. }, _)) = self.read(key.clone()).await? {
             let lines = blobs.get(self.group, tenant, result.output).await.map_err(text)?;
-            return Ok(Some(Output { lines, counts: result }));
+            return Ok(Some(Output { lines, counts: result, next: None }));
         }
         let (mut sources, mut lines) = (Sources::new(), Vec::new());
         let mut counts = TaskResult::none(self.task.input);
