@@ -24,6 +24,7 @@ mod prune;
 mod reader;
 mod run;
 mod store;
+mod uploads;
 
 pub use credentials::CredentialsError;
 pub use https::{S3ClientError, S3RequestError};
@@ -31,6 +32,7 @@ pub use location::{BackupLocation, BackupLocationError, Bucket, S3};
 pub use manifest::{Group, Manifest};
 pub use reader::{BackupReadError, BackupReader, BlobSet};
 pub use store::StoreError;
+pub use uploads::UploadBucket;
 
 use crate::blobs::Blobs;
 use crate::clock;

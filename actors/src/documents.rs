@@ -1,7 +1,7 @@
 //! The JSON lines format of documents and results in blobs.
 
 use std::io::Write as _;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use inference::ModelIdentity;
@@ -21,6 +21,12 @@ pub struct Document {
     /// Its class or answer in a data set, for the report of the job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
+    /// Why its file or row cannot be read. Then it has no content, and this is its result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The guesses with which its file was read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
 }
 
 impl Document {
@@ -108,6 +114,17 @@ impl ResultSource {
         Self::named(model.as_str(), "none")
     }
 
+    /// The source of results of files that cannot be read.
+    pub(crate) fn of_unread() -> &'static Self {
+        static UNREAD: LazyLock<ResultSource> =
+            LazyLock::new(|| ResultSource::named("none", "none"));
+        &UNREAD
+    }
+
+    pub(crate) fn has_labels(&self) -> bool {
+        !self.labels.is_empty()
+    }
+
     pub(crate) fn named(model: &str, engine: &str) -> Self {
         // Cannot fail for a string.
         let json = |text: &str| serde_json::to_string(text).unwrap_or_default();
@@ -190,6 +207,7 @@ impl ResultSource {
             attempt,
             provenance: self.provenance(scored.sha256, scored.cached),
             error: None,
+            note: None,
         };
         match scored.result.map(|entry| entry.output) {
             Ok(ModelOutput::Verdict(rendered)) => {

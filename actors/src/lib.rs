@@ -44,6 +44,7 @@ pub mod texts;
 mod timers;
 pub mod trace;
 pub mod verdict;
+pub mod windows;
 pub mod work;
 
 pub use owner_request::{OwnerError, OwnerResult};

@@ -128,14 +128,16 @@ impl OwnedShard {
 /// Tenant and key that a command bills.
 fn billed_key(command: &Command) -> Option<(TenantId, KeyId)> {
     use protocol::jobs::Command::{Enqueue, EnqueueWithDetails, Retry, Submit};
-    let (Command::Usage(tenant, usage::Command::Scan { billing, .. })
-    | Command::Job(
+    if let Command::Usage(tenant, usage::Command::Scan { billing, .. }) = command {
+        return Some((*tenant, billing.key?));
+    }
+    let (
         tenant,
         Submit { billing, .. }
         | Enqueue { billing, .. }
         | EnqueueWithDetails { billing, .. }
         | Retry { billing, .. },
-    )) = command
+    ) = command.job()?
     else {
         return None;
     };

@@ -1,7 +1,7 @@
 //! A request to the owner of a group, and the errors when it gets no answer.
 
 use protocol::peer::{OwnerRequest, OwnerResponse};
-use protocol::{Command, GroupId, NodeId};
+use protocol::{GroupId, NodeId};
 use raft::{ProposeError, ReadError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
@@ -81,7 +81,7 @@ impl PendingRequest {
     /// Whether the request changes jobs.
     #[must_use]
     pub fn is_of_jobs(&self) -> bool {
-        matches!(&self.request, OwnerRequest::Propose { command, .. } if matches!(**command, Command::Job(..)))
+        matches!(&self.request, OwnerRequest::Propose { command, .. } if command.job().is_some())
     }
 
     /// Sends the answer. It does not matter if the caller has stopped waiting.

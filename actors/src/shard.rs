@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use protocol::GroupId;
 use protocol::owner::Owner;
 use protocol::peer::{OwnerRequest, OwnerResponse};
-use protocol::{Command, GroupId};
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use raft::Group;
 use tokio::sync::oneshot;
@@ -61,7 +61,7 @@ impl Mailboxes {
         let OwnerRequest::Propose { command, idempotency, request_info } = request else {
             return None;
         };
-        if matches!(**command, Command::Job(..)) || invalidation_of(command).is_some() {
+        if command.job().is_some() || invalidation_of(command).is_some() {
             return None;
         }
         let Some(_place) = self.tenants.reserve() else {

@@ -22,6 +22,7 @@ mod dataset;
 mod dev;
 mod doctor;
 mod extract;
+mod file;
 mod init;
 mod input;
 mod job;
@@ -32,6 +33,7 @@ mod model;
 mod operator_key;
 mod outbox;
 mod plan;
+mod quarantine;
 mod scan;
 mod settings;
 mod tenant;
@@ -111,6 +113,12 @@ enum Command {
     Init,
     /// Scan files or stdin
     Scan(scan::Args),
+    /// Upload files, list and delete them
+    #[command(subcommand)]
+    File(file::Command),
+    /// Review the quarantined documents of a job
+    #[command(subcommand)]
+    Quarantine(quarantine::Command),
     /// Submit jobs and read their results
     #[command(subcommand)]
     Job(job::Command),
@@ -202,6 +210,8 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Serve(args) => serve::run(args).await,
         Command::Init => init::run(context).await,
         Command::Scan(args) => scan::run(args, context).await,
+        Command::File(command) => file::run(command, context).await,
+        Command::Quarantine(command) => quarantine::run(command, context).await,
         Command::Job(command) => job::run(command, context).await,
         Command::Extract(args) => extract::extract(args, context).await,
         Command::Crawl(args) => extract::crawl(args, context).await,

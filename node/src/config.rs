@@ -39,6 +39,7 @@ pub struct Config {
     pub traces: Traces,
     pub storage: Storage,
     pub backup: Backup,
+    pub uploads: Uploads,
     pub s3: S3,
     pub audit: Audit,
     pub fetch: Fetch,
@@ -117,6 +118,16 @@ pub struct Storage {
     pub log_retained_entries: u32,
     pub cache_mib: u16,
     pub blob_gc_interval_s: u32,
+}
+
+/// Uploads of files.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Uploads {
+    pub location: String,
+    /// The parsed form of `location`.
+    #[serde(skip)]
+    pub parsed_location: Option<BackupLocation>,
 }
 
 /// Backups.
@@ -218,6 +229,17 @@ pub fn load(sources: &Sources<'_>) -> Result<Config, ConfigError> {
         return Err(ConfigError::Value(wrong));
     }
     config.http.tls.check()?;
+    config.uploads.parsed_location = match config.uploads.location.as_str() {
+        "" => None,
+        bucket if bucket.starts_with("s3://") => {
+            Some(parse_location("uploads.location", bucket, &config.s3, sources)?)
+        }
+        _ => {
+            return Err(ConfigError::Value(
+                "uploads.location must be s3://BUCKET/PREFIX".to_owned(),
+            ));
+        }
+    };
     if config.backup.location.is_empty() {
         if config.backup.interval_s > 0 {
             return Err(ConfigError::Value("backup.interval_s needs backup.location".to_owned()));
@@ -271,7 +293,7 @@ fn merged_with_remarks(sources: &Sources<'_>) -> Result<(Table, Remarks), Config
     let (variables, mut remarks) = (Variables::new(&table), Remarks::default());
     if let Some(path) = sources.file {
         let file = path.display().to_string();
-        let text = text::read(path, FILE_BYTES_MAX, None)
+        let text = text::read(path, FILE_BYTES_MAX)
             .map_err(|cause| ConfigError::Unreadable { file: file.clone(), cause })?;
         overlay(&mut table, &parse(&file, &text.content)?, &file)?;
         remarks.encoding = text.encoding;

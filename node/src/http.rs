@@ -40,8 +40,10 @@ pub mod records;
 pub mod report;
 pub mod scan;
 pub mod serve;
+pub mod signed;
 pub mod state;
 pub mod tenants;
+pub mod uploads;
 pub mod usage;
 pub mod users;
 pub mod whoami;
@@ -78,6 +80,7 @@ fn table(http_state: HttpState) -> OpenApiRouter<App> {
         .merge(crawls::routes())
         .merge(anno::routes())
         .merge(mbom::routes())
+        .merge(uploads::routes())
         .merge(jobs::routes())
         .merge(datasets::routes())
         .merge(records::routes())

@@ -131,6 +131,17 @@ pub enum Command {
 }
 
 impl Command {
+    /// The command for a job that this is, or that a transaction contains.
+    #[must_use]
+    pub fn job(&self) -> Option<(&TenantId, &jobs::Command)> {
+        if let Self::Job(tenant, command) = self {
+            return Some((tenant, command));
+        }
+        let Self::Transact(tenant, transaction) = self else { return None };
+        let crate::records::Admission::Job(command) = &transaction.admission else { return None };
+        Some((tenant, command))
+    }
+
     /// The command that fires a timer. It does nothing if the timer is not due.
     #[must_use]
     pub fn firing(tenant: TenantId, timer: TimerId) -> Self {

@@ -53,6 +53,11 @@ impl TenantId {
 }
 
 uuid_id!(
+    /// An uploaded file: `file_` and 22 base62 digits.
+    FileId,
+    "file_"
+);
+uuid_id!(
     /// A job: a version 7 UUID as `job_` and 22 base62 digits.
     JobId,
     "job_"

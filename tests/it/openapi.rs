@@ -56,7 +56,8 @@ impl Operation {
 pub(crate) fn operations(document: &Value) -> Result<Vec<Operation>> {
     let paths = document["paths"].as_object().context("no paths")?;
     let mut found = Vec::new();
-    for (path, item) in paths {
+    // Signed URLs answer every wrong request with 403, which `uploads.rs` tests.
+    for (path, item) in paths.iter().filter(|(path, _)| !path.starts_with("/signed/")) {
         for method in METHODS {
             if let Some(described) = item.get(method) {
                 let (method, path) = (method.to_uppercase(), path.clone());

@@ -44,24 +44,13 @@ pub enum TextError {
     Encoding(&'static str),
 }
 
-impl TextError {
-    /// Whether the file was read, but has no usable text.
-    #[must_use]
-    pub fn is_not_text(&self) -> bool {
-        match self {
-            Self::Io(_) | Self::TooLarge(_) => false,
-            Self::Format(_) | Self::Binary | Self::Encoding(_) => true,
-        }
-    }
+/// Reads the text of a file, or of stdin for `-`, in any encoding.
+pub fn read(path: &Path, bytes_max: u64) -> Result<Text, TextError> {
+    decode(bytes(path, bytes_max)?)
 }
 
-/// Reads at most `bytes_max` bytes from a file, or from stdin for `-`. Without an encoding, it is detected by
-/// content.
-pub fn read(
-    path: &Path,
-    bytes_max: u64,
-    encoding: Option<&'static Encoding>,
-) -> Result<Text, TextError> {
+/// Reads at most `bytes_max` bytes from a file, or from stdin for `-`.
+pub fn bytes(path: &Path, bytes_max: u64) -> Result<Vec<u8>, TextError> {
     let mut bytes = Vec::new();
     if path == Path::new("-") {
         io::stdin().lock().take(bytes_max + 1).read_to_end(&mut bytes)?;
@@ -71,10 +60,7 @@ pub fn read(
     if bytes.len() as u64 > bytes_max {
         return Err(TextError::TooLarge(bytes_max));
     }
-    match encoding {
-        Some(encoding) => decode_as(encoding, &bytes),
-        None => decode(bytes),
-    }
+    Ok(bytes)
 }
 
 /// Decodes by the byte order mark, or else by content.

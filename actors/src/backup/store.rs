@@ -62,19 +62,21 @@ pub enum StoreError {
 /// The storage at a backup location. Clones share their state.
 #[derive(Debug, Clone)]
 pub(super) struct Store {
-    objects: Arc<dyn ObjectStore>,
-    location: BackupLocation,
+    pub(super) objects: Arc<dyn ObjectStore>,
+    /// Signs URLs of a bucket. It knows nothing of the prefix.
+    pub(super) service: Option<AmazonS3>,
+    pub(super) location: BackupLocation,
 }
 
 impl Store {
     /// Opens a location. A missing directory is an error and not created, because it may be a share that is not
     /// mounted. A bucket is not contacted yet.
     pub(super) async fn open(location: &BackupLocation) -> Result<Self, StoreError> {
-        let objects: Arc<dyn ObjectStore> = match location {
+        let (objects, service): (Arc<dyn ObjectStore>, _) = match location {
             BackupLocation::Directory(dir) => {
                 let missing = |cause| StoreError::Missing { location: location.to_string(), cause };
                 let local = LocalFileSystem::new_with_prefix(dir).map_err(missing)?;
-                Arc::new(local.with_fsync(true))
+                (Arc::new(local.with_fsync(true)), None)
             }
             BackupLocation::Bucket(bucket) => {
                 let (location, bucket) = (location.clone(), Arc::clone(bucket));
@@ -86,7 +88,7 @@ impl Store {
                 })??
             }
         };
-        Ok(Self { objects, location: location.clone() })
+        Ok(Self { objects, service, location: location.clone() })
     }
 
     pub(super) async fn put(&self, name: &str, content: Bytes) -> Result<(), StoreError> {
@@ -179,7 +181,7 @@ impl Store {
         listed.try_for_each_concurrent(REMOVALS_MAX, remove).await
     }
 
-    fn error(&self, name: &str, cause: object_store::Error) -> StoreError {
+    pub(super) fn error(&self, name: &str, cause: object_store::Error) -> StoreError {
         let name = name.to_owned();
         if matches!(cause, object_store::Error::NotFound { .. }) {
             return StoreError::Gone(name);
@@ -212,7 +214,7 @@ fn fault_in(error: &(dyn std::error::Error + 'static)) -> Option<S3RequestError>
 fn open_bucket(
     location: &BackupLocation,
     bucket: &Bucket,
-) -> Result<Arc<dyn ObjectStore>, StoreError> {
+) -> Result<(Arc<dyn ObjectStore>, Option<AmazonS3>), StoreError> {
     let of_client = |cause| StoreError::Client { location: location.to_string(), cause };
     let client = match bucket.client.get() {
         Some(client) => client.clone(),
@@ -229,9 +231,9 @@ fn open_bucket(
     let missing = |cause| StoreError::Missing { location: location.to_string(), cause };
     let service = s3(bucket, client, credentials).map_err(missing)?;
     if bucket.prefix.is_empty() {
-        return Ok(Arc::new(service));
+        return Ok((Arc::new(service.clone()), Some(service)));
     }
-    Ok(Arc::new(PrefixStore::new(service, bucket.prefix.as_str())))
+    Ok((Arc::new(PrefixStore::new(service.clone(), bucket.prefix.as_str())), Some(service)))
 }
 
 fn s3(

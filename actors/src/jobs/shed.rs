@@ -14,7 +14,7 @@ pub(super) fn shed(
     command: &protocol::Command,
     idempotency: Option<&IdempotencyRecord>,
 ) -> Option<Refusal> {
-    let protocol::Command::Job(tenant, command) = command else { return None };
+    let (tenant, command) = command.job()?;
     let (priority, tasks) = submitted(view, *tenant, command)?;
     let most = view.tenants.get(*tenant)?.limits().max_backlog?;
     let is_repeated =

@@ -49,7 +49,7 @@ fn taken(view: &StateMachine, command: &Command) -> Option<(TenantId, KeyId, u64
     if let Command::Usage(tenant, usage::Command::Scan { documents, billing, .. }) = command {
         return Some((*tenant, billing.key?, u64::from(*documents)));
     }
-    let Command::Job(tenant, command) = command else { return None };
+    let (tenant, command) = command.job()?;
     if let Submit { tasks, billing, .. }
     | Enqueue { tasks, billing, .. }
     | EnqueueWithDetails { tasks, billing, .. } = command

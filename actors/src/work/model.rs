@@ -12,7 +12,6 @@ use protocol::models::{ModelId, Task};
 use super::{CHUNKS_AT_ONCE, TaskError, Worker, text, with_room};
 use crate::cache::ScoredText;
 use crate::detectors::Detector;
-use crate::documents::Document;
 use crate::models::{Key, Loaded};
 
 /// Time for which a chunk should hold a slot. Its documents have similar lengths; smaller chunks would need more
@@ -27,14 +26,14 @@ type Placed = (usize, String);
 type Done = (usize, ScoredText, Arc<Loaded>);
 
 impl Worker {
-    /// Takes the contents of documents and returns their results in order, and the version that computed each.
+    /// Returns the results of texts in order, and the version that computed each.
     pub(super) async fn infer(
         &self,
         model: ModelId,
         task: Assignment,
-        documents: &mut [Document],
+        texts: Vec<String>,
     ) -> Result<(Vec<ScoredText>, Vec<Arc<Loaded>>), TaskError> {
-        let chunks = cut(documents, self.documents_at_once(model));
+        let chunks = cut(texts, self.documents_at_once(model));
         let scores = chunks.into_iter().map(|chunk| self.score_chunk(model, task, chunk));
         let scored = futures::stream::iter(scores).buffer_unordered(CHUNKS_AT_ONCE);
         let scored: Vec<Vec<Done>> = scored.try_collect().await?;
@@ -102,12 +101,12 @@ impl Worker {
 
 /// Divides the contents into chunks of similar lengths, the shortest first: what runs together is padded to the
 /// longest.
-fn cut(documents: &mut [Document], documents_max: usize) -> Vec<Vec<Placed>> {
-    let mut order: Vec<usize> = (0..documents.len()).collect();
-    order.sort_by_key(|&place| (documents[place].content.len(), place));
+fn cut(mut texts: Vec<String>, documents_max: usize) -> Vec<Vec<Placed>> {
+    let mut order: Vec<usize> = (0..texts.len()).collect();
+    order.sort_by_key(|&place| (texts[place].len(), place));
     let (mut chunks, mut bytes) = (vec![Vec::new()], 0);
     for place in order {
-        let content = std::mem::take(&mut documents[place].content);
+        let content = std::mem::take(&mut texts[place]);
         let full = |chunk: &Vec<Placed>| {
             chunk.len() >= documents_max || !chunk.is_empty() && bytes + content.len() > CHUNK_BYTES
         };
@@ -128,13 +127,7 @@ mod tests {
     use super::*;
 
     fn check(lengths: &[usize], documents_max: usize, expected: &[&[usize]]) {
-        let document = |&length: &usize| Document {
-            id: String::new(),
-            content: "x".repeat(length),
-            label: None,
-        };
-        let mut documents: Vec<Document> = lengths.iter().map(document).collect();
-        let chunks = cut(&mut documents, documents_max);
+        let chunks = cut(lengths.iter().map(|&length| "x".repeat(length)).collect(), documents_max);
         let places: Vec<Vec<usize>> =
             chunks.iter().map(|chunk| chunk.iter().map(|&(place, _)| place).collect()).collect();
         assert_eq!(places, expected);

@@ -7,14 +7,14 @@ use protocol::jobs::{Assignment, JobType, TaskResult};
 use protocol::models::Task as ModelTask;
 
 use super::{TaskError, Worker};
-use crate::cache::ScoredText;
-use crate::documents::{self, Document, ResultSource};
+use crate::documents::Document;
 
 mod analyze;
 pub mod crawl;
 mod embed;
 mod extract;
 mod scan;
+mod split;
 
 /// The workload of a type.
 #[must_use]
@@ -60,26 +60,4 @@ pub struct Output {
     pub(super) counts: TaskResult,
     /// The input of a task that the result adds to the job, and its number of documents.
     pub(super) next: Option<(Bytes, u32)>,
-}
-
-impl Output {
-    /// The results of models: for each document its id, its result and the model that computed it.
-    fn of_models<'s>(
-        task: Assignment,
-        results: impl Iterator<Item = (String, ScoredText, &'s ResultSource)>,
-    ) -> Self {
-        let mut counts = TaskResult::none(task.input);
-        let lines = documents::lines_by(results, |(id, scored, source), line| {
-            match &scored.result {
-                Ok(entry) => {
-                    counts.done += 1;
-                    counts.cached += u32::from(scored.cached);
-                    counts.tokens += entry.words;
-                }
-                Err(_) => counts.failed += 1,
-            }
-            source.write(line, id, scored, task.attempt);
-        });
-        Self { lines, counts, next: None }
-    }
 }

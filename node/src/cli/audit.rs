@@ -112,7 +112,7 @@ fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
     if begin.starts_with(b"{") && begin.get(1) != Some(&0) {
         return Ok(Box::new(reader));
     }
-    match text::read(path, EXPORT_BYTES_MAX, None) {
+    match text::read(path, EXPORT_BYTES_MAX) {
         Ok(text) => Ok(Box::new(Cursor::new(text.content))),
         Err(TextError::Io(error)) => Err(error),
         Err(_) => Ok(Box::new(reader)),

@@ -1,18 +1,29 @@
-//! Input of commands from files and stdin: documents for `scan` and `job submit`, and other text.
+//! Input of commands from files, folders and stdin: documents, and other text. Invariant: all documents are read and
+//! checked before a command sends the first.
 
-use std::path::Path;
+use std::io;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
 
+use actors::windows;
 use client::scan::{Depth, Document};
 use encoding_rs::Encoding;
+use formats::process::{Parser, Request, Source};
 use formats::text::{self, TextError};
-use serde::Deserialize;
-use serde_json::Value;
+use formats::{Format, Item, Options, ReadError};
+use protocol::Digest;
 
 use super::failure::{Exit, Failure};
 use super::output::Output;
 
-const INPUT_BYTES_MAX: u64 = 256 << 20;
-const HINT: &str = "nothing was scanned: unpack the file, or save it as text";
+/// Largest input that is read into memory.
+const INPUT_BYTES_MAX: u64 = 1 << 30;
+/// Longest id of a document in the API.
+pub(super) const ID_CHARACTERS_MAX: usize = 200;
+/// Room in the id of a long text for the position of a window.
+const WINDOW_CHARACTERS: usize = 30;
+const MISTAKES_SHOWN: usize = 20;
+const HINT: &str = "nothing was sent: correct this, or leave it out with --skip-unreadable";
 
 /// Reads the value of `--depth`.
 pub(super) fn depth(text: &str) -> Result<Depth, &'static str> {
@@ -23,18 +34,41 @@ pub(super) fn depth(text: &str) -> Result<Depth, &'static str> {
     }
 }
 
+/// The files of a command.
+#[derive(Debug, clap::Args)]
+pub(super) struct Paths {
+    /// Text, HTML, DOCX, EPUB or PDF, `-` for stdin; in JSON Lines, CSV and XLSX each row is a document
+    #[arg(required = true, value_name = "FILE")]
+    pub(super) files: Vec<PathBuf>,
+    /// Take all files in and below a folder, except names that begin with a dot and links to folders
+    #[arg(short, long, env = "SKEP_RECURSIVE")]
+    recursive: bool,
+}
+
 /// The documents of a command.
 #[derive(Debug, clap::Args)]
 pub(super) struct Files {
-    /// Text files to scan, `-` for stdin; `.ndjson` and `.jsonl` hold one document per line
-    #[arg(required = true, value_name = "FILE")]
-    files: Vec<String>,
+    #[command(flatten)]
+    pub(super) paths: Paths,
     /// Take every input as one JSON document per line: {"id", "content"}, for jobs also "label"
     #[arg(long, env = "SKEP_NDJSON")]
     ndjson: bool,
+    /// Take every text file as text, html, jsonl or csv [default: by its extension, else text]
+    #[arg(long, env = "SKEP_READ_AS", value_name = "FORMAT", value_parser = format)]
+    read_as: Option<Format>,
+    /// The column or field with the text [default: text or content, else a guess]
+    #[arg(long, env = "SKEP_COLUMN", value_name = "NAME")]
+    pub(super) column: Option<String>,
     /// The encoding of files without a byte order mark, such as windows-1251 [default: by content]
     #[arg(long, env = "SKEP_ENCODING", value_name = "NAME", value_parser = encoding)]
     encoding: Option<&'static Encoding>,
+    /// Name files and rows that cannot be read on stderr, and go on with the others
+    #[arg(long, env = "SKEP_SKIP_UNREADABLE")]
+    skip_unreadable: bool,
+}
+
+fn format(name: &str) -> Result<Format, &'static str> {
+    Format::of_name(&format!(".{name}")).ok_or("must be text, html, jsonl or csv")
 }
 
 fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
@@ -45,30 +79,18 @@ fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
 /// A document and its label in a data set.
 type Labelled = (Document, Option<String>);
 
-#[derive(Deserialize)]
-struct Line {
-    id: Option<String>,
-    #[serde(alias = "text")]
-    content: String,
-    label: Option<Value>,
-}
-
 /// Reads the text of a file, or of stdin for `-`. Prints its encoding on stderr unless it is UTF-8.
 pub(super) fn text(path: &Path, bytes_max: u64, output: Output) -> Result<String, TextError> {
-    text_in(path, bytes_max, None, output)
-}
-
-fn text_in(
-    path: &Path,
-    bytes_max: u64,
-    encoding: Option<&'static Encoding>,
-    output: Output,
-) -> Result<String, TextError> {
-    let text = text::read(path, bytes_max, encoding)?;
+    let text = text::read(path, bytes_max)?;
     if let Some(encoding) = text.encoding {
         output.note(&format!("{}: read as {encoding}", name(path)));
     }
     Ok(text.content)
+}
+
+/// Reads the bytes of a file, or of stdin for `-`.
+pub(super) fn bytes(path: &Path) -> Result<Vec<u8>, Failure> {
+    text::bytes(path, INPUT_BYTES_MAX).map_err(|error| failure(path, error))
 }
 
 /// A failure that names the file.
@@ -76,72 +98,150 @@ pub(super) fn failure(path: &Path, why: impl std::fmt::Display) -> Failure {
     Failure::failed(format!("{}: {why}", name(path)))
 }
 
-fn name(path: &Path) -> impl std::fmt::Display {
+pub(super) fn name(path: &Path) -> impl std::fmt::Display {
     if path == Path::new("-") { Path::new("stdin").display() } else { path.display() }
 }
 
-impl Files {
-    /// Reads them all. A `.ndjson` or `.jsonl` file holds one document per line, any other file is one.
-    pub(super) fn read(&self, output: Output) -> Result<Vec<Labelled>, Failure> {
-        let (mut documents, mut not_text) = (Vec::new(), Vec::new());
-        for file in &self.files {
-            let path = Path::new(file);
-            let name = name(path).to_string();
-            let text = match text_in(path, INPUT_BYTES_MAX, self.encoding, output) {
-                Ok(text) => text,
-                // All such files are reported at once. The others are not scanned either: a file without a verdict
-                // looks clean.
-                Err(error) if error.is_not_text() => {
-                    not_text.push(format!("{name}: {error}"));
-                    continue;
-                }
-                Err(error) => return Err(failure(path, error)),
-            };
-            if self.ndjson || is_ndjson(path) {
-                documents.extend(from_lines(file, &text)?);
-            } else if !text.trim().is_empty() {
-                documents.push((Document::new(name, text), None));
+/// The id itself, or a part of its hash and its end, which has the name of the file.
+pub(super) fn short_id(id: String, characters_max: usize) -> String {
+    let characters = id.chars().count();
+    if characters <= characters_max {
+        return id;
+    }
+    let end: String = id.chars().skip(characters - characters_max / 2).collect();
+    format!("{}…{end}", &Digest::of(&id).to_string()[..12])
+}
+
+impl Paths {
+    /// All files; those of a folder by name.
+    pub(super) fn expand(&self) -> Result<Vec<PathBuf>, Failure> {
+        let (mut files, mut left) =
+            (Vec::new(), self.files.iter().rev().cloned().collect::<Vec<_>>());
+        while let Some(path) = left.pop() {
+            if !path.is_dir() {
+                files.push(path);
+            } else if self.recursive {
+                left.extend(
+                    entries(&path).map_err(|error| failure(&path, error))?.into_iter().rev(),
+                );
+            } else {
+                return Err(
+                    failure(&path, "is a folder").with_hint("take its files with --recursive")
+                );
             }
         }
-        if !not_text.is_empty() {
-            return Err(Failure::new(Exit::NotText, not_text.join("; ")).with_hint(HINT));
+        Ok(files)
+    }
+}
+
+/// A link to a folder may form a loop, and a pipe may never end.
+fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    for entry in folder.read_dir()? {
+        let entry = entry?;
+        let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
+        if !is_hidden && (entry.file_type()?.is_dir() || entry.path().is_file()) {
+            paths.push(entry.path());
+        }
+    }
+    paths.sort();
+    Ok(paths)
+}
+
+impl Files {
+    /// Reads the text that a reader of the files sees.
+    pub(super) fn read(&self, output: Output) -> Result<Vec<Labelled>, Failure> {
+        self.read_with(&Options::default(), output)
+    }
+
+    /// Also reads comments, scripts and deleted text.
+    pub(super) fn read_for_scan(&self, output: Output) -> Result<Vec<Labelled>, Failure> {
+        self.read_with(&Options { with_hidden: true, ..Options::default() }, output)
+    }
+
+    fn read_with(&self, options: &Options, output: Output) -> Result<Vec<Labelled>, Failure> {
+        let (mut parser, mut found) = (Parser::default(), Found::default());
+        for path in self.paths.expand()? {
+            let format = self.read_as.or_else(|| self.ndjson.then_some(Format::JsonLines));
+            let format = format.or_else(|| Format::of_name(&path.to_string_lossy()));
+            let options = Options {
+                // Only a column says that a file of unknown format has rows.
+                format: format.or_else(|| self.column.is_none().then_some(Format::Text)),
+                encoding: self.encoding.map(|encoding| encoding.name().to_owned()),
+                column: self.column.clone(),
+                ..options.clone()
+            };
+            found.read(&mut parser, &path, options, output)?;
+        }
+        let Found { documents, mut mistakes, has_unread_file } = found;
+        if self.skip_unreadable {
+            mistakes.drain(..).for_each(|mistake| output.note(&format!("left out: {mistake}")));
+        }
+        // The other documents are not sent either: a file without a verdict looks clean.
+        if !mistakes.is_empty() {
+            let more = mistakes.drain(MISTAKES_SHOWN.min(mistakes.len())..).count();
+            mistakes.extend((more > 0).then(|| format!("and {more} more")));
+            let exit = if has_unread_file { Exit::NotText } else { Exit::Failed };
+            return Err(Failure::new(exit, mistakes.join("; ")).with_hint(HINT));
         }
         if documents.is_empty() {
-            return Err(Failure::new(Exit::Usage, "there is nothing to scan"));
+            return Err(Failure::new(Exit::Usage, "the input has no text"));
         }
         Ok(documents)
     }
 }
 
-fn is_ndjson(path: &Path) -> bool {
-    let is = |name| path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(name));
-    is("ndjson") || is("jsonl")
+#[derive(Default)]
+struct Found {
+    documents: Vec<Labelled>,
+    mistakes: Vec<String>,
+    has_unread_file: bool,
 }
 
-fn from_lines(path: &str, text: &str) -> Result<Vec<Labelled>, Failure> {
-    let mut documents = Vec::new();
-    for (i, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
-        let number = i + 1;
-        let line: Line = serde_json::from_str(line)
-            .map_err(|error| Failure::failed(format!("{path}:{number}: {error}")))?;
-        let id = line.id.unwrap_or_else(|| format!("{path}:{number}"));
-        // Many data sets number their classes.
-        let label =
-            line.label.map(|label| label.as_str().map_or_else(|| label.to_string(), str::to_owned));
-        documents.push((Document::new(id, line.content), label.filter(|label| !label.is_empty())));
+impl Found {
+    fn read(
+        &mut self,
+        parser: &mut Parser,
+        path: &Path,
+        options: Options,
+        output: Output,
+    ) -> Result<(), Failure> {
+        // A path such as /dev/stdin means another file in the parser's process.
+        let real = path.canonicalize().ok().filter(|real| real.is_file() && path != Path::new("-"));
+        let piped = if real.is_some() { Vec::new() } else { bytes(path)? };
+        let source = real.as_deref().map_or(Source::Bytes(&piped), Source::Path);
+        let outcome = parser.call(Request::Documents(options), source, &mut |item| {
+            match item {
+                Item::Note(note) => output.note(&format!("{}: {note}", name(path))),
+                Item::Document(document) => self.add(path, document),
+            }
+            ControlFlow::Continue(())
+        });
+        match outcome {
+            Ok(()) => {}
+            Err(error @ ReadError::Empty) => output.note(&format!("{}: {error}", name(path))),
+            Err(ReadError::Unavailable(cause)) => return Err(failure(path, cause)),
+            Err(error) => {
+                self.has_unread_file = true;
+                self.mistakes.push(format!("{}: {error}", name(path)));
+            }
+        }
+        Ok(())
     }
-    Ok(documents)
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn lines_keep_their_ids_and_mistakes_name_their_place() {
-        let text = "{\"id\":\"a\",\"content\":\"x\"}\n\n{\"text\":\"y\"}\n";
-        let ids: Vec<_> = from_lines("f", text).unwrap().into_iter().map(|(d, _)| d.id).collect();
-        assert_eq!(ids, ["a", "f:3"]);
-        assert!(from_lines("f", "{}").unwrap_err().message.starts_with("f:1: missing field"));
+    fn add(&mut self, path: &Path, document: formats::Document) {
+        let formats::Document { row, line, id, label, text, error } = document;
+        let place = match (line, row) {
+            (Some(line), _) => format!("{}:{line}", path.display()),
+            (None, Some(row)) => format!("{}#{row}", name(path)),
+            (None, None) => name(path).to_string(),
+        };
+        if let Some(error) = error {
+            return self.mistakes.push(format!("{place}: {error}"));
+        }
+        let room = if windows::units(&text) > 1 { WINDOW_CHARACTERS } else { 0 };
+        let id =
+            short_id(id.filter(|id| !id.is_empty()).unwrap_or(place), ID_CHARACTERS_MAX - room);
+        self.documents.push((Document::new(id, text), label));
     }
 }

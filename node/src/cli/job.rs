@@ -117,6 +117,9 @@ struct Among {
 pub(super) struct Submit {
     #[command(flatten)]
     files: Files,
+    /// Each FILE is the id of a file from `skep file upload`
+    #[arg(long, env = "SKEP_UPLOADED")]
+    uploaded: bool,
     /// Type of the job
     #[arg(long = "type", env = "SKEP_JOB_TYPE", value_name = "TYPE", default_value = "scan")]
     kind: String,
@@ -289,7 +292,17 @@ async fn queue(context: &Context) -> Result<(), Failure> {
 
 async fn submit(args: Submit, context: &Context) -> Result<(), Failure> {
     let (mut documents, mut labels) = (Vec::new(), Vec::new());
-    for (document, label) in args.files.read(context.output)? {
+    let mut details = JobDetails::default();
+    let read = if args.uploaded {
+        details.inputs = args.files.paths.files.iter().map(|id| id.display().to_string()).collect();
+        details.column = args.files.column;
+        Vec::new()
+    } else if args.kind == "scan" {
+        args.files.read_for_scan(context.output)?
+    } else {
+        args.files.read(context.output)?
+    };
+    for (document, label) in read {
         documents.extend(windows::cut(document));
         labels.resize(documents.len(), label);
     }
@@ -305,7 +318,6 @@ async fn submit(args: Submit, context: &Context) -> Result<(), Failure> {
         documents,
     };
     let key = key(args.idempotency_key);
-    let mut details = JobDetails::default();
     (details.name, details.depth, details.labels) = (args.name, args.depth, labels);
     details.callback_url = args.callback_url;
     let submitted = client.submit_job_with(&job, &details, &key).await?;

@@ -1,5 +1,7 @@
 //! `skep scan`: scans files or stdin and reports dangerous documents.
 
+use std::collections::BTreeMap;
+
 use client::scan::{Depth, Document, Finding};
 use protocol::Digest;
 
@@ -30,17 +32,45 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    let documents: Vec<_> =
-        args.files.read(context.output)?.into_iter().map(|(document, _)| document).collect();
+    let documents: Vec<_> = args
+        .files
+        .read_for_scan(context.output)?
+        .into_iter()
+        .map(|(document, _)| document)
+        .collect();
+    let mut findings = Vec::with_capacity(documents.len());
+    if let Err(mut failure) = scan(&documents, args.depth, &mut findings, context).await {
+        // The results so far are billed, so they are printed.
+        if let Some(next) = documents.get(findings.len()).filter(|_| !findings.is_empty()) {
+            print(&documents, &mut findings, context.output)?;
+            failure.message = format!("no results from {} on: {}", next.id, failure.message);
+        }
+        return Err(failure);
+    }
+    print(&documents, &mut findings, context.output)?;
+    let quarantined = findings.iter().filter(|finding| finding.quarantine).count();
+    if args.fail_on_quarantine && quarantined > 0 {
+        let total = findings.len();
+        return Err(Failure::failed(format!("{quarantined} of {total} documents are dangerous")));
+    }
+    Ok(())
+}
+
+async fn scan(
+    documents: &[Document],
+    depth: Option<Depth>,
+    findings: &mut Vec<Finding>,
+    context: &Context,
+) -> Result<(), Failure> {
     let client = context.client()?;
     let windows: Vec<_> = documents.iter().cloned().flat_map(windows::cut).collect();
     let bar = context.output.bar(windows.len() as u64, "scanning");
-    let (mut results, mut findings) = (Results::default(), Vec::with_capacity(documents.len()));
+    let mut results = Results::default();
     let bytes_max =
-        if args.depth == Some(Depth::Thorough) { THOROUGH_BYTES_MAX } else { BATCH_BYTES_MAX };
+        if depth == Some(Depth::Thorough) { THOROUGH_BYTES_MAX } else { BATCH_BYTES_MAX };
     for batch in batches(&windows, bytes_max) {
         let key = client::new_idempotency_key();
-        let answer = client.scan_at(args.depth, batch, Some(&key)).await?;
+        let answer = client.scan_at(depth, batch, Some(&key)).await?;
         context.output.detail(&format!("{:?}", answer.meta));
         let (given, sent) = (answer.body.results.len(), batch.len());
         if given != sent {
@@ -55,12 +85,6 @@ pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     }
     findings.extend(results.end().into_iter().filter_map(whole));
     bar.finish_and_clear();
-    print(&documents, &mut findings, context.output)?;
-    let quarantined = findings.iter().filter(|finding| finding.quarantine).count();
-    if args.fail_on_quarantine && quarantined > 0 {
-        let total = findings.len();
-        return Err(Failure::failed(format!("{quarantined} of {total} documents are dangerous")));
-    }
     Ok(())
 }
 
@@ -71,12 +95,14 @@ fn whole(group: Group<Finding>) -> Option<Finding> {
     }
 }
 
+/// The ids in one request must differ, and two files may use the same.
 fn batches(documents: &[Document], bytes_max: usize) -> Vec<&[Document]> {
-    let mut batches = Vec::new();
+    let (mut batches, mut places) = (Vec::new(), BTreeMap::new());
     let (mut start, mut bytes) = (0, 0);
     for (i, document) in documents.iter().enumerate() {
         let full = i - start == DOCUMENTS_MAX || bytes + document.content.len() > bytes_max;
-        if full && i > start {
+        let is_repeated = places.insert(&document.id, i).is_some_and(|last| last >= start);
+        if (full || is_repeated) && i > start {
             batches.push(&documents[start..i]);
             (start, bytes) = (i, 0);
         }

@@ -205,7 +205,7 @@ fn join_of(args: &Args) -> Result<Option<Join>, Failure> {
     if joined && !file.exists() {
         return Ok(None);
     }
-    let token = text::read(file, TOKEN_BYTES_MAX, None);
+    let token = text::read(file, TOKEN_BYTES_MAX);
     let token = token.map_err(|error| Failure::failed(format!("token file: {error}")))?;
     if let Some(encoding) = token.encoding {
         warn!(encoding, "the token file is not UTF-8");
@@ -244,6 +244,7 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
         restart: restart.clone(),
         streams: Streams::until(stop.clone()),
         totals: TaskTotals::default(),
+        uploads: http::uploads::Uploads::start(config, data),
         reports: Reports::default(),
         console: config.http.console,
     });

@@ -3,20 +3,11 @@
 
 use std::cmp::Reverse;
 
+use actors::windows::{self, CHARACTERS_MAX};
 use client::scan::{Document, Finding, Span};
 
 #[cfg(test)]
 mod tests;
-
-/// The largest content of one document, in Unicode scalar values.
-const CHARACTERS_MAX: usize = 20_000;
-/// Characters that two windows share. Any text up to this length lies in one window as a whole. Each window is
-/// billed as a document, so a longer overlap costs more.
-const OVERLAP: usize = 500;
-/// Windows begin and end between two words, unless a word is longer than this.
-const WORD_MAX: usize = 100;
-/// Most spans in one result.
-const SPANS_MAX: usize = 64;
 
 /// The document itself, or its windows. Their ids are `ID#START-END/ALL`, in characters.
 pub(super) fn cut(document: Document) -> Vec<Document> {
@@ -24,31 +15,13 @@ pub(super) fn cut(document: Document) -> Vec<Document> {
         return vec![document];
     }
     let Document { id, content, metadata } = document;
-    let (mut rest, mut start) = (content.trim_end(), 0);
-    let all = rest.chars().count();
-    let mut windows = Vec::new();
-    while let Some((end, _)) = rest.char_indices().nth(CHARACTERS_MAX) {
-        let window = &rest[..between_words(rest, end)];
-        windows.push((start, window));
-        let overlap = window.char_indices().nth_back(OVERLAP).map_or(0, |(at, _)| at);
-        let (before, next) = rest.split_at(between_words(window, overlap));
-        start += before.chars().count();
-        rest = next;
-    }
-    windows.push((start, rest));
+    let (all, windows) = (content.trim_end().chars().count(), windows::cut(&content));
     let named = |(start, window): (usize, &str)| {
         let end = start + window.chars().count();
         let id = if end - start == all { id.clone() } else { format!("{id}#{start}-{end}/{all}") };
         Document { id, content: window.to_owned(), metadata: metadata.clone() }
     };
     windows.into_iter().map(named).collect()
-}
-
-/// The position after the last white space shortly before `at`, or `at` itself.
-fn between_words(text: &str, at: usize) -> usize {
-    let mut near = text[..at].char_indices().rev().take(WORD_MAX);
-    let blank = near.find(|(_, c)| c.is_whitespace());
-    blank.map_or(at, |(blank, c)| blank + c.len_utf8())
 }
 
 /// Position of a window in its document.
@@ -144,19 +117,6 @@ pub(super) fn join(id: String, mut windows: Vec<(u64, Finding)>) -> Option<Findi
             worst.reasons.push(reason);
         }
     }
-    Some(Finding { doc_id: id, spans: once(spans), cached, sha256: None, ..worst })
-}
-
-/// Orders spans by position and removes repetitions. Both windows report a span in their overlap, and one of them
-/// maybe only a part of it.
-fn once(mut spans: Vec<Span>) -> Vec<Span> {
-    spans.sort_by_key(|span| (span.start, Reverse(span.end)));
-    let mut kept: Vec<Span> = Vec::with_capacity(spans.len());
-    for span in spans {
-        let within = |other: &Span| other.reason == span.reason && span.end <= other.end;
-        if !kept.iter().rev().take(2 * SPANS_MAX).any(within) {
-            kept.push(span);
-        }
-    }
-    kept
+    let spans = windows::distinct(spans, |span| (span.start..span.end, &span.reason));
+    Some(Finding { doc_id: id, spans, cached, sha256: None, ..worst })
 }

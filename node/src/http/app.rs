@@ -29,6 +29,7 @@ use super::idempotency::IdempotentWrite;
 use super::jobs::{Reports, TaskTotals};
 use super::limits;
 use super::query::{Consistency, CursorKey};
+use super::uploads::Uploads;
 use crate::restart::RestartSignal;
 
 /// Marks the response to a request that repeats an earlier one with the same Idempotency-Key.
@@ -52,6 +53,7 @@ pub struct Parts {
     pub restart: RestartSignal,
     pub streams: Streams,
     pub totals: TaskTotals,
+    pub uploads: Uploads,
     pub reports: Reports,
     /// Whether this node serves the web console.
     pub console: bool,

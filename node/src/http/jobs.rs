@@ -3,11 +3,12 @@
 use actors::blobs::BlobError;
 use axum::extract::State;
 use axum::response::Response;
+use axum::routing::MethodFilter;
 use protocol::api::{List, jobs as api};
 use protocol::jobs::{Job, JobType, Priority, Status};
 use protocol::peer::{Filter, OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
-use protocol::{JobId, Name};
+use protocol::{JobId, Name, Time};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -16,14 +17,18 @@ use super::auth::{Caller, JOBS_READ};
 use super::error::{Code, Outcome, Problem};
 use super::openapi::ProblemResponse;
 use super::query::{FromQuery, Order, Page, Parameters, Query, Read, Segments, time};
+use super::signed;
 
 mod document;
 pub(super) mod events;
+mod inputs;
 mod life;
 pub(super) mod pages;
 mod poisoning;
+mod quarantine;
 mod records;
 mod results;
+mod sentinel;
 pub mod submission;
 mod summary;
 mod tasks;
@@ -31,6 +36,8 @@ mod tasks;
 const LIST: &str = "/v1/jobs";
 /// Longest text in a filter, in characters.
 const FILTER_CHARACTERS_MAX: usize = 200;
+/// Longest label of a document, in characters.
+const LABEL_CHARACTERS_MAX: usize = 1_000;
 /// Task inputs that are stored at the same time.
 const BLOBS_AT_ONCE: usize = 4;
 
@@ -54,6 +61,14 @@ pub fn routes() -> OpenApiRouter<App> {
         .routes(routes!(life::resume))
         .routes(routes!(life::retry))
         .routes(routes!(life::queue))
+        .routes(routes!(quarantine::list))
+        .routes(routes!(quarantine::summary))
+        .routes(routes!(quarantine::release))
+        .routes(routes!(quarantine::confirm))
+        .routes(routes!(sentinel::scan))
+        .routes(routes!(sentinel::status))
+        .routes(routes!(results::download))
+        .route(results::SIGNED, signed::refusing(MethodFilter::PUT))
 }
 
 fn priorities() -> [(&'static str, Priority); 4] {
@@ -190,4 +205,10 @@ pub(super) fn job_of(response: RoutedResponse) -> Result<Job, Problem> {
         return Err(Problem::new(Code::Internal));
     };
     Ok(*job)
+}
+
+/// The end of a record that belongs to a job. The additional day is for the job to run.
+fn kept_until<const S: u8>(caller: &Caller<S>) -> Option<Time> {
+    let days = caller.key()?.tenant.limits().retention_days?;
+    Some(actors::clock::wall().plus_ms(days.saturating_add(1).saturating_mul(86_400_000)))
 }

@@ -94,6 +94,8 @@ const OPERATOR_RIGHT: &str = "x-operator-right";
 const OPERATIONS: &str = "operations";
 /// This route takes no credential either: it makes the first key.
 const INIT: &str = "/admin/v1/init";
+/// Routes below this path take a signature instead of a credential.
+const SIGNED: &str = "/signed/";
 /// This route takes any key, without a tenant.
 const WHOAMI: &str = "/v1/whoami";
 /// Tags of routes that only operators can use.
@@ -107,7 +109,7 @@ const NO_IDEMPOTENCY_KEY: [&str; 1] = [INIT];
 pub fn document(mut openapi: OpenApi) -> OpenApi {
     let mut components = openapi.components.take().unwrap_or_default();
     for (path, item) in &mut openapi.paths.paths {
-        if !NO_IDEMPOTENCY_KEY.contains(&path.as_str()) {
+        if !NO_IDEMPOTENCY_KEY.contains(&path.as_str()) && !path.starts_with(SIGNED) {
             let writes = [&mut item.put, &mut item.post, &mut item.delete, &mut item.patch];
             for operation in writes.into_iter().flatten() {
                 operation.parameters.get_or_insert_default().push(idempotency_key().into());
@@ -166,7 +168,7 @@ fn settle_body(operation: &mut Operation, components: &Components) {
 fn guard(method: &Method, path: &str, operation: &mut Operation) {
     let tags = operation.tags.iter().flatten();
     let is_tagged = |wanted: &str| tags.clone().any(|tag| tag == wanted);
-    if is_tagged(OPERATIONS) || path == INIT {
+    if is_tagged(OPERATIONS) || path.starts_with(SIGNED) || path == INIT {
         operation.security = Some(Vec::new());
         return;
     }

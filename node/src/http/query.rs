@@ -418,6 +418,7 @@ parsed_segments!(
     NodeId,
     TenantId,
     Name,
+    protocol::id::FileId,
     protocol::id::MessageId,
     protocol::records::RecordKey
 );

@@ -70,7 +70,7 @@ pub fn routes() -> OpenApiRouter<App> {
 pub fn document(object: &mut Object<'_, '_>) -> Option<Document> {
     let id = object.required("id", |id| id.text(1..=ID_CHARACTERS_MAX));
     let content = object.required("content", |text| text.excess_is_413().text(1..=CHARACTERS_MAX));
-    Some(Document { id: id?, content: content?, label: None })
+    Some(Document::new(id?, content?))
 }
 
 fn document_with_metadata(object: &mut Object<'_, '_>) -> Option<Document> {

@@ -1,5 +1,6 @@
 //! A request before it is sent, and whether it can be repeated safely.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
 use bytes::Bytes;
@@ -15,6 +16,9 @@ pub struct Call {
     pub(crate) method: Method,
     segments: Vec<String>,
     query: Vec<(&'static str, String)>,
+    /// The query of a signed URL, which is sent as it is.
+    pub(crate) signed_query: Option<String>,
+    pub(crate) headers: BTreeMap<String, String>,
     pub(crate) body: Option<Bytes>,
     pub(crate) content_type: &'static str,
     pub(crate) accept: &'static str,
@@ -32,6 +36,8 @@ impl Call {
             method,
             segments: path.split('/').filter(|s| !s.is_empty()).map(str::to_owned).collect(),
             query: Vec::new(),
+            signed_query: None,
+            headers: BTreeMap::new(),
             body: None,
             content_type: "application/json",
             accept: "application/json",
@@ -131,6 +137,9 @@ impl Call {
         let mut url = base.clone();
         if let Ok(mut path) = url.path_segments_mut() {
             path.pop_if_empty().extend(&self.segments);
+        }
+        if let Some(query) = &self.signed_query {
+            url.set_query(Some(query));
         }
         if !self.query.is_empty() {
             url.query_pairs_mut().extend_pairs(&self.query);

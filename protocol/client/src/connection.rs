@@ -198,6 +198,9 @@ impl Client {
         if let Some(body) = &call.body {
             request = request.header(CONTENT_TYPE, call.content_type).body(body.clone());
         }
+        for (name, value) in &call.headers {
+            request = request.header(name, value);
+        }
         if let Some(tag) = &call.if_match {
             request = request.header("if-match", tag);
         }

@@ -25,8 +25,10 @@ pub mod operations;
 pub mod operators;
 pub mod outbox;
 pub mod plans;
+pub mod quarantine;
 pub mod scan;
 pub mod tenants;
+pub mod uploads;
 pub mod usage;
 pub mod users;
 

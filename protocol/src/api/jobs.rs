@@ -293,6 +293,9 @@ pub struct Record {
     /// Why the document failed; absent otherwise.
     #[serde(default)]
     pub error: Option<String>,
+    /// The guesses with which its file was read: encoding, format, header, column.
+    #[serde(default)]
+    pub note: Option<String>,
 }
 
 /// Writes the flattened fields directly, which is faster; see [`Verdict`].
@@ -309,6 +312,7 @@ impl Serialize for Record {
             attempt,
             provenance,
             error,
+            note,
         } = self;
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("doc_id", doc_id)?;
@@ -333,6 +337,9 @@ impl Serialize for Record {
         if let Some(error) = error {
             map.serialize_entry("error", error)?;
         }
+        if let Some(note) = note {
+            map.serialize_entry("note", note)?;
+        }
         map.end()
     }
 }
@@ -355,6 +362,7 @@ mod tests {
             attempt: 2,
             provenance: provenance(),
             error: None,
+            note: None,
         };
         let label = Label { label: "l".into(), score: 0.5 };
         let failed = Record {
@@ -362,6 +370,7 @@ mod tests {
             labels: Some(vec![label]),
             embedding: Some(vec![1.5]),
             error: Some("why".to_owned()),
+            note: Some("read as CSV".to_owned()),
             ..done.clone()
         };
         let head = r#"{"doc_id":"d","status":"done","#;

@@ -100,7 +100,6 @@ fn a_file_that_is_not_text_is_refused_by_name() {
     for (bytes, name) in table {
         let error = decode(bytes.to_vec()).unwrap_err();
         assert_eq!(error.to_string(), format!("not text but {name}"));
-        assert!(error.is_not_text());
         let error = decode_as(WINDOWS_1252, bytes).unwrap_err();
         assert_eq!(error.to_string(), format!("not text but {name}"));
     }
@@ -133,7 +132,7 @@ fn words_that_begin_like_a_format_are_text() {
 fn a_file_that_is_too_large_is_refused_whole() {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(b"12345").unwrap();
-    assert_eq!(read(file.path(), 5, None).unwrap().content, "12345");
-    assert!(matches!(read(file.path(), 4, None), Err(TextError::TooLarge(4))));
-    assert!(matches!(read(Path::new("/nowhere"), 4, None), Err(TextError::Io(_))));
+    assert_eq!(read(file.path(), 5).unwrap().content, "12345");
+    assert!(matches!(read(file.path(), 4), Err(TextError::TooLarge(4))));
+    assert!(matches!(read(Path::new("/nowhere"), 4), Err(TextError::Io(_))));
 }

@@ -3,6 +3,7 @@
 use futures::future::BoxFuture;
 use protocol::jobs::Assignment;
 
+use super::split::Split;
 use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload};
 
 pub(super) struct Embed;
@@ -26,21 +27,18 @@ impl Workload for Embed {
         &self,
         worker: &'a Worker,
         task: Assignment,
-        mut documents: Vec<Document>,
+        documents: Vec<Document>,
     ) -> BoxFuture<'a, Result<Output, TaskError>> {
         Box::pin(async move {
             let no_encoder = || TaskError::Failed("the model is no encoder".to_owned());
             let model = task.work.model.ok_or_else(no_encoder)?;
-            let (vectors, versions) = worker.infer(model, task, &mut documents).await?;
+            let (split, texts) = Split::of(documents);
+            let (vectors, versions) = worker.infer(model, task, texts).await?;
             // The model may have got another version since the submission.
             if versions.iter().any(|version| version.task() != ModelTask::Encoder) {
                 return Err(no_encoder());
             }
-            let results = documents.into_iter().zip(vectors).zip(&versions);
-            Ok(Output::of_models(
-                task,
-                results.map(|((document, vector), by)| (document.id, vector, by.source())),
-            ))
+            Ok(split.output(task, vectors.into_iter().zip(versions.iter().map(|by| by.source()))))
         })
     }
 }

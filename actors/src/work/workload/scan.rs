@@ -3,6 +3,7 @@
 use futures::future::BoxFuture;
 use protocol::jobs::Assignment;
 
+use super::split::Split;
 use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload};
 
 pub(super) struct Scan;
@@ -20,24 +21,18 @@ impl Workload for Scan {
         &self,
         worker: &'a Worker,
         task: Assignment,
-        mut documents: Vec<Document>,
+        documents: Vec<Document>,
     ) -> BoxFuture<'a, Result<Output, TaskError>> {
         Box::pin(async move {
+            let (split, texts) = Split::of(documents);
             if let Some(model) = task.work.model {
-                let (scored, versions) = worker.infer(model, task, &mut documents).await?;
-                let results = documents.into_iter().zip(scored).zip(&versions);
-                let results =
-                    results.map(|((document, scored), by)| (document.id, scored, by.source()));
-                return Ok(Output::of_models(task, results));
+                let (scored, versions) = worker.infer(model, task, texts).await?;
+                return Ok(split
+                    .output(task, scored.into_iter().zip(versions.iter().map(|by| by.source()))));
             }
-            let (ids, texts): (Vec<_>, Vec<_>) =
-                documents.into_iter().map(|document| (document.id, document.content)).unzip();
             let (scored, source) =
                 (worker.score(task, texts.into()).await?, worker.inner.slots.source());
-            Ok(Output::of_models(
-                task,
-                ids.into_iter().zip(scored).map(|(id, scored)| (id, scored, source)),
-            ))
+            Ok(split.output(task, scored.into_iter().map(|scored| (scored, source))))
         })
     }
 }

@@ -1,3 +1,4 @@
+use actors::windows::OVERLAP;
 use serde_json::json;
 
 use super::*;

@@ -20,6 +20,8 @@ pub enum Code {
     TrialExpired,
     /// 403: the port needs a certificate of the client.
     CertificateRequired,
+    /// 403: a signed URL is forged, expired or for another method.
+    SignatureInvalid,
     /// 404: the resource does not exist or is not the caller's.
     NotFound,
     /// 405: the path exists, the method does not.
@@ -93,7 +95,7 @@ pub struct Meaning {
 
 impl Code {
     /// All codes, ordered by status.
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 34] = [
         Self::Malformed,
         Self::Unauthenticated,
         Self::PlanLimit,
@@ -101,6 +103,7 @@ impl Code {
         Self::TenantSuspended,
         Self::TrialExpired,
         Self::CertificateRequired,
+        Self::SignatureInvalid,
         Self::NotFound,
         Self::MethodNotAllowed,
         Self::RequestTimeout,
@@ -180,6 +183,8 @@ impl Code {
                 "Choose a plan to go on; nothing was deleted."),
             Self::CertificateRequired => row("certificate_required", 403, "a client certificate is required", false, None,
                 "Connect with a certificate that one of the node's authorities has signed."),
+            Self::SignatureInvalid => row("signature_invalid", 403, "the signed URL is not valid", false, None,
+                "The URL was changed, has expired, or is for another method. Ask for a new one."),
             Self::NotFound => row("not_found", 404, "no such resource", false, None,
                 "The path or the id does not exist, or it belongs to somebody else; the answer is the same."),
             Self::MethodNotAllowed => row("method_not_allowed", 405, "the method is not allowed here", false, None,

@@ -42,7 +42,7 @@ pub(super) async fn document(
     for (number, task) in (0..).zip(&job.tasks) {
         let found = find(&reader, task, Ended::of(&job, number), &id).await;
         let Some((document, result)) = found.map_err(|error| unstored(&error))? else { continue };
-        let documents::Document { id, content, label } = document;
+        let documents::Document { id, content, label, .. } = document;
         let body = api::JobDocument { id, content, label, task: number, result };
         let mut response = axum::Json(body).into_response();
         response.extensions_mut().insert(served);

@@ -1,6 +1,6 @@
 //! Cancel, pause, resume and retry jobs; the queue of a tenant.
 
-use actors::documents;
+use actors::{documents, windows};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -165,7 +165,10 @@ async fn failed_of(
     left.retain(|_| failed.next().unwrap_or(false));
     let input = blobs.put(group, tenant, documents::lines(&left)).await;
     let input = input.map_err(|error| unstored(&error))?;
-    Ok(TaskSpec { input, documents: left.len() as u32 })
+    Ok(TaskSpec {
+        input,
+        documents: left.iter().map(|document| windows::units(&document.content)).sum(),
+    })
 }
 
 /// Queue of the tenant's jobs, and how long tasks wait

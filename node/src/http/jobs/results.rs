@@ -1,12 +1,14 @@
 //! Committed results of jobs, as pages or as a stream of lines.
 
+use actors::blobs::BlobError;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE, VARY};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use futures::StreamExt as _;
+use futures::stream::{BoxStream, iter};
+use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::api::{List, jobs as api};
 use protocol::jobs::Job;
 use protocol::peer::OwnerRequest;
@@ -17,8 +19,11 @@ use crate::http::app::App;
 use crate::http::auth::{Caller, JOBS_READ};
 use crate::http::error::{InvalidField, Problem};
 use crate::http::headers::prefers;
+use crate::http::openapi::ProblemResponse;
 use crate::http::query::{FromQuery, Order, Page, Parameters, Query, Read, Segments};
+use crate::http::signed::Signed;
 
+pub(super) const SIGNED: &str = "/signed/results/{id}";
 const NDJSON: &str = "application/x-ndjson";
 const SKEP_COMPLETE: HeaderName = HeaderName::from_static("skep-complete");
 /// Bytes of lines that stay in memory between their check and their sending; later lines are read again.
@@ -58,7 +63,8 @@ pub(super) async fn results(
     let complete = if job.status.is_terminal() { "true" } else { "false" };
     let reader = Reader::new(&app, group, caller.tenant, &job);
     let mut response = if prefers(&headers, NDJSON) {
-        lines(reader, &job, filter).await?
+        let (length, lines) = lines(reader, &job, filter).await?;
+        streamed(NDJSON, length, lines)
     } else {
         let scope = format!("{} {}", caller.tenant, job.id);
         list(&app, &reader, &job, &scope, &page, &filter).await?
@@ -69,15 +75,60 @@ pub(super) async fn results(
     Ok(response)
 }
 
+/// All results of a job, at the `result_url` of its status
+#[utoipa::path(get, path = SIGNED, tag = "signed",
+    operation_id = "signed_results",
+    params(("id" = String, Path, description = "The job"),
+        ("tenant" = String, Query), ("expires" = u64, Query), ("signature" = String, Query)),
+    responses((status = 200, description = "One page with all results; as NDJSON one per line",
+            content((List<api::Record> = "application/json"), (String = "application/x-ndjson"))),
+        (status = 403, response = ProblemResponse)))]
+pub(super) async fn download(
+    State(app): State<App>,
+    Signed(tenant): Signed,
+    path: Named,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    const AROUND: [&str; 2] =
+        [r#"{"object":"list","has_more":false,"next_cursor":null,"data":["#, "]}"];
+    let Segments((id,)) = path?;
+    let result = app.request(tenant, OwnerRequest::Job(tenant, id)).await?;
+    let (group, job) = (result.group, job_of(result)?);
+    let (length, lines) =
+        lines(Reader::new(&app, group, tenant, &job), &job, ResultFilter::default()).await?;
+    if prefers(&headers, NDJSON) {
+        return Ok(streamed(NDJSON, length, lines));
+    }
+    // Each line end but the last becomes a comma.
+    let mut left = length;
+    let items = lines.map_ok(move |lines| {
+        let separated = lines.iter().map(|&byte| {
+            left -= 1;
+            if byte == b'\n' && left > 0 { b',' } else { byte }
+        });
+        separated.collect()
+    });
+    let [begin, end] = AROUND.map(|text| iter([Ok(Bytes::from(text))]));
+    Ok(streamed(
+        "application/json",
+        length + AROUND.concat().len(),
+        begin.chain(items).chain(end).boxed(),
+    ))
+}
+
 /// All committed results that match, one record per line. Every blob is read before the response begins, so that a
 /// missing one is an error. The response has a length, so that all clients, even of HTTP/1.0, notice if it breaks off.
-async fn lines(reader: Reader, job: &Job, filter: ResultFilter) -> Result<Response, Problem> {
+async fn lines(
+    reader: Reader,
+    job: &Job,
+    filter: ResultFilter,
+) -> Result<(usize, Pieces), Problem> {
     let ended: Vec<Ended> = ended(job).map(|(_, _, ended)| ended).collect();
     let checks = ended.into_iter().map(|ended| {
         let (reader, filter) = (&reader, &filter);
         async move { (reader.matching(ended.clone(), filter).await, ended) }
     });
-    let mut checks = futures::stream::iter(checks).buffered(BLOBS_AT_ONCE);
+    let mut checks = iter(checks).buffered(BLOBS_AT_ONCE);
     let (mut parts, mut length) = (Vec::new(), 0);
     while let Some((content, ended)) = checks.next().await {
         let content = content.map_err(|error| unstored(&error))?;
@@ -85,7 +136,7 @@ async fn lines(reader: Reader, job: &Job, filter: ResultFilter) -> Result<Respon
         parts.push(if length <= HELD_BYTES_MAX { Part::Held(content) } else { Part::Left(ended) });
     }
     drop(checks);
-    let parts = futures::stream::iter(parts).then(move |part| {
+    let parts = iter(parts).then(move |part| {
         let (reader, filter) = (reader.clone(), filter.clone());
         async move {
             match part {
@@ -94,9 +145,17 @@ async fn lines(reader: Reader, job: &Job, filter: ResultFilter) -> Result<Respon
             }
         }
     });
-    let media = HeaderValue::from_static(NDJSON);
-    let headers = [(CONTENT_TYPE, media), (CONTENT_LENGTH, HeaderValue::from(length))];
-    Ok((headers, Body::from_stream(parts)).into_response())
+    Ok((length, parts.boxed()))
+}
+
+type Pieces = BoxStream<'static, Result<Bytes, BlobError>>;
+
+fn streamed(media: &'static str, length: usize, pieces: Pieces) -> Response {
+    let headers = [
+        (CONTENT_TYPE, HeaderValue::from_static(media)),
+        (CONTENT_LENGTH, HeaderValue::from(length)),
+    ];
+    (headers, Body::from_stream(pieces)).into_response()
 }
 
 /// The checked lines of a task: in memory, or to be read again.

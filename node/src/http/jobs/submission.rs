@@ -13,27 +13,28 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use protocol::api::jobs as api;
 use protocol::jobs::{
-    Command, JOB_DOCUMENTS_MAX, JobProfile, JobSpec, JobType, TASK_ATTEMPTS_MAX, TaskSpec,
+    Command, JOB_DOCUMENTS_MAX, Job, JobProfile, JobSpec, JobType, TASK_ATTEMPTS_MAX, TaskSpec,
 };
 use protocol::limits::BillingContext;
 use protocol::models::Task as ModelTask;
+use protocol::records::{Admission, Transaction};
 use protocol::versions::ProtocolRange;
 use protocol::{JobId, Name, Reply, TenantId, Time};
 
-use super::{BLOBS_AT_ONCE, LIST, priorities, unstored};
+use super::inputs::{Inputs, ReadFiles, Tasks};
+use super::{BLOBS_AT_ONCE, LABEL_CHARACTERS_MAX, LIST, priorities, unstored};
 use crate::http::app::{App, CommittedWrite};
 use crate::http::auth::{Caller, Idempotency, JOBS_WRITE};
 use crate::http::error::{Code, Limited, Problem};
 use crate::http::idempotency::IdempotentWrite;
-use crate::http::json::{FromShape, Json, Object, request_schemas};
+use crate::http::json::{FromShape, Item, Json, Object, request_schemas};
 use crate::http::models;
 use crate::http::query::{NoQuery, time};
 use crate::http::scan::{self, Depth};
+use crate::http::uploads::Changes;
 
 /// Longest time until a job starts: a year. A later time is a mistake.
 const AHEAD_MS_MAX: u64 = 366 * 86_400_000;
-/// Longest label of a document, in characters.
-const LABEL_CHARACTERS_MAX: usize = 1_000;
 
 /// Body of `POST /v1/jobs`.
 #[derive(Debug)]
@@ -41,6 +42,7 @@ pub struct Submit {
     pub profile: JobProfile,
     pub documents: Vec<Document>,
     pub spec: JobSpec,
+    pub(super) inputs: Option<Inputs>,
     model: Option<Name>,
     depth: Option<Depth>,
 }
@@ -52,14 +54,7 @@ impl FromShape for Submit {
 
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let kind = object.required("type", |kind| kind.one_of(JobType::NAMES));
-        let documents = object.required("documents", |documents| {
-            documents.excess_is_413().list(1..=JOB_DOCUMENTS_MAX as usize, |document| {
-                document.named("NewDocument").object(labelled)
-            })
-        });
-        if let Some(documents) = &documents {
-            scan::note_repeated(object, "documents", documents);
-        }
+        let (documents, mut inputs) = content(object);
         let name = object.optional("name", |name| name.parsed(Name::parse));
         let words = priorities();
         let priority = object.optional("priority", |priority| priority.one_of(&words));
@@ -70,18 +65,20 @@ impl FromShape for Submit {
         let run_at =
             object.optional("run_at", |at| at.about("Earliest start, within a year").parsed(ahead));
         let options = object.optional("options", |value| value.named("JobOptions").object(options));
-        let (attempts_max, depth) = options.unwrap_or_default();
+        let (attempts_max, depth, column) = options.unwrap_or_default();
         let model = object.optional("model", |model| model.parsed(Name::parse));
         if model.is_some() && depth.is_some() {
             object.mistake("model", "cannot be given together with options.depth");
         }
-        object.unsupported("inputs", "is not part of this build");
-        let callback_url = object.optional("callback_url", |url| {
-            let url = url.about("Gets a signed message when the job ends");
-            url.example("https://receiver.example/jobs")
-                .parsed(outbound::parse_url)
-                .map(String::from)
-        });
+        match &mut inputs {
+            Some(_) if kind.is_some_and(|kind| !runs_model(kind)) => {
+                object.mistake("inputs", "is only for the types scan and embed")
+            }
+            Some(inputs) => inputs.column = column,
+            None if column.is_some() => object.mistake("options", "column is only for inputs"),
+            None => {}
+        }
+        let callback_url = callback_url(object);
         let (kind, price_percent) = (kind?, workload::of(kind?).price_percent());
         let profile = JobProfile { kind, price_percent, name, callback_url };
         let spec = JobSpec {
@@ -91,8 +88,37 @@ impl FromShape for Submit {
             attempts_max: attempts_max.unwrap_or(TASK_ATTEMPTS_MAX),
             model: None,
         };
-        Some(Self { profile, documents: documents?, spec, model, depth })
+        Some(Self { profile, documents, inputs, spec, model, depth })
     }
+}
+
+/// The documents of a job, or its files.
+fn content(object: &mut Object<'_, '_>) -> (Vec<Document>, Option<Inputs>) {
+    let list = |documents: Item<'_, '_>| {
+        let documents = documents.about("Required without `inputs`").excess_is_413();
+        documents.list(1..=JOB_DOCUMENTS_MAX as usize, |document| {
+            document.named("NewDocument").object(labelled)
+        })
+    };
+    let documents = if object.may_have("inputs") {
+        object.optional("documents", list)
+    } else {
+        object.required("documents", list)
+    };
+    let (documents, inputs) =
+        (documents.unwrap_or_default(), object.optional("inputs", Inputs::read));
+    scan::note_repeated(object, "documents", &documents);
+    if inputs.is_some() && !documents.is_empty() {
+        object.mistake("inputs", "cannot be given together with documents");
+    }
+    (documents, inputs)
+}
+
+pub(super) fn callback_url(object: &mut Object<'_, '_>) -> Option<String> {
+    object.optional("callback_url", |url| {
+        let url = url.about("Gets a signed message when the job ends");
+        url.example("https://receiver.example/jobs").parsed(outbound::parse_url).map(String::from)
+    })
 }
 
 fn labelled(object: &mut Object<'_, '_>) -> Option<Document> {
@@ -105,12 +131,15 @@ fn labelled(object: &mut Object<'_, '_>) -> Option<Document> {
     Some(Document { label, ..document? })
 }
 
-/// The attempts of each task, and the depth.
-fn options(object: &mut Object<'_, '_>) -> Option<(Option<u32>, Option<Depth>)> {
+/// The attempts of each task, the depth, and the column.
+fn options(object: &mut Object<'_, '_>) -> Option<(Option<u32>, Option<Depth>, Option<String>)> {
     let max = object.optional("max_attempts", |max| {
         max.about("Attempts of each task").integer(1..=TASK_ATTEMPTS_MAX)
     });
-    Some((max, Depth::read(object)))
+    let column = object.optional("column", |name| {
+        name.about("The column or field of `inputs` with the text").text(1..=200)
+    });
+    Some((max, Depth::read(object), column))
 }
 
 /// A time within a year. A time in the past means at once.
@@ -149,7 +178,14 @@ impl Submit {
     pub fn new(kind: JobType, documents: Vec<Document>) -> Self {
         let price_percent = workload::of(kind).price_percent();
         let profile = JobProfile { kind, price_percent, ..JobProfile::default() };
-        Self { profile, documents, spec: JobSpec::default(), model: None, depth: None }
+        Self {
+            profile,
+            documents,
+            inputs: None,
+            spec: JobSpec::default(),
+            model: None,
+            depth: None,
+        }
     }
 
     /// Checks the job and stores its documents.
@@ -183,12 +219,16 @@ impl Submit {
     }
 
     async fn store<const S: u8>(self, app: &App, caller: &Caller<S>) -> Result<Prepared, Problem> {
-        let Self { profile, documents, spec, .. } = self;
-        Ok(Prepared {
-            tasks: store(app, caller, documents, &spec, profile.kind).await?,
-            profile,
-            spec,
-        })
+        let Self { profile, documents, inputs, spec, .. } = self;
+        let Some(inputs) = inputs else {
+            let tasks = store(app, caller, documents, &spec, profile.kind).await?;
+            return Ok(Prepared { profile, spec, tasks, files: ReadFiles::default() });
+        };
+        let size = |documents| task_size(app, &spec, documents);
+        let of_plan = caller.key().and_then(|key| key.tenant.limits().max_documents);
+        let tasks = Tasks::new(app, caller.tenant, of_plan, &size);
+        let (tasks, files) = inputs.store(tasks, profile.kind == JobType::Scan).await?;
+        Ok(Prepared { profile, spec, tasks, files })
     }
 }
 
@@ -198,12 +238,13 @@ pub struct Prepared {
     pub profile: JobProfile,
     pub spec: JobSpec,
     pub tasks: Vec<TaskSpec>,
+    pub(super) files: ReadFiles,
 }
 
 impl Prepared {
     /// The submission, as the newest command that all nodes know.
     pub fn command(self, app: &App, id: JobId, billing: BillingContext) -> Command {
-        let Self { profile, spec, tasks } = self;
+        let Self { profile, spec, tasks, .. } = self;
         if app.check_protocol(ProtocolRange::JOB_DETAILS).is_ok() {
             Command::EnqueueWithDetails { id, profile, spec, tasks, billing }
         } else if spec.is_plain() {
@@ -213,9 +254,9 @@ impl Prepared {
         }
     }
 
-    /// Submits the job as a request of the caller. The reply is [`Reply::Job`].
+    /// Submits the job as a request of the caller, and completes its files. The reply is [`Reply::Job`].
     pub async fn propose<const S: u8>(
-        self,
+        mut self,
         app: &App,
         caller: &Caller<S>,
         id: JobId,
@@ -223,12 +264,28 @@ impl Prepared {
     ) -> Result<CommittedWrite, Problem> {
         let count = self.tasks.iter().map(|task| u64::from(task.documents)).sum();
         let (billing, _held) = caller.billing(app);
-        let command = protocol::Command::Job(caller.tenant, self.command(app, id, billing));
-        let response =
-            app.propose(caller.tenant, command, write, None, StatusCode::ACCEPTED).await?;
-        response
-            .written()
-            .map_err(|full| full.limit(|limit| estimate_retry_after(app, limit, count)))
+        let ReadFiles { completed, changes: Changes { main, others, .. }, .. } =
+            std::mem::take(&mut self.files);
+        let (tenant, command) = (caller.tenant, self.command(app, id, billing));
+        let command = if main.writes.is_empty() {
+            protocol::Command::Job(tenant, command)
+        } else {
+            let admission = Admission::Job(command);
+            protocol::Command::Transact(tenant, Box::new(Transaction { admission, ..main }))
+        };
+        let written =
+            app.propose(tenant, command, write, None, StatusCode::ACCEPTED).await?.written();
+        let written =
+            written.map_err(|full| full.limit(|limit| estimate_retry_after(app, limit, count)))?;
+        // The job has its own copy of the texts, so it stands even if some files stay incomplete.
+        match Box::pin(Changes::propose(app, tenant, others)).await {
+            Ok(()) if written.replayed.is_none() => app.uploads.remove_objects(tenant, completed),
+            Ok(()) => {}
+            Err(problem) => {
+                tracing::warn!(job = %id, code = ?problem.code(), "files of a job not completed")
+            }
+        }
+        Ok(written)
     }
 }
 
@@ -292,7 +349,6 @@ pub fn submitted(
     written: CommittedWrite,
 ) -> Result<Response, Problem> {
     let Reply::Job(job) = written.reply.clone() else { return Err(Problem::new(Code::Internal)) };
-    let (map, url) = (app.map()?, job.lifecycle.profile().callback_url.as_ref());
     let body = api::Submitted {
         id: job.id.to_string(),
         status: job.status.name().to_owned(),
@@ -300,8 +356,7 @@ pub fn submitted(
         documents: job.counts.total,
         tasks: job.tasks.len() as u32,
         retry_of: job.lifecycle.retry_of.map(|of| of.to_string()),
-        callback_secret: url
-            .map(|url| outbox::secret(&Pepper::new(&map.secrets.pepper), tenant, url)),
+        callback_secret: callback_secret(app, tenant, &job)?,
     };
     let location = HeaderValue::from_str(&body.status_url);
     let mut response = written.respond(StatusCode::ACCEPTED, &body);
@@ -309,6 +364,15 @@ pub fn submitted(
         response.headers_mut().insert(axum::http::header::LOCATION, location);
     }
     Ok(response)
+}
+
+pub(super) fn callback_secret(
+    app: &App,
+    tenant: TenantId,
+    job: &Job,
+) -> Result<Option<String>, Problem> {
+    let (map, url) = (app.map()?, job.lifecycle.profile().callback_url.as_ref());
+    Ok(url.map(|url| outbox::secret(&Pepper::new(&map.secrets.pepper), tenant, url)))
 }
 
 /// Splits the documents into tasks and stores each as a blob. Content never enters the log, and the job is
@@ -321,10 +385,7 @@ async fn store<const S: u8>(
     kind: JobType,
 ) -> Result<Vec<TaskSpec>, Problem> {
     let group = app.map()?.shard_of(caller.tenant);
-    let pace =
-        spec.model.map_or_else(|| app.system.workers.pace(), |model| app.system.models.pace(model));
-    let size = task_documents(documents.len(), spec.priority, pace);
-    let size = size.min(kind.task_documents_max());
+    let size = task_size(app, spec, documents.len()).min(kind.task_documents_max());
     let inputs: Vec<(u32, Bytes)> =
         documents.chunks(size).map(|chunk| (chunk.len() as u32, documents::lines(chunk))).collect();
     drop(documents);
@@ -338,4 +399,11 @@ async fn store<const S: u8>(
         tasks.push(task.map_err(|error| unstored(&error))?);
     }
     Ok(tasks)
+}
+
+/// Documents of one task in a job with so many documents.
+fn task_size(app: &App, spec: &JobSpec, documents: usize) -> usize {
+    let pace =
+        spec.model.map_or_else(|| app.system.workers.pace(), |model| app.system.models.pace(model));
+    task_documents(documents, spec.priority, pace)
 }

@@ -183,6 +183,12 @@ impl<'v> Object<'_, 'v> {
         self.findings.add(Pointer::Key(&self.at, name), detail);
     }
 
+    /// Whether a field that was not read yet may have a value. For the schema, every field may.
+    pub fn may_have(&self, name: &str) -> bool {
+        self.draft.is_some()
+            || self.fields.iter().any(|(key, value)| key == name && *value != Value::Null)
+    }
+
     fn take(&mut self, name: &str) -> Option<Value<'v>> {
         let at = self.fields.iter().position(|(key, _)| key == name)?;
         // Order matters for the report of unknown fields only, and objects are short.

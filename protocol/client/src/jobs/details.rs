@@ -114,6 +114,10 @@ pub struct JobDetails {
     pub labels: Vec<Option<String>>,
     /// Gets a signed message when the job ends.
     pub callback_url: Option<String>,
+    /// Ids of uploaded files, for a job without documents.
+    pub inputs: Vec<String>,
+    /// The column or field of these files that has the text.
+    pub column: Option<String>,
 }
 
 /// Response to a submission with details.
@@ -164,7 +168,16 @@ impl Client {
         {
             document["label"] = json!(label);
         }
-        self.json(Call::post(JOBS).json(&body)?.idempotency_key(idempotency_key)).await
+        let mut client = self.clone();
+        if !details.inputs.is_empty() {
+            (body["inputs"], body["options"]["column"]) =
+                (json!(details.inputs), json!(details.column));
+            if job.documents.is_empty() {
+                body["documents"].take();
+            }
+            client = client.with_timeout(crate::uploads::FILES_TIMEOUT);
+        }
+        client.json(Call::post(JOBS).json(&body)?.idempotency_key(idempotency_key)).await
     }
 
     /// Reads the signs of poisoning among the documents of a completed or failed job.

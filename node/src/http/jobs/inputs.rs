@@ -1,0 +1,209 @@
+//! Turns uploaded files into the tasks of a job. They are read before the job is admitted, because limits and prices
+//! count documents. Only the documents of one task are in memory at a time.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use actors::documents::{self, Document};
+use actors::windows;
+use formats::{Item, Options, ReadError};
+use futures::{StreamExt as _, TryStreamExt as _};
+use protocol::id::FileId;
+use protocol::jobs::{JOB_DOCUMENTS_MAX, TaskSpec};
+use protocol::versions::ProtocolRange;
+use protocol::{JobId, TenantId};
+
+use super::{LABEL_CHARACTERS_MAX, unstored};
+use crate::http::app::App;
+use crate::http::error::{Code, Outcome, Problem};
+use crate::http::json;
+use crate::http::uploads::{Changes, FILES_MAX, File, unreadable};
+
+const LOOKUPS_AT_ONCE: usize = 16;
+/// Text in one task, unless a single document has more.
+const TASK_BYTES: usize = 2 << 20;
+/// Time for reading all files of a job.
+const READ_WITHIN: Duration = Duration::from_secs(600);
+
+/// The files that a submission names.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Inputs {
+    ids: Vec<String>,
+    pub(super) column: Option<String>,
+    /// One of the files must belong to the upload with this `job_id`.
+    pub(super) upload: Option<JobId>,
+}
+
+/// The files of a job after they were read.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ReadFiles {
+    /// For each file, the number of documents up to its end.
+    pub(super) ends: Vec<u32>,
+    /// The files that the job completes.
+    pub(super) completed: Vec<FileId>,
+    pub(super) changes: Changes,
+}
+
+impl Inputs {
+    /// Reads a list of file ids.
+    pub(super) fn read(list: json::Item<'_, '_>) -> Option<Self> {
+        let seen = std::cell::RefCell::new(BTreeSet::new());
+        let first = |id: &str| {
+            if seen.borrow_mut().insert(id.to_owned()) {
+                Ok(id.to_owned())
+            } else {
+                Err("is repeated")
+            }
+        };
+        let ids = list.about("Ids of uploaded files").list(1..=FILES_MAX, |id| id.parsed(first))?;
+        Some(Self { ids, ..Self::default() })
+    }
+
+    pub(super) async fn store(
+        self,
+        mut tasks: Tasks<'_>,
+        with_hidden: bool,
+    ) -> Result<(Vec<TaskSpec>, ReadFiles), Problem> {
+        tasks.app.check_protocol(ProtocolRange::WORKLOADS)?;
+        tasks.expected = self.ids.len();
+        let options = Options { column: self.column.clone(), with_hidden, ..Options::default() };
+        let all = async {
+            let mut read = ReadFiles::default();
+            for (id, file) in self.files(tasks.app, tasks.tenant).await? {
+                tasks.add_file(&file, options.clone()).await?;
+                read.ends.push(tasks.total);
+                if !file.is_complete {
+                    read.completed.push(id);
+                    read.changes.put(&file.completed(), Some(File::record(id)))?;
+                }
+            }
+            tasks.flush().await?;
+            Ok((tasks.stored, read))
+        };
+        tokio::time::timeout(READ_WITHIN, Box::pin(all)).await.map_err(|_| {
+            let detail = format!(
+                "the files were not read within {} s: submit fewer at a time",
+                READ_WITHIN.as_secs()
+            );
+            Problem::new(Code::Deadline).detail(detail).outcome(Outcome::NotApplied)
+        })?
+    }
+
+    async fn files(&self, app: &App, tenant: TenantId) -> Result<Vec<(FileId, File)>, Problem> {
+        let lookups = self.ids.clone().into_iter().map(|id| async move {
+            let id = FileId::parse(&id).map_err(|_| Problem::not_found())?;
+            Ok::<_, Problem>((id, app.arrived_file(tenant, id).await?))
+        });
+        let files: Vec<_> =
+            futures::stream::iter(lookups).buffered(LOOKUPS_AT_ONCE).try_collect().await?;
+        match self.upload.map(|job| job.to_string()) {
+            Some(job) if files.iter().all(|(_, file)| file.job != job) => Err(Problem::not_found()),
+            _ => Ok(files),
+        }
+    }
+}
+
+/// The tasks of a job while its files are read. A long text counts as several documents.
+pub(super) struct Tasks<'a> {
+    app: &'a App,
+    tenant: TenantId,
+    /// Documents of one task in a job with so many documents.
+    size: &'a (dyn Fn(usize) -> usize + Sync),
+    total_max: u64,
+    /// The job has at least so many documents.
+    expected: usize,
+    total: u32,
+    stored: Vec<TaskSpec>,
+    next: Batch,
+}
+
+#[derive(Default)]
+struct Batch {
+    documents: Vec<Document>,
+    units: u32,
+    bytes: usize,
+}
+
+impl<'a> Tasks<'a> {
+    pub(super) fn new(
+        app: &'a App,
+        tenant: TenantId,
+        of_plan: Option<u64>,
+        size: &'a (dyn Fn(usize) -> usize + Sync),
+    ) -> Self {
+        let total_max = of_plan.unwrap_or(u64::MAX).min(JOB_DOCUMENTS_MAX.into());
+        Self {
+            app,
+            tenant,
+            size,
+            total_max,
+            expected: 0,
+            total: 0,
+            stored: Vec::new(),
+            next: Batch::default(),
+        }
+    }
+
+    async fn add_file(&mut self, file: &File, options: Options) -> Result<(), Problem> {
+        let mut items = self.app.read_file(self.tenant, file, options).await?;
+        let mut notes = Vec::new();
+        while let Some(item) = items.recv().await {
+            let formats::Document { row, label, text, error, .. } = match item {
+                Ok(Item::Note(note)) => {
+                    notes.push(note);
+                    continue;
+                }
+                Ok(Item::Document(document)) => document,
+                Err(error @ ReadError::Unavailable(_)) => {
+                    return Err(unreadable("/inputs", &error));
+                }
+                Err(error) => {
+                    formats::Document { error: Some(error), ..formats::Document::default() }
+                }
+            };
+            let document = Document {
+                id: row.map_or_else(|| file.id.to_string(), |row| format!("{}#{row}", file.id)),
+                content: text,
+                label: label.map(|label| label.chars().take(LABEL_CHARACTERS_MAX).collect()),
+                error: error.map(|error| error.to_string()),
+                note: (!notes.is_empty()).then(|| notes.join("; ")),
+            };
+            self.add(document).await?;
+        }
+        Ok(())
+    }
+
+    async fn add(&mut self, document: Document) -> Result<(), Problem> {
+        let (units, bytes) = (windows::units(&document.content), document.content.len());
+        self.total += units;
+        if u64::from(self.total) > self.total_max {
+            let detail = format!(
+                "a job takes {} documents, and {} is beyond that",
+                self.total_max, document.id
+            );
+            return Err(Problem::too_large(self.total_max, self.total.into()).detail(detail));
+        }
+        let size = (self.size)(self.expected.max(self.total as usize));
+        if (self.next.units + units) as usize > size || self.next.bytes + bytes > TASK_BYTES {
+            self.flush().await?;
+        }
+        self.next.documents.push(document);
+        self.next.units += units;
+        self.next.bytes += bytes;
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> Result<(), Problem> {
+        let Batch { documents, units, .. } = std::mem::take(&mut self.next);
+        if units > 0 {
+            let group = self.app.map()?.shard_of(self.tenant);
+            let input =
+                self.app.system.blobs.put(group, self.tenant, documents::lines(documents)).await;
+            self.stored.push(TaskSpec {
+                input: input.map_err(|error| unstored(&error))?,
+                documents: units,
+            });
+        }
+        Ok(())
+    }
+}

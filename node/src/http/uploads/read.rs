@@ -1,0 +1,128 @@
+//! The bytes, the documents and the text of an uploaded file, for other handlers.
+
+use std::time::Duration;
+
+use actors::parsers;
+use bytes::Bytes;
+use formats::{Document, Format, Item, Options, ReadError};
+use protocol::TenantId;
+use protocol::id::FileId;
+use protocol::jobs::Blob;
+use protocol::records::Collection as _;
+use tokio::sync::Semaphore;
+use tokio::sync::mpsc::Receiver;
+
+use super::file::File;
+use super::spool::Spool;
+use crate::http::app::App;
+use crate::http::error::{Code, Outcome, Problem};
+use crate::http::jobs::unstored;
+
+/// Longest text of a file or a row. As JSON it fits into a blob, even if every character is escaped.
+const CHARACTERS_MAX: usize = 5_000_000;
+const POINTER: &str = "/file_id";
+/// Parts that are on their way from the blobs to a parser at a time.
+static PARTS: Semaphore = Semaphore::const_new(4);
+/// Longest wait for the turn of a part.
+const PART_WAIT: Duration = Duration::from_secs(20);
+
+/// A file as one text.
+#[derive(Debug)]
+pub struct FileText {
+    pub name: Option<String>,
+    /// Rows are separated by blank lines.
+    pub text: String,
+}
+
+impl App {
+    /// The text that a reader of the file sees.
+    pub async fn file_text(&self, tenant: TenantId, id: &str) -> Result<FileText, Problem> {
+        let file = self.named_file(tenant, id).await?;
+        let mut items = self.read_file(tenant, &file, Options::default()).await?;
+        let (mut all, mut characters) = (String::new(), 0);
+        while let Some(item) = items.recv().await {
+            match item.map_err(|error| unreadable(POINTER, &error))? {
+                Item::Note(_)
+                | Item::Document(Document { error: Some(ReadError::EmptyField(_)), .. }) => {}
+                Item::Document(Document { error: Some(error), row, .. }) => {
+                    return Err(Problem::invalid(
+                        POINTER,
+                        format!("row {}: {error}", row.unwrap_or(1)),
+                    ));
+                }
+                Item::Document(Document { text, .. }) => {
+                    let joint = if all.is_empty() { "" } else { "\n\n" };
+                    characters += joint.len() + text.chars().count();
+                    all.extend([joint, &text]);
+                }
+            }
+            if characters > CHARACTERS_MAX {
+                return Err(Problem::too_large(CHARACTERS_MAX as u64, characters as u64));
+            }
+        }
+        if all.is_empty() {
+            return Err(unreadable(POINTER, &ReadError::Empty));
+        }
+        Ok(FileText { name: file.name, text: all })
+    }
+
+    /// The content as it was uploaded; 413 if it is larger.
+    pub async fn file_bytes(
+        &self,
+        tenant: TenantId,
+        id: &str,
+        bytes_max: usize,
+    ) -> Result<Bytes, Problem> {
+        let parts = self.named_file(tenant, id).await?.blobs();
+        let size: u64 = parts.iter().map(|part| part.bytes).sum();
+        if size > bytes_max as u64 {
+            return Err(Problem::too_large(bytes_max as u64, size));
+        }
+        let mut bytes = Vec::with_capacity(size as usize);
+        for part in parts {
+            bytes.extend_from_slice(&self.part(tenant, part).await?);
+        }
+        Ok(bytes.into())
+    }
+
+    /// Gives a file to a parser. The format follows from its name.
+    pub async fn read_file(
+        &self,
+        tenant: TenantId,
+        file: &File,
+        options: Options,
+    ) -> Result<Receiver<Result<Item, ReadError>>, Problem> {
+        let mut spool = Spool::new(&self.uploads.spool);
+        for part in file.blobs() {
+            let _turn = tokio::time::timeout(PART_WAIT, PARTS.acquire())
+                .await
+                .map_err(|_| Code::Overloaded)?;
+            spool.push(&self.part(tenant, part).await?).await?;
+        }
+        let format = file.name.as_deref().and_then(Format::of_name);
+        Ok(parsers::read(
+            spool.content().await?,
+            Options { format, characters_max: Some(CHARACTERS_MAX), ..options },
+        ))
+    }
+
+    async fn named_file(&self, tenant: TenantId, id: &str) -> Result<File, Problem> {
+        Box::pin(self.arrived_file(tenant, FileId::parse(id).map_err(|_| Problem::not_found())?))
+            .await
+    }
+
+    async fn part(&self, tenant: TenantId, part: Blob) -> Result<Bytes, Problem> {
+        let group = self.map()?.shard_of(tenant);
+        self.system.blobs.get(group, tenant, part).await.map_err(|error| unstored(&error))
+    }
+}
+
+/// 422 with the cause, or 503 if the file is not at fault.
+pub fn unreadable(pointer: &str, error: &ReadError) -> Problem {
+    if let ReadError::Unavailable(_) = error {
+        return Problem::new(Code::Overloaded)
+            .detail(error.to_string())
+            .outcome(Outcome::NotApplied);
+    }
+    Problem::invalid(pointer, error.to_string())
+}

@@ -1,0 +1,73 @@
+//! A file on its way through this node: in memory while it is small, else in a temporary file.
+
+use std::io;
+use std::path::Path;
+
+use actors::blobs::BlobError;
+use actors::parsers::Content;
+use tempfile::{NamedTempFile, TempPath};
+use tokio::io::AsyncWriteExt as _;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use crate::http::error::{Code, Problem};
+use crate::http::jobs::unstored;
+
+/// Bytes of a file that wait in memory.
+const BUFFER_BYTES: usize = 128 << 10;
+/// Disk space for the files that pass through at a time, in KiB.
+static ROOM_KIB: Semaphore = Semaphore::const_new(8 << 20);
+
+pub(super) struct Spool<'a> {
+    dir: &'a Path,
+    buffer: Vec<u8>,
+    file: Option<(tokio::fs::File, TempPath)>,
+    room: Vec<SemaphorePermit<'static>>,
+}
+
+impl<'a> Spool<'a> {
+    pub(super) fn new(dir: &'a Path) -> Self {
+        Self { dir, buffer: Vec::new(), file: None, room: Vec::new() }
+    }
+
+    pub(super) async fn push(&mut self, piece: &[u8]) -> Result<(), Problem> {
+        let bytes = self.buffer.len() + piece.len();
+        if bytes <= BUFFER_BYTES {
+            self.buffer.extend_from_slice(piece);
+            return Ok(());
+        }
+        let full = |_| {
+            Problem::new(Code::Overloaded).detail("this node is receiving too many large files")
+        };
+        self.room.push(ROOM_KIB.try_acquire_many((bytes >> 10) as u32).map_err(full)?);
+        self.write(piece).await.map_err(disk)
+    }
+
+    /// Takes the content. Its disk space counts until the spool is dropped.
+    pub(super) async fn content(&mut self) -> Result<Content, Problem> {
+        let rest = std::mem::take(&mut self.buffer);
+        let Some((mut file, path)) = self.file.take() else {
+            return Ok(Content::Memory(rest.into()));
+        };
+        file.write_all(&rest).await.map_err(disk)?;
+        file.flush().await.map_err(disk)?;
+        Ok(Content::Disk(path))
+    }
+
+    async fn write(&mut self, piece: &[u8]) -> io::Result<()> {
+        let (file, _) = match &mut self.file {
+            Some(open) => open,
+            none => {
+                // The cache directory may be deleted at any time.
+                tokio::fs::DirBuilder::new().recursive(true).mode(0o700).create(self.dir).await?;
+                let (file, path) = NamedTempFile::new_in(self.dir)?.into_parts();
+                none.insert((file.into(), path))
+            }
+        };
+        file.write_all(&std::mem::take(&mut self.buffer)).await?;
+        file.write_all(piece).await
+    }
+}
+
+pub(super) fn disk(error: io::Error) -> Problem {
+    unstored(&BlobError::Disk(error))
+}
