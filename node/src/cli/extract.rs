@@ -60,7 +60,7 @@ pub(super) async fn extract(args: ExtractArgs, context: &Context) -> Result<(), 
     } else if source.starts_with("file_") && !path.exists() {
         Input::FileId(source)
     } else {
-        let html = formats::text::read(path, HTML_BYTES_MAX, None);
+        let html = formats::text::read(path, HTML_BYTES_MAX);
         Input::Html(html.map_err(|error| input::failure(path, error))?.content)
     };
     let options = ExtractOptions { format, max_nodes, confidence: None };
