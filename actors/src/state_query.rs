@@ -52,7 +52,15 @@ impl StateQuery<'_> {
             )),
             OwnerRequest::Outbox(tenant, query) => {
                 let page = view.outbox.select(*tenant, query).take(bounded(query.limit));
-                Some(OwnerResponse::Deliveries(page.map(Cow::into_owned).collect()))
+                let mut page: Vec<_> = page.map(Cow::into_owned).collect();
+                for delivery in &mut page {
+                    // Lists do not show the data, with which a page could be too large for a peer.
+                    if let protocol::outbox::Event::Other { data, .. } = &mut delivery.message.event
+                    {
+                        data.clear();
+                    }
+                }
+                Some(OwnerResponse::Deliveries(page))
             }
             OwnerRequest::Tenant(tenant) => view
                 .tenants

@@ -2,6 +2,7 @@
 //! rounds stays valid on a busy host. Everything runs on loopback for a limited time, and only processes that were
 //! started here are ended.
 
+mod anomalies;
 mod answer;
 mod bare;
 mod cache;
@@ -68,6 +69,8 @@ enum Command {
     Checkpoints(checkpoints::Plan),
     /// Millions of finished jobs or audit records on one node: memory, start, reads, admissions
     History(history::Plan),
+    /// Precision and recall of analyses on labelled series, beside a z-score and a random cut forest
+    Anomalies(anomalies::Plan),
     /// Cost of idle nodes, and the time until a node is ready
     Idle(idle::Plan),
     /// Speedup by more nodes: jobs on one, two, three and five
@@ -122,6 +125,9 @@ async fn run(command: Command) -> Result<()> {
         Command::Scale(plan) => scale::run(&plan).await,
         Command::History(plan) => history::run(&plan).await,
         Command::HistoryWriter(arguments) => history::writer::run(arguments).await,
+        Command::Anomalies(plan) => {
+            tokio::task::spawn_blocking(move || anomalies::run(&plan)).await?
+        }
         Command::Idle(plan) => idle::run(&plan).await,
         Command::Growth(plan) => growth::run(&plan).await,
         Command::Models(plan) => models::run(&plan).await,

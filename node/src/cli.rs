@@ -15,6 +15,7 @@ pub mod output;
 pub mod serve;
 pub mod signals;
 
+mod analysis;
 mod audit;
 mod cluster;
 mod completions;
@@ -35,6 +36,7 @@ mod outbox;
 mod plan;
 mod quarantine;
 mod scan;
+mod schedule;
 mod settings;
 mod tenant;
 mod terms;
@@ -43,6 +45,8 @@ mod tests;
 mod usage;
 mod user;
 pub(crate) mod variables;
+mod watch;
+mod webhook;
 mod windows;
 
 use failure::{Exit, Failure};
@@ -129,6 +133,18 @@ enum Command {
     Extract(extract::ExtractArgs),
     /// Crawl a site, as a job
     Crawl(extract::CrawlArgs),
+    /// Find anomalies in numbers and threats in events
+    #[command(subcommand)]
+    Analysis(analysis::Command),
+    /// Submit jobs by a cron expression or at an interval
+    #[command(subcommand)]
+    Schedule(schedule::Command),
+    /// Watch pages for changes
+    #[command(subcommand)]
+    Watch(watch::Command),
+    /// Manage webhooks and their deliveries
+    #[command(subcommand)]
+    Webhook(webhook::Command),
     /// Manage the catalogue of data sets
     #[command(subcommand)]
     Dataset(dataset::Command),
@@ -217,6 +233,10 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Crawl(args) => extract::crawl(args, context).await,
         Command::Dataset(command) => dataset::run(command, context).await,
         Command::Outbox(command) => outbox::run(command, context).await,
+        Command::Analysis(command) => analysis::run(command, context).await,
+        Command::Schedule(command) => schedule::run(command, context).await,
+        Command::Watch(command) => watch::run(command, context).await,
+        Command::Webhook(command) => webhook::run(command, context).await,
         Command::User(command) => user::run(command, context).await,
         Command::Mbom(command) => mbom::run(command, context).await,
         Command::Tenant(command) => tenant::run(command, context).await,

@@ -2,6 +2,7 @@
 
 use utoipa_axum::router::OpenApiRouter;
 
+pub mod analyses;
 pub mod anno;
 pub mod app;
 pub mod audit;
@@ -32,20 +33,26 @@ pub mod models;
 pub mod nodes;
 pub mod openapi;
 pub mod operators;
+pub mod optimistic;
 pub mod outbox;
 pub mod plans;
 pub mod query;
 pub mod ready;
 pub mod records;
+pub mod recurring;
 pub mod report;
 pub mod scan;
+pub mod schedules;
 pub mod serve;
 pub mod signed;
+pub mod smartcompute;
 pub mod state;
 pub mod tenants;
 pub mod uploads;
 pub mod usage;
 pub mod users;
+pub mod watches;
+pub mod webhooks;
 pub mod whoami;
 
 #[cfg(test)]
@@ -60,6 +67,14 @@ pub fn routes(app: App) -> Result<axum::Router, serde_json::Error> {
     let table = table(http_state.clone()).merge(console::routes(app.console));
     let (router, _) = docs::publish(table)?;
     Ok(context::complete(router.with_state(app), http_state))
+}
+
+/// Runs schedules and watches until it is dropped.
+pub async fn run_recurring(app: App) {
+    tokio::join!(
+        recurring::run::<schedules::Schedule>(app.clone()),
+        recurring::run::<watches::Watch>(app)
+    );
 }
 
 fn table(http_state: HttpState) -> OpenApiRouter<App> {
@@ -85,6 +100,11 @@ fn table(http_state: HttpState) -> OpenApiRouter<App> {
         .merge(datasets::routes())
         .merge(records::routes())
         .merge(outbox::routes())
+        .merge(webhooks::routes())
+        .merge(schedules::routes())
+        .merge(watches::routes())
+        .merge(analyses::routes())
+        .merge(smartcompute::routes())
         .merge(users::routes())
         .merge(usage::routes())
         .merge(audit::routes())

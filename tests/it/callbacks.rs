@@ -1,5 +1,5 @@
-//! Callbacks of jobs arrive at least once, in order and signed, through kills of owners and failures of the receiver.
-//! Every URL names a listener of the test.
+//! Callbacks and webhooks get their events at least once, in order and signed, through kills of owners and failures
+//! of the receiver. Every URL names a listener of the test.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -16,7 +16,10 @@ use tokio::net::TcpListener;
 use tokio::time::Instant;
 
 use crate::python_client::{install, succeeded};
-use crate::stage::{account, call, eventually, on_three_nodes, same, skipped, text};
+use crate::stage::{account, call, eventually, on_three_nodes, restart_owner, same, skipped, text};
+
+mod watches;
+mod webhooks;
 
 const JOBS: usize = 1_000;
 const DESTINATIONS: usize = 4;
@@ -105,10 +108,11 @@ async fn submit(client: &Client, job: &Value) -> Result<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_thousand_callbacks_survive_two_owners_and_a_minute_of_errors() -> Result<()> {
+async fn a_thousand_callbacks_and_webhook_events_survive_two_owners_and_a_minute_of_errors()
+-> Result<()> {
     let recovers_at = Arc::new(std::sync::OnceLock::new());
     let receiver = Receiver::start(move |path, _| {
-        path == "/0"
+        ["/0", "/webhook"].contains(&path)
             && Instant::now()
                 < *recovers_at.get_or_init(|| Instant::now() + Duration::from_secs(60))
     })
@@ -117,6 +121,7 @@ async fn a_thousand_callbacks_survive_two_owners_and_a_minute_of_errors() -> Res
         let home =
             account(cluster, "home", json!({"overrides": client::tenants::unlimited()})).await?;
         let client = cluster.clients_of(&home.key)?;
+        let webhook = webhooks::create(&client, &receiver, "webhook", "job.completed").await?;
         let submissions = stream::iter(0..JOBS).map(async |number| {
             let url = format!("http://{}/{}", receiver.address, number % DESTINATIONS);
             let submitted = submit(&client, &job(&url)).await?;
@@ -125,23 +130,29 @@ async fn a_thousand_callbacks_survive_two_owners_and_a_minute_of_errors() -> Res
         let kills = async {
             for delivered in [JOBS / 10, JOBS / 3] {
                 receiver.accepted(delivered).await?;
-                let owner = client.usage().await?.meta.owner;
-                let dead = owner.and_then(|id| cluster.index_of(&id)).context("no owner")?;
-                cluster.kill(dead).await?;
-                cluster.restart(dead).await?;
+                restart_owner(cluster, &client).await?;
             }
             anyhow::Ok(())
         };
         let (secrets, ()): (BTreeMap<_, _>, _) =
             tokio::try_join!(submissions.buffered(4).try_collect(), kills)?;
-        receiver.accepted(JOBS).await?;
+        receiver.accepted(2 * JOBS).await?;
         let attempts = receiver.attempts().clone();
-        are_in_order_with_stable_ids(&attempts)?;
-        let failed = attempts.iter().filter(|attempt| !attempt.is_accepted).count();
-        ensure!((3..20).contains(&failed), "{failed} attempts in a minute");
+        let (events, callbacks): (Vec<_>, Vec<_>) =
+            attempts.iter().cloned().partition(|one| one.path == "/webhook");
+        for attempts in [&events, &callbacks] {
+            are_in_order_with_stable_ids(attempts)?;
+            let failed = attempts.iter().filter(|attempt| !attempt.is_accepted).count();
+            ensure!((3..20).contains(&failed), "{failed} attempts in a minute");
+        }
+        webhooks::are_listed(&client, webhook.id, &events).await?;
         cluster.digests().await?;
         same("left", client.outbox("pending", None).await?.body.data, Vec::new())?;
-        verify(&attempts, &secrets).await
+        verify(&attempts, |one| match one.path.as_str() {
+            "/webhook" => webhook.secret.clone(),
+            _ => secrets.get(one.event["data"]["id"].as_str()?).cloned(),
+        })
+        .await
     })
     .await;
     Ok(())
@@ -162,8 +173,8 @@ fn are_in_order_with_stable_ids(attempts: &[Attempt]) -> Result<()> {
     same("jobs", ids.len(), JOBS)
 }
 
-/// Checks every signature with the published library. `secrets` are by job.
-async fn verify(attempts: &[Attempt], secrets: &BTreeMap<String, String>) -> Result<()> {
+/// Checks every signature with the published library.
+async fn verify(attempts: &[Attempt], secret: impl Fn(&Attempt) -> Option<String>) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let python = match install(directory.path(), "standardwebhooks==1.0.*").await {
         Ok(python) => python,
@@ -172,9 +183,7 @@ async fn verify(attempts: &[Attempt], secrets: &BTreeMap<String, String>) -> Res
             return Ok(());
         }
     };
-    let row = |one: &Attempt| {
-        Ok(json!([secrets[&text(&one.event["data"], "id")?], one.body, one.headers]))
-    };
+    let row = |one: &Attempt| Ok(json!([secret(one).context("no secret")?, one.body, one.headers]));
     let file = directory.path().join("attempts.json");
     std::fs::write(&file, attempts.iter().map(row).collect::<Result<Value>>()?.to_string())?;
     let run = tokio::process::Command::new(python).args(["-c", VERIFY]).arg(file).output().await?;

@@ -1,6 +1,7 @@
 //! Integration tests: they use the API on clusters of real processes. `house` and `docs` check the source tree.
 
 mod addresses;
+mod analyses;
 mod audit;
 mod backup;
 mod backup_s3;
@@ -39,6 +40,7 @@ mod reads;
 mod recover;
 mod released;
 mod scan_jobs;
+mod schedules;
 mod sdks;
 mod stage;
 mod tenants_keys;

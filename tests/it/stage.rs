@@ -71,6 +71,14 @@ pub(crate) async fn call(
     request.send(&cluster.url(i)).await
 }
 
+/// Kills the owner of the shard of a client's tenant, and starts it again.
+pub(crate) async fn restart_owner(cluster: &mut Cluster, client: &client::Client) -> Result<()> {
+    let owner = client.usage().await?.meta.owner;
+    let dead = owner.and_then(|id| cluster.index_of(&id)).context("no owner")?;
+    cluster.kill(dead).await?;
+    cluster.restart(dead).await
+}
+
 /// The value of a member that must be a string.
 pub(crate) fn text(value: &Value, name: &str) -> Result<String> {
     let text = value[name].as_str().with_context(|| format!("no text {name} in {value}"))?;

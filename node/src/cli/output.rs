@@ -7,6 +7,7 @@ use clap::ValueEnum;
 use comfy_table::{Table, presets};
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use serde::Serialize;
+use serde_json::Value;
 
 /// All progress bars and spinners, so that two of them do not overwrite each other.
 static PROGRESS: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);
@@ -69,6 +70,20 @@ impl Output {
         self.line(&table.trim_fmt())
     }
 
+    /// Prints each item as a line of JSON, or these of its fields as a table.
+    pub fn items(&self, items: &[impl Serialize], fields: &[&str]) -> io::Result<()> {
+        if self.is_json() {
+            return items.iter().try_for_each(|item| self.json(item));
+        }
+        let mut rows = Vec::new();
+        for item in items {
+            let item = serde_json::to_value(item)?;
+            rows.push(fields.iter().map(|field| cell(&item[field])).collect());
+        }
+        let header: Vec<_> = fields.iter().map(|field| field.to_uppercase()).collect();
+        self.table(&header.iter().map(String::as_str).collect::<Vec<_>>(), rows)
+    }
+
     /// Prints a remark on stderr, unless `-q` is given.
     pub fn note(&self, text: &str) {
         if !self.quiet {
@@ -109,5 +124,16 @@ impl Output {
 
     fn shows_progress(&self) -> bool {
         !self.quiet && !self.is_json() && self.terminal && io::stderr().is_terminal()
+    }
+}
+
+/// A value in a table. An object is shown by its name. Texts may come from pages, so they lose control characters.
+fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.replace(|c: char| c.is_control() && c != '\n', " "),
+        Value::Array(items) => items.iter().map(cell).collect::<Vec<_>>().join(", "),
+        Value::Object(_) => cell(&value["name"]),
+        Value::Bool(_) | Value::Number(_) => value.to_string(),
     }
 }

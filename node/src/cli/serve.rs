@@ -248,6 +248,7 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
         reports: Reports::default(),
         console: config.http.console,
     });
+    tokio::spawn(stop.clone().run_until_cancelled_owned(http::run_recurring(app.clone())));
     let router = http::routes(app).map_err(|error| Failure::failed(error.to_string()))?;
     let limits = serve::Limits {
         connections: config.http.connections_max as usize,

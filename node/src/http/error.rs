@@ -263,6 +263,13 @@ impl Problem {
         self
     }
 
+    /// Moves the pointers of the mistakes below a field of the body.
+    #[must_use]
+    pub fn within(mut self, field: &str) -> Self {
+        self.more.mistakes.iter_mut().for_each(|mistake| mistake.pointer.insert_str(0, field));
+        self
+    }
+
     /// The code, e.g. for the log.
     pub fn code(&self) -> Code {
         self.code

@@ -71,7 +71,7 @@ pub fn routes() -> OpenApiRouter<App> {
         .route(results::SIGNED, signed::refusing(MethodFilter::PUT))
 }
 
-fn priorities() -> [(&'static str, Priority); 4] {
+pub(super) fn priorities() -> [(&'static str, Priority); 4] {
     let all = [Priority::Low, Priority::Normal, Priority::High, Priority::Urgent];
     all.map(|priority| (priority.name(), priority))
 }

@@ -1,21 +1,24 @@
 //! `/v1/outbox`: the undelivered messages of a tenant.
 
+use actors::pepper::Pepper;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use protocol::Reply;
 use protocol::api::List;
 use protocol::api::outbox::OutboxMessage;
 use protocol::id::MessageId;
-use protocol::outbox;
+use protocol::outbox::{self, Delivery};
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
+use protocol::{Reply, TenantId};
+use serde::Serialize;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::app::App;
+use super::app::{App, CommittedWrite};
 use super::auth::{Caller, Idempotency, JOBS_READ, JOBS_WRITE};
 use super::error::{Code, Problem};
+use super::idempotency::IdempotentWrite;
 use super::json::{Empty, Json};
 use super::openapi::ProblemResponse;
 use super::query::{FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Segments};
@@ -52,20 +55,13 @@ async fn list(
     caller: Caller<JOBS_READ>,
     Query(Read { query: Listing(state, page), consistency }): Query<Read<Listing>>,
 ) -> Result<Response, Problem> {
-    app.check_protocol(ProtocolRange::OUTBOX)?;
-    let (cursors, scope, limit) =
-        (app.cursors()?, caller.tenant.to_string(), page.limit.min(PAGE_MAX));
-    let after = page.after(&cursors, &scope, LIST)?.and_then(|bytes| bytes.try_into().ok());
-    let (after, ascending) =
-        (after.map(u128::from_be_bytes).map(MessageId), page.order == Order::Ascending);
-    let query = outbox::Query { state, after, limit: limit as u32 + 1, ascending };
-    let response = app.read(caller.tenant, OwnerRequest::Outbox(caller.tenant, query), consistency);
-    response.await?.render(|answer, _| {
-        let OwnerResponse::Deliveries(all) = answer else { return None };
-        let last = (all.len() > limit).then(|| all[limit - 1].message.id);
-        let next = last.map(|id| page.next(&cursors, &scope, LIST, &id.0.to_be_bytes()));
-        Some(List::new(all.into_iter().take(limit).map(OutboxMessage::from).collect(), next))
-    })
+    list_messages::<OutboxMessage>(
+        &app,
+        caller.tenant,
+        (LIST, state),
+        Read { query: page, consistency },
+    )
+    .await
 }
 
 /// Queue a dead letter again, or try a pending message now
@@ -83,13 +79,65 @@ async fn retry(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     let Segments((id,)) = path?;
-    app.check_protocol(ProtocolRange::OUTBOX)?;
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let command = protocol::Command::Outbox(caller.tenant, outbox::Command::Retry(id));
-    let written =
-        app.propose(caller.tenant, command, &write, None, StatusCode::OK).await?.written()?;
+    let (written, delivery) = retry_message(&app, caller.tenant, id, &write).await?;
+    Ok(written.respond(StatusCode::OK, &OutboxMessage::from(delivery)))
+}
+
+/// Answers `GET` for the messages in a state. Cursors are bound to the route.
+pub(super) async fn list_messages<T: From<Delivery> + Serialize>(
+    app: &App,
+    tenant: TenantId,
+    (route, state): (&str, outbox::State),
+    Read { query: page, consistency }: Read<Page>,
+) -> Result<Response, Problem> {
+    app.check_protocol(ProtocolRange::OUTBOX)?;
+    let (cursors, scope, limit) = (app.cursors()?, tenant.to_string(), page.limit.min(PAGE_MAX));
+    let after = page.after(&cursors, &scope, route)?.and_then(|bytes| bytes.try_into().ok());
+    let (after, ascending) =
+        (after.map(u128::from_be_bytes).map(MessageId), page.order == Order::Ascending);
+    let query = outbox::Query { state, after, limit: limit as u32 + 1, ascending };
+    let response = app.read(tenant, OwnerRequest::Outbox(tenant, query), consistency);
+    response.await?.render(|answer, _| {
+        let OwnerResponse::Deliveries(all) = answer else { return None };
+        let last = (all.len() > limit).then(|| all[limit - 1].message.id);
+        let next = last.map(|id| page.next(&cursors, &scope, route, &id.0.to_be_bytes()));
+        Some(List::new(all.into_iter().take(limit).map(T::from).collect(), next))
+    })
+}
+
+pub(super) async fn retry_message(
+    app: &App,
+    tenant: TenantId,
+    id: MessageId,
+    write: &IdempotentWrite,
+) -> Result<(CommittedWrite, Delivery), Problem> {
+    app.check_protocol(ProtocolRange::OUTBOX)?;
+    let command = protocol::Command::Outbox(tenant, outbox::Command::Retry(id));
+    let written = app.propose(tenant, command, write, None, StatusCode::OK).await?.written()?;
     let Reply::Delivery(delivery) = written.reply.clone() else {
         return Err(Problem::new(Code::Internal));
     };
-    Ok(written.respond(StatusCode::OK, &OutboxMessage::from(*delivery)))
+    Ok((written, *delivery))
+}
+
+impl App {
+    /// 422 at the pointer for a URL that may not be called.
+    pub async fn check_url(&self, pointer: &str, url: &str) -> Result<(), Problem> {
+        self.system
+            .outbound
+            .check(url)
+            .await
+            .map_err(|error| Problem::invalid(pointer, error.to_string()))
+    }
+
+    /// The secret that verifies a tenant's callbacks to a URL, if there is one.
+    pub fn callback_secret(
+        &self,
+        tenant: TenantId,
+        url: Option<&str>,
+    ) -> Result<Option<String>, Problem> {
+        let map = self.map()?;
+        Ok(url.map(|url| actors::outbox::secret(&Pepper::new(&map.secrets.pepper), tenant, url)))
+    }
 }

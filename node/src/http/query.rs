@@ -428,6 +428,14 @@ parsed_segments!(
 #[derive(Debug, Clone, Copy)]
 pub struct Segments<T>(pub T);
 
+/// A path whose one variable is the key of a record.
+pub type Keyed = Result<Segments<(protocol::records::RecordKey,)>, Problem>;
+
+/// The one variable of a path.
+pub fn key<T>(path: Result<Segments<(T,)>, Problem>) -> Result<T, Problem> {
+    path.map(|Segments((key,))| key)
+}
+
 macro_rules! segments {
     ($($name:ident),+) => {
         impl<State: Sync + Send, $($name: FromSegment),+> FromRequestParts<State> for Segments<($($name,)+)> {

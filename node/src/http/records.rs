@@ -152,7 +152,7 @@ impl App {
     }
 
     /// `If-Match` and `If-None-Match` as checks of a transaction.
-    async fn checks(
+    pub(super) async fn checks(
         &self,
         tenant: TenantId,
         id: RecordId,

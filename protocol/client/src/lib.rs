@@ -10,6 +10,7 @@ mod lines;
 mod retry;
 mod tls;
 
+pub mod analyses;
 pub mod audit;
 pub mod backups;
 pub mod cluster;
@@ -27,10 +28,13 @@ pub mod outbox;
 pub mod plans;
 pub mod quarantine;
 pub mod scan;
+pub mod schedules;
 pub mod tenants;
 pub mod uploads;
 pub mod usage;
 pub mod users;
+pub mod watches;
+pub mod webhooks;
 
 pub use answer::{Answer, List, Meta, all_pages};
 #[allow(deprecated, reason = "users of the crate may have the old name")]

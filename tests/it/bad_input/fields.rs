@@ -81,6 +81,7 @@ pub(super) fn cases(keys: &Keys) -> Vec<Case> {
     scans(&mut fields);
     jobs(&mut fields);
     limits(&mut fields);
+    recurring_and_analyses(&mut fields);
     for ttl in bad_numbers().into_iter().chain([json!(0), json!(3601)]) {
         fields.wrong("POST /admin/v1/join-tokens", &json!({"ttl_s": ttl}), &["/ttl_s"]);
     }
@@ -160,6 +161,41 @@ fn limits(fields: &mut Fields<'_>) {
     for limit in ["rate", "per_month", "concurrency"] {
         let body = json!({"name": "a", "overrides": {limit: 1}});
         fields.wrong("POST /v1/keys", &body, &[&format!("/overrides/{limit}")]);
+    }
+}
+
+fn recurring_and_analyses(fields: &mut Fields<'_>) {
+    let job = json!({"type": "scan", "documents": numbered(1)});
+    for cron in [
+        json!(null),
+        json!(""),
+        json!("61 * * * *"),
+        json!("*/0 * * * *"),
+        json!("0 0 30 2 *"),
+        json!("ä"),
+    ] {
+        fields.wrong("POST /v1/schedules", &json!({"cron": cron, "job": job}), &["/cron"]);
+    }
+    let embed = json!({"type": "embed", "documents": numbered(1)});
+    fields.wrong("POST /v1/schedules", &json!({"every_s": 1, "job": embed}), &["/job/model"]);
+    let webhook = json!({"url": "no URL", "events": ["job.begun"], "secret": "short"});
+    fields.wrong("POST /v1/webhooks", &webhook, &["/url", "/events/0", "/secret"]);
+    let watch = json!({"every_s": 59, "threshold": 2});
+    fields.wrong("POST /v1/watches", &watch, &["/url", "/every_s", "/threshold"]);
+    for (kind, data, pointers) in [
+        ("anomaly", json!({}), &["/data"][..]),
+        (
+            "anomaly",
+            json!({"a/b": "1", "c": 1e300, "at": 5}),
+            &["/data/a~1b", "/data/c", "/data/at"],
+        ),
+        ("threat", json!({"src_ip": "x", "dst_port": 65_536}), &["/data/src_ip", "/data/dst_port"]),
+    ] {
+        fields.wrong(
+            "POST /v1/analyses",
+            &json!({"type": kind, "source": "a", "data": data}),
+            pointers,
+        );
     }
 }
 

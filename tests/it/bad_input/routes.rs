@@ -11,6 +11,15 @@ use crate::openapi::Operation;
 const UPLOAD: &str = "/v1/models/{name}/versions";
 /// Routes for operators outside of `/admin/v1`.
 const OPERATORS: [&str; 3] = ["/v1/tenants", "/v1/plans", "/v1/models"];
+/// Routes with the scopes of jobs.
+const LIKE_JOBS: [&str; 6] = [
+    "/v1/analyses",
+    "/v1/schedules",
+    "/v1/sources",
+    "/v1/watches",
+    "/v1/webhooks",
+    "/smartcompute",
+];
 
 /// Credentials of each kind.
 pub(super) struct Keys {
@@ -69,6 +78,7 @@ impl Route {
         // No plan can have this name.
         let named = operation.path.replace("{id}", &missing).replace("{name}", "%20");
         let numbered = named.replace("{version}", "999999").replace("{doc_id}", "missing");
+        let numbered = numbered.replace("{delivery_id}", "missing");
         let target = numbered.replace("{code}", "missing") + &query;
         let key = match guard {
             Guard::Open | Guard::Init => None,
@@ -170,6 +180,9 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         (_, path) if path.starts_with("/v1/keys") => Guard::Tenant(Some("keys:write")),
         (_, "/v1/users") => Guard::Tenant(Some("keys:read")),
         (_, path) if path.starts_with("/v1/users") => Guard::Tenant(Some("keys:write")),
+        (_, path) if LIKE_JOBS.iter().any(|own| path.starts_with(own)) => {
+            Guard::Tenant(Some(if method == "GET" { "jobs:read" } else { "jobs:write" }))
+        }
         (_, "/v1/outbox/{id}/retry") => Guard::Tenant(Some("jobs:write")),
         (_, "/v1/queue" | "/v1/outbox") => Guard::Tenant(Some("jobs:read")),
         ("GET", path) if path.starts_with("/v1/jobs") => Guard::Tenant(Some("jobs:read")),

@@ -3,9 +3,8 @@
 use actors::blobs::BlobError;
 use actors::documents::{self, Document};
 use actors::jobs::{WorkerLoad, task_documents};
-use actors::pepper::Pepper;
+use actors::outbound;
 use actors::work::workload;
-use actors::{outbound, outbox};
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
@@ -320,8 +319,7 @@ async fn check_profile(
     let checked = workload::of(profile.kind).check(task, documents);
     checked.map_err(|invalid| Problem::invalid(&invalid.pointer, invalid.detail))?;
     let Some(url) = &profile.callback_url else { return Ok(()) };
-    let checked = app.system.outbound.check(url).await;
-    checked.map_err(|error| Problem::invalid("/callback_url", error.to_string()))
+    app.check_url("/callback_url", url).await
 }
 
 /// Estimates when the backlog has room for the documents. It assumes that the cluster has no other work, because
@@ -371,8 +369,7 @@ pub(super) fn callback_secret(
     tenant: TenantId,
     job: &Job,
 ) -> Result<Option<String>, Problem> {
-    let (map, url) = (app.map()?, job.lifecycle.profile().callback_url.as_ref());
-    Ok(url.map(|url| outbox::secret(&Pepper::new(&map.secrets.pepper), tenant, url)))
+    app.callback_secret(tenant, job.lifecycle.profile().callback_url.as_deref())
 }
 
 /// Splits the documents into tasks and stores each as a blob. Content never enters the log, and the job is

@@ -47,7 +47,7 @@ impl FromShape for Create {
     }
 }
 
-fn zone(item: Item<'_, '_>) -> Option<Name> {
+pub(crate) fn zone(item: Item<'_, '_>) -> Option<Name> {
     item.example("Europe/Berlin").parsed(|text| {
         let name = Name::parse(text).map_err(|error| error.to_string())?;
         let known = calendar::is_zone(&name);

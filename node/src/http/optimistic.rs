@@ -1,0 +1,119 @@
+//! Writes that depend on stored records: read, decide, propose with [`Transaction::replace`], and begin again if a
+//! record has changed meanwhile.
+
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::api::records::Versioned;
+use protocol::peer::OwnerResponse;
+use protocol::records::{Admission, Collection, RecordId, RecordKey, Transaction};
+use protocol::versions::ProtocolRange;
+use protocol::{Command, Refusal, Reply, TenantId};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::app::{App, CommittedWrite};
+use super::auth::Caller;
+use super::error::{Code, Outcome, Problem};
+use super::idempotency::IdempotentWrite;
+use super::query::Consistency;
+use super::records::{Resource, internal};
+
+const ATTEMPTS_MAX: u64 = 40;
+
+impl App {
+    /// The value of a record and its version.
+    pub async fn find<C: Collection>(
+        &self,
+        tenant: TenantId,
+        key: RecordKey,
+    ) -> Result<Option<(C, u64)>, Problem> {
+        match self.record(tenant, RecordId::of::<C>(key), Consistency::Linearizable).await {
+            Ok((record, _)) => Ok(Some((record.value().map_err(internal)?, record.version))),
+            Err(problem) if problem.code() == Code::NotFound => Ok(None),
+            Err(problem) => Err(problem),
+        }
+    }
+
+    /// Changes a record and answers with it.
+    pub async fn change_record<R: Resource, const SCOPE: u8>(
+        &self,
+        caller: &Caller<SCOPE>,
+        key: RecordKey,
+        write: &IdempotentWrite,
+        change: impl Fn(&mut R),
+    ) -> Result<Response, Problem> {
+        let decide = || async {
+            let found = self.find::<R>(caller.tenant, key.clone()).await?;
+            let (mut value, version) = found.ok_or_else(Problem::not_found)?;
+            change(&mut value);
+            Ok((replacing(&value, version)?, value))
+        };
+        let (written, value) =
+            self.commit_decision(caller, write, (StatusCode::OK, 0), decide).await?;
+        let shown = value.show(written.versioned()?);
+        Ok(written.respond(StatusCode::OK, &shown))
+    }
+
+    /// Commits the transaction of `decide` as one request with `units`, unless it has an admission of its own. The
+    /// value is stored with the Idempotency-Key, so a repeated request gets the first one.
+    pub async fn commit_decision<T, F, const SCOPE: u8>(
+        &self,
+        caller: &Caller<SCOPE>,
+        write: &IdempotentWrite,
+        (status, units): (StatusCode, u64),
+        decide: impl Fn() -> F,
+    ) -> Result<(CommittedWrite, T), Problem>
+    where
+        T: Serialize + DeserializeOwned,
+        F: Future<Output = Result<(Transaction, T), Problem>>,
+    {
+        self.check_protocol(ProtocolRange::WORKLOADS)?;
+        let (billing, _held) = caller.billing(self);
+        for attempt in 1..=ATTEMPTS_MAX {
+            let (mut transaction, value) = decide().await?;
+            if transaction.admission == Admission::Free {
+                transaction.admission = Admission::Request { billing, units };
+            }
+            let mut json = serde_json::to_string(&value).map_err(internal)?;
+            let command = Command::Transact(caller.tenant, Box::new(transaction));
+            let routed = self.propose(caller.tenant, command, write, Some(&json), status).await?;
+            if matches!(&routed.response, OwnerResponse::Applied(applied) | OwnerResponse::Counted(applied, _)
+                if applied.outcome == Err(Refusal::Changed))
+            {
+                tokio::time::sleep(Duration::from_millis(rand::random_range(0..=4 * attempt)))
+                    .await;
+                continue;
+            }
+            let written = routed.written()?;
+            if let Some(Some(sealed)) = &written.replayed {
+                json = self.unseal(write, sealed)?;
+            }
+            // The first response is parsed too, because parsing may change the last digit of a number.
+            return Ok((written, serde_json::from_str(&json).map_err(internal)?));
+        }
+        Err(contended())
+    }
+}
+
+impl CommittedWrite {
+    /// Version and times of the first record that a transaction has put.
+    pub fn versioned(&self) -> Result<Versioned, Problem> {
+        let Reply::Transacted(versions) = &self.reply else { return Err(internal(())) };
+        versions.first().map(|&first| first.into()).ok_or_else(|| internal(()))
+    }
+}
+
+/// A transaction that begins with [`Transaction::replace`].
+pub(super) fn replacing(value: &impl Collection, read: u64) -> Result<Transaction, Problem> {
+    let mut transaction = Transaction::default();
+    transaction.replace(value, read).map_err(internal)?;
+    Ok(transaction)
+}
+
+pub(super) fn contended() -> Problem {
+    Problem::new(Code::Overloaded)
+        .detail("too many requests change the same record")
+        .outcome(Outcome::NotApplied)
+}

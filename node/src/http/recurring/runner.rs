@@ -1,0 +1,146 @@
+//! Runs the due steps of the shards that this node owns. It keeps no state: a new owner finds the same timers.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
+
+use actors::clock::median_wall_clock;
+use protocol::peer::{OwnerRequest, OwnerResponse};
+use protocol::records::{Admission, RecordId, Transaction, Write};
+use protocol::{Command, Outcome, Refusal, TenantId, Time};
+use tokio::task::JoinSet;
+use tracing::debug;
+
+use super::{Recurring, Routine};
+use crate::http::app::{App, refused};
+use crate::http::error::Problem;
+use crate::http::query::Consistency;
+use crate::http::records::internal;
+
+/// Longest time until a due timer is noticed.
+const INTERVAL: Duration = Duration::from_millis(400);
+/// Steps that end within this time make room in one round.
+const PAUSE: Duration = Duration::from_millis(20);
+const FAILURE_PAUSE: Duration = Duration::from_secs(1);
+/// Due timers of a shard that one round looks at. One tenant has fewer, so it cannot hide the others.
+const DUE_MAX: usize = 4096;
+
+type Running = HashMap<tokio::task::Id, (TenantId, RecordId)>;
+
+/// Runs until it is dropped.
+pub(crate) async fn run<R: Routine>(app: App) {
+    let (mut steps, mut running) = (JoinSet::new(), Running::new());
+    let mut ticks = raft::ticks::ticks(INTERVAL);
+    loop {
+        let mut ended = tokio::select! {
+            _ = ticks.tick() => None,
+            Some(ended) = steps.join_next_with_id() => {
+                tokio::time::sleep(PAUSE).await;
+                Some(ended)
+            }
+        };
+        while let Some(step) = ended.take().or_else(|| steps.try_join_next_with_id()) {
+            running.remove(&step.map_or_else(|panic| panic.id(), |(id, ())| id));
+        }
+        for (tenant, id) in due::<R>(&app, &running) {
+            running
+                .insert(steps.spawn(wake::<R>(app.clone(), tenant, id.clone())).id(), (tenant, id));
+        }
+    }
+}
+
+/// The records to start now. Tenants with fewer running steps come first.
+fn due<R: Routine>(app: &App, running: &Running) -> Vec<(TenantId, RecordId)> {
+    let (running, mut counts) = (BTreeSet::from_iter(running.values()), BTreeMap::new());
+    for (tenant, _) in &running {
+        *counts.entry(*tenant).or_insert(0) += 1;
+    }
+    let (now, mut found) = (median_wall_clock(), Vec::new());
+    for group in app.system.host.groups().iter().filter(|group| group.is_owner()) {
+        let view = group.view();
+        // Without any timer, the disk is not read.
+        if view.timers.next_due().is_none() {
+            continue;
+        }
+        let due = view.timers.woken(R::QUEUE, now).take(DUE_MAX);
+        for (age, record) in due.filter(|record| !running.contains(record)).enumerate() {
+            let count = counts.entry(record.0).or_insert(0);
+            *count += 1;
+            found.extend((*count <= R::RUNNING_MAX).then_some((*count, age, record)));
+        }
+    }
+    found.sort_unstable();
+    found.into_iter().map(|(.., record)| record).take(4 * R::RUNNING_MAX - running.len()).collect()
+}
+
+async fn wake<R: Routine>(app: App, tenant: TenantId, id: RecordId) {
+    let step = async {
+        // The transaction checks the version, so a stale read does no harm.
+        let (stored, _) = app.record(tenant, id, Consistency::Stale).await?;
+        let (record, now) =
+            (stored.value::<Recurring<R>>().map_err(internal)?, median_wall_clock());
+        let Some(due) = record.due.filter(|&due| due <= now) else { return Ok(()) };
+        R::step(Step { app: &app, tenant, due, now, version: stored.version }, record).await
+    };
+    if let Err(problem) = step.await {
+        debug!(%tenant, queue = ?R::QUEUE, code = ?problem.code(), "step not committed yet");
+        tokio::time::sleep(FAILURE_PAUSE).await;
+    }
+}
+
+/// One step of a due record.
+pub(crate) struct Step<'a> {
+    pub(crate) app: &'a App,
+    pub(crate) tenant: TenantId,
+    pub(crate) due: Time,
+    pub(crate) now: Time,
+    version: u64,
+}
+
+impl Step<'_> {
+    /// Stores the record with the writes. Returns a refusal that waiting a moment does not mend; the others are errors,
+    /// after which the step runs again.
+    pub(crate) async fn commit<R: Routine>(
+        &self,
+        record: &Recurring<R>,
+        admission: Admission,
+        writes: Vec<Write>,
+    ) -> Result<Outcome, Problem> {
+        let mut transaction = Transaction { admission, writes, ..Transaction::default() };
+        transaction.replace(record, self.version).map_err(internal)?;
+        let command = Box::new(Command::Transact(self.tenant, Box::new(transaction)));
+        let response =
+            self.app.request(self.tenant, OwnerRequest::propose(command)).await?.response;
+        let outcome = if let OwnerResponse::Applied(applied) | OwnerResponse::Counted(applied, _) =
+            response
+        {
+            applied.outcome
+        } else if let OwnerResponse::Refused(refusal) = response {
+            Err(refusal)
+        } else {
+            return Err(internal(()));
+        };
+        match outcome {
+            Err(
+                refusal @ (Refusal::Changed | Refusal::Rate { .. } | Refusal::Concurrency { .. }),
+            ) => Err(refused(refusal)),
+            outcome => Ok(outcome),
+        }
+    }
+
+    /// Like [`Self::commit`], for a step that costs nothing.
+    pub(crate) async fn store<R: Routine>(
+        &self,
+        record: &Recurring<R>,
+        writes: Vec<Write>,
+    ) -> Result<(), Problem> {
+        self.commit(record, Admission::Free, writes).await?.map(drop).map_err(refused)
+    }
+}
+
+/// The text for the history about a refused admission.
+pub(crate) fn reason(refusal: &Refusal) -> String {
+    if *refusal == Refusal::NotFound {
+        return "the API key is revoked; resume with another key".to_owned();
+    }
+    refusal.to_string()
+}

@@ -1,0 +1,117 @@
+//! The steps of a schedule. Invariant: every tick is counted once, as submitted or as missed.
+
+use protocol::api::schedules::{self as api, Recurrence, ScheduleRun};
+use protocol::jobs::{Blob, Command, JobProfile, JobSpec, TaskSpec};
+use protocol::limits::BillingContext;
+use protocol::outbox::Event;
+use protocol::records::timers::Queue;
+use protocol::records::{Admission, Write};
+use protocol::webhooks::SCHEDULE_MISSED;
+use protocol::{JobId, Time};
+use serde::{Deserialize, Serialize};
+
+use super::timetable::{CatchUp, Rhythm, Timetable};
+use crate::http::error::Problem;
+use crate::http::records::internal;
+use crate::http::recurring::{Recurring, Routine, Step, reason};
+
+/// A timetable and a job whose documents are stored.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Schedule {
+    pub(super) timetable: Timetable,
+    pub(super) profile: JobProfile,
+    pub(super) spec: JobSpec,
+    pub(super) tasks: Vec<TaskSpec>,
+    pub(super) submitted: u64,
+    pub(super) missed: u64,
+}
+
+impl Routine for Schedule {
+    const COLLECTIONS: (&'static str, &'static str) = ("schedules", "schedule_runs");
+    const QUEUE: Queue = Queue::Schedules;
+    const RECORDS_MAX: u64 = 2_000;
+    const RUNNING_MAX: usize = 64;
+    type Shown = api::Schedule;
+    type Entry = ScheduleRun;
+
+    fn show(self, recurrence: Recurrence) -> api::Schedule {
+        let Timetable { rhythm, time_zone, catch_up } = self.timetable;
+        let (cron, every_s) = match rhythm {
+            Rhythm::Cron(cron) => (Some(cron), None),
+            Rhythm::EveryS(every_s) => (None, Some(every_s)),
+        };
+        api::Schedule {
+            recurrence,
+            cron,
+            every_s,
+            time_zone,
+            catch_up: CatchUp::NAMES[catch_up as usize].0.to_owned(),
+            job_type: self.profile.kind.name().to_owned(),
+            job_name: self.profile.name.map(|name| name.to_string()),
+            callback_secret: None,
+            submitted: self.submitted,
+            missed: self.missed,
+        }
+    }
+
+    fn blobs(&self) -> Vec<Blob> {
+        self.tasks.iter().map(|task| task.input).collect()
+    }
+
+    fn start(&self, now: Time) -> Option<Time> {
+        self.timetable.after(now).next()
+    }
+
+    async fn step(step: Step<'_>, mut record: Recurring<Self>) -> Result<(), Problem> {
+        let missed = record.routine.timetable.missed(step.due, step.now);
+        record.due = record.routine.timetable.after(step.due).nth(missed.saturating_sub(1));
+        let run = if missed > 0 {
+            ScheduleRun { ticks: missed as u64, ..record.run("missed", step.due, step.now) }
+        } else {
+            let mut fired = record.clone();
+            let (admission, run) = fired.submit(record.billing(), step.due, step.now);
+            let writes = fired.log(run)?;
+            let Err(refusal) = step.commit(&fired, admission, writes).await? else { return Ok(()) };
+            ScheduleRun {
+                error: Some(reason(&refusal)),
+                ..record.run("refused", step.due, step.now)
+            }
+        };
+        record.routine.missed += run.ticks;
+        let event = Event::new(SCHEDULE_MISSED, &run).map_err(internal)?;
+        let mut writes = record.log(run)?;
+        writes.push(Write::Publish(event));
+        step.store(&record, writes).await
+    }
+}
+
+impl Recurring<Schedule> {
+    /// The submission of a new job, and its run.
+    pub(super) fn submit(
+        &mut self,
+        billing: BillingContext,
+        due: Time,
+        now: Time,
+    ) -> (Admission, ScheduleRun) {
+        self.routine.submitted += 1;
+        let id = JobId(uuid::Uuid::now_v7().as_u128());
+        let Schedule { profile, spec, tasks, .. } = self.routine.clone();
+        let command = Command::EnqueueWithDetails { id, profile, spec, tasks, billing };
+        (
+            Admission::Job(command),
+            ScheduleRun { job_id: Some(id.to_string()), ..self.run("submitted", due, now) },
+        )
+    }
+
+    fn run(&self, status: &str, due: Time, now: Time) -> ScheduleRun {
+        ScheduleRun {
+            schedule_id: self.id.to_string(),
+            status: status.to_owned(),
+            due_at: due.to_string(),
+            ticks: 1,
+            job_id: None,
+            error: None,
+            created_at: now.to_string(),
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! The two steps of a check: its admission, then the fetch with its result. So a tenant over its limits fetches
+//! nothing, and a fetch that is repeated after a failover is not charged again.
+
+use actors::extract::{ExtractError, Format, Options};
+use bytes::Bytes;
+use protocol::Time;
+use protocol::api::outbox::without_query;
+use protocol::api::schedules::Recurrence;
+use protocol::api::watches::{self as api, WatchEvent};
+use protocol::id::MessageId;
+use protocol::jobs::Blob;
+use protocol::outbox::{Event, Message};
+use protocol::records::timers::Queue;
+use protocol::records::{Admission, Write};
+use protocol::webhooks::{WATCH_CHANGED, WATCH_FAILED};
+use serde::{Deserialize, Serialize};
+
+use super::difference::Difference;
+use crate::http::error::{Code, Problem};
+use crate::http::jobs::unstored;
+use crate::http::records::internal;
+use crate::http::recurring::{Recurring, Routine, Step, reason};
+
+/// Longest text that is compared.
+const TEXT_BYTES_MAX: usize = 2 << 20;
+
+/// The settings of a watch and its progress.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Watch {
+    pub(super) url: String,
+    pub(super) every_s: u64,
+    pub(super) callback_url: Option<String>,
+    pub(super) threshold: f64,
+    pub(super) progress: Progress,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct Progress {
+    /// The text of the last reported change, so that small changes add up.
+    text: Option<Blob>,
+    is_admitted: bool,
+    checks: u64,
+    checked_at: Option<Time>,
+    error: Option<String>,
+}
+
+impl Routine for Watch {
+    const COLLECTIONS: (&'static str, &'static str) = ("watches", "watch_events");
+    const QUEUE: Queue = Queue::Watches;
+    const RECORDS_MAX: u64 = 1_000;
+    const RUNNING_MAX: usize = 4;
+    type Shown = api::Watch;
+    type Entry = WatchEvent;
+
+    fn show(self, recurrence: Recurrence) -> api::Watch {
+        api::Watch {
+            recurrence,
+            url: self.url,
+            every_s: self.every_s,
+            threshold: self.threshold,
+            callback_url: self.callback_url.as_deref().map(without_query),
+            callback_secret: None,
+            checks: self.progress.checks,
+            checked_at: self.progress.checked_at.map(|at| at.to_string()),
+            error: self.progress.error,
+        }
+    }
+
+    fn blobs(&self) -> Vec<Blob> {
+        Vec::from_iter(self.progress.text)
+    }
+
+    fn start(&self, now: Time) -> Option<Time> {
+        Some(now)
+    }
+
+    async fn step(step: Step<'_>, mut record: Recurring<Self>) -> Result<(), Problem> {
+        if !record.routine.progress.is_admitted {
+            record.routine.progress.is_admitted = true;
+            let admission = Admission::Request { billing: record.billing(), units: 1 };
+            let Err(refusal) = step.commit(&record, admission, Vec::new()).await? else {
+                return Ok(());
+            };
+            return record.fail(&step, reason(&refusal)).await;
+        }
+        let options = Options { format: Format::Text, ..Options::default() };
+        let page =
+            Box::pin(step.app.system.extractor.url(step.tenant, &record.routine.url, options))
+                .await;
+        let error = match page.map(|page| page.content.unwrap_or_default()) {
+            Ok(text) if text.len() > TEXT_BYTES_MAX => {
+                "the text of the page is longer than 2 MiB".to_owned()
+            }
+            Ok(text) => {
+                let mut checked = record.clone();
+                let writes = checked.compare(&step, text.into()).await?;
+                checked.finish(step.now, None);
+                // A full outbox refuses the callback. The next check finds the change again.
+                let Err(refusal) = step.commit(&checked, Admission::Free, writes).await? else {
+                    return Ok(());
+                };
+                reason(&refusal)
+            }
+            Err(ExtractError::Busy) => return Err(Problem::new(Code::Overloaded)),
+            Err(error) => error.to_string(),
+        };
+        record.fail(&step, error).await
+    }
+}
+
+impl Recurring<Watch> {
+    /// Stores a first or a changed text, and returns the writes that report a change.
+    async fn compare(&mut self, step: &Step<'_>, text: Bytes) -> Result<Vec<Write>, Problem> {
+        let (blobs, group) = (&step.app.system.blobs, step.app.map()?.shard_of(step.tenant));
+        let mut writes = Vec::new();
+        if let Some(before) = self.routine.progress.text {
+            let before = blobs.get(group, step.tenant, before).await;
+            let texts = [before.map_err(|error| unstored(&error))?, text.clone()];
+            let compared = tokio::task::spawn_blocking(move || {
+                let [old, new] = texts.each_ref().map(|text| String::from_utf8_lossy(text));
+                Difference::between(&old, &new)
+            });
+            let Difference { change, diff, truncated } = compared.await.map_err(internal)?;
+            if change == 0.0 || change < self.routine.threshold {
+                return Ok(writes);
+            }
+            let event = self.event(WATCH_CHANGED, step.now);
+            let event = WatchEvent { change: Some(change), diff: Some(diff), truncated, ..event };
+            writes = self.report(event, self.routine.callback_url.clone())?;
+        }
+        let stored = blobs.put(group, step.tenant, text).await;
+        self.routine.progress.text = Some(stored.map_err(|error| unstored(&error))?);
+        Ok(writes)
+    }
+
+    /// Ends a check with an error. Only the first of consecutive failures is an event.
+    async fn fail(mut self, step: &Step<'_>, error: String) -> Result<(), Problem> {
+        let mut writes = Vec::new();
+        if self.routine.progress.error.is_none() {
+            let event =
+                WatchEvent { error: Some(error.clone()), ..self.event(WATCH_FAILED, step.now) };
+            writes = self.report(event, None)?;
+        }
+        self.finish(step.now, Some(error));
+        step.store(&self, writes).await
+    }
+
+    fn finish(&mut self, now: Time, error: Option<String>) {
+        let Progress { text, checks, .. } = self.routine.progress;
+        self.routine.progress =
+            Progress { text, is_admitted: false, checks: checks + 1, checked_at: Some(now), error };
+        self.due = Some(now.plus_ms(self.routine.every_s * 1000));
+    }
+
+    fn report(
+        &mut self,
+        entry: WatchEvent,
+        callback_url: Option<String>,
+    ) -> Result<Vec<Write>, Problem> {
+        let event = Event::new(&entry.kind, &entry).map_err(internal)?;
+        let (id, mut writes) = (MessageId(uuid::Uuid::now_v7().as_u128()), self.log(entry)?);
+        writes
+            .extend(callback_url.map(|url| Write::Send(Message { id, url, event: event.clone() })));
+        writes.push(Write::Publish(event));
+        Ok(writes)
+    }
+
+    fn event(&self, kind: &str, now: Time) -> WatchEvent {
+        WatchEvent {
+            watch_id: self.id.to_string(),
+            kind: kind.to_owned(),
+            url: self.routine.url.clone(),
+            change: None,
+            diff: None,
+            truncated: false,
+            error: None,
+            created_at: now.to_string(),
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Compares two texts of a page.
+
+use std::time::Duration;
+
+use similar::{DiffTag, TextDiff};
+
+/// After this time a comparison gives a coarser result.
+const TIMEOUT: Duration = Duration::from_millis(200);
+/// A diff is in the log, in a record and in every message about it.
+const DIFF_BYTES_MAX: usize = 4096;
+
+#[derive(Debug, PartialEq)]
+pub(super) struct Difference {
+    /// Share of the words of both texts that are removed or added.
+    pub(super) change: f64,
+    /// A unified diff without context, with one sentence in each line.
+    pub(super) diff: String,
+    pub(super) truncated: bool,
+}
+
+impl Difference {
+    pub(super) fn between(old: &str, new: &str) -> Self {
+        let [old_words, new_words] = [old, new].map(|text| Vec::from_iter(text.split_whitespace()));
+        let words = TextDiff::configure().timeout(TIMEOUT).diff_slices(&old_words, &new_words);
+        let changed = words.ops().iter().filter(|op| op.tag() != DiffTag::Equal);
+        let changed: usize = changed.map(|op| op.old_range().len() + op.new_range().len()).sum();
+        let change = changed as f64 / (old_words.len() + new_words.len()).max(1) as f64;
+
+        let [old, new] = [old, new].map(|text| text.replace(". ", ".\n") + "\n");
+        let lines = TextDiff::configure().timeout(TIMEOUT).diff_lines(&old, &new);
+        let mut diff = lines.unified_diff().context_radius(0).to_string();
+        let truncated = diff.len() > DIFF_BYTES_MAX;
+        diff.truncate(diff.floor_char_boundary(DIFF_BYTES_MAX));
+        Self { change, diff, truncated }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_diff_has_the_changed_sentence_and_a_limit() {
+        let diff = "@@ -2 +2 @@\n-Costs 5.\n+Costs 6.\n".to_owned();
+        assert_eq!(
+            Difference::between("A hat. Costs 5.", "A hat. Costs 6."),
+            Difference { change: 0.25, diff, truncated: false }
+        );
+        assert_eq!(Difference::between("a  b", "a\nb").change, 0.0);
+        let long = Difference::between("", &"€".repeat(5000));
+        assert!(long.truncated && long.diff.len() <= DIFF_BYTES_MAX && long.change == 1.0);
+    }
+}

@@ -1,0 +1,85 @@
+//! Schedules of jobs.
+
+use protocol::api::records::DeletedRecord;
+pub use protocol::api::schedules::{Recurrence, Schedule, ScheduleRun};
+use serde::Serialize;
+
+use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};
+
+const SCHEDULES: &str = "/v1/schedules";
+
+/// The body of `POST /v1/schedules`.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct NewSchedule {
+    pub cron: Option<String>,
+    pub every_s: Option<u64>,
+    pub time_zone: Option<String>,
+    pub catch_up: Option<String>,
+    /// The body of `POST /v1/jobs`.
+    pub job: serde_json::Value,
+}
+
+impl Client {
+    pub async fn create_schedule(
+        &self,
+        new: &NewSchedule,
+    ) -> Result<Answer<Schedule>, ClientError> {
+        self.json(Call::post(SCHEDULES).json(new)?.idempotency_key(new_idempotency_key())).await
+    }
+
+    /// A page of the schedules, oldest first.
+    pub async fn schedules(
+        &self,
+        cursor: Option<&str>,
+    ) -> Result<Answer<List<Schedule>>, ClientError> {
+        self.json(Call::get(SCHEDULES).query("cursor", cursor)).await
+    }
+
+    pub async fn schedule(&self, id: &str) -> Result<Answer<Schedule>, ClientError> {
+        self.json(Call::get(SCHEDULES).segment(id)).await
+    }
+
+    /// A page of its runs, oldest first.
+    pub async fn schedule_runs(
+        &self,
+        id: &str,
+        cursor: Option<&str>,
+    ) -> Result<Answer<List<ScheduleRun>>, ClientError> {
+        self.json(Call::get(SCHEDULES).segment(id).segment("runs").query("cursor", cursor)).await
+    }
+
+    pub async fn pause_schedule(&self, id: &str) -> Result<Answer<Schedule>, ClientError> {
+        self.json(
+            Call::post(SCHEDULES)
+                .segment(id)
+                .segment("pause")
+                .idempotency_key(new_idempotency_key()),
+        )
+        .await
+    }
+
+    pub async fn resume_schedule(&self, id: &str) -> Result<Answer<Schedule>, ClientError> {
+        self.json(
+            Call::post(SCHEDULES)
+                .segment(id)
+                .segment("resume")
+                .idempotency_key(new_idempotency_key()),
+        )
+        .await
+    }
+
+    pub async fn delete_schedule(&self, id: &str) -> Result<Answer<DeletedRecord>, ClientError> {
+        self.json(Call::delete(SCHEDULES).segment(id).idempotency_key(new_idempotency_key())).await
+    }
+
+    /// Submits its job now.
+    pub async fn trigger_schedule(&self, id: &str) -> Result<Answer<ScheduleRun>, ClientError> {
+        self.json(
+            Call::post(SCHEDULES)
+                .segment(id)
+                .segment("trigger")
+                .idempotency_key(new_idempotency_key()),
+        )
+        .await
+    }
+}

@@ -1,0 +1,88 @@
+//! Webhooks and their deliveries.
+
+pub use protocol::api::webhooks::{DeletedWebhook, Webhook, WebhookDelivery};
+use serde::Serialize;
+
+use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};
+
+const WEBHOOKS: &str = "/v1/webhooks";
+
+/// The body of `POST /v1/webhooks`.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct NewWebhook {
+    pub url: String,
+    pub events: Vec<String>,
+    /// Random if absent.
+    pub secret: Option<String>,
+}
+
+impl Client {
+    pub async fn create_webhook(&self, new: &NewWebhook) -> Result<Answer<Webhook>, ClientError> {
+        self.json(Call::post(WEBHOOKS).json(new)?.idempotency_key(new_idempotency_key())).await
+    }
+
+    /// A page of the webhooks, oldest first.
+    pub async fn webhooks(
+        &self,
+        cursor: Option<&str>,
+    ) -> Result<Answer<List<Webhook>>, ClientError> {
+        self.json(Call::get(WEBHOOKS).query("cursor", cursor)).await
+    }
+
+    pub async fn webhook(&self, id: u32) -> Result<Answer<Webhook>, ClientError> {
+        self.json(Call::get(WEBHOOKS).segment(id.to_string())).await
+    }
+
+    /// A page of its deliveries, oldest first.
+    pub async fn webhook_deliveries(
+        &self,
+        id: u32,
+        cursor: Option<&str>,
+    ) -> Result<Answer<List<WebhookDelivery>>, ClientError> {
+        self.json(
+            Call::get(WEBHOOKS)
+                .segment(id.to_string())
+                .segment("deliveries")
+                .query("cursor", cursor),
+        )
+        .await
+    }
+
+    pub async fn pause_webhook(&self, id: u32) -> Result<Answer<Webhook>, ClientError> {
+        self.json(
+            Call::post(WEBHOOKS)
+                .segment(id.to_string())
+                .segment("pause")
+                .idempotency_key(new_idempotency_key()),
+        )
+        .await
+    }
+
+    pub async fn resume_webhook(&self, id: u32) -> Result<Answer<Webhook>, ClientError> {
+        self.json(
+            Call::post(WEBHOOKS)
+                .segment(id.to_string())
+                .segment("resume")
+                .idempotency_key(new_idempotency_key()),
+        )
+        .await
+    }
+
+    pub async fn delete_webhook(&self, id: u32) -> Result<Answer<DeletedWebhook>, ClientError> {
+        self.json(
+            Call::delete(WEBHOOKS).segment(id.to_string()).idempotency_key(new_idempotency_key()),
+        )
+        .await
+    }
+
+    /// Sends a delivery again, or tries a pending one now.
+    pub async fn retry_delivery(&self, id: &str) -> Result<Answer<WebhookDelivery>, ClientError> {
+        self.json(
+            Call::post("/v1/webhooks/deliveries")
+                .segment(id)
+                .segment("retry")
+                .idempotency_key(new_idempotency_key()),
+        )
+        .await
+    }
+}
