@@ -21,8 +21,8 @@ use timers::{Action, Timer};
 
 /// Largest body of a record. Larger content belongs in a blob.
 pub const RECORD_BYTES_MAX: usize = 64 << 10;
-/// A page of records ends after this many bytes, because the size of a message is limited.
-pub const PAGE_BYTES_MAX: usize = 512 << 10;
+/// A page of records ends after this many bytes, so that it fits into a message of 512 KiB with its last record.
+pub const PAGE_BYTES_MAX: usize = 384 << 10;
 
 /// A type that is stored as records. It is stored as JSON: a new field with `#[serde(default)]` needs no migration.
 pub trait Collection: Serialize + DeserializeOwned {

@@ -53,7 +53,8 @@ impl Tables {
                 page.has_more = true;
                 break;
             }
-            bytes += record.content.body.len();
+            bytes +=
+                protocol::codec::encode(&(&id, &*record)).map_or(PAGE_BYTES_MAX, |row| row.len());
             page.records.push((id, record.into_owned()));
         }
         page
