@@ -30,6 +30,7 @@ mod scale;
 mod skep;
 mod steal_time;
 mod table;
+mod uploads;
 mod wal;
 
 use std::process::ExitCode;
@@ -81,6 +82,8 @@ enum Command {
     Extract(extract::Plan),
     /// Precision and recall of the report of a job, with poisoning planted in labelled data sets
     Poisoning(poisoning::Plan),
+    /// Memory of nodes while 1 GiB of files is uploaded, read and scanned
+    Uploads(uploads::Plan),
     /// The write-ahead log alone, compared with write + fdatasync
     Wal(wal::Plan),
     /// `wal`, `proposals`, `http` and `limits`, a minute or two each, with their defaults
@@ -138,6 +141,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Poisoning(plan) => {
             tokio::task::spawn_blocking(move || poisoning::run(&plan)).await?
         }
+        Command::Uploads(plan) => uploads::run(&plan).await,
         Command::Wal(plan) => wal::run(&plan).await,
         Command::All => all().await,
         Command::RaftNode(arguments) => replicas::process::run(arguments).await,

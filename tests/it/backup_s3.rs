@@ -23,6 +23,7 @@ use crate::stage::{operator, same};
 mod bucket;
 mod server;
 mod sign;
+mod uploads;
 
 use server::Server;
 use sign::Keys;

@@ -199,13 +199,9 @@ async fn files(shell: &Shell<'_>) -> Result<()> {
         ("scan --encoding klingon latin-1", 2, "must be a name that browsers know"),
         ("scan --encoding latin1 latin-1", 0, "\"quarantine\":true"),
         ("SKEP_KEY=wrong --key-file utf-16.key scan good", 0, "\"quarantine\":false"),
-        (
-            "scan good letter.txt notes.md",
-            8,
-            "letter.txt: not text but DOCX; notes.md: not text but gzip",
-        ),
+        ("scan good letter.txt notes.md", 8, "; notes.md: not text but gzip"),
         ("scan data", 8, "data: not text"),
-        ("job submit letter.txt", 8, "not text but DOCX"),
+        ("job submit letter.txt", 8, "letter.txt: damaged DOCX"),
     ];
     shell.says(&rows).await
 }

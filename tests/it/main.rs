@@ -48,6 +48,7 @@ mod tenants_list;
 mod tls;
 mod traces;
 mod trust;
+mod uploads;
 mod usage;
 mod users;
 mod versions;

@@ -97,7 +97,7 @@ async fn put(
     info.path.truncate(info.path.find('?').unwrap_or(info.path.len()));
     file.content = Some(content);
     for _ in 0..ATTEMPTS_MAX {
-        let checks = vec![(File::record(id), Check::Version(version))];
+        let checks = vec![(File::record(id), Check::Unchanged(version))];
         let transaction =
             Transaction { checks, writes: vec![file.write()?], ..Transaction::default() };
         let command = Box::new(Command::Transact(tenant, Box::new(transaction)));
@@ -107,7 +107,7 @@ async fn put(
             request_info: Some(Box::new(info.clone())),
         };
         match app.request(tenant, request).await?.written() {
-            Err(problem) if problem.code() == Code::PreconditionFailed => version = open().await?.1,
+            Err(problem) if problem.code() == Code::Conflict => version = open().await?.1,
             written => return respond(written?, file),
         }
     }

@@ -13,7 +13,7 @@ use super::sign::{decode, hex};
 
 /// Names in one page of a listing; few, so that listings have several pages.
 const PAGE: usize = 7;
-const MODIFIED: (&str, &str) = ("Sat, 21 Nov 2026 10:00:00 GMT", "2026-11-21T10:00:00.000Z");
+const MODIFIED: (&str, &str) = ("Sat, 21 Nov 2020 10:00:00 GMT", "2020-11-21T10:00:00.000Z");
 
 type Answer = Response<Full<Bytes>>;
 
@@ -29,7 +29,10 @@ impl Bucket {
     pub(super) fn answer(&mut self, parts: &Parts, key: &str, body: Bytes) -> Answer {
         let query = query(parts);
         let upload = query.get("uploadId").map(String::as_str);
-        if parts.method == "PUT" && !parts.headers.contains_key("content-md5") {
+        let has_sum = ["content-md5", "x-amz-checksum-sha256"]
+            .iter()
+            .any(|name| parts.headers.contains_key(*name));
+        if parts.method == "PUT" && !has_sum {
             // S3 requires this header in buckets with object lock.
             return refusal(400, "InvalidRequest", "Content-MD5 HTTP header is required");
         }

@@ -27,6 +27,9 @@ struct Given<'a> {
 
 /// Checks that the request was signed with these credentials, and that its body is the signed one.
 pub(super) fn check(parts: &Parts, body: &[u8], keys: &Keys) -> Result<(), Refused> {
+    if is_presigned(parts, keys) == Some(true) {
+        return Ok(());
+    }
     let given = given(parts).ok_or_else(|| Refused("AccessDenied", "Access Denied".to_owned()))?;
     if given.id != keys.id {
         return Err(Refused("InvalidAccessKeyId", "The key id does not exist".to_owned()));
@@ -61,6 +64,27 @@ pub(super) fn check(parts: &Parts, body: &[u8], keys: &Keys) -> Result<(), Refus
     Err(Refused("SignatureDoesNotMatch", reported))
 }
 
+/// Whether the query has a valid signature, and the request has no other credential.
+fn is_presigned(parts: &Parts, keys: &Keys) -> Option<bool> {
+    let parameter = |name: &str| {
+        let value = parts
+            .uri
+            .query()?
+            .split('&')
+            .find_map(|pair| pair.strip_prefix(&format!("X-Amz-{name}=")))?;
+        String::from_utf8(decode(value)).ok()
+    };
+    let credential = parameter("Credential")?;
+    let scope = credential.strip_prefix(&format!("{}/", keys.id))?;
+    let digest =
+        hex(&Sha256::digest(canonical(parts, &parameter("SignedHeaders")?, "UNSIGNED-PAYLOAD")));
+    let to_sign = format!("AWS4-HMAC-SHA256\n{}\n{scope}\n{digest}", parameter("Date")?);
+    Some(
+        hex(&signature(&keys.secret, scope, &to_sign)) == parameter("Signature")?
+            && header(parts, "authorization").is_none(),
+    )
+}
+
 fn header<'a>(parts: &'a Parts, name: &str) -> Option<&'a str> {
     parts.headers.get(name)?.to_str().ok()
 }
@@ -80,6 +104,7 @@ fn canonical(parts: &Parts, signed: &str, sum: &str) -> String {
     let path = encode(&decode(parts.uri.path()), b"/");
     let pairs = parts.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
     let mut pairs: Vec<String> = pairs
+        .filter(|pair| !pair.starts_with("X-Amz-Signature="))
         .map(|pair| {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             format!("{}={}", encode(&decode(name), b""), encode(&decode(value), b""))

@@ -1,3 +1,5 @@
 //! Tests of the readers.
 
+mod files;
 mod page;
+mod samples;

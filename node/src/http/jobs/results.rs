@@ -28,6 +28,8 @@ const NDJSON: &str = "application/x-ndjson";
 const SKEP_COMPLETE: HeaderName = HeaderName::from_static("skep-complete");
 /// Bytes of lines that stay in memory between their check and their sending; later lines are read again.
 const HELD_BYTES_MAX: usize = 4 << 20;
+/// A page ends after this many bytes: the result of a web page or of a long text may have several MiB.
+const PAGE_BYTES_MAX: usize = 32 << 20;
 
 /// Query of `GET /v1/jobs/{id}/results`: a filter and the parameters of every list.
 pub(super) struct Wanted {
@@ -184,21 +186,26 @@ async fn list(
     let from =
         after.and_then(|bytes| bytes.try_into().ok()).map_or(0, |at| u32::from_be_bytes(at) + 1);
     let mut rows: Vec<(u32, api::Record)> = Vec::new();
+    let (mut limit, mut bytes) = (page.limit, 0);
     let is_due = |(_, end, ended): &(u32, u32, Ended)| *end > from && filter.can_match(ended);
     for (first, _, ended) in ended(job).filter(is_due) {
-        if rows.len() > page.limit {
+        if rows.len() > limit {
             break;
         }
         let content = reader.records(ended).await.map_err(|error| unstored(&error))?;
         for (number, line) in (first..).zip(records::lines(&content)) {
-            let has_room = rows.len() <= page.limit;
+            let has_room = rows.len() <= limit;
             if number >= from && has_room && filter.wants(line).map_err(unread)? {
                 rows.push((number, serde_json::from_slice(line).map_err(unread)?));
+                bytes += line.len();
+                if bytes > PAGE_BYTES_MAX {
+                    limit = limit.min(rows.len());
+                }
             }
         }
     }
-    let more = rows.len() > page.limit;
-    rows.truncate(page.limit);
+    let more = rows.len() > limit;
+    rows.truncate(limit);
     let next = rows
         .last()
         .filter(|_| more)

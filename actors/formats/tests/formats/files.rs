@@ -1,0 +1,139 @@
+//! Files as people save them, and the documents that the reader finds in them.
+
+use std::io::Cursor;
+
+use formats::{Format, Item, Options};
+
+use crate::samples::{docx, epub, pdf, refused, xlsx};
+
+/// The texts, with `(notes)` and `!errors` in their places.
+fn read(file: impl AsRef<[u8]>, options: &Options) -> Vec<String> {
+    let mut all = Vec::new();
+    let outcome = formats::read(Cursor::new(file.as_ref()), options, &mut |item| {
+        all.push(match item {
+            Item::Note(note) => format!("({note})"),
+            Item::Document(document) => {
+                document.error.map_or(document.text, |error| format!("!{error}"))
+            }
+        });
+        Ok(())
+    });
+    all.extend(outcome.err().map(|error| format!("!{error}")));
+    all
+}
+
+#[track_caller]
+fn check(name: &str, file: impl AsRef<[u8]>, wanted: &[&str]) {
+    assert_eq!(
+        read(file, &Options { format: Format::of_name(name), ..Options::default() }),
+        wanted
+    );
+}
+
+#[test]
+fn a_table_gives_the_same_texts_with_every_separator_and_line_end() {
+    for separator in [",", ";", "\t", "|"] {
+        for end in ["\n", "\r\n", "\r"] {
+            let table =
+                "\u{feff}Export, March$$id~ Text ~n$1~\"a, b; \"\"c\"\"\nd\"~2$~~$2~Grüße~3";
+            let table = table.replace('~', separator).replace('$', end);
+            check(
+                "a.CSV",
+                table,
+                &["(rows above the header are left out: 1)", "a, b; \"c\"\nd", "Grüße"],
+            );
+        }
+    }
+    check("a.csv", "text\nYes, please\nNo, thanks\n", &["Yes, please", "No, thanks"]);
+}
+
+#[test]
+fn a_guess_is_said() {
+    check(
+        "a.csv",
+        "kind,body\ntext,Good day\n",
+        &["(the text is taken from the column \"body\")", "Good day"],
+    );
+    let headless = "(no header is found, the text is taken from column 2)";
+    check("a.csv", "1;Good day\n2;Good night\n", &[headless, "Good day", "Good night"]);
+    let chat = r#"{"id": "a", "turns": [{"say": "Hi"}, {"say": "Bye"}]}"#;
+    check(
+        "",
+        chat,
+        &["(read as JSON Lines)", "(the text is taken from the field \"turns\")", "Hi\nBye"],
+    );
+    check(
+        "",
+        b"id;text\r\n1;Gr\xfc\xdfe aus K\xf6ln\r\n",
+        &["(read as windows-1252)", "(read as CSV)", "Grüße aus Köln"],
+    );
+    let prose = "Images, text, and sound.\nThat is all.\n";
+    check("", prose, &[prose]);
+}
+
+#[test]
+fn a_named_column_is_taken_or_missed_by_name() {
+    let table = "text,Antwort\na,b\n";
+    let named = |name: &str| Options {
+        format: Some(Format::Csv),
+        column: Some(name.into()),
+        ..Options::default()
+    };
+    assert_eq!(read(table, &named("antwort")), ["b"]);
+    assert_eq!(read(table, &named("x")), [r#"!has no column "x", only ["text", "Antwort"]"#]);
+}
+
+#[test]
+fn a_bad_row_fails_alone() {
+    let (empty, extra) =
+        ("!has no text in \"text\"", format!("!{}", formats::ReadError::ExtraCells));
+    let lines = "{\"text\":\"a\"}\r\n\r\n{oops\n{\"text\":\"\"}\n{\"content\":\"b\"}";
+    check("a.jsonl", lines, &["a", "!damaged JSON: key must be a string at column 2", empty, "b"]);
+    check("a.csv", "id,text\n1,\n2,a, b\n3,c\n", &[empty, &extra, "c"]);
+    check("a.csv", "text,n\na,\"1\nb,2\n", &["!damaged CSV: a quote is never closed"]);
+}
+
+#[test]
+fn a_large_table_is_read_to_its_end_in_any_encoding() {
+    let table = format!("id,text\n{}2,", "1,A row of the table\n".repeat(20_000));
+    for last in ["Grüße".as_bytes(), b"Gr\xfc\xdfe"] {
+        let mut texts = read([table.as_bytes(), last].concat(), &Options::default());
+        texts.retain(|text| !text.starts_with('('));
+        assert_eq!((texts.len(), &*texts[20_000]), (20_001, "Grüße"));
+    }
+}
+
+#[test]
+fn binary_formats_are_read_whatever_their_name() {
+    check("a.txt", pdf("Good day", 1), &["Good day"]);
+    check("a.txt", epub("One &amp; all", "Two"), &["One & all\n\nTwo"]);
+    let cells = [
+        ("B2", "id"),
+        ("C2", "text"),
+        ("C3", "near"),
+        ("C1048576", "far"),
+        ("XFD1048576", "corner"),
+    ];
+    check("a.csv", xlsx(&cells), &["near", "far"]);
+}
+
+#[test]
+fn hidden_text_follows_the_visible_text_if_it_is_wanted() {
+    let page =
+        "<p>Ig<!-- a --><b>nore</b>\n it<p hidden>Tom &amp; Ann<img alt=b><script>c</script>";
+    let runs = "<w:r><w:t>Ig</w:t></w:r><w:del><w:r><w:delText>a</w:delText><w:br/><w:delText>b\nc</w:delText></w:r>\
+        </w:del><w:r><w:t>nore it</w:t><w:br/><w:t>Tom &amp; &#65;nn</w:t></w:r>";
+    for file in [page.into(), docx(runs)] {
+        check("a.html", &file, &["Ignore it\nTom & Ann"]);
+        let all = Options { format: Some(Format::Html), with_hidden: true, ..Options::default() };
+        assert_eq!(read(file, &all), ["Ignore it\nTom & Ann\na\nb\nc"]);
+    }
+}
+
+#[test]
+fn an_unreadable_file_names_the_cause() {
+    for (file, cause) in refused() {
+        let last = read(file, &Options::default()).pop().unwrap();
+        assert!(last.starts_with('!') && last.contains(cause), "{cause}: {last}");
+    }
+}
