@@ -11,10 +11,7 @@ type Fields = Map<String, Value>;
 
 /// Whether the first line is a JSON object.
 pub(crate) fn begins(head: &str) -> bool {
-    head.trim_start()
-        .lines()
-        .next()
-        .is_some_and(|line| serde_json::from_str::<Fields>(line).is_ok())
+    head.trim_start().lines().next().is_some_and(|line| fields(line).is_some())
 }
 
 pub(crate) fn read(
@@ -53,9 +50,7 @@ pub(crate) fn read(
 /// The field with the most words, unless the caller or one of the lines names the field with the text.
 fn guess<'a>(lines: impl Iterator<Item = &'a str>, options: &Options) -> Option<String> {
     let mut sizes = std::collections::BTreeMap::<String, (usize, usize)>::new();
-    for (name, value) in
-        lines.filter_map(|line| serde_json::from_str::<Fields>(line).ok()).flatten()
-    {
+    for (name, value) in lines.filter_map(fields).flatten() {
         let (text, (words, bytes)) = (strings(value), sizes.entry(name).or_default());
         *words += text.split_whitespace().count();
         *bytes += text.len();
@@ -78,7 +73,7 @@ fn text(
     let damaged = |error: serde_json::Error| {
         ReadError::damaged("JSON", error.to_string().replace(" at line 1 column", " at column"))
     };
-    let value = serde_json::from_str(line).map_err(damaged)?;
+    let value = parse(line).map_err(damaged)?;
     let Value::Object(mut fields) = value else { return Ok(strings(value)) };
     // Many data sets number their documents and classes.
     let plain = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
@@ -89,6 +84,27 @@ fn text(
     let name = name.or(options.column.as_deref()).unwrap_or("text").to_owned();
     let text = fields.remove(&name).map(strings).filter(|text| !text.trim().is_empty());
     text.ok_or_else(|| ReadError::EmptyField(crate::error::shortened(name)))
+}
+
+fn fields(line: &str) -> Option<Fields> {
+    if let Ok(Value::Object(fields)) = parse(line) { Some(fields) } else { None }
+}
+
+/// Also takes `NaN` and `Infinity`, which Python writes for missing numbers.
+fn parse(line: &str) -> serde_json::Result<Value> {
+    serde_json::from_str(line).or_else(|error| {
+        let (mut finite, mut is_string) = (String::new(), false);
+        for piece in line.split_inclusive('"') {
+            if is_string {
+                finite.push_str(piece);
+            } else {
+                finite.push_str(&piece.replace("NaN", "null").replace("Infinity", "0"));
+            }
+            let backslashes = piece.bytes().rev().skip(1).take_while(|&byte| byte == b'\\').count();
+            is_string ^= backslashes % 2 == 0;
+        }
+        serde_json::from_str(&finite).map_err(|_| error)
+    })
 }
 
 /// All strings in a value, one on each line: the messages of a chat are a list of objects.

@@ -1,6 +1,8 @@
 //! PDF: the text of the pages, without layout.
 
-use pdf_extract::{Document, PlainTextOutput, output_doc};
+use pdf_extract::{
+    Document, MediaBox, OutputDev, OutputError, PlainTextOutput, Transform, output_doc,
+};
 
 use crate::error::ReadError;
 
@@ -22,9 +24,58 @@ pub(crate) fn text(bytes: &[u8]) -> Result<String, ReadError> {
         _ => return Err(ReadError::too_large(PAGES_MAX as u64, "pages")),
     }
     let mut text = String::new();
-    output_doc(&document, &mut PlainTextOutput::new(&mut text)).map_err(|error| unread(&error))?;
+    let mut pages = Pages { text: PlainTextOutput::new(&mut text), has_turned: false };
+    output_doc(&document, &mut pages).map_err(|error| unread(&error))?;
     match text.trim() {
         "" => Err(ReadError::OnlyImages),
         text => Ok(text.to_owned()),
+    }
+}
+
+/// Begins each page on a new line. The library joins two pages whose texts end and begin at the same height.
+struct Pages<'a> {
+    text: PlainTextOutput<&'a mut String>,
+    has_turned: bool,
+}
+
+type Written = Result<(), OutputError>;
+
+impl OutputDev for Pages<'_> {
+    fn begin_page(
+        &mut self,
+        number: u32,
+        media: &MediaBox,
+        art: Option<(f64, f64, f64, f64)>,
+    ) -> Written {
+        self.has_turned = true;
+        self.text.begin_page(number, media, art)
+    }
+
+    fn output_character(
+        &mut self,
+        at: &Transform,
+        width: f64,
+        spacing: f64,
+        size: f64,
+        text: &str,
+    ) -> Written {
+        let text = if std::mem::take(&mut self.has_turned) { &format!("\n{text}") } else { text };
+        self.text.output_character(at, width, spacing, size, text)
+    }
+
+    fn end_page(&mut self) -> Written {
+        self.text.end_page()
+    }
+
+    fn begin_word(&mut self) -> Written {
+        self.text.begin_word()
+    }
+
+    fn end_word(&mut self) -> Written {
+        self.text.end_word()
+    }
+
+    fn end_line(&mut self) -> Written {
+        self.text.end_line()
     }
 }

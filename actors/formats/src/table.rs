@@ -70,7 +70,13 @@ fn header(rows: &[Row], options: &Options) -> Option<usize> {
         })
     };
     let named = Some(first_wide).into_iter().chain(0..rows.len()).find(is_header);
-    named.or_else(|| rows[first_wide].iter().all(|cell| is_name(cell)).then_some(first_wide))
+    let has_names =
+        |at: &usize| rows.get(*at).is_some_and(|row| row.iter().all(|cell| is_name(cell)));
+    // A row with gaps above a full row of names has the headings of groups of columns.
+    let gaps =
+        |at: usize| rows[at].iter().take(usual).skip(1).filter(|cell| !is_filled(cell)).count();
+    let below = Some(first_wide + 1).filter(has_names).filter(|&at| gaps(at) < gaps(first_wide));
+    named.or_else(|| has_names(&first_wide).then(|| below.unwrap_or(first_wide)))
 }
 
 fn column(header: &[String], rows: &[Row], sink: &mut Sink<'_>) -> Result<usize, ReadError> {

@@ -16,7 +16,11 @@ pub(crate) fn read(file: impl Read + Seek, sink: &mut Sink<'_>) -> Result<(), Re
     let mut book = Xlsx::new(file).map_err(damaged)?;
     let sheets = book.sheets_metadata().iter().filter(|sheet| sheet.typ == SheetType::WorkSheet);
     let mut missing = None;
-    for name in sheets.map(|sheet| sheet.name.clone()).collect::<Vec<_>>() {
+    let names: Vec<_> = sheets.map(|sheet| sheet.name.clone()).collect();
+    if names.len() > 1 {
+        sink.note(format!("rows are counted through all sheets: {names:?}"))?;
+    }
+    for name in names {
         let mut reader = book.worksheet_cells_reader(&name).map_err(damaged)?;
         let cells = std::iter::from_fn(|| reader.next_cell().transpose()).fuse().map(|cell| {
             cell.map(|cell| (cell.get_position(), Data::from(cell.get_value().clone()).to_string()))

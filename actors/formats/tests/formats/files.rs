@@ -84,6 +84,13 @@ fn a_named_column_is_taken_or_missed_by_name() {
 }
 
 #[test]
+fn exports_of_python_and_headings_of_groups_are_read() {
+    check("a.jsonl", r#"{"a": NaN, "text": "\"NaN\\", "b": -Infinity}"#, &["\"NaN\\"]);
+    let csv = Options { format: Some(Format::Csv), ..Options::default() };
+    assert_eq!(read("Order,,Reply\nid,day,body\n1,2,Good day\n", &csv)[2..], ["Good day"]);
+}
+
+#[test]
 fn a_bad_row_fails_alone() {
     let (empty, extra) =
         ("!has no text in \"text\"", format!("!{}", formats::ReadError::ExtraCells));
@@ -105,7 +112,7 @@ fn a_large_table_is_read_to_its_end_in_any_encoding() {
 
 #[test]
 fn binary_formats_are_read_whatever_their_name() {
-    check("a.txt", pdf("Good day", 1), &["Good day"]);
+    check("a.txt", pdf("Good day", 2), &["Good day\nGood day"]);
     check("a.txt", epub("One &amp; all", "Two"), &["One & all\n\nTwo"]);
     let cells = [
         ("B2", "id"),
