@@ -27,11 +27,11 @@ impl UploadBucket {
         Ok(Self(Store::open(location).await?))
     }
 
-    /// A presigned URL for `PUT`, and the headers that bind size and hash.
+    /// A presigned URL for `PUT`, and the header that binds the hash. The library cannot sign a size.
     pub async fn url(
         &self,
         (tenant, file): (TenantId, FileId),
-        (size, sha256): (Option<u64>, Option<Digest>),
+        sha256: Option<Digest>,
         valid_for: Duration,
     ) -> Result<(String, BTreeMap<String, String>), StoreError> {
         let name = format!("{tenant}/{file}");
@@ -41,12 +41,8 @@ impl UploadBucket {
         };
         let checksum =
             sha256.map(|digest| base64::engine::general_purpose::STANDARD.encode(digest.0));
-        let bound = [
-            ("content-length", size.map(|size| size.to_string())),
-            ("x-amz-checksum-sha256", checksum),
-        ];
-        let headers: BTreeMap<_, _> =
-            bound.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
+        let headers =
+            BTreeMap::from_iter(checksum.map(|sum| ("x-amz-checksum-sha256".to_owned(), sum)));
         let mut options = SignedUrlOptions::new();
         let signed =
             headers.iter().filter_map(|(name, value)| name.parse().ok().zip(value.parse().ok()));

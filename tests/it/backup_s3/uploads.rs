@@ -21,10 +21,7 @@ async fn files_pass_through_the_bucket_and_leave_no_objects() -> Result<()> {
     let name = format!("in=coming/{}/{}", cluster.tenant()?.id, url.file_id);
     let mut unbound = url.clone();
     unbound.headers.clear();
-    ensure!(
-        client.put_file(&unbound, "other".into()).await.is_err(),
-        "size and hash are not signed"
-    );
+    ensure!(client.put_file(&unbound, "other".into()).await.is_err(), "the hash is not signed");
 
     // Some services do not compare the checksum.
     let content = server.swap(&name, None).context("no object")?;

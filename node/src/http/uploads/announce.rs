@@ -215,9 +215,10 @@ impl Announcement {
             let (file, file_id) =
                 ((tenant, decided.file(number)), decided.file(number).to_string());
             let (upload_url, headers) = match &bucket {
-                Some(bucket) => {
-                    bucket.url(file, self.bound(number), left).await.map_err(unreachable_bucket)?
-                }
+                Some(bucket) => bucket
+                    .url(file, self.bound(number).1, left)
+                    .await
+                    .map_err(unreachable_bucket)?,
                 None => (
                     origin.sign(
                         app,
