@@ -370,7 +370,7 @@ mod tests {
             labels: Some(vec![label]),
             embedding: Some(vec![1.5]),
             error: Some("why".to_owned()),
-            note: Some("read as CSV".to_owned()),
+            note: None,
             ..done.clone()
         };
         let head = r#"{"doc_id":"d","status":"done","#;
