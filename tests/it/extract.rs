@@ -6,12 +6,13 @@ mod site;
 
 use anyhow::{Context, Result, ensure};
 use client::extract::{ExtractOptions, Format, Input};
+use client::uploads::NewUpload;
 use formats::process::memory;
 use serde_json::{Value, json};
 use tests::Cluster;
 use tests::raw::{Request, Response};
 
-use crate::stage::{account, call, on_three_nodes, same};
+use crate::stage::{account, call, eventually, on_three_nodes, same, text};
 use site::{PROSE, Site};
 
 const EXTRACT: &str = "/v1/extract";
@@ -28,7 +29,8 @@ async fn pages_become_text_and_bad_ones_are_refused() -> Result<()> {
             a_repeated_request_gets_the_first_page(cluster, &site).await?;
             hostile_pages_leave_the_node_small(cluster).await?;
             anno::fetches(cluster, &site).await?;
-            anno::runs_jobs(cluster, &site).await
+            anno::runs_jobs(cluster, &site).await?;
+            files_are_extracted_alone_and_in_jobs(cluster, &site).await
         },
     )
     .await;
@@ -143,4 +145,31 @@ async fn hostile_pages_leave_the_node_small(cluster: &Cluster) -> Result<()> {
     let grown = memory(pid, "VmHWM:")?.saturating_sub(before);
     ensure!(grown < 64 << 20, "the node grew by {grown} bytes");
     Ok(())
+}
+
+async fn files_are_extracted_alone_and_in_jobs(cluster: &Cluster, site: &Site) -> Result<()> {
+    let (client, wanted) = (cluster.client(0)?, json!(format!("## Winter\n\n{PROSE}")));
+    let file_names = ["page.html", "urls.csv", "zeros"].map(String::from).into();
+    let upload = NewUpload { file_count: 3, file_names, ..NewUpload::default() };
+    let files = client.create_upload(&upload).await?.body.upload_urls;
+    let contents =
+        [site::page(&"Menu ".repeat(5_000)), format!("text\n{}", site.url("/0/")), "\0".repeat(99)];
+    for (file, content) in files.iter().zip(contents) {
+        client.put_file(file, content.into()).await?;
+    }
+    let ids: Vec<_> = files.iter().map(|file| &file.file_id).collect();
+    let page = post(cluster, EXTRACT, json!({"file_id": ids[0]})).await?.ok(200)?;
+    same("file", &page["content"], &wanted)?;
+    let job =
+        post(cluster, "/v1/jobs", json!({"type": "extract", "inputs": ids})).await?.ok(202)?;
+    eventually("the results", crawls::WITHIN, async || {
+        let rows = &get(cluster, &(text(&job, "status_url")? + "/results")).await?["data"];
+        let content = |row: usize| &rows[row]["extraction"]["content"];
+        same(
+            "results",
+            [content(0), content(1), &rows[2]["status"]],
+            [&wanted, &wanted, &json!("failed")],
+        )
+    })
+    .await
 }

@@ -119,6 +119,9 @@ fn characters(content: impl BufRead, head: &str, sink: &mut Sink<'_>) -> Result<
     match (format.map_or_else(|| guess(head, sink), Ok)?, characters_max) {
         (Format::JsonLines, _) => json_lines::read(content, head, sink),
         (Format::Csv, _) => separated::read(content, head, sink),
+        (Format::Html, _) if sink.options.keeps_html => {
+            sink.whole(at_most(content, WHOLE_MIB_MAX << 20, too_large)?)
+        }
         (Format::Html, _) => {
             sink.whole(html::text(&at_most(content, WHOLE_MIB_MAX << 20, too_large)?, with_hidden)?)
         }

@@ -28,8 +28,10 @@ const URL_BYTES_MAX: usize = 2_048;
 const LABEL_CHARS_MAX: usize = 300;
 /// Bytes at the start of a page in which its encoding is looked for.
 const HEAD_BYTES: usize = 4_096;
+/// Readability adds the banners around a shorter article to it. Its default is 500.
+const ARTICLE_CHARS_MIN: usize = 200;
 /// Parts of a page that are never its main content.
-const FURNITURE: &str = "nav, aside, body > footer, figcaption, dialog, svg";
+const FURNITURE: &str = "nav, aside, body > footer, figcaption, dialog, svg, .mw-editsection";
 /// The detector names languages by ISO 639-3, pages by ISO 639-1. Each word is the first code and then the second.
 const LANGUAGES: &str = "afraf akaak amham araar azeaz belbe benbn bulbg catca cescs cmnzh cymcy danda deude ellel \
     engen epoeo estet finfi frafr gujgu hebhe hinhi hrvhr hunhu hyehy indid itait javjv jpnja kankn katka khmkm korko \
@@ -72,17 +74,18 @@ pub struct Page {
 #[must_use]
 pub fn of_html(html: &str, options: &Options) -> Page {
     let mut reader = Readability::from(trim::trim(html));
-    // The default of 500 characters gives short articles the banners around them.
-    reader.config = Config { keep_classes: true, char_threshold: 200, ..Config::default() };
+    reader.config =
+        Config { keep_classes: true, char_threshold: ARTICLE_CHARS_MIN, ..Config::default() };
     let base = base_url(&reader.doc, options);
     let all_links = options.all_links.then(|| links_to_follow(&reader.doc, base.as_ref()));
-    reader.doc.select(FURNITURE).remove();
+    let title = |name| label(&reader.doc.select_single(name).text());
+    let mut page = Page { title: title("head > title").or_else(|| title("h1")), ..Page::default() };
+    prepare(&reader.doc);
     let time = reader.doc.select_single("time[datetime]").attr("datetime");
     let second = options.confidence.then(|| confidence::densest_text(reader.doc.root()));
-    let mut page = Page::default();
     let mut root = "body";
     if let Ok(article) = reader.parse() {
-        page.title = label(&article.title);
+        page.title = label(&article.title).or(page.title);
         page.byline = article.byline.as_deref().and_then(label);
         page.language = article.lang.as_deref().and_then(label);
         page.published_at = article.published_time.as_deref().or(time.as_deref()).and_then(label);
@@ -133,6 +136,23 @@ impl Page {
         self.tokens_original = count_tokens(original);
         self.tokens_extracted = count_tokens(&content);
         if options.as_blocks { Self { blocks, ..self } } else { Self { content, ..self } }
+    }
+}
+
+/// Removes the parts of a page that mislead Readability.
+fn prepare(document: &Document) {
+    document.select(FURNITURE).remove();
+    // It would drop the class `comment` in code, and a heading with the id `related-work`.
+    document.select("pre").select("span").remove_attr("class");
+    document.select("h2[id], h3[id], h4[id]").remove_attr("id");
+    let landmarks = document.select("main, article:not(main *)");
+    if let ([main], Some(body)) = (landmarks.nodes(), document.body())
+        && (1..ARTICLE_CHARS_MIN).contains(&main.normalized_char_count())
+        && body.normalized_char_count() < 5 * ARTICLE_CHARS_MIN
+    {
+        main.remove_from_parent();
+        body.remove_children();
+        body.append_child(main);
     }
 }
 

@@ -45,6 +45,8 @@ pub struct Options {
     pub column: Option<String>,
     /// Also reads comments, scripts, descriptions of images and deleted text, where attacks may hide.
     pub with_hidden: bool,
+    /// Passes HTML on with its markup.
+    pub keeps_html: bool,
     /// A longer document fails.
     pub characters_max: Option<usize>,
 }

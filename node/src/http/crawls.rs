@@ -41,7 +41,7 @@ impl FromShape for Crawl {
         };
         let mut job = Submit::new(JobType::Crawl, vec![rules.document()]);
         job.profile.name = object.optional("name", |name| name.parsed(Name::parse));
-        job.profile.callback_url = object.optional("callback_url", callback);
+        job.profile.callback_url = object.optional("callback_url", extract::url);
         Some(Self(job))
     }
 }
@@ -60,11 +60,6 @@ pub(super) fn bounds(object: &mut Object<'_, '_>, depth: &str, pages: &str) -> R
         concurrency: concurrency.unwrap_or(rules.concurrency),
         ..rules
     }
-}
-
-pub(super) fn callback(url: Item<'_, '_>) -> Option<String> {
-    let url = url.example("https://receiver.example/jobs");
-    url.parsed(actors::outbound::parse_url).map(String::from)
 }
 
 fn patterns(list: Item<'_, '_>) -> Option<Vec<String>> {

@@ -68,9 +68,9 @@ impl FromShape for Extract {
     }
 }
 
-/// Reads a URL, as the client wrote it.
+/// Reads a URL into its normal form.
 pub(super) fn url(item: Item<'_, '_>) -> Option<String> {
-    item.example("https://site.example/page").parsed(|url| parse_url(url).map(|_| url.to_owned()))
+    item.example("https://site.example/page").parsed(parse_url).map(String::from)
 }
 
 pub(super) fn format(item: Item<'_, '_>) -> Option<Format> {
@@ -107,7 +107,7 @@ async fn extract(
             page.await.map_err(problem_at("/html"))?
         }
         Input::File(id) => {
-            let file = Err(Problem::invalid("/file_id", format!("{id} is not an upload")))?;
+            let file = app.file_bytes(tenant, &id, INPUT_BYTES_MAX).await?;
             extractor.bytes(tenant, file, "", options).await.map_err(problem_at("/file_id"))?
         }
     };

@@ -192,6 +192,13 @@ fn golden_bytes_stay() {
             tenant,
             outbox::Command::Failed { id: MessageId(9), error: "e".to_owned(), pause_ms: Some(1) },
         ),
+        of_job(jobs::Command::Continue {
+            job: JobId(9),
+            task: 1,
+            attempt: 2,
+            result: TaskResult::none(blob),
+            next: TaskSpec { input: blob, documents: 8 },
+        }),
     ];
     let written: Vec<String> =
         commands.into_iter().map(|command| hex(&encode(&entry(command)).unwrap())).collect();

@@ -57,7 +57,7 @@ pub(super) fn is_invisible(name: &str) -> bool {
 pub(super) fn is_block(name: &str) -> bool {
     matches!(name, "address" | "article" | "caption" | "center" | "dd" | "details" | "div" | "dl" | "dt" | "fieldset"
         | "figure" | "footer" | "form" | "header" | "hr" | "li" | "main" | "p" | "section" | "summary" | "table" | "td"
-        | "th" | "tr" | "ul")
+        | "th" | "tr" | "ul" | "blockquote" | "h1" | "h2" | "h3" | "h4" | "h5" | "h6" | "ol" | "pre")
 }
 
 #[derive(Default)]

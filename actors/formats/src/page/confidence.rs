@@ -1,4 +1,4 @@
-//! The confidence of an extraction: its agreement with a second extractor, which uses only the density of text.
+//! The confidence of an extraction: its agreement with a second extractor, which looks for dense text.
 
 use std::collections::HashMap;
 
@@ -8,6 +8,10 @@ use super::blocks;
 
 /// Characters that a block costs, so that many short ones count against their parent.
 const BLOCK_COST: i64 = 12;
+/// Share of the weight of a container that its parent gets, so that the innermost container of an article wins.
+const INHERITED_PERCENT: i64 = 60;
+/// A container with fewer characters is a date, a credit or a button.
+const CONTAINER_CHARS_MIN: usize = 150;
 /// Words in a shingle.
 const SHINGLE_WORDS: usize = 4;
 
@@ -15,7 +19,29 @@ const SHINGLE_WORDS: usize = 4;
 pub(super) fn densest_text(root: NodeRef<'_>) -> String {
     let mut best = (0, root);
     weigh(root, false, &mut best);
-    blocks::plain_text(best.1)
+    let mut text = String::new();
+    best.1.children_it(false).for_each(|child| write(child, &mut text));
+    text
+}
+
+fn write(node: NodeRef<'_>, text: &mut String) {
+    if node.is_text() {
+        return text.push_str(&node.text());
+    }
+    let name = node.node_name().unwrap_or_default();
+    let is_container = matches!(&*name, "div" | "figure" | "footer" | "header");
+    let gap = if blocks::is_block(&name) || &*name == "br" { " " } else { "" };
+    text.push_str(gap);
+    let is_short = is_container && node.normalized_char_count() < CONTAINER_CHARS_MIN;
+    if !is_short && !blocks::is_invisible(&name) {
+        node.children_it(false).for_each(|child| write(child, text));
+        text.push_str(gap);
+    }
+}
+
+fn has_comments(node: NodeRef<'_>) -> bool {
+    let mut names = [node.class(), node.id_attr()].into_iter().flatten();
+    names.any(|names| names.split(' ').any(|name| name.starts_with("comment")))
 }
 
 fn weigh<'a>(node: NodeRef<'a>, in_link: bool, best: &mut (i64, NodeRef<'a>)) -> i64 {
@@ -24,15 +50,22 @@ fn weigh<'a>(node: NodeRef<'a>, in_link: bool, best: &mut (i64, NodeRef<'a>)) ->
         return if in_link { -length } else { length };
     }
     let name = node.node_name().unwrap_or_default();
-    if blocks::is_invisible(&name) {
+    if blocks::is_invisible(&name)
+        || (!matches!(&*name, "article" | "body" | "html") && has_comments(node))
+    {
         return 0;
     }
     let in_link = in_link || &*name == "a";
-    let weight = node.children_it(false).map(|child| weigh(child, in_link, best)).sum();
+    let weight: i64 = node.children_it(false).map(|child| weigh(child, in_link, best)).sum();
     if weight > best.0 {
         *best = (weight, node);
     }
-    if blocks::is_block(&name) { weight - BLOCK_COST } else { weight }
+    match &*name {
+        "p" => weight - BLOCK_COST,
+        "h1" | "h2" | "h3" | "h4" | "h5" | "h6" | "pre" | "blockquote" => weight,
+        name if blocks::is_block(name) => weight.min(weight * INHERITED_PERCENT / 100) - BLOCK_COST,
+        _ => weight,
+    }
 }
 
 /// F1 of two texts, to three places; 0 if one of them is empty.

@@ -19,10 +19,11 @@ fn article(inner: &str) -> String {
 #[test]
 fn each_kind_of_block_becomes_markdown_and_plain_text() {
     for (html, markdown, text) in [
-        ("<h3>Stores</h3>", "### Stores", "Stores"),
+        ("<h3 id=related>Stores</h3>", "### Stores", "Stores"),
         ("<p>a <b>b</b>\n c<br>d <code>e<i>f</i></code></p>", "a b c\nd `ef`", "a b c\nd ef"),
         ("<p># &lt;b> [a](b) 1 < 2</p>", r"\# \<b> [a]\(b) 1 \< 2", "# <b> [a](b) 1 < 2"),
         ("<ol start=9><li>a<ul><li>b</ul><li>c</ol>", "9. a\n   - b\n10. c", "a\nb\nc"),
+        ("<pre><span class=comment># a</span></pre>", "```\n# a\n```", "# a"),
         ("<blockquote>a<br>b</blockquote>", "> a\n> b", "a\nb"),
         (
             "<pre><code class=language-sh>a\n  ```</code></pre>",
@@ -61,6 +62,13 @@ fn a_page_has_its_metadata_and_links() {
     let texts: Vec<_> = of_html(&html, &crawl).links.into_iter().map(|link| link.1).collect();
     assert_eq!(texts, ["Home", "this"]);
     assert_eq!(of_html(&(html + "<meta name=ROBOTS content=NOFOLLOW>"), &crawl).links, []);
+}
+
+#[test]
+fn a_short_page_has_only_its_main_element() {
+    let page =
+        of_html("<div>We use cookies</div><main><h1>Price</h1>10 EUR</main>", &Options::default());
+    assert_eq!((page.title.as_deref(), &*page.content), (Some("Price"), "Price\n\n10 EUR"));
 }
 
 #[test]

@@ -1,7 +1,8 @@
-//! Jobs of the type `extract`: the main content of each document, which is a URL or HTML.
+//! Jobs of the type `extract`: the main content of each document, which is a URL, HTML or the text of a file.
 
 use std::time::Duration;
 
+use formats::ReadError;
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::Digest;
@@ -16,6 +17,7 @@ use crate::cache::ScoredText;
 use crate::documents::{self, ResultSource};
 use crate::extract::{ExtractError, Options};
 use crate::outbound::parse_url;
+use crate::windows;
 use crate::work::text;
 
 pub(super) const OPTIONS: Options =
@@ -69,9 +71,17 @@ async fn page(
     document: &Document,
     options: Options,
 ) -> Result<PageResult, TaskError> {
+    if let Some(error) = &document.error {
+        return Ok(Err(ExtractError::Unreadable(ReadError::NotText(error.clone()))));
+    }
     let (extractor, began) = (&worker.inner.extractor, Instant::now());
     let content = document.content.trim();
     let is_url = !content.contains(char::is_whitespace) && parse_url(content).is_ok();
+    let media_type = if content.starts_with('<') {
+        "text/html; charset=utf-8"
+    } else {
+        "text/plain; charset=utf-8"
+    };
     while began.elapsed() < BUSY_TIMEOUT {
         if !worker.change(task, |_| ()) {
             return Err(TaskError::Unwanted);
@@ -80,7 +90,7 @@ async fn page(
             extractor.url(task.tenant, content, options).await
         } else {
             let bytes = document.content.clone().into();
-            extractor.bytes(task.tenant, bytes, "text/html; charset=utf-8", options).await
+            extractor.bytes(task.tenant, bytes, media_type, options).await
         };
         if !matches!(page, Err(ExtractError::Busy)) {
             return Ok(page);
@@ -95,13 +105,14 @@ pub(super) fn output(task: Assignment, documents: Vec<Document>, pages: Vec<Page
     let source = ResultSource::named("extract@1", "dom_smoothie");
     let line_bytes_max = BLOB_BYTES_MAX / documents.len().max(1);
     let lines = documents::lines_by(documents.into_iter().zip(pages), |(document, page), out| {
-        let sha256 = Digest::of(&document.content);
+        let (sha256, units) = (Digest::of(&document.content), windows::units(&document.content));
         let why = match &page {
             Ok(_) => format!("too_large: the result has more than {line_bytes_max} bytes"),
             Err(error) => format!("{}: {error}", error.reason()),
         };
         let failure = ScoredText { sha256, result: Err(why), cached: false };
-        let failed = source.record(document.id, failure, task.attempt);
+        let failed =
+            Record { note: document.note, ..source.record(document.id, failure, task.attempt) };
         let done = page.ok().and_then(|page| {
             let (status, tokens) = ("done".to_owned(), page.tokens.extracted);
             let extraction = Some(Box::new(page));
@@ -110,11 +121,11 @@ pub(super) fn output(task: Assignment, documents: Vec<Document>, pages: Vec<Page
             Some((line.ok().filter(|line| line.len() < line_bytes_max)?, tokens))
         });
         if let Some((line, tokens)) = done {
-            counts.done += 1;
+            counts.done += units;
             counts.tokens += tokens;
             out.extend(line);
         } else {
-            counts.failed += 1;
+            counts.failed += units;
             // Cannot fail: a record is serialized into a `Vec`.
             let _ = serde_json::to_writer(out, &failed);
         }

@@ -118,7 +118,7 @@ fn options(object: &mut Object<'_, '_>, job: &mut Submit) -> Option<()> {
     let retries = object.optional("retries", |retries| retries.integer(0..=TASK_ATTEMPTS_MAX));
     job.spec.attempts_max = (retries.unwrap_or(TASK_ATTEMPTS_MAX) + 1).min(TASK_ATTEMPTS_MAX);
     job.spec.deadline_ms = object.optional("timeout", |ms| ms.integer(1_000..=3_600_000));
-    job.profile.callback_url = object.optional("webhookUrl", crawls::callback);
+    job.profile.callback_url = object.optional("webhookUrl", extract::url);
     object.unsupported("metadata", "is not supported");
     Some(())
 }

@@ -1,4 +1,4 @@
-//! Keeps the content of a fetched page as long as its Idempotency-Key: the page may change before a request is repeated.
+//! Keeps the content of a fetched page as long as its Idempotency-Key: the page may change in the meantime.
 
 use protocol::api::extract::Extraction;
 use protocol::jobs::Blob;

@@ -9,7 +9,7 @@ use actors::windows;
 use formats::{Item, Options, ReadError};
 use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::id::FileId;
-use protocol::jobs::{JOB_DOCUMENTS_MAX, TaskSpec};
+use protocol::jobs::{JOB_DOCUMENTS_MAX, JobType, TaskSpec};
 use protocol::versions::ProtocolRange;
 use protocol::{JobId, TenantId};
 
@@ -62,11 +62,13 @@ impl Inputs {
     pub(super) async fn store(
         self,
         mut tasks: Tasks<'_>,
-        with_hidden: bool,
+        kind: JobType,
     ) -> Result<(Vec<TaskSpec>, ReadFiles), Problem> {
         tasks.app.check_protocol(ProtocolRange::WORKLOADS)?;
         tasks.expected = self.ids.len();
-        let options = Options { column: self.column.clone(), with_hidden, ..Options::default() };
+        let (with_hidden, keeps_html) = (kind == JobType::Scan, kind == JobType::Extract);
+        let options =
+            Options { column: self.column.clone(), with_hidden, keeps_html, ..Options::default() };
         let all = async {
             let mut read = ReadFiles::default();
             for (id, file) in self.files(tasks.app, tasks.tenant).await? {

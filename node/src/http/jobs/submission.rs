@@ -69,9 +69,12 @@ impl FromShape for Submit {
         if model.is_some() && depth.is_some() {
             object.mistake("model", "cannot be given together with options.depth");
         }
+        if kind.is_some_and(JobType::fetches) && (model.is_some() || depth.is_some()) {
+            object.mistake("type", "takes neither model nor options.depth");
+        }
         match &mut inputs {
-            Some(_) if kind.is_some_and(|kind| !runs_model(kind)) => {
-                object.mistake("inputs", "is only for the types scan and embed")
+            Some(_) if kind.is_some_and(|kind| !runs_model(kind) && kind != JobType::Extract) => {
+                object.mistake("inputs", "is only for the types scan, embed and extract")
             }
             Some(inputs) => inputs.column = column,
             None if column.is_some() => object.mistake("options", "column is only for inputs"),
@@ -223,10 +226,11 @@ impl Submit {
             let tasks = store(app, caller, documents, &spec, profile.kind).await?;
             return Ok(Prepared { profile, spec, tasks, files: ReadFiles::default() });
         };
-        let size = |documents| task_size(app, &spec, documents);
+        let size =
+            |documents| task_size(app, &spec, documents).min(profile.kind.task_documents_max());
         let of_plan = caller.key().and_then(|key| key.tenant.limits().max_documents);
         let tasks = Tasks::new(app, caller.tenant, of_plan, &size);
-        let (tasks, files) = inputs.store(tasks, profile.kind == JobType::Scan).await?;
+        let (tasks, files) = inputs.store(tasks, profile.kind).await?;
         Ok(Prepared { profile, spec, tasks, files })
     }
 }
