@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use formats::page::{self, Options, Page, overlap};
 use serde::Deserialize;
 
@@ -46,7 +46,7 @@ pub(crate) fn run(plan: &Plan) -> Result<()> {
     for _ in 0..plan.rounds {
         reference = trafilatura(plan)?;
         let (plain, full) = (skep(&reference.pages, false)?, skep(&reference.pages, true)?);
-        rounds.push([reference.cpu_s, plain.0, full.0]);
+        rounds.push([reference.cpu_s, plain.0, full.0, plain.0 - counting_s(&reference.pages)?]);
         pages = full.1;
     }
     let samples = &reference.pages;
@@ -55,7 +55,12 @@ pub(crate) fn run(plan: &Plan) -> Result<()> {
     let ratio = |arm: usize| median(rounds.iter().map(|cpu_s| cpu_s[0] / cpu_s[arm]).collect());
     let mut table = Table::new(&["", "F1", "precision", "recall", "pages/CPU-s", "ratio"]);
     let name = format!("trafilatura {}", reference.version);
-    let arms = [(&*name, theirs), ("skep", ours), ("skep with confidence", ours)];
+    let arms = [
+        (&*name, theirs),
+        ("skep", ours),
+        ("skep with confidence", ours),
+        ("skep less the token count of the HTML", ours),
+    ];
     for (arm, (name, scores)) in arms.into_iter().enumerate() {
         let rate = samples.len() as f64 / median(rounds.iter().map(|cpu_s| cpu_s[arm]).collect());
         let mut row = vec![name.to_owned()];
@@ -86,9 +91,21 @@ fn skep(samples: &[Sample], confidence: bool) -> Result<(f64, Vec<Page>)> {
     };
     // The first page loads the vocabulary.
     samples.first().map(extract).transpose()?;
+    let (cpu_s, pages) = timed(|| samples.iter().map(extract).collect::<Result<Vec<_>, _>>())?;
+    Ok((cpu_s, pages?))
+}
+
+/// The CPU-seconds for counting the tokens of all pages, which trafilatura does not do.
+fn counting_s(samples: &[Sample]) -> Result<f64> {
+    Ok(timed(|| samples.iter().map(|sample| page::count_tokens(&sample.html)).sum::<u64>())?.0)
+}
+
+/// Works on a new thread, which has no cached token counts of earlier rounds.
+fn timed<T: Send>(work: impl FnOnce() -> T + Send) -> Result<(f64, T)> {
     let began = used_ms(&[std::process::id()])?;
-    let pages = samples.iter().map(extract).collect::<Result<_, _>>()?;
-    Ok(((used_ms(&[std::process::id()])? - began) / 1_000.0, pages))
+    let done =
+        std::thread::scope(|scope| scope.spawn(work).join()).map_err(|_| anyhow!("a panic"))?;
+    Ok(((used_ms(&[std::process::id()])? - began) / 1_000.0, done))
 }
 
 /// F1, precision and recall as the benchmark defines them: of shingles of four words, with equal weight for each page.

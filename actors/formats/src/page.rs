@@ -14,6 +14,7 @@ use url::Url;
 mod blocks;
 mod confidence;
 mod input;
+mod ranks;
 mod tokens;
 mod trim;
 
@@ -73,7 +74,7 @@ pub struct Page {
 /// Extracts the main content of HTML. The whole body is the content of a page in which no article is found.
 #[must_use]
 pub fn of_html(html: &str, options: &Options) -> Page {
-    let mut reader = Readability::from(trim::trim(html));
+    let mut reader = Readability::from(trim::trim(html, options.all_links));
     reader.config =
         Config { keep_classes: true, char_threshold: ARTICLE_CHARS_MIN, ..Config::default() };
     let base = base_url(&reader.doc, options);

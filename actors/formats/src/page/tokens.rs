@@ -1,18 +1,21 @@
-//! Counts tokens in the vocabulary `cl100k_base`. Invariant: the count equals that of `bpe_openai`.
+//! Counts tokens in the vocabulary `cl100k_base`. The count equals that of `bpe_openai`, unless hashes collide.
 //!
 //! The library splits a text into pieces with a regular expression and encodes each. For the HTML of a page that takes
-//! longer than the extraction, so ASCII is split here, and the counts of short pieces are cached.
+//! longer than the extraction, so ASCII is split here, and the counts of pieces are cached.
 
 use std::cell::RefCell;
+use std::hash::{BuildHasher as _, RandomState};
 
 use bpe_openai::cl100k_base;
 
-const CACHE_BITS: u32 = 16;
-/// Longest piece that fits into an entry of the cache, beside a marker of its length and its count.
-const CACHED_BYTES_MAX: usize = 14;
+use super::ranks::{PIECE_BYTES_MAX, RANKS};
+
+const SET_BITS: u32 = 13;
+/// Longest piece that is its own key. A longer one has a randomly keyed hash of 55 bits.
+const EXACT_BYTES_MAX: usize = 6;
 
 thread_local! {
-    static CACHE: RefCell<Vec<u128>> = RefCell::new(vec![0; 1 << CACHE_BITS]);
+    static CACHE: RefCell<Cache> = RefCell::new(Cache { sets: vec![[0; 4]; 1 << SET_BITS], hasher: RandomState::new() });
 }
 
 /// The number of tokens of a text.
@@ -24,25 +27,40 @@ pub fn count_tokens(mut text: &str) -> u64 {
             let by_library = || cl100k_base().split(text).next().map_or(text.len(), str::len);
             let (piece, rest) =
                 text.split_at(ascii_piece(text.as_bytes()).unwrap_or_else(by_library));
-            count += count_piece(piece.as_bytes(), cache);
+            count += cache.count(piece.as_bytes());
             text = rest;
         }
         count
     })
 }
 
-fn count_piece(piece: &[u8], cache: &mut [u128]) -> u64 {
-    let encode = || cl100k_base().bpe.count(piece) as u64;
-    if piece.len() > CACHED_BYTES_MAX {
-        return encode();
+/// Each entry is a key, and a count in the lowest byte. The newest entry of a set is the first.
+struct Cache {
+    sets: Vec<[u64; 4]>,
+    hasher: RandomState,
+}
+
+impl Cache {
+    fn count(&mut self, piece: &[u8]) -> u64 {
+        let encode = || match piece.len() {
+            ..=PIECE_BYTES_MAX => RANKS.count(piece) as u64,
+            _ => cl100k_base().bpe.count(piece) as u64,
+        };
+        let key = match piece.len() {
+            0..=1 => return 1,
+            2..=EXACT_BYTES_MAX => piece.iter().fold(1, |key, &byte| key << 8 | u64::from(byte)),
+            length if length > u8::MAX.into() => return encode(),
+            _ => self.hasher.hash_one(piece) >> 8 | 1 << 55,
+        };
+        let set =
+            &mut self.sets[(key.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - SET_BITS)) as usize];
+        if let Some(entry) = set.iter().find(|&entry| entry >> 8 == key) {
+            return entry & 0xff;
+        }
+        let count = encode();
+        *set = [key << 8 | count, set[0], set[1], set[2]];
+        count
     }
-    let key = piece.iter().fold(1, |key: u128, &byte| key << 8 | u128::from(byte));
-    let hash = (key as u64 ^ (key >> 61) as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    let entry = &mut cache[(hash >> (64 - CACHE_BITS)) as usize];
-    if *entry >> 8 != key {
-        *entry = key << 8 | u128::from(encode());
-    }
-    u64::from(*entry as u8)
 }
 
 /// The length of the first piece. `None` if it depends on a character beyond ASCII, or may be a suffix such as `'s`.

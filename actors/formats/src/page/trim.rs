@@ -1,15 +1,17 @@
-//! Shortens HTML in one pass before it is parsed. Scripts, styles, comments and unused attributes are most of a page.
+//! Shortens HTML in one pass before it is parsed. Scripts, styles, menus and unused attributes are most of a page.
 //! The time of the parser grows with the square of the depth, so tags below [`DEPTH_MAX`] go too; their text stays.
 
 use memchr::{memchr, memmem};
 
 const DEPTH_MAX: usize = 96;
 
-pub(super) fn trim(html: &str) -> String {
+pub(super) fn trim(html: &str, keeps_menus: bool) -> String {
     let mut out = String::with_capacity(html.len() / 2);
     let (mut rest, mut name, mut open) = (html, String::new(), OpenElements::default());
+    let mut in_pre = false;
     while let Some(at) = memchr(b'<', rest.as_bytes()) {
-        out.push_str(&rest[..at]);
+        let is_indent = at > 0 && !in_pre && rest[..at].trim_ascii_start().is_empty();
+        out.push_str(if is_indent { " " } else { &rest[..at] });
         rest = &rest[at + 1..];
         if rest.starts_with("!--") {
             rest = memmem::find(rest.as_bytes(), b"-->").map_or("", |end| &rest[end + 3..]);
@@ -27,6 +29,7 @@ pub(super) fn trim(html: &str) -> String {
         let start = out.len();
         out.extend([if is_end { "</" } else { "<" }, &name]);
         rest = copy_attributes(attributes, &mut out);
+        in_pre = if name == "pre" { !is_end } else { in_pre };
         match name.as_str() {
             "script" | "style" | "noscript" | "title" if !is_end => {
                 let (text, after) = rest.split_at(end_tag(rest, &name));
@@ -38,7 +41,10 @@ pub(super) fn trim(html: &str) -> String {
                 rest = after.split_once('>').map_or("", |(_, after)| after);
             }
             "link" | "source" | "path" | "use" | "g" => out.truncate(start),
-            _ if is_leaf(&name) || open.keeps(written, is_end) => {}
+            "aside" | "nav" | "svg" if is_end && !keeps_menus && open.is_innermost(written) => {
+                out.truncate(open.elements.pop().map_or(start, |(_, start)| start));
+            }
+            _ if is_leaf(&name) || open.keeps(written, is_end, start) => {}
             _ => out.replace_range(start.., " "),
         }
     }
@@ -48,22 +54,27 @@ pub(super) fn trim(html: &str) -> String {
 /// An estimate of the parser's stack.
 #[derive(Default)]
 struct OpenElements<'a> {
-    names: Vec<&'a str>,
+    /// The name of each, and its position in the output.
+    elements: Vec<(&'a str, usize)>,
     /// Start tags that were dropped and have not ended.
     dropped: usize,
 }
 
 impl<'a> OpenElements<'a> {
-    fn keeps(&mut self, name: &'a str, is_end: bool) -> bool {
+    fn is_innermost(&self, name: &str) -> bool {
+        self.dropped == 0 && self.elements.last().is_some_and(|(last, _)| *last == name)
+    }
+
+    fn keeps(&mut self, name: &'a str, is_end: bool, position: usize) -> bool {
         if is_end && self.dropped > 0 {
             self.dropped -= 1;
             return false;
         }
         if is_end {
-            let start = self.names.iter().rposition(|open| open.eq_ignore_ascii_case(name));
-            self.names.truncate(start.unwrap_or(DEPTH_MAX));
-        } else if self.names.len() < DEPTH_MAX {
-            self.names.push(name);
+            let start = self.elements.iter().rposition(|(open, _)| open.eq_ignore_ascii_case(name));
+            self.elements.truncate(start.unwrap_or(DEPTH_MAX));
+        } else if self.elements.len() < DEPTH_MAX {
+            self.elements.push((name, position));
         } else {
             self.dropped += 1;
         }
