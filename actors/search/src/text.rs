@@ -1,0 +1,234 @@
+//! The full-text index of one tenant: texts in the node's [`Store`], and recent ones that are searched directly.
+//!
+//! Invariant: a score depends only on the tenant's current texts. BM25 is computed here from the postings of these
+//! texts, because tantivy's statistics also count deleted texts and other tenants.
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::passages::passages;
+use crate::query::{Pattern, Query};
+use crate::words::{fold, stems, words};
+use crate::{Key, Passage};
+
+mod store;
+mod tokenizer;
+
+pub use store::{Error, Store};
+
+/// Version of the terms and files. An index of another version is deleted and built again.
+const FORMAT: &str = "1";
+const BM25_K1: f32 = 1.2;
+const BM25_B: f32 = 0.75;
+
+/// Each text is indexed twice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Level {
+    /// The words of the whole text, for queries.
+    Text,
+    /// The stems of each passage, for questions.
+    Passage,
+}
+
+/// A text or one of its passages.
+#[derive(Debug)]
+struct Unit {
+    level: Level,
+    bytes: Range<u32>,
+    /// Each term is followed by a space.
+    terms: String,
+    length: u32,
+}
+
+/// The occurrences of a term in a unit.
+#[derive(Clone, Copy, Debug)]
+struct Posting {
+    unit: Passage,
+    count: u32,
+    /// Number of all terms of the unit.
+    length: u32,
+}
+
+/// A text that is ready to be indexed.
+#[derive(Clone, Debug)]
+pub struct Analysed(Arc<[Unit]>);
+
+impl Analysed {
+    #[must_use]
+    pub fn new(text: &str) -> Self {
+        let whole = Unit::new(Level::Text, 0..0, words(text).map(|word| fold(&text[word])));
+        let part =
+            |bytes: Range<usize>| Unit::new(Level::Passage, bytes.clone(), stems(&text[bytes]));
+        Self(passages(text).into_iter().map(part).chain([whole]).collect())
+    }
+}
+
+impl Unit {
+    fn new(level: Level, bytes: Range<usize>, found: impl Iterator<Item: AsRef<str>>) -> Self {
+        let (mut terms, mut length) = (String::new(), 0);
+        for term in found {
+            terms.extend([term.as_ref(), " "]);
+            length += 1;
+        }
+        Self { level, bytes: bytes.start as u32..bytes.end as u32, terms, length }
+    }
+}
+
+/// Number of units and of their terms.
+#[derive(Clone, Copy, Debug, Default)]
+struct Size {
+    units: u64,
+    terms: u64,
+}
+
+/// Changes that the store lacks: new texts, and `None` for deleted ones.
+pub type Changes = HashMap<Key, Option<Analysed>>;
+
+/// The texts of one tenant.
+#[derive(Debug)]
+pub struct TextIndex {
+    store: Arc<Store>,
+    tenant: String,
+    /// The size of each current text, by level.
+    sizes: HashMap<Key, [Size; 2]>,
+    total: [Size; 2],
+    recent: Changes,
+}
+
+impl TextIndex {
+    /// Opens the texts that the store has of a tenant. Its name has neither spaces nor slashes.
+    pub fn open(store: Arc<Store>, tenant: String) -> Result<Self, Error> {
+        let (sizes, total, recent) = Default::default();
+        let mut index = Self { store, tenant, sizes, total, recent };
+        for level in [Level::Text, Level::Passage] {
+            for Posting { unit, length, .. } in index.store.units(&index.tenant, level)? {
+                index.count(unit.key, level, length);
+            }
+        }
+        Ok(index)
+    }
+
+    pub fn keys(&self) -> impl Iterator<Item = Key> {
+        self.sizes.keys().copied()
+    }
+
+    #[must_use]
+    pub fn contains(&self, key: Key) -> bool {
+        self.sizes.contains_key(&key)
+    }
+
+    #[must_use]
+    pub fn passages(&self) -> u64 {
+        self.total[Level::Passage as usize].units
+    }
+
+    pub fn insert(&mut self, key: Key, text: Analysed) {
+        self.remove(key);
+        for unit in text.0.iter() {
+            self.count(key, unit.level, unit.length);
+        }
+        self.recent.insert(key, Some(text));
+    }
+
+    pub fn remove(&mut self, key: Key) {
+        let Some(sizes) = self.sizes.remove(&key) else { return };
+        for (total, size) in self.total.iter_mut().zip(sizes) {
+            total.units -= size.units;
+            total.terms -= size.terms;
+        }
+        self.recent.insert(key, None);
+    }
+
+    /// The changes to pass to [`Store::commit`].
+    #[must_use]
+    pub fn uncommitted(&self) -> &Changes {
+        &self.recent
+    }
+
+    /// Forgets changes that the store has now. Later changes of the same keys stay.
+    pub fn committed(&mut self, changes: &Changes) {
+        let identity = |text: &Option<Analysed>| text.as_ref().map(|text| text.0.as_ptr());
+        self.recent.retain(|key, text| changes.get(key).map(identity) != Some(identity(text)));
+        self.recent.shrink_to_fit();
+    }
+
+    /// The texts that have all words of a query, with their scores. Some may lack a phrase, which
+    /// [`Query::occurrences`] shows.
+    pub fn find(&self, query: &Query) -> Result<Vec<(Key, f32)>, Error> {
+        let mut found: Option<Vec<(Passage, f32)>> = None;
+        for pattern in query.phrases.iter().flatten() {
+            let (_, mut scores) = self.scores(Level::Text, pattern)?;
+            if let Some(before) = found {
+                scores.retain_mut(|(unit, score)| {
+                    let at = before.binary_search_by_key(unit, |&(unit, _)| unit);
+                    at.map(|at| *score += before[at].1).is_ok()
+                });
+            }
+            found = Some(scores);
+        }
+        let mut found: Vec<_> =
+            found.into_iter().flatten().map(|(unit, score)| (unit.key, score)).collect();
+        for phrase in
+            query.phrases.iter().flat_map(|phrase| phrase.split(|part| part.word().is_none()))
+        {
+            if phrase.len() > 1 {
+                let keys = self.store.phrase(&self.tenant, phrase)?;
+                found.retain(|(key, _)| keys.contains(key) || self.recent.contains_key(key));
+            }
+        }
+        Ok(found)
+    }
+
+    /// The passages that have any of the stems, with their scores; and the inverse document frequency of each stem.
+    pub fn rank(&self, stems: &[String]) -> Result<(HashMap<Passage, f32>, Vec<f32>), Error> {
+        let (mut sums, mut weights) = (HashMap::new(), Vec::new());
+        for stem in stems {
+            let (weight, scores) = self.scores(Level::Passage, &Pattern::Word(stem.clone()))?;
+            weights.push(weight);
+            for (passage, score) in scores {
+                *sums.entry(passage).or_default() += score;
+            }
+        }
+        Ok((sums, weights))
+    }
+
+    fn count(&mut self, key: Key, level: Level, length: u32) {
+        for sizes in [self.sizes.entry(key).or_default(), &mut self.total] {
+            sizes[level as usize].units += 1;
+            sizes[level as usize].terms += u64::from(length);
+        }
+    }
+
+    /// The inverse document frequency of a pattern, and its BM25 score in each unit that has it, sorted by unit.
+    fn scores(&self, level: Level, pattern: &Pattern) -> Result<(f32, Vec<(Passage, f32)>), Error> {
+        let postings = self.postings(level, pattern)?;
+        let Size { units, terms } = self.total[level as usize];
+        let weight = ((units as f32 + 1.0) / (postings.len() as f32 + 0.5)).ln();
+        let average = terms as f32 / units as f32;
+        let score = |Posting { unit, count, length }| {
+            let damping = BM25_K1 * (1.0 - BM25_B + BM25_B * length as f32 / average);
+            (unit, weight * count as f32 * (BM25_K1 + 1.0) / (count as f32 + damping))
+        };
+        Ok((weight, postings.into_iter().map(score).collect()))
+    }
+
+    fn postings(&self, level: Level, pattern: &Pattern) -> Result<Vec<Posting>, Error> {
+        let mut postings = self.store.postings(&self.tenant, level, pattern)?;
+        postings.retain(|posting| !self.recent.contains_key(&posting.unit.key));
+        for (&key, text) in &self.recent {
+            let units = text.iter().flat_map(|text| text.0.iter());
+            for Unit { bytes, terms, length, .. } in units.filter(|unit| unit.level == level) {
+                if !terms.contains(pattern.beginning()) {
+                    continue;
+                }
+                let count =
+                    terms.split_terminator(' ').filter(|term| pattern.matches(term)).count() as u32;
+                let unit = Passage { key, start: bytes.start, end: bytes.end };
+                postings.extend((count > 0).then_some(Posting { unit, count, length: *length }));
+            }
+        }
+        postings.sort_unstable_by_key(|posting| posting.unit);
+        Ok(postings)
+    }
+}

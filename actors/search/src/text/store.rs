@@ -1,0 +1,241 @@
+//! The postings of all tenants of a node, in one tantivy index. Every term begins with its tenant, so a search reads
+//! nothing of other tenants, not even their vocabulary.
+
+use std::collections::{BTreeSet, HashSet};
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+
+pub use tantivy::TantivyError as Error;
+use tantivy::directory::MmapDirectory;
+use tantivy::indexer::{IndexWriterOptions, LogMergePolicy};
+use tantivy::postings::{Postings as _, TermInfo};
+use tantivy::query::{EnableScoring, PhraseQuery, Query as _};
+use tantivy::schema::{
+    FAST, Field, IndexRecordOption, STRING, Schema, TextFieldIndexing, TextOptions,
+};
+use tantivy::{
+    DocSet as _, Index, IndexReader, IndexWriter, InvertedIndexReader, ReloadPolicy, TERMINATED,
+    Term, doc,
+};
+
+use super::tokenizer::Prefixed;
+use super::{Changes, FORMAT, Level, Posting};
+use crate::query::Pattern;
+use crate::{Key, Passage};
+
+const WRITER_BYTES: usize = 32 << 20;
+/// Fields, in the order of [`schema`]. `SET` has the prefix of a unit's terms, `TEXT` the name of its text.
+const TERMS: Field = Field::from_field_id(0);
+const SET: Field = Field::from_field_id(1);
+const TEXT: Field = Field::from_field_id(2);
+const COLUMNS: [&str; 4] = ["key", "start", "end", "length"];
+
+/// The index files of a node.
+pub struct Store {
+    index: Index,
+    reader: IndexReader,
+    /// Started by the first commit, and after a failed one. It stays, because dropping it stops merges.
+    writer: Mutex<Option<IndexWriter>>,
+}
+
+impl std::fmt::Debug for Store {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("text store")
+    }
+}
+
+impl Store {
+    /// Opens or creates the index in a directory. Fails if it is damaged or of another format.
+    pub fn open(dir: &Path) -> Result<Self, Error> {
+        let index = Index::open_or_create(MmapDirectory::open(dir)?, schema())?;
+        // Reading a damaged file could panic.
+        if let Some(file) = index.validate_checksum()?.iter().next() {
+            return Err(std::io::Error::other(format!("{} is damaged", file.display())).into());
+        }
+        index.tokenizers().register(FORMAT, Prefixed);
+        let reader = index.reader_builder().reload_policy(ReloadPolicy::Manual).try_into()?;
+        Ok(Self { index, reader, writer: Mutex::default() })
+    }
+
+    /// Writes the changes of some tenants.
+    pub fn commit(&self, changes: &[(String, Changes)]) -> Result<(), Error> {
+        self.write(|writer| {
+            changes.iter().try_for_each(|(tenant, changes)| write(writer, tenant, changes))
+        })
+    }
+
+    /// Removes all texts of some tenants.
+    pub fn remove(&self, mut tenants: Vec<String>) -> Result<(), Error> {
+        tenants
+            .retain(|tenant| self.units(tenant, Level::Text).is_ok_and(|units| !units.is_empty()));
+        if tenants.is_empty() {
+            return Ok(());
+        }
+        self.write(|writer| {
+            for set in tenants
+                .iter()
+                .flat_map(|tenant| [Level::Text, Level::Passage].map(|level| prefix(tenant, level)))
+            {
+                writer.delete_term(Term::from_field_text(SET, &set));
+            }
+            Ok(())
+        })
+    }
+
+    fn write(&self, change: impl FnOnce(&IndexWriter) -> Result<(), Error>) -> Result<(), Error> {
+        let mut kept = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut writer = kept.take().map_or_else(|| self.start_writer(), Ok)?;
+        change(&writer)?;
+        writer.commit()?;
+        *kept = Some(writer);
+        self.reader.reload()
+    }
+
+    /// The tenants that have texts here, or had some since the last merge.
+    pub fn tenants(&self) -> Result<BTreeSet<String>, Error> {
+        let mut tenants = BTreeSet::new();
+        for segment in self.reader.searcher().segment_readers() {
+            let sets = segment.inverted_index(SET)?;
+            let mut sets = sets.terms().stream()?;
+            while let Some((set, _)) = sets.next() {
+                tenants.extend(String::from_utf8_lossy(set).split('/').next().map(str::to_owned));
+            }
+        }
+        Ok(tenants)
+    }
+
+    pub(super) fn units(&self, tenant: &str, level: Level) -> Result<Vec<Posting>, Error> {
+        self.read(SET, &prefix(tenant, level), &Pattern::Word(String::new()))
+    }
+
+    pub(super) fn postings(
+        &self,
+        tenant: &str,
+        level: Level,
+        pattern: &Pattern,
+    ) -> Result<Vec<Posting>, Error> {
+        self.read(TERMS, &prefix(tenant, level), pattern)
+    }
+
+    /// The texts that have two or more words in a row.
+    pub(super) fn phrase(&self, tenant: &str, words: &[Pattern]) -> Result<HashSet<Key>, Error> {
+        let term = |word: &Pattern| {
+            Term::from_field_text(TERMS, &(prefix(tenant, Level::Text) + word.beginning()))
+        };
+        let (searcher, query) =
+            (self.reader.searcher(), PhraseQuery::new(words.iter().map(term).collect()));
+        let weight = query.weight(EnableScoring::disabled_from_searcher(&searcher))?;
+        let mut found = HashSet::new();
+        for segment in searcher.segment_readers() {
+            let keys = segment.fast_fields().u64(COLUMNS[0])?;
+            weight.for_each_no_score(segment, &mut |units| {
+                found.extend(units.iter().filter_map(|&unit| keys.first(unit)));
+            })?;
+        }
+        Ok(found)
+    }
+
+    /// One posting for each unit that has a matching term.
+    fn read(&self, field: Field, prefix: &str, pattern: &Pattern) -> Result<Vec<Posting>, Error> {
+        let mut found = Vec::new();
+        for segment in self.reader.searcher().segment_readers() {
+            let (terms, mut counts) = (segment.inverted_index(field)?, Vec::new());
+            for term in matches(&terms, prefix, pattern)? {
+                let mut postings =
+                    terms.read_postings_from_terminfo(&term, IndexRecordOption::WithFreqs)?;
+                while postings.doc() != TERMINATED {
+                    counts.push((postings.doc(), postings.term_freq()));
+                    postings.advance();
+                }
+            }
+            counts.retain(|&(unit, _)| !segment.is_deleted(unit));
+            if counts.is_empty() {
+                continue;
+            }
+            counts.sort_unstable();
+            let [key, start, end, length] = COLUMNS.map(|name| segment.fast_fields().u64(name));
+            let columns = [key?, start?, end?, length?];
+            found.extend(counts.chunk_by(|a, b| a.0 == b.0).map(|counts| {
+                let [key, start, end, length] =
+                    columns.each_ref().map(|column| column.first(counts[0].0).unwrap_or(0));
+                let unit = Passage { key, start: start as u32, end: end as u32 };
+                Posting {
+                    unit,
+                    count: counts.iter().map(|(_, count)| count).sum(),
+                    length: length as u32,
+                }
+            }));
+        }
+        Ok(found)
+    }
+
+    fn start_writer(&self) -> Result<IndexWriter, Error> {
+        let options = IndexWriterOptions::builder()
+            .memory_budget_per_thread(WRITER_BYTES)
+            .num_merge_threads(1);
+        let writer = self.index.writer_with_options(options.build())?;
+        let mut merges = LogMergePolicy::default();
+        // With the default of 10,000, small commits would rewrite the largest segment below it again and again.
+        merges.set_min_layer_size(500);
+        merges.set_del_docs_ratio_before_merge(0.25);
+        writer.set_merge_policy(Box::new(merges));
+        Ok(writer)
+    }
+}
+
+/// The format is the name of the tokenizer, so tantivy refuses an index of another format.
+fn schema() -> Schema {
+    let terms = TextFieldIndexing::default().set_tokenizer(FORMAT).set_fieldnorms(false);
+    let terms = terms.set_index_option(IndexRecordOption::WithFreqsAndPositions);
+    let mut schema = Schema::builder();
+    schema.add_text_field("terms", TextOptions::default().set_indexing_options(terms));
+    schema.add_text_field("set", STRING);
+    schema.add_text_field("text", STRING);
+    for name in COLUMNS {
+        schema.add_u64_field(name, FAST);
+    }
+    schema.build()
+}
+
+fn prefix(tenant: &str, level: Level) -> String {
+    format!("{tenant}/{}", level as u8)
+}
+
+fn write(writer: &IndexWriter, tenant: &str, changes: &Changes) -> Result<(), Error> {
+    for (&key, text) in changes {
+        let name = format!("{tenant}/{key:x}");
+        writer.delete_term(Term::from_field_text(TEXT, &name));
+        for unit in text.iter().flat_map(|text| text.0.iter()) {
+            let set = prefix(tenant, unit.level);
+            let mut row =
+                doc!(TERMS => format!("{set} {}", unit.terms), SET => set, TEXT => name.as_str());
+            let values = [key, unit.bytes.start.into(), unit.bytes.end.into(), unit.length.into()];
+            for (column, value) in (TEXT.field_id() + 1..).zip(values) {
+                row.add_u64(Field::from_field_id(column), value);
+            }
+            writer.add_document(row)?;
+        }
+    }
+    Ok(())
+}
+
+fn matches(
+    index: &InvertedIndexReader,
+    prefix: &str,
+    pattern: &Pattern,
+) -> Result<Vec<TermInfo>, Error> {
+    let first = [prefix, pattern.beginning()].concat().into_bytes();
+    if pattern.word().is_some() {
+        return Ok(index.terms().get(first)?.into_iter().collect());
+    }
+    // No UTF-8 has the byte 0xFF.
+    let end = [&first[..], &[0xFF]].concat();
+    let (mut terms, mut found) =
+        (index.terms().range().ge(first).lt(end).into_stream()?, Vec::new());
+    while let Some((term, info)) = terms.next() {
+        if str::from_utf8(&term[prefix.len()..]).is_ok_and(|word| pattern.matches(word)) {
+            found.push(info.clone());
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,68 @@
+//! Splits a text into words, and gives each the form in which it is compared. A change here needs a new
+//! `text::FORMAT`.
+
+use std::borrow::Cow;
+use std::collections::HashSet;
+use std::ops::Range;
+use std::sync::LazyLock;
+
+use unicode_normalization::UnicodeNormalization as _;
+use unicode_normalization::char::is_combining_mark;
+
+/// English words that say nothing about the subject of a text.
+static STOP_WORDS: LazyLock<HashSet<&str>> = LazyLock::new(|| {
+    "a about also am an and any are as at be been being but by can could did do does for from had has have he her \
+     him his how i if in into is it its many me much my of on or our please s shall she should so some such t tell \
+     than that the their them then there these they this those to us was we were what when where which who whom whose \
+     why will with would you your"
+        .split(' ')
+        .collect()
+});
+
+/// The words of a text, as ranges of bytes. A word includes its combining marks.
+pub fn words(text: &str) -> impl Iterator<Item = Range<usize>> {
+    let mut rest = text.char_indices().peekable();
+    std::iter::from_fn(move || {
+        let (start, first) = rest.find(|&(_, next)| next.is_alphanumeric() || is_emoji(next))?;
+        let is_joined = !stands_alone(first);
+        let goes_on = |&(_, next): &(usize, char)| {
+            is_joined && next.is_alphanumeric() && !stands_alone(next)
+                || !next.is_ascii() && is_combining_mark(next)
+        };
+        while rest.next_if(goes_on).is_some() {}
+        Some(start..rest.peek().map_or(text.len(), |&(end, _)| end))
+    })
+}
+
+/// Thai, Lao, Japanese and Chinese have no spaces. Each character counts as a word, so their words are phrases.
+fn stands_alone(letter: char) -> bool {
+    is_emoji(letter)
+        || matches!(u32::from(letter), 0xE00..=0xEFF | 0x3040..=0x9FFF | 0x20000..=0x3FFFF)
+}
+
+fn is_emoji(letter: char) -> bool {
+    matches!(u32::from(letter), 0x2600..=0x27BF | 0x1F300..=0x1FAFF)
+}
+
+/// A word in lower case and NFKC, without spaces.
+#[must_use]
+pub fn fold(word: &str) -> Cow<'_, str> {
+    if word.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit()) {
+        return word.into();
+    }
+    if word.is_ascii() {
+        return word.to_ascii_lowercase().into();
+    }
+    // The way through upper case unites "ß" with "ss", and the two forms of sigma. U+307 is the dot of "İ".
+    let upper = word.nfkc().flat_map(char::to_lowercase).flat_map(char::to_uppercase);
+    let lower = upper.flat_map(char::to_lowercase);
+    lower.filter(|letter| !matches!(letter, ' ' | '\u{307}' | '\u{FE0F}')).collect()
+}
+
+/// The English stems of the words of a text, without stop words.
+pub fn stems(text: &str) -> impl Iterator<Item = String> {
+    let stemmer = frostem::Stemmer::new(frostem::Algorithm::English);
+    let telling =
+        words(text).map(|word| fold(&text[word])).filter(|word| !STOP_WORDS.contains(&**word));
+    telling.map(move |word| stemmer.stem(&word).into_owned())
+}

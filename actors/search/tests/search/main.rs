@@ -1,0 +1,154 @@
+//! The indexes against plain scans, and the choice of sentences.
+#![cfg(test)]
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use search::answer::{Source, check_claims};
+use search::passages::{PASSAGE_BYTES_MAX, passages, sentences};
+use search::query::{BadQuery, Query};
+use search::ranking::best;
+use search::text::{Analysed, Store, TextIndex};
+use search::vectors::{VectorIndex, cosine, quantise};
+
+fn text(random: &mut StdRng, words: usize) -> String {
+    const WORDS: [&str; 9] =
+        ["Lease ", "least ", "rent. ", "term ", "terms\r\n", "東京", "😀", "the ", "Due! "];
+    (0..words).map(|_| WORDS[random.random_range(0..WORDS.len())]).collect()
+}
+
+fn commit(store: &Store, tenant: &str, index: &mut TextIndex) {
+    let changes = [(tenant.to_owned(), index.uncommitted().clone())];
+    store.commit(&changes).unwrap();
+    index.committed(&changes[0].1);
+}
+
+#[test]
+fn a_query_finds_each_occurrence_in_any_case_and_script() {
+    let text = "Cafe\u{301} 😀 STRASSE e-mail\r\nשָׁלוֹם 東京都 a a a contract Contracts İzmir";
+    let cases: [(&str, &[&str]); 12] = [
+        ("café straße", &["Cafe\u{301}", "STRASSE"]),
+        ("café missing", &[]),
+        ("\"mail שָׁלוֹם", &["mail\r\nשָׁלוֹם"]),
+        ("\"mail e\"", &[]),
+        ("e-ma*", &["e-mail"]),
+        ("京都 😀", &["😀", "京都"]),
+        ("\"a a\"", &["a a"]),
+        ("contr* contract", &["contract", "Contracts"]),
+        ("cnotract~1", &["contract"]),
+        ("kontrakt~1", &[]),
+        ("kontrakt~2", &["contract"]),
+        ("izmir", &["İzmir"]),
+    ];
+    for (query, expected) in cases {
+        let found = Query::parse(query).unwrap().occurrences(text, 9);
+        assert_eq!(
+            found.into_iter().map(|bytes| &text[bytes]).collect::<Vec<_>>(),
+            expected,
+            "{query}"
+        );
+    }
+    let refused = ["* \"\"", "a~3", &"a* ".repeat(9)].map(|query| Query::parse(query).unwrap_err());
+    assert_eq!(refused, [BadQuery::Empty, BadQuery::Distance, BadQuery::TooLong]);
+}
+
+#[test]
+fn scores_depend_on_neither_history_nor_commits_nor_other_tenants() {
+    let (dir, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(1));
+    let store = Arc::new(Store::open(dir.path()).unwrap());
+    let open = |tenant: &str| TextIndex::open(Arc::clone(&store), tenant.to_owned()).unwrap();
+    let (mut index, mut other, mut texts) = (open("a"), open("ab"), BTreeMap::new());
+    for step in 1..=310 {
+        let (key, new) = (random.random_range(0..60), text(&mut random, step % 40));
+        other.insert(key, Analysed::new("lease the term"));
+        index.remove(key);
+        texts.remove(&key);
+        if step % 5 > 0 {
+            index.insert(key, Analysed::new(&new));
+            texts.insert(key, new);
+        }
+        if step % 100 == 0 {
+            commit(&store, "a", &mut index);
+            commit(&store, "ab", &mut other);
+            index = open("a");
+        }
+    }
+    let mut fresh = open("c");
+    texts.iter().for_each(|(&key, text)| fresh.insert(key, Analysed::new(text)));
+    for query in ["lease", "term* due", "leasd~1", "\"the term\"", "東京 😀"]
+        .map(|query| Query::parse(query).unwrap())
+    {
+        let matches = |key: &u64| !query.occurrences(&texts[key], 1).is_empty();
+        let [found, expected] = [&index, &fresh].map(|index| {
+            index
+                .find(&query)
+                .unwrap()
+                .into_iter()
+                .filter(|hit| matches(&hit.0))
+                .collect::<Vec<_>>()
+        });
+        assert_eq!(found, expected, "{query:?}");
+        assert_eq!(found.len(), texts.keys().copied().filter(matches).count().max(1), "{query:?}");
+    }
+    let stems = search::answer::terms("terms of the lease");
+    assert_eq!(index.rank(&stems).unwrap(), fresh.rank(&stems).unwrap());
+    store.remove(vec!["ab".to_owned()]).unwrap();
+    assert_eq!((open("ab").passages(), open("a").passages() > 0), (0, true));
+}
+
+#[test]
+fn passages_cover_the_text_and_most_survive_an_edit() {
+    let old = text(&mut StdRng::seed_from_u64(2), 20_000) + &"ä".repeat(3_001);
+    let new = format!("A sentence in front of all the others. {old}");
+    let [before, after] = [&old, &new]
+        .map(|text| passages(text).into_iter().map(|bytes| &text[bytes]).collect::<Vec<_>>());
+    assert!(before.iter().all(|passage| passage.len() <= PASSAGE_BYTES_MAX));
+    assert_eq!(
+        before.concat().replace(char::is_whitespace, ""),
+        old.replace(char::is_whitespace, "")
+    );
+    assert!(after.iter().filter(|passage| !before.contains(passage)).count() < before.len() / 4);
+    let text = "Terms\r\nDr. Who pays 3.5 %, \"at once.\" He is\nlate。次";
+    let found: Vec<_> = sentences(text).map(|bytes| &text[bytes]).collect();
+    assert_eq!(found, ["Terms", "Dr. Who pays 3.5 %, \"at once.\"", "He is\nlate。", "次"]);
+}
+
+#[test]
+fn vector_search_agrees_with_an_exact_scan_after_deletions_and_under_a_filter() {
+    let (mut random, mut index) = (StdRng::seed_from_u64(3), VectorIndex::default());
+    let mut vector = || (0..70).map(|_| random.random_range(-1.0..2.0)).collect::<Vec<f32>>();
+    let mut all: BTreeMap<u64, _> = (0..30_000).map(|key| (key, vector())).collect();
+    all.iter().for_each(|(&key, vector)| index.insert(key, [(0..1, quantise(vector))]));
+    all.extract_if(.., |key, _| key % 3 == 0).for_each(|(key, _)| index.remove(key));
+    assert_eq!(index.vectors(), 20_000);
+    let mut agreed = 0;
+    for every in [1, 1, 1, 2, 100] {
+        let (query, allows) = (vector(), |key: u64| key.is_multiple_of(every));
+        let exact = all
+            .iter()
+            .filter(|row| allows(*row.0))
+            .map(|(&key, vector)| (key, cosine(&query, vector)));
+        let exact = best(exact.collect(), 10);
+        for (passage, score) in index.nearest(&query, 10, Some(&allows)) {
+            assert!(
+                allows(passage.key) && (score - cosine(&query, &all[&passage.key])).abs() < 0.005
+            );
+            agreed += exact.iter().filter(|hit| hit.0 == passage.key).count();
+        }
+    }
+    assert!(agreed >= 48, "{agreed} of 50");
+}
+
+#[test]
+fn a_claim_is_supported_only_by_a_source_that_it_cites_and_that_says_so() {
+    let sources = ["Pets are welcome. The rent is 900 euros.", "The deposit is due in May."]
+        .map(|text| Source { title: "", text });
+    let answer = "The rent is 900 euros [1]. The deposit is due in May.[2] The rent is 950 euros [1]. \
+                  Pets are welcome [2, 7]. Pets are welcome.";
+    let found = check_claims(answer, &sources)
+        .into_iter()
+        .map(|(_, by)| by.map(|by| (by.source, by.bytes.start)));
+    assert_eq!(found.collect::<Vec<_>>(), [Some((0, 18)), Some((1, 0)), None, None, None]);
+}
