@@ -9,10 +9,10 @@ LAYERS = 8
 TOKENS_MAX = 512
 
 
-def file(name):
-    """A file of the encoder: from the folder ENCODER_DIR if that is set, else from huggingface.co."""
+def file(name, model=NAME):
+    """A file of an encoder: from the folder ENCODER_DIR if that is set, else from huggingface.co."""
     if folder := os.environ.get("ENCODER_DIR"):
         return Path(folder) / name
     from huggingface_hub import hf_hub_download
 
-    return Path(hf_hub_download(NAME, name))
+    return Path(hf_hub_download(model, name))
