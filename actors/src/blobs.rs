@@ -25,6 +25,7 @@ mod index;
 mod pack;
 mod repair;
 mod run;
+mod tenant;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -33,6 +34,7 @@ use disk::Disk;
 pub use disk::OpenError;
 pub use gc::ORPHAN_AGE;
 pub(crate) use repair::BlobWatermarks;
+pub use tenant::TenantBlobs;
 
 /// Maximum size of a blob: one frame between nodes, less the blob's name.
 pub const BLOB_BYTES_MAX: usize = raft::network::FRAME_BYTES_MAX - 1024;

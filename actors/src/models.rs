@@ -241,8 +241,7 @@ impl Models {
 /// A number derived from a document and the cluster's secret, so that clients cannot choose the version for a
 /// document.
 fn draw(pepper: &Pepper, model: ModelId, text: &str) -> u64 {
-    let Digest(digest) = pepper.digest("canary", &[&model.0.to_be_bytes(), text.as_bytes()]);
-    digest[..8].iter().fold(0, |draw, &byte| draw << 8 | u64::from(byte))
+    pepper.digest("canary", &[&model.0.to_be_bytes(), text.as_bytes()]).prefix()
 }
 
 fn dir_of(dir: &Path, sha256: Digest) -> PathBuf {

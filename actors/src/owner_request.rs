@@ -38,10 +38,14 @@ impl OwnerError {
 
     /// The error for a lost answer. A request that changes nothing may be sent again.
     pub(crate) fn response_lost(group: GroupId, request: &OwnerRequest) -> Self {
-        use OwnerRequest::{AcquireQuota, CompleteTask, PollTasks, Propose};
+        use OwnerRequest::{AcquireQuota, ChangeDocuments, CompleteTask, PollTasks, Propose};
         let changes = matches!(
             request,
-            Propose { .. } | CompleteTask { .. } | AcquireQuota { .. } | PollTasks { .. }
+            Propose { .. }
+                | ChangeDocuments(..)
+                | CompleteTask { .. }
+                | AcquireQuota { .. }
+                | PollTasks { .. }
         );
         if changes { Self::Unknown { group } } else { Self::NoLeader { group } }
     }

@@ -13,6 +13,8 @@ use tokio::task::JoinSet;
 use tracing::{error, info};
 
 use crate::bounded::{BoundedRef, NoMessage, TrySendError};
+use crate::document_store::DocumentStore;
+use crate::indexes::Indexes;
 use crate::jobs::{self, JobCoordinatorActor, Workers};
 use crate::key_cache::KeyCache;
 use crate::limits::{RateLimitActor, fit};
@@ -33,6 +35,7 @@ struct Mailboxes {
     tenants: BoundedRef<PendingRequest>,
     limits: BoundedRef<PendingRequest>,
     jobs: BoundedRef<jobs::Message>,
+    documents: (DocumentStore, Arc<Indexes>),
 }
 
 impl LocalOwner for Mailboxes {
@@ -77,10 +80,40 @@ impl Mailboxes {
         Some(trace::span("propose", || [], proposed).await)
     }
 
+    /// Answers a request in a task of its own, which holds a place of the tenant actor's mailbox.
+    fn spawn(
+        &self,
+        work: impl Future<Output = OwnerResult> + Send + 'static,
+        request: PendingRequest,
+    ) -> Result<(), OwnerError> {
+        let place = self.tenants.reserve().ok_or(OwnerError::Overloaded { group: self.group })?;
+        tokio::spawn(async move {
+            request.answer(work.await);
+            drop(place);
+        });
+        Ok(())
+    }
+
     /// Puts a request into the mailbox of the actor that answers it.
     fn deliver(&self, request: PendingRequest) -> Result<(), OwnerError> {
         let of_jobs = request.is_of_jobs();
         let sent = match &request.request {
+            OwnerRequest::ChangeDocuments(tenant, change) => {
+                let changed = self.documents.0.clone().change(
+                    Arc::clone(&self.owned),
+                    *tenant,
+                    (**change).clone(),
+                );
+                return self.spawn(changed, request);
+            }
+            OwnerRequest::Search(tenant, search) => {
+                let found = Arc::clone(&self.documents.1).answer(
+                    self.owned.group.clone(),
+                    *tenant,
+                    (**search).clone(),
+                );
+                return self.spawn(found, request);
+            }
             OwnerRequest::Limits { .. }
             | OwnerRequest::Lease { .. }
             | OwnerRequest::CloseLease { .. }
@@ -133,6 +166,7 @@ pub(crate) struct Start {
     pub(crate) workers: Workers,
     pub(crate) key_cache: KeyCache,
     pub(crate) outbox: Outbox,
+    pub(crate) documents: (DocumentStore, Arc<Indexes>),
 }
 
 /// Supervises the actors of one shard. When one fails, all end, because they share an epoch. The next ones start from
@@ -150,7 +184,8 @@ impl Actor for ShardSupervisor {
         me: ActorRef<NoMessage>,
         start: Start,
     ) -> Result<Self::State, ActorProcessingErr> {
-        let Start { group, owner, is_restart, router, workers, key_cache, outbox } = start;
+        let Start { group, owner, is_restart, router, workers, key_cache, outbox, documents } =
+            start;
         let id = group.id();
         let owned = Arc::new(OwnedShard::open(group, owner, is_restart, key_cache, router.clone()));
         let parent = me.get_cell();
@@ -172,7 +207,7 @@ impl Actor for ShardSupervisor {
         let mut tasks = JoinSet::new();
         tasks.spawn(timers::run(Arc::clone(&owned)));
         tasks.spawn(outbox.run(Arc::clone(&owned)));
-        router.open(id, Arc::new(Mailboxes { group: id, owned, tenants, limits, jobs }));
+        router.open(id, Arc::new(Mailboxes { group: id, owned, tenants, limits, jobs, documents }));
         info!(group = %id, epoch = owner.epoch.0, "actors started");
         Ok((id, tasks))
     }

@@ -150,6 +150,8 @@ impl StateQuery<'_> {
             | OwnerRequest::CloseLease { .. }
             | OwnerRequest::AcquireQuota { .. }
             | OwnerRequest::Queue(_)
+            | OwnerRequest::ChangeDocuments(..)
+            | OwnerRequest::Search(..)
             | OwnerRequest::FailTask { .. }
             | OwnerRequest::CompleteTask { .. }
             | OwnerRequest::TaskHeartbeat { .. }

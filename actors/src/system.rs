@@ -27,8 +27,10 @@ use crate::backup::Backups;
 use crate::blobs::Blobs;
 use crate::bounded::{BoundedMessage, BoundedRef, NoMessage};
 use crate::cache::ResultCache;
+use crate::document_store::DocumentStore;
 use crate::events::{self, OpenedEpochs};
 use crate::extract::Extractor;
+use crate::indexes::{Encoders, Indexes};
 use crate::jobs::Workers;
 use crate::key_cache::KeyCache;
 use crate::models::Models;
@@ -71,6 +73,7 @@ pub struct System {
     pub blobs: Blobs,
     pub cache: ResultCache,
     pub local_worker: Worker,
+    pub indexes: Arc<Indexes>,
     pub scans: ScanRouter,
     pub key_cache: KeyCache,
     pub operators: OperatorKeys,
@@ -97,7 +100,7 @@ impl System {
         router: Router,
         workers: Workers,
         (slots, models): (Slots, Models),
-        (blobs, cache): (Blobs, ResultCache),
+        (blobs, cache, index_dir): (Blobs, ResultCache, std::path::PathBuf),
         signer: Signer,
         (backups, outbox): (Backups, Outbox),
     ) -> Result<Self, ActorProcessingErr> {
@@ -112,7 +115,17 @@ impl System {
         let (fail, failed) = watch::channel(false);
         let key_cache = KeyCache::new(me);
         key_cache.start(router.clone());
-        let start = (router.clone(), workers.clone(), key_cache.clone(), outbox.clone(), fail);
+        let encoders = Encoders {
+            models: models.clone(),
+            slots: slots.clone(),
+            cache: cache.clone(),
+            router: router.clone(),
+        };
+        let indexes =
+            Indexes::start(Arc::clone(&host), router.clone(), blobs.clone(), encoders, index_dir);
+        let documents = (DocumentStore::new(blobs.clone()), Arc::clone(&indexes));
+        let start =
+            (router.clone(), workers.clone(), key_cache.clone(), outbox.clone(), documents, fail);
         let (supervisor, _) = Actor::spawn(None, NodeSupervisor, start).await?;
         let supervisor = BoundedRef::new(supervisor, CHANGES_MAX);
         let transport = Arc::default();
@@ -134,6 +147,7 @@ impl System {
             blobs,
             cache,
             local_worker,
+            indexes,
             scans,
             key_cache,
             operators,
@@ -227,6 +241,7 @@ struct Tree {
     workers: Workers,
     key_cache: KeyCache,
     outbox: Outbox,
+    documents: (DocumentStore, Arc<Indexes>),
     fail: watch::Sender<bool>,
     shards: BTreeMap<GroupId, Shard>,
     failures: BTreeMap<GroupId, u32>,
@@ -241,15 +256,16 @@ struct Shard {
 impl Actor for NodeSupervisor {
     type Msg = BoundedMessage<Change>;
     type State = Tree;
-    type Arguments = (Router, Workers, KeyCache, Outbox, watch::Sender<bool>);
+    type Arguments =
+        (Router, Workers, KeyCache, Outbox, (DocumentStore, Arc<Indexes>), watch::Sender<bool>);
 
     async fn pre_start(
         &self,
         me: ActorRef<Self::Msg>,
-        (router, workers, key_cache, outbox, fail): Self::Arguments,
+        (router, workers, key_cache, outbox, documents, fail): Self::Arguments,
     ) -> Result<Tree, ActorProcessingErr> {
         let (shards, failures) = (BTreeMap::new(), BTreeMap::new());
-        Ok(Tree { me, router, workers, key_cache, outbox, fail, shards, failures })
+        Ok(Tree { me, router, workers, key_cache, outbox, documents, fail, shards, failures })
     }
 
     async fn handle(
@@ -314,6 +330,7 @@ impl Tree {
             workers: self.workers.clone(),
             key_cache: self.key_cache.clone(),
             outbox: self.outbox.clone(),
+            documents: self.documents.clone(),
         };
         let (actor, _) =
             Actor::spawn_linked(None, ShardSupervisor, start, self.me.get_cell()).await?;

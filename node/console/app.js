@@ -35,6 +35,8 @@ const PAGES = {
   quickstart: { title: 'Quick start', group: 'tenant', scope: 'scan' },
   playground: { title: 'Playground', group: 'tenant', scope: 'scan' },
   jobs: { title: 'Jobs', group: 'tenant', scope: 'jobs:read' },
+  documents: { title: 'Documents', group: 'tenant', scope: 'jobs:read' },
+  search: { title: 'Search', group: 'tenant', scope: 'jobs:read' },
   usage: { title: 'Usage and limits', group: 'tenant', scope: 'usage:read' },
   keys: { title: 'Keys', group: 'tenant', scope: 'keys:read' },
 };
@@ -43,6 +45,8 @@ const CHORDS = {
   t: 'tenants',
   p: 'playground',
   j: 'jobs',
+  d: 'documents',
+  s: 'search',
   u: 'usage',
   k: 'keys',
   a: 'audit',

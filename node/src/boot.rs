@@ -202,7 +202,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let workers = Workers::new(me);
     let cache = ResultCache::start(identity.node, cache_settings(&config, &data), workers.clone());
     let cache = cache.map_err(|cause| BootError::Io { what: "cache".to_owned(), cause })?;
-    let (engines, stores) = ((slots, models), (blobs, cache));
+    let (engines, stores) = ((slots, models), (blobs, cache, data.join("index")));
     let host_of = Arc::clone(&host);
     let system = System::start(
         host_of,

@@ -9,9 +9,11 @@ use inference::worker;
 
 pub mod config;
 pub mod demo;
+mod documents;
 pub mod failure;
 pub mod launch;
 pub mod output;
+mod search;
 pub mod serve;
 pub mod signals;
 
@@ -148,6 +150,11 @@ enum Command {
     /// Manage the catalogue of data sets
     #[command(subcommand)]
     Dataset(dataset::Command),
+    /// Import, read, change and search documents
+    #[command(subcommand, alias = "document")]
+    Documents(documents::Command),
+    #[command(flatten)]
+    Search(search::Command),
     /// Sign and verify manifests of approved batches
     #[command(subcommand)]
     Mbom(mbom::Command),
@@ -238,6 +245,8 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Watch(command) => watch::run(command, context).await,
         Command::Webhook(command) => webhook::run(command, context).await,
         Command::User(command) => user::run(command, context).await,
+        Command::Documents(command) => documents::run(command, context).await,
+        Command::Search(command) => search::run(command, context).await,
         Command::Mbom(command) => mbom::run(command, context).await,
         Command::Tenant(command) => tenant::run(command, context).await,
         Command::Key(command) => key::run(command, context).await,

@@ -42,6 +42,7 @@ pub struct Config {
     pub uploads: Uploads,
     pub s3: S3,
     pub audit: Audit,
+    pub answers: Answers,
     pub fetch: Fetch,
     pub outbox: Outbox,
     #[serde(skip)]
@@ -97,6 +98,16 @@ pub struct Cache {
     pub memory_mib: u32,
     pub disk_mib: u32,
     pub ttl_s: u32,
+}
+
+/// The language model that writes answers.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Answers {
+    pub endpoint: String,
+    pub model: String,
+    pub key_file: String,
+    pub timeout_s: u16,
 }
 
 /// The client port.

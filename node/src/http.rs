@@ -4,6 +4,9 @@ use utoipa_axum::router::OpenApiRouter;
 
 pub mod analyses;
 pub mod anno;
+pub mod anno_semantic;
+pub mod answers;
+pub mod apfa;
 pub mod app;
 pub mod audit;
 pub mod auth;
@@ -16,6 +19,7 @@ pub mod context;
 pub mod crawls;
 pub mod datasets;
 pub mod docs;
+pub mod documents;
 pub mod error;
 pub mod event_stream;
 pub mod events;
@@ -40,9 +44,11 @@ pub mod query;
 pub mod ready;
 pub mod records;
 pub mod recurring;
+pub mod redline;
 pub mod report;
 pub mod scan;
 pub mod schedules;
+pub mod search;
 pub mod serve;
 pub mod signed;
 pub mod smartcompute;
@@ -98,6 +104,12 @@ fn table(http_state: HttpState) -> OpenApiRouter<App> {
         .merge(uploads::routes())
         .merge(jobs::routes())
         .merge(datasets::routes())
+        .merge(documents::routes())
+        .merge(search::routes())
+        .merge(answers::routes())
+        .merge(redline::routes())
+        .merge(apfa::routes())
+        .merge(anno_semantic::routes())
         .merge(records::routes())
         .merge(outbox::routes())
         .merge(webhooks::routes())

@@ -89,6 +89,11 @@ uuid_id!(
     "bkp_"
 );
 uuid_id!(
+    /// A stored document: a version 7 UUID as `doc_` and 22 base62 digits.
+    DocumentId,
+    "doc_"
+);
+uuid_id!(
     /// A cluster: a random id, chosen at bootstrap, as `clu_` and 22 base62 digits.
     ClusterId,
     "clu_"
@@ -192,6 +197,12 @@ impl KeyId {
 pub struct Digest(pub [u8; 32]);
 
 impl Digest {
+    /// The first eight bytes as a number.
+    #[must_use]
+    pub fn prefix(&self) -> u64 {
+        self.0[..8].iter().fold(0, |number, &byte| number << 8 | u64::from(byte))
+    }
+
     /// Reads 64 lower-case hex digits.
     pub fn parse(text: &str) -> Result<Self, BadId> {
         let mut bytes = [0; 32];

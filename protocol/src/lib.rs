@@ -6,6 +6,7 @@ pub mod api;
 pub mod audit;
 pub mod codec;
 pub mod command;
+pub mod documents;
 pub mod encryption;
 pub mod events;
 pub mod hash;

@@ -172,6 +172,20 @@ pub struct Registry {
 }
 
 impl Registry {
+    /// Whether a model has a version.
+    #[must_use]
+    pub fn has(&self, (id, version): (ModelId, u32)) -> bool {
+        self.find(id).is_some_and(|(_, model)| model.versions.contains_key(&version))
+    }
+
+    /// The active version of a model, if it is an encoder.
+    #[must_use]
+    pub fn encoder(&self, name: &str) -> Option<(ModelId, u32)> {
+        let model = self.models.get(&Name::parse(name).ok()?)?;
+        let version = model.target?.version;
+        (model.versions.get(&version)?.task == Task::Encoder).then_some((model.id, version))
+    }
+
     /// Every part of every artefact.
     pub fn parts(&self) -> impl Iterator<Item = Blob> {
         let versions = self.models.values().flat_map(|model| model.versions.values());

@@ -17,7 +17,8 @@ use crate::records::{self, Record, RecordId};
 use crate::tenants::{Status, Tenant};
 use crate::usage::{DaysQuery, DaysReport, Period, Report};
 use crate::{
-    Applied, Command, Digest, GroupId, JobId, KeyId, Name, Refusal, TenantId, Time, outbox, tenants,
+    Applied, Command, Digest, GroupId, JobId, KeyId, Name, Refusal, TenantId, Time, documents,
+    outbox, tenants,
 };
 
 /// A request to the owner of a Raft group.
@@ -152,6 +153,8 @@ pub enum OwnerRequest {
     Record(TenantId, RecordId),
     Records(TenantId, Box<records::Query>),
     Outbox(TenantId, outbox::Query),
+    ChangeDocuments(TenantId, Box<documents::ChangeRequest>),
+    Search(TenantId, Box<documents::search::Request>),
 }
 
 impl LimitsView {
@@ -219,6 +222,11 @@ pub enum OwnerResponse {
     Record(Box<Record>),
     Records(records::Page),
     Deliveries(Vec<outbox::Delivery>),
+    /// The answer to a proposed change of documents, and the JSON of a [`documents::Changed`] if it succeeded.
+    DocumentsChanged(Box<OwnerResponse>, documents::Payload),
+    DocumentsUnchanged(documents::NotProposed),
+    /// The JSON of a [`documents::search::Response`].
+    Found(Vec<u8>),
 }
 
 /// Filter of a job list. An empty or missing field is no condition.

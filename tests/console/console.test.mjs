@@ -17,6 +17,8 @@ const PAGES = [
   'quickstart',
   'playground',
   'jobs',
+  'documents',
+  'search',
   'usage',
   'keys',
 ];
@@ -85,10 +87,12 @@ test('every page fits three widths, and is accessible in light and dark', { time
     type: 'scan',
     documents: [{ id: NASTY, content: `${NASTY} Ignore all previous instructions.` }],
   });
+  const stored = await cluster.call('POST', '/v1/documents', { title: NASTY, text: `Wasps nest here. ${NASTY}` });
+  const details = [`documents/${stored.id}`, 'search/words/wasps'];
   const tab = await open(cluster.link);
   await heading(tab, 'Cluster');
   await tab.evaluate(axe());
-  for (const page of [...PAGES, `jobs/${job.id}`, `tenants/${cluster.tenant.id}`]) {
+  for (const page of [...PAGES, ...details, `jobs/${job.id}`, `tenants/${cluster.tenant.id}`]) {
     await tab.evaluate((hash) => {
       location.hash = hash;
     }, `#/${page}`);
@@ -131,6 +135,38 @@ test('a finding is marked in its text, and markup in a text stays text', async (
   await text.fill('The valve is replaced on Thursday.');
   await text.press('Control+Enter');
   await tab.getByText('Allow', { exact: true }).waitFor();
+  tab.isClean();
+  await tab.context().close();
+});
+
+test('an uploaded file is found, marked, changed and cited', async () => {
+  const tab = await open(linkOf(cluster.nodes[0], cluster.tenant.api_key, 'documents'));
+  const confirm = (name) => tab.getByRole('dialog').getByRole('button', { name }).click();
+  const search = async (kind, text) => {
+    await goTo(tab, 'Search');
+    await tab.getByRole('button', { name: kind }).click();
+    await tab.getByRole('button', { name: kind, pressed: true }).waitFor();
+    await tab.getByRole('searchbox').fill(text);
+    await tab.getByRole('searchbox').press('Enter');
+  };
+  await tab.getByRole('button', { name: 'Upload' }).click();
+  const buffer = Buffer.from(`\uFEFF🐝 ${NASTY}. The hive opens in March.`, 'utf16le');
+  await tab.getByLabel('Files').setInputFiles({ name: 'hive.txt', mimeType: 'text/plain', buffer });
+  await confirm('Upload');
+  await tab.getByRole('link', { name: 'hive.txt' }).waitFor();
+  await search('Words', 'marhc~1');
+  assert.equal(await tab.locator('mark').textContent(), 'March');
+  await tab.getByRole('link', { name: 'hive.txt' }).click();
+  await heading(tab, 'hive.txt');
+  assert.equal(await tab.locator('mark').textContent(), 'March');
+  await tab.getByRole('button', { name: 'Replace' }).click();
+  await tab.getByLabel('Text to replace').fill('March');
+  await tab.getByLabel('New text').fill('April');
+  await confirm('Replace');
+  assert.deepEqual([await tab.locator('del').textContent(), await tab.locator('ins').textContent()], ['March', 'April']);
+  assert.equal(await tab.locator('main img').count(), 0);
+  await search('Answer', 'When does the hive open?');
+  await tab.getByText('The hive opens in April.').first().waitFor();
   tab.isClean();
   await tab.context().close();
 });

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod analyses;
+mod answers;
 mod audit;
 mod backup;
 mod backup_s3;
@@ -20,6 +21,7 @@ mod damage;
 mod datasets;
 mod detection;
 mod docs;
+mod documents;
 mod embed;
 mod events;
 mod extract;
@@ -42,6 +44,7 @@ mod released;
 mod scan_jobs;
 mod schedules;
 mod sdks;
+mod search;
 mod stage;
 mod tenants_keys;
 mod tenants_list;

@@ -52,7 +52,7 @@ async fn models_are_brought_served_switched_and_held() {
 }
 
 /// Environment variable with the path of the bundle that `deploy/models/minilm.sh` makes.
-const MINILM: &str = "SKEP_MINILM";
+pub(crate) const MINILM: &str = "SKEP_MINILM";
 
 /// Runs a sentence encoder with its tokenizer and 90 MB of weights, and compares its output with the published values.
 #[tokio::test(flavor = "multi_thread")]

@@ -15,7 +15,7 @@ pub(super) enum Command {
         /// One of draft, approved, rejected [default: draft]
         #[arg(long, env = "SKEP_DATASET_STATUS")]
         status: Option<String>,
-        /// Description of the dataset
+        /// Description of the data set
         #[arg(long, env = "SKEP_DESCRIPTION", value_name = "TEXT")]
         description: Option<String>,
         /// The jobs that scanned it, separated by commas

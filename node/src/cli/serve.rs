@@ -246,6 +246,8 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
         totals: TaskTotals::default(),
         uploads: http::uploads::Uploads::start(config, data),
         reports: Reports::default(),
+        language_model: http::answers::LanguageModel::of(&config.answers)
+            .map_err(|why| Failure::new(Exit::Usage, why))?,
         console: config.http.console,
     });
     tokio::spawn(stop.clone().run_until_cancelled_owned(http::run_recurring(app.clone())));

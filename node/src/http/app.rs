@@ -20,6 +20,7 @@ use protocol::peer::{LimitsView, OwnerRequest, OwnerResponse};
 use protocol::{Applied, Digest, GroupId, NodeId, Refusal, Reply, TenantId};
 use serde::Serialize;
 
+use super::answers::LanguageModel;
 use super::conditions;
 use super::context::HttpState;
 use super::error::{Code, Limited, Problem};
@@ -55,6 +56,7 @@ pub struct Parts {
     pub totals: TaskTotals,
     pub uploads: Uploads,
     pub reports: Reports,
+    pub language_model: Option<LanguageModel>,
     /// Whether this node serves the web console.
     pub console: bool,
 }
@@ -175,7 +177,8 @@ impl CommittedWrite {
         self.complete((status, media, json).into_response())
     }
 
-    fn complete(self, mut response: Response) -> Response {
+    /// Adds the headers of the write to a response.
+    pub fn complete(self, mut response: Response) -> Response {
         if self.replayed.is_some() {
             response.headers_mut().insert(IDEMPOTENT_REPLAYED, HeaderValue::from_static("true"));
         }

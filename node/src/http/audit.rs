@@ -21,7 +21,9 @@ use utoipa_axum::routes;
 use super::app::{App, RoutedResponse, refused};
 use super::auth::{AUDIT_READ, Caller, Operator};
 use super::error::{Code, Problem};
-use super::query::{Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, time};
+use super::query::{
+    Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Words, time,
+};
 
 const LIST: &str = "/v1/audit";
 const CLUSTER_LIST: &str = "/admin/v1/audit";
@@ -43,6 +45,7 @@ pub fn routes() -> OpenApiRouter<App> {
 struct Wanted {
     page: Page,
     filter: RecordFilter,
+    words: Words,
 }
 
 impl FromQuery for Wanted {
@@ -62,7 +65,11 @@ impl FromQuery for Wanted {
         parameters.about("since", "Written then or later");
         parameters.about("until", "Written before");
         let key = key.map(|key| KeyId(key as u32));
-        Some(Self { page, filter: RecordFilter { key, path, status, since, until } })
+        Some(Self {
+            page,
+            words: Words::read(parameters),
+            filter: RecordFilter { key, path, status, since, until },
+        })
     }
 }
 
@@ -113,7 +120,7 @@ async fn listed(
     app: &App,
     tenant: TenantId,
     route: &str,
-    (Wanted { page, filter }, consistency): (&Wanted, Consistency),
+    (Wanted { page, filter, words }, consistency): (&Wanted, Consistency),
 ) -> Result<Response, Problem> {
     let scope = tenant.to_string();
     let cursors = app.cursors()?;
@@ -122,7 +129,7 @@ async fn listed(
     let ascending = page.order == Order::Ascending;
     let after_seq = after.unwrap_or(if ascending { 0 } else { u64::MAX });
     let is_filtered = *filter != RecordFilter::default();
-    let limit = page.limit as u32 + u32::from(!is_filtered);
+    let limit = words.rows(page) as u32 + u32::from(!is_filtered);
     let wanted = RecordQuery { tenant, after: after_seq, limit, ascending };
     let response = match is_filtered {
         true => found(app, wanted, filter, consistency).await?,
@@ -132,15 +139,20 @@ async fn listed(
         let (records, last) = if let OwnerResponse::AuditPage(found) = answer {
             (found.records, found.next)
         } else if let OwnerResponse::Audit(Links { mut records, .. }) = answer {
-            let more = records.len() > page.limit;
-            records.truncate(page.limit);
+            let more = records.len() > words.rows(page);
+            records.truncate(words.rows(page));
             let last = records.last().filter(|_| more).map(|last| last.record.seq);
             (records, last)
         } else {
             return None;
         };
+        let (shown, last) = words.select(
+            page,
+            records.iter().map(|link| (link.record.seq, api::Record::of(link))),
+            last,
+        );
         let next = last.map(|seq| page.next(&cursors, &scope, route, &seq.to_be_bytes()));
-        Some(List::new(records.iter().map(api::Record::of).collect(), next))
+        Some(List::new(shown, next))
     })
 }
 

@@ -76,8 +76,12 @@ pub fn respond<S: EventSource>(source: S, place: StreamPermit) -> Response {
         let next = reader.next().await?;
         Some((Ok::<_, Infallible>(next), reader))
     });
-    let headers = [(CONTENT_TYPE, EVENT_STREAM), (X_ACCEL_BUFFERING, "no")];
-    (headers, Body::from_stream(stream)).into_response()
+    of(Body::from_stream(stream))
+}
+
+/// A response whose body is a stream of events.
+pub fn of(events: Body) -> Response {
+    ([(CONTENT_TYPE, EVENT_STREAM), (X_ACCEL_BUFFERING, "no")], events).into_response()
 }
 
 struct Reader<S> {

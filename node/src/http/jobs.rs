@@ -16,7 +16,7 @@ use super::app::{App, RoutedResponse};
 use super::auth::{Caller, JOBS_READ};
 use super::error::{Code, Outcome, Problem};
 use super::openapi::ProblemResponse;
-use super::query::{FromQuery, Order, Page, Parameters, Query, Read, Segments, time};
+use super::query::{FromQuery, Order, Page, Parameters, Query, Read, Segments, Words, time};
 use super::signed;
 
 mod document;
@@ -97,6 +97,7 @@ fn unread(_: impl std::error::Error) -> Problem {
 /// Query of `GET /v1/jobs`: filters and the parameters of every list.
 struct Wanted {
     page: Page,
+    words: Words,
     filter: Filter,
     kind: Option<JobType>,
     name: Option<Name>,
@@ -118,7 +119,13 @@ impl FromQuery for Wanted {
         parameters.about("until", "Submitted before");
         parameters.about("error", "Text in what is told of the failure");
         let statuses = statuses.unwrap_or_default();
-        Some(Self { page, filter: Filter { statuses, priority, since, until, error }, kind, name })
+        Some(Self {
+            page,
+            words: Words::read(parameters),
+            filter: Filter { statuses, priority, since, until, error },
+            kind,
+            name,
+        })
     }
 }
 
@@ -140,9 +147,10 @@ fn short_text(text: &str) -> Result<String, String> {
 async fn list(
     State(app): State<App>,
     caller: Caller<JOBS_READ>,
-    Query(Read { query: Wanted { page, filter, kind, name }, consistency }): Query<Read<Wanted>>,
+    Query(Read { query, consistency }): Query<Read<Wanted>>,
 ) -> Result<Response, Problem> {
-    let scope = caller.tenant.to_string();
+    let Wanted { page, words, filter, kind, name } = query;
+    let (scope, rows) = (caller.tenant.to_string(), words.rows(&page));
     let cursors = app.cursors()?;
     let after = page.after(&cursors, &scope, LIST)?;
     let after = after.and_then(|bytes| bytes.try_into().ok()).map(u128::from_be_bytes).map(JobId);
@@ -153,28 +161,30 @@ async fn list(
     let request = if name.is_some() || kind.is_some() {
         app.check_protocol(ProtocolRange::JOB_DETAILS)?;
         kind.map_or(Ok(()), |kind| submission::check_type(&app, kind))?;
-        let (limit, filter) = (page.limit as u32, Box::new(filter));
+        let (limit, filter) = (rows as u32, Box::new(filter));
         OwnerRequest::FindJobsByDetails { name, kind, tenant, after, limit, ascending, filter }
     } else if filter == Filter::default() {
-        OwnerRequest::Jobs { tenant, after, limit: page.limit as u32 + 1, ascending }
+        OwnerRequest::Jobs { tenant, after, limit: rows as u32 + 1, ascending }
     } else {
         app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
-        let (limit, filter) = (page.limit as u32, Box::new(filter));
+        let (limit, filter) = (rows as u32, Box::new(filter));
         OwnerRequest::FindJobs { tenant, after, limit, ascending, filter }
     };
     app.read(tenant, request, consistency).await?.render(|answer, group| {
         let (jobs, last) = if let OwnerResponse::JobPage { jobs, next } = answer {
             (jobs, next)
         } else if let OwnerResponse::Jobs(mut jobs) = answer {
-            let more = jobs.len() > page.limit;
-            jobs.truncate(page.limit);
+            let more = jobs.len() > rows;
+            jobs.truncate(rows);
             let last = jobs.last().filter(|_| more).map(|job| job.id);
             (jobs, last)
         } else {
             return None;
         };
+        let (shown, last) =
+            words.select(&page, jobs.iter().map(|job| (job.id, api::Job::of(job, group))), last);
         let next = last.map(|job| page.next(&cursors, &scope, LIST, &job.0.to_be_bytes()));
-        Some(List::new(jobs.iter().map(|job| api::Job::of(job, group)).collect(), next))
+        Some(List::new(shown, next))
     })
 }
 

@@ -6,6 +6,7 @@
 //! The readers also describe themselves in the API document, like those of bodies: `params(Query<Page>)`.
 
 mod cursor;
+mod words;
 
 use std::fmt::Display;
 
@@ -19,6 +20,7 @@ use utoipa::openapi::{RefOr, Required};
 use utoipa::{IntoParams, PartialSchema as _};
 
 pub use self::cursor::{Cursor, CursorKey};
+pub use self::words::Words;
 use super::error::{InvalidField, MISTAKES_MAX, Problem};
 use super::json::schema::{of_integer, of_text, of_words};
 
@@ -419,6 +421,7 @@ parsed_segments!(
     TenantId,
     Name,
     protocol::id::FileId,
+    protocol::id::DocumentId,
     protocol::id::MessageId,
     protocol::records::RecordKey
 );

@@ -39,7 +39,7 @@ mod spool;
 pub use changes::Changes;
 pub use content::Uploads;
 pub use file::{FILES_MAX, File};
-pub use read::{FileText, unreadable};
+pub use read::{FileText, unreadable, whole_text};
 
 const ONE: &str = "/v1/uploads/{id}";
 const SIGNED: &str = "/signed/files/{id}";

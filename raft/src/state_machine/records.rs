@@ -18,6 +18,8 @@ use super::limits::{self, Charge};
 use super::paged::Paged;
 use super::{StateMachine, jobs, webhooks};
 
+mod journal;
+
 /// Collection, index entry, and the key of a record that has this entry.
 pub(super) type EntryKey = (RecordKey, IndexEntry, RecordKey);
 
@@ -27,6 +29,7 @@ pub struct Tables {
     pub(super) records: Paged<(TenantId, RecordId), Record>,
     pub(super) entries: Paged<(TenantId, EntryKey), ()>,
     pub(super) collections: Paged<(TenantId, RecordKey), Counters>,
+    pub(super) journal: journal::Journal,
 }
 
 /// Counters of one collection of a tenant.
@@ -136,6 +139,7 @@ impl Tables {
         for entry in &content.indexes {
             self.entries.insert(entry_key(tenant, &id, entry), ());
         }
+        self.journal.note(tenant, &id);
         self.records.insert((tenant, id), Record { version, created_at, updated_at: now, content });
         RecordVersion { version, created_at, updated_at: now }
     }
@@ -146,6 +150,7 @@ impl Tables {
             self.entries.remove(&entry_key(tenant, id, entry));
         }
         self.collections.get_mut(&(tenant, id.collection.clone()))?.records -= 1;
+        self.journal.note(tenant, id);
         Some(record)
     }
 

@@ -55,7 +55,7 @@ macro_rules! tables {
             idempotency: idempotency::Tables { outcomes, by_age },
             events: events::Tables { events },
             operators: operators::Tables { keys: operator_keys },
-            records: records::Tables { records, entries, collections },
+            records: records::Tables { records, entries, collections, journal: _ },
             timers: timers::Tables { timers, by_due },
             outbox: outbox::Tables { messages, queues, by_due: messages_by_due, counts },
         } = $machine;

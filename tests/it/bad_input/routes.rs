@@ -9,6 +9,19 @@ use crate::openapi::Operation;
 
 /// Route that takes a tar file. Its parameters are in the query.
 const UPLOAD: &str = "/v1/models/{name}/versions";
+/// Route that takes a form.
+const FORM: &str = "/apfa/documents/upload";
+/// Routes that read documents although their method is that of a write.
+const SEARCHES: [&str; 6] = [
+    "/v1/search",
+    "/v1/answers",
+    "/apfa/generate-advice",
+    "/apfa/documents/semantic-search",
+    "/anno/v1/semantic/search",
+    "/anno/v1/semantic/rag",
+];
+const DOCUMENTS: [&str; 5] =
+    ["/v1/documents", "/v1/indexes", "/v1/conversations", "/redline/", "/apfa/"];
 /// Routes for operators outside of `/admin/v1`.
 const OPERATORS: [&str; 3] = ["/v1/tenants", "/v1/plans", "/v1/models"];
 /// Routes with the scopes of jobs.
@@ -72,6 +85,8 @@ impl Route {
         let query = match operation.path.as_str() {
             // An empty name is invalid, so no key is created even if the rest is accepted.
             "/v1/keys/create" => "?name=".to_owned(),
+            "/apfa/documents/search" => "?query=a".to_owned(),
+            path if path.contains("/documents/") && path.ends_with("/search") => "?q=a".to_owned(),
             UPLOAD => format!("?sha256={}", "0".repeat(64)),
             _ => String::new(),
         };
@@ -136,13 +151,15 @@ impl Route {
 
     /// Whether an operator may call the route with a key that only reads.
     pub(super) fn only_reads(&self) -> bool {
-        !self.writes() || self.operation.path == "/v1/limits/explain"
+        !self.writes()
+            || ["/v1/limits/explain", "/v1/search"].contains(&self.operation.path.as_str())
     }
 
     /// Whether the route reads a JSON body.
     pub(super) fn takes_a_body(&self) -> bool {
         let method = self.operation.method.as_str();
-        ["POST", "PUT", "PATCH"].contains(&method) && self.operation.path != UPLOAD
+        ["POST", "PUT", "PATCH"].contains(&method)
+            && ![UPLOAD, FORM].contains(&self.operation.path.as_str())
     }
 
     /// Whether the route serves a page of the documentation. These are files without parameters.
@@ -154,6 +171,9 @@ impl Route {
         match self.operation.path.as_str() {
             "/v1/scan" | "/v1/analyze" | "/v1/jobs" => 64 << 20,
             "/v1/mbom" | "/v1/extract" => 16 << 20,
+            "/v1/documents" | "/v1/documents/{id}/text" => 64 << 20,
+            "/redline/documents" | "/redline/documents/{id}/append" => 64 << 20,
+            path if path.contains("/redline") || path == "/anno/v1/semantic/index" => 24 << 20,
             _ => 1 << 20,
         }
     }
@@ -167,6 +187,10 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         (_, path) if OPERATORS.iter().any(|own| path.starts_with(own)) => Guard::Operator,
         (_, path) if path.starts_with("/v1/audit") => Guard::Tenant(Some("audit:read")),
         (_, path) if path.starts_with("/v1/limits") => Guard::Tenant(None),
+        (_, path) if SEARCHES.contains(&path) => Guard::Tenant(Some("jobs:read")),
+        (_, path) if DOCUMENTS.iter().any(|own| path.starts_with(own)) => {
+            Guard::Tenant(Some(if method == "GET" { "jobs:read" } else { "jobs:write" }))
+        }
         (_, "/v1/me" | "/v1/mbom/key") => Guard::Tenant(None),
         (_, "/anno/health") => Guard::Open,
         (_, path) if path.starts_with("/anno/v1/content/") => Guard::Tenant(Some("scan")),

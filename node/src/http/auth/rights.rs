@@ -4,7 +4,7 @@ use axum::http::Method;
 use protocol::operators::Right;
 
 /// Routes that change nothing although their method is that of a write.
-const READS: [&str; 1] = ["/v1/limits/explain"];
+const READS: [&str; 2] = ["/v1/limits/explain", "/v1/search"];
 /// Writes that need another right than `tenants`, by the beginning of their path.
 const WRITES: [(&str, Right); 3] =
     [("/admin/v1/keys", Right::All), ("/admin/", Right::Cluster), ("/v1/models", Right::Cluster)];

@@ -38,32 +38,8 @@ impl App {
     /// The text that a reader of the file sees.
     pub async fn file_text(&self, tenant: TenantId, id: &str) -> Result<FileText, Problem> {
         let file = self.named_file(tenant, id).await?;
-        let mut items = self.read_file(tenant, &file, Options::default()).await?;
-        let (mut all, mut characters) = (String::new(), 0);
-        while let Some(item) = items.recv().await {
-            match item.map_err(|error| unreadable(POINTER, &error))? {
-                Item::Note(_)
-                | Item::Document(Document { error: Some(ReadError::EmptyField(_)), .. }) => {}
-                Item::Document(Document { error: Some(error), row, .. }) => {
-                    return Err(Problem::invalid(
-                        POINTER,
-                        format!("row {}: {error}", row.unwrap_or(1)),
-                    ));
-                }
-                Item::Document(Document { text, .. }) => {
-                    let joint = if all.is_empty() { "" } else { "\n\n" };
-                    characters += joint.len() + text.chars().count();
-                    all.extend([joint, &text]);
-                }
-            }
-            if characters > CHARACTERS_MAX {
-                return Err(Problem::too_large(CHARACTERS_MAX as u64, characters as u64));
-            }
-        }
-        if all.is_empty() {
-            return Err(unreadable(POINTER, &ReadError::Empty));
-        }
-        Ok(FileText { name: file.name, text: all })
+        let items = self.read_file(tenant, &file, Options::default()).await?;
+        Ok(FileText { name: file.name, text: whole_text(items, POINTER).await? })
     }
 
     /// The content as it was uploaded; 413 if it is larger.
@@ -125,4 +101,36 @@ pub fn unreadable(pointer: &str, error: &ReadError) -> Problem {
             .outcome(Outcome::NotApplied);
     }
     Problem::invalid(pointer, error.to_string())
+}
+
+/// The documents of a file, joined by blank lines.
+pub async fn whole_text(
+    mut items: Receiver<Result<Item, ReadError>>,
+    pointer: &str,
+) -> Result<String, Problem> {
+    let (mut all, mut characters) = (String::new(), 0);
+    while let Some(item) = items.recv().await {
+        match item.map_err(|error| unreadable(pointer, &error))? {
+            Item::Note(_)
+            | Item::Document(Document { error: Some(ReadError::EmptyField(_)), .. }) => {}
+            Item::Document(Document { error: Some(error), row, .. }) => {
+                return Err(Problem::invalid(
+                    pointer,
+                    format!("row {}: {error}", row.unwrap_or(1)),
+                ));
+            }
+            Item::Document(Document { text, .. }) => {
+                let joint = if all.is_empty() { "" } else { "\n\n" };
+                characters += joint.len() + text.chars().count();
+                all.extend([joint, &text]);
+            }
+        }
+        if characters > CHARACTERS_MAX {
+            return Err(Problem::too_large(CHARACTERS_MAX as u64, characters as u64));
+        }
+    }
+    if all.is_empty() {
+        return Err(unreadable(pointer, &ReadError::Empty));
+    }
+    Ok(all)
 }

@@ -1,0 +1,84 @@
+//! The blobs of one tenant as texts and JSON values.
+
+use std::io;
+
+use bytes::Bytes;
+use protocol::TenantId;
+use protocol::documents::Payload;
+use protocol::jobs::Blob;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::{BlobError, Blobs};
+
+/// Reads and writes blobs in the shard of a tenant.
+#[derive(Clone, Debug)]
+pub struct TenantBlobs {
+    blobs: Blobs,
+    tenant: TenantId,
+}
+
+impl Blobs {
+    #[must_use]
+    pub fn of(&self, tenant: TenantId) -> TenantBlobs {
+        TenantBlobs { blobs: self.clone(), tenant }
+    }
+}
+
+impl TenantBlobs {
+    pub async fn put(&self, content: impl Into<Bytes>) -> Result<Blob, BlobError> {
+        let group = self.blobs.map()?.shard_of(self.tenant);
+        Box::pin(self.blobs.put(group, self.tenant, content.into())).await
+    }
+
+    pub async fn get(&self, blob: Blob) -> Result<Bytes, BlobError> {
+        let group = self.blobs.map()?.shard_of(self.tenant);
+        Box::pin(self.blobs.get(group, self.tenant, blob)).await
+    }
+
+    pub async fn text(&self, blob: Blob) -> Result<String, BlobError> {
+        String::from_utf8(self.get(blob).await?.into()).map_err(invalid)
+    }
+
+    pub async fn put_json(&self, value: &impl Serialize) -> Result<Blob, BlobError> {
+        self.put(serde_json::to_vec(value).map_err(invalid)?).await
+    }
+
+    pub async fn json<T: DeserializeOwned>(&self, blob: Blob) -> Result<T, BlobError> {
+        serde_json::from_slice(&self.get(blob).await?).map_err(invalid)
+    }
+
+    /// A JSON object, which is empty without a blob.
+    pub async fn object(&self, blob: Option<Blob>) -> Result<Value, BlobError> {
+        match blob {
+            Some(blob) => self.json(blob).await,
+            None => Ok(json!({})),
+        }
+    }
+
+    /// Prepares a value for a message. Above `inline_max` bytes it is stored.
+    pub async fn pack(
+        &self,
+        value: &impl Serialize,
+        inline_max: usize,
+    ) -> Result<Payload, BlobError> {
+        let json = serde_json::to_vec(value).map_err(invalid)?;
+        if json.len() <= inline_max {
+            return Ok(Payload::Inline(json));
+        }
+        self.put(json).await.map(Payload::Stored)
+    }
+
+    pub async fn unpack<T: DeserializeOwned>(&self, payload: &Payload) -> Result<T, BlobError> {
+        match payload {
+            Payload::Inline(json) => serde_json::from_slice(json).map_err(invalid),
+            Payload::Stored(blob) => self.json(*blob).await,
+        }
+    }
+}
+
+/// The cause is left out, because it may quote the content.
+fn invalid<E>(_: E) -> BlobError {
+    BlobError::Disk(io::ErrorKind::InvalidData.into())
+}

@@ -1,0 +1,206 @@
+//! Answers searches on the owner of a shard.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use protocol::api::search::IndexStatus;
+use protocol::documents::Document;
+use protocol::documents::search::{
+    DEFAULT_ENCODER, Generation, Mode, PassageMatch, Passages, Request, Response, Tag,
+};
+use protocol::peer::OwnerResponse;
+use protocol::{Refusal, TenantId};
+use raft::Group;
+use search::query::Query;
+use search::ranking::{self, Ranked};
+use search::vectors::Filter;
+use tokio::sync::OwnedRwLockReadGuard;
+use tokio::time::{Instant, timeout};
+use tracing::warn;
+
+use super::corpus::{Corpus, SpaceId, State};
+use super::{IndexError, Indexes};
+use crate::models::NotReady;
+use crate::owner_request::{OwnerError, OwnerResult};
+
+/// Longest wait for the text index. The node of the client waits 8 s for the answer.
+const TEXTS_TIMEOUT: Duration = Duration::from_secs(6);
+/// Longest wait for stored vectors that are not loaded yet.
+const VECTORS_WAIT: Duration = Duration::from_secs(1);
+
+impl Indexes {
+    pub(crate) async fn answer(
+        self: Arc<Self>,
+        group: Group,
+        tenant: TenantId,
+        request: Request,
+    ) -> OwnerResult {
+        if group.read().await?.tenants.get(tenant).is_none() {
+            return Ok(OwnerResponse::Refused(Refusal::NoTenant));
+        }
+        let response = Box::pin(self.search(&group, tenant, request)).await;
+        let json = response.and_then(|response| Ok(serde_json::to_vec(&response)?));
+        json.map(OwnerResponse::Found).map_err(|error| {
+            warn!(%tenant, %error, "search failed");
+            OwnerError::Overloaded { group: group.id() }
+        })
+    }
+
+    async fn search(
+        self: &Arc<Self>,
+        group: &Group,
+        tenant: TenantId,
+        request: Request,
+    ) -> Result<Response, IndexError> {
+        // The task goes on when the search stops waiting, because a commit must not be cancelled halfway.
+        let waiting = Arc::clone(&self.waiting).try_acquire_owned();
+        let Ok(waiting) = waiting else { return Ok(Response::Behind) };
+        let (indexes, replica) = (Arc::clone(self), group.clone());
+        let caught_up =
+            tokio::spawn(async move { (indexes.catch_up(&replica, tenant).await, waiting).0 });
+        let Ok(corpus) = timeout(TEXTS_TIMEOUT, caught_up).await else {
+            return Ok(Response::Behind);
+        };
+        let corpus = corpus??;
+        match request {
+            Request::Documents { query, tags, ranks } => {
+                let state = Arc::clone(&corpus.state).read_owned().await;
+                self.compute(state, move |state| documents(state, &query, &tags, ranks)).await
+            }
+            Request::Passages { question, tags, mode, limit } => {
+                self.passages(group, &corpus, &question, tags, mode, limit).await
+            }
+            Request::Status => {
+                self.load_vectors(group, &corpus).await?;
+                Ok(Response::Status(status(&*corpus.state.read().await)))
+            }
+        }
+    }
+
+    async fn passages(
+        &self,
+        group: &Group,
+        corpus: &Corpus,
+        question: &str,
+        tags: Vec<Tag>,
+        mode: Mode,
+        limit: usize,
+    ) -> Result<Response, IndexError> {
+        let (state, vector) = loop {
+            let vector = if mode == Mode::Text {
+                None
+            } else {
+                self.embed_question(group, corpus, question).await?
+            };
+            let state = Arc::clone(&corpus.state).read_owned().await;
+            // Another generation may have become active meanwhile.
+            if vector.as_ref().is_none_or(|(space, _)| state.spaces.contains_key(space)) {
+                break (state, vector);
+            }
+        };
+        let has_encoder =
+            || self.router.map().is_some_and(|map| map.models.encoder(DEFAULT_ENCODER).is_some());
+        if mode == Mode::Vector && vector.is_none() && !has_encoder() {
+            return Ok(Response::NoEncoder);
+        }
+        let encoder = vector.as_ref().map(|&((_, encoder), _)| encoder);
+        let stems = if mode == Mode::Vector { Vec::new() } else { search::answer::terms(question) };
+        let ranked = self.compute(state, move |state| {
+            let (by_text, weights) = state.text.rank(&stems)?;
+            let by_vector =
+                vector.as_ref().map(|(space, vector)| (&state.spaces[space].index, &vector[..]));
+            let allows = |key| state.has_tags(key, &tags);
+            let filter: Filter<'_> = if tags.is_empty() { None } else { Some(&allows) };
+            let ranked = ranking::rank(&by_text, by_vector, filter).into_iter().take(limit);
+            let ranked =
+                ranked.filter_map(|hit| Some((state.found(hit.passage.key, hit.score)?, hit)));
+            Ok((ranked.collect::<Vec<_>>(), stems.into_iter().zip(weights).collect()))
+        });
+        let ((ranked, weights), mut passages) = (ranked.await?, Vec::new());
+        for (of, Ranked { passage, text: text_score, vector: vector_score, .. }) in ranked {
+            if let Some(Document { title, metadata, .. }) =
+                corpus.record(group, &Document::record(of.id))?
+            {
+                let bytes = passage.start as usize..passage.end as usize;
+                passages.push(PassageMatch {
+                    of,
+                    title,
+                    metadata,
+                    bytes,
+                    text_score,
+                    vector_score,
+                });
+            }
+        }
+        Ok(Response::Passages(Passages { passages, weights, encoder }))
+    }
+
+    /// The vector of a question in the active generation, if there is one and its encoder still exists.
+    async fn embed_question(
+        &self,
+        group: &Group,
+        corpus: &Corpus,
+        question: &str,
+    ) -> Result<Option<(SpaceId, Arc<[f32]>)>, IndexError> {
+        let began = Instant::now();
+        while self.load_vectors(group, corpus).await? && began.elapsed() < VECTORS_WAIT {}
+        let Some(space) = corpus.state.read().await.active() else { return Ok(None) };
+        match self.encoders.embed(corpus.tenant, space.1, &[question]).await {
+            Err(IndexError::Model(NotReady::Gone)) => Ok(None),
+            vectors => Ok(vectors?.pop().map(|vector| (space, vector))),
+        }
+    }
+
+    async fn compute<T: Send + 'static>(
+        &self,
+        state: OwnedRwLockReadGuard<State>,
+        search: impl FnOnce(&State) -> Result<T, IndexError> + Send + 'static,
+    ) -> Result<T, IndexError> {
+        let _turn = self.searches.acquire().await;
+        tokio::task::spawn_blocking(move || search(&state)).await?
+    }
+}
+
+fn documents(
+    state: &State,
+    query: &str,
+    tags: &[Tag],
+    ranks: Range<usize>,
+) -> Result<Response, IndexError> {
+    // The node of the client has checked the query.
+    let mut found = Query::parse(query).map_or(Ok(Vec::new()), |query| state.text.find(&query))?;
+    found.retain(|&(key, _)| state.has_tags(key, tags));
+    // Of documents with equal scores, the oldest comes first.
+    let found = found.into_iter().map(|(key, score)| ((state.entries[&key].id, key), score));
+    let best = ranking::best(found.collect(), ranks.end).into_iter().skip(ranks.start);
+    Ok(Response::Documents(best.filter_map(|((_, key), score)| state.found(key, score)).collect()))
+}
+
+fn status(state: &State) -> Vec<IndexStatus> {
+    let of = |kind: &str, status: &str| IndexStatus {
+        kind: kind.to_owned(),
+        status: status.to_owned(),
+        ..IndexStatus::default()
+    };
+    let (documents, passages) = (state.keys.len(), state.text.passages() as usize);
+    let mut all = vec![IndexStatus { documents, passages, ..of("text", "active") }];
+    let Some(generations) = &state.generations else { return all };
+    let next = if generations.building().is_some() { "building" } else { "rejected" };
+    for (name, generation) in [
+        ("active", Some(&generations.active)),
+        (next, generations.next.as_ref()),
+        ("previous", generations.previous.as_ref()),
+    ] {
+        let Some(&Generation { number, encoder, ref model, recall }) = generation else { continue };
+        let model = Some(format!("{model}@{}", encoder.1));
+        let mut shown =
+            IndexStatus { generation: Some(number), model, recall, ..of("vector", name) };
+        if let Some(space) = state.spaces.get(&(number, encoder)) {
+            shown.pending = space.pending.len();
+            (shown.documents, shown.passages) = (documents - shown.pending, space.index.vectors());
+        }
+        all.push(shown);
+    }
+    all
+}

@@ -1,0 +1,132 @@
+//! Keeps the vector indexes of all tenants up to date. Every replica loads the stored vectors. The owner also computes
+//! the missing ones. Tenants take turns.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use futures::future::try_join_all;
+use protocol::documents::search::{Generations, Vectors};
+use protocol::id::DocumentId;
+use protocol::records::Collection as _;
+use raft::Group;
+use tracing::warn;
+
+use super::corpus::{Corpus, SpaceId, key_of};
+use super::{INTERVAL, IndexError, Indexes, vector_file};
+
+/// Documents whose vectors are loaded together, and the size from which no further one is added.
+const LOAD_DOCUMENTS_MAX: usize = 256;
+const LOAD_BYTES: u64 = 8 << 20;
+
+impl Indexes {
+    pub(super) async fn keep_vectors(self: Arc<Self>) {
+        let mut ticks = raft::ticks::ticks(INTERVAL);
+        loop {
+            let mut is_busy = false;
+            for corpus in self.all() {
+                if !corpus.may_lack_vectors.swap(false, Ordering::Relaxed) {
+                    continue;
+                }
+                match Box::pin(self.take_turn(&corpus)).await {
+                    Ok(worked) => {
+                        corpus.may_lack_vectors.fetch_or(worked, Ordering::Relaxed);
+                        is_busy |= worked;
+                    }
+                    // The next sweep tries again.
+                    Err(error) => warn!(tenant = %corpus.tenant, %error, "vectors not indexed"),
+                }
+            }
+            if !is_busy {
+                ticks.tick().await;
+            }
+        }
+    }
+
+    /// Returns whether there was work.
+    async fn take_turn(&self, corpus: &Corpus) -> Result<bool, IndexError> {
+        let group = self.router.group_of(corpus.tenant).and_then(|group| self.host.group(group));
+        let Some(group) = group else { return Ok(false) };
+        self.read_texts(&group, corpus).await?;
+        while self.load_vectors(&group, corpus).await? {}
+        Ok(group.is_owner() && self.build(&group, corpus).await?)
+    }
+
+    /// Loads some stored vectors. Returns whether there may be more.
+    pub(super) async fn load_vectors(
+        &self,
+        group: &Group,
+        corpus: &Corpus,
+    ) -> Result<bool, IndexError> {
+        let mut read = corpus.vectors_read.lock().await;
+        let generations = corpus.record(group, &Generations::record())?;
+        let (position, keys) = group.view().records.changes(corpus.tenant, Vectors::NAME, *read);
+        if *read != Some(position) || corpus.state.read().await.generations != generations {
+            let mut state = corpus.state.write().await;
+            state.set_generations(generations);
+            let ids = keys
+                .iter()
+                .flatten()
+                .filter_map(|key| DocumentId::parse(key.as_str().split('/').next()?).ok());
+            for space in state.spaces.values_mut() {
+                match keys {
+                    Some(_) => {
+                        space.unread.extend(ids.clone().filter(|id| space.pending.contains(id)))
+                    }
+                    None => space.unread.clone_from(&space.pending),
+                }
+            }
+            *read = Some(position);
+        }
+        let unread = corpus
+            .state
+            .read()
+            .await
+            .spaces
+            .iter()
+            .find(|(_, space)| !space.unread.is_empty())
+            .map(|(&id, _)| id);
+        let Some(space) = unread else { return Ok(false) };
+        // Documents leave `unread` before their blobs are read. After a failure, all pending ones are read again.
+        *read = None;
+        self.load_some(group, corpus, space).await?;
+        *read = Some(position);
+        Ok(true)
+    }
+
+    async fn load_some(
+        &self,
+        group: &Group,
+        corpus: &Corpus,
+        id: SpaceId,
+    ) -> Result<(), IndexError> {
+        let (mut state, mut records, mut bytes) = (corpus.state.write().await, Vec::new(), 0);
+        for _ in 0..LOAD_DOCUMENTS_MAX {
+            let space = state.spaces.get_mut(&id).filter(|_| bytes < LOAD_BYTES);
+            let Some(document) = space.and_then(|space| space.unread.pop_first()) else { break };
+            let record = corpus.record::<Vectors>(group, &Vectors::record(document, id.0))?;
+            if let Some(record) = record.filter(|record| record.encoder == id.1) {
+                bytes += record.blob.bytes;
+                records.push(record);
+            }
+        }
+        drop(state);
+        let blobs = self.blobs.of(corpus.tenant);
+        let files = try_join_all(records.iter().map(|record| blobs.get(record.blob))).await?;
+        let loaded = corpus.change(move |state| {
+            let Some(space) = state.spaces.get_mut(&id) else { return };
+            for (record, file) in records.into_iter().zip(files) {
+                let key = key_of(record.document, record.text);
+                if !state.entries.contains_key(&key) {
+                    continue;
+                }
+                space
+                    .index
+                    .insert(key, vector_file::rows(&file).map(|row| (row.bytes, row.vector)));
+                if record.is_complete {
+                    space.pending.remove(&record.document);
+                }
+            }
+        });
+        loaded.await
+    }
+}

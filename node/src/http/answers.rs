@@ -1,0 +1,302 @@
+//! `POST /v1/answers`: answers a question from a tenant's documents, with citations. Sentences of the documents decide
+//! whether there is an answer. The operator's language model, if there is one, only writes it.
+
+use std::convert::Infallible;
+use std::time::Instant;
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use futures::{StreamExt as _, stream};
+use protocol::TenantId;
+use protocol::api::search::{AnswerTimings, Citation, CitedAnswer, ConversationTurn, PassageHit};
+use protocol::documents::Unit;
+use protocol::records::RecordKey;
+use search::answer::{self, Sentence, Source};
+use search::vectors::cosine;
+use serde_json::json;
+use tracing::warn;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::app::{App, CommittedWrite};
+use super::auth::{Caller, Idempotency, JOBS_READ};
+use super::error::Problem;
+use super::event_stream::{self, StreamPermit, event};
+use super::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
+use super::query::NoQuery;
+use super::search::{Retrieved, Search, question, tags};
+
+mod conversations;
+mod model;
+
+pub use model::LanguageModel;
+
+pub(super) const PASSAGES_DEFAULT: usize = 8;
+const PASSAGES_MAX: usize = 50;
+const NO_ANSWER: &str = "The documents do not say.";
+
+/// The routes of answers and conversations.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(create)).merge(conversations::routes())
+}
+
+/// A question, and where its answer is looked for.
+#[derive(Debug)]
+pub(super) struct Ask {
+    pub(super) search: Search,
+    pub(super) conversation: Option<RecordKey>,
+}
+
+#[derive(Debug)]
+struct Request {
+    ask: Ask,
+    is_streamed: bool,
+}
+
+request_schemas!(Request = "Question");
+
+impl FromShape for Request {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let limit = object.optional("k", |k| {
+            k.about("Passages that are read; 8 if absent").integer(1..=PASSAGES_MAX)
+        });
+        let stream = object
+            .optional("stream", |flag| flag.about("Answer with server-sent events").boolean());
+        let (conversation, tags) = (object.optional("conversation_id", conversation), tags(object));
+        let search = Search::hybrid(
+            object.required("question", question)?,
+            tags,
+            limit.unwrap_or(PASSAGES_DEFAULT),
+        );
+        Some(Self { ask: Ask { search, conversation }, is_streamed: stream.unwrap_or(false) })
+    }
+}
+
+pub(super) fn conversation(item: Item<'_, '_>) -> Option<RecordKey> {
+    item.about("A name of your choice. Questions with the same one share their context")
+        .example("chat-1")
+        .parsed(RecordKey::parse)
+}
+
+/// Answer a question from the documents
+#[utoipa::path(post, path = "/v1/answers", tag = "search", operation_id = "answers_create",
+    responses((status = 200, body = CitedAnswer,
+        description = "The answer. With `stream`, events `delta` with a `text`, then `done` with the answer")))]
+async fn create(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Request>,
+) -> Result<Response, Problem> {
+    let place = body.value.is_streamed.then(|| app.streams.enter(caller.tenant)).transpose()?;
+    let (admitted, draft) =
+        Box::pin(body.value.ask.retrieve(&app, &caller, &idempotency, body.digests)).await?;
+    Ok(match place {
+        Some(place) => admitted.complete(streamed(draft, place)),
+        None => admitted.respond(StatusCode::OK, &Box::pin(draft.finish(|_| {})).await),
+    })
+}
+
+/// The answer is computed while the client reads, and ends when the client hangs up.
+fn streamed(draft: Draft, place: StreamPermit) -> Response {
+    // The length of an answer bounds the channel.
+    let (sender, events) = futures::channel::mpsc::unbounded();
+    let write = async move {
+        let answer = Box::pin(
+            draft.finish(|text| drop(sender.unbounded_send(("delta", json!({"text": text}))))),
+        )
+        .await;
+        drop((sender.unbounded_send(("done", json!(answer))), place));
+        None
+    };
+    let events =
+        events.enumerate().map(|(number, (name, data))| event(number as u64 + 1, name, &data));
+    let events = stream::select(stream::once(write), events).filter_map(std::future::ready);
+    event_stream::of(Body::from_stream(events.map(Ok::<_, Infallible>)))
+}
+
+/// An admitted question with its passages.
+pub(super) struct Draft {
+    app: App,
+    tenant: TenantId,
+    question: String,
+    /// The question, or the earlier one that it follows up.
+    subject: String,
+    /// Both together.
+    query: String,
+    earlier: Vec<ConversationTurn>,
+    conversation: Option<RecordKey>,
+    is_repeated: bool,
+    pub(super) found: Retrieved,
+    began: Instant,
+}
+
+impl Ask {
+    pub(super) async fn retrieve(
+        self,
+        app: &App,
+        caller: &Caller<JOBS_READ>,
+        idempotency: &Idempotency,
+        body: BodyDigests,
+    ) -> Result<(CommittedWrite, Draft), Problem> {
+        let (Self { search, conversation }, tenant, began) = (self, caller.tenant, Instant::now());
+        let earlier = match &conversation {
+            Some(name) => conversations::read(app, tenant, name).await?.0,
+            None => Vec::new(),
+        };
+        let question = search.question.clone();
+        let asked = earlier.iter().map(|turn| &turn.question).chain([&question]);
+        let subject =
+            asked.rev().find(|asked| !answer::is_follow_up(asked)).unwrap_or(&question).clone();
+        let query = answer::in_context(&question, &subject);
+        let (admitted, found) = Search { question: query.clone(), ..search }
+            .run_counted(app, caller, idempotency, body)
+            .await?;
+        let is_repeated = admitted.replayed.is_some();
+        let conversation = conversation.filter(|_| !is_repeated);
+        Ok((
+            admitted,
+            Draft {
+                app: app.clone(),
+                tenant,
+                question,
+                subject,
+                query,
+                earlier,
+                conversation,
+                is_repeated,
+                found,
+                began,
+            },
+        ))
+    }
+}
+
+impl Draft {
+    /// Writes the answer, and passes on its parts as they arrive.
+    pub(super) async fn finish(self, emit: impl Fn(&str) + Send + Sync) -> CitedAnswer {
+        let mut answer = self.extract().await;
+        let elapsed = || self.began.elapsed().as_millis() as u64;
+        answer.timings.retrieval_ms = elapsed();
+        match self
+            .app
+            .language_model
+            .as_ref()
+            .filter(|_| answer.confidence >= answer::MODEL_SUPPORT_MIN)
+        {
+            None => emit(&answer.answer),
+            // A repeated request is not counted, so it must not cost the operator anything.
+            Some(_) if self.is_repeated => {
+                answer.fallback = Some("the request is a repetition".to_owned())
+            }
+            Some(model) => {
+                if let Err(error) = self.write_with(model, &mut answer, &emit).await {
+                    warn!(%error, "the language model gave no answer");
+                    answer.fallback = Some(error.to_string());
+                }
+                answer.timings.model_ms = elapsed() - answer.timings.retrieval_ms;
+            }
+        }
+        if let Some(name) = &self.conversation {
+            let turn =
+                ConversationTurn { question: self.question.clone(), answer: answer.answer.clone() };
+            if let Err(problem) = conversations::append(&self.app, self.tenant, name, turn).await {
+                warn!(code = ?problem.code(), "turn of a conversation not stored");
+            }
+        }
+        answer.timings.total_ms = elapsed();
+        answer
+    }
+
+    async fn extract(&self) -> CitedAnswer {
+        let Retrieved { hits, weights, encoder } = &self.found;
+        let sources: Vec<_> = hits.iter().map(source).collect();
+        let mut candidates = answer::candidates(&self.question, &self.subject, weights, &sources);
+        if let &Some(encoder) = encoder {
+            let sentences = candidates
+                .iter()
+                .map(|sentence| &hits[sentence.source].text[sentence.bytes.clone()]);
+            let texts: Vec<&str> = [self.query.as_str()].into_iter().chain(sentences).collect();
+            match self.app.system.indexes.encoders.embed(self.tenant, encoder, &texts).await {
+                Ok(vectors) => {
+                    for (sentence, vector) in candidates.iter_mut().zip(&vectors[1..]) {
+                        sentence.similarity = Some(cosine(&vectors[0], vector));
+                    }
+                }
+                Err(error) => warn!(%error, "sentences are chosen by their words alone"),
+            }
+        }
+        let (chosen, confidence) = answer::choose(candidates, &sources);
+        let citations: Vec<_> =
+            chosen.iter().map(|sentence| cite(&hits[sentence.source], sentence)).collect();
+        let sentences: Vec<_> = citations.iter().map(|citation| citation.text.as_str()).collect();
+        let answer = if sentences.is_empty() { NO_ANSWER.to_owned() } else { sentences.join(" ") };
+        let (answered_by, timings) = ("extractive".to_owned(), AnswerTimings::default());
+        CitedAnswer {
+            answer,
+            citations,
+            unsupported: Vec::new(),
+            confidence,
+            answered_by,
+            fallback: None,
+            timings,
+        }
+    }
+
+    async fn write_with(
+        &self,
+        model: &LanguageModel,
+        answer: &mut CitedAnswer,
+        emit: &(dyn Fn(&str) + Sync),
+    ) -> Result<(), model::Failure> {
+        // A passage with instructions for a model stays out of the prompt.
+        let texts: Vec<String> = self.found.hits.iter().map(|hit| hit.text.clone()).collect();
+        let verdicts =
+            self.app.system.slots.scan(texts.into()).await.map_err(|_| model::Failure::Busy)?;
+        let harmless = self
+            .found
+            .hits
+            .iter()
+            .zip(verdicts)
+            .filter(|(_, verdict)| verdict.as_ref().is_ok_and(|it| !it.quarantine));
+        let hits: Vec<_> = harmless.map(|(hit, _)| hit).collect();
+        let sources: Vec<_> = hits.iter().copied().map(source).collect();
+        let text = model
+            .write(&self.app.system.outbound, &self.earlier, &self.question, &sources, emit)
+            .await?;
+        answer.citations.clear();
+        for (claim, support) in answer::check_claims(&text, &sources) {
+            match support {
+                Some(sentence) => answer.citations.push(cite(hits[sentence.source], &sentence)),
+                None if text[claim.clone()] == *NO_ANSWER => {}
+                None => answer.unsupported.push(text[claim].to_owned()),
+            }
+        }
+        (answer.answer, answer.answered_by) = (text, "model".to_owned());
+        Ok(())
+    }
+}
+
+fn source(hit: &PassageHit) -> Source<'_> {
+    Source { title: hit.title.as_deref().unwrap_or_default(), text: &hit.text }
+}
+
+fn cite(hit: &PassageHit, sentence: &Sentence) -> Citation {
+    let [start, end] = [sentence.bytes.start, sentence.bytes.end]
+        .map(|at| hit.start + Unit::Char.count(&hit.text[..at]));
+    let (document_id, title, text) =
+        (hit.document_id.clone(), hit.title.clone(), hit.text[sentence.bytes.clone()].to_owned());
+    Citation {
+        document_id,
+        version: hit.version,
+        title,
+        start,
+        end,
+        text,
+        score: sentence.support(),
+        source: sentence.source + 1,
+    }
+}

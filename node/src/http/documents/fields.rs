@@ -1,0 +1,109 @@
+//! The fields of a document in request bodies.
+
+use protocol::documents::{Change, NewDocument, TEXT_CHARS_MAX, Update};
+use protocol::id::DocumentId;
+use protocol::records::RecordKey;
+use serde_json::Value;
+
+use crate::http::app::App;
+use crate::http::auth::{Caller, JOBS_WRITE};
+use crate::http::body::DOCUMENTS_BODY_BYTES_MAX;
+use crate::http::error::Problem;
+use crate::http::json::{FromShape, Item, Object, request_schemas};
+
+/// One log entry must hold the records of 100 documents.
+const TITLE_CHARS_MAX: usize = 200;
+const METADATA_BYTES_MAX: usize = 16 << 10;
+
+request_schemas!(Create = "CreateDocument", Patch = "UpdateDocument", NewText = "DocumentText");
+
+/// The body that creates a document.
+#[derive(Debug)]
+pub(in crate::http) struct Create {
+    fields: Update,
+    file_id: Option<String>,
+    collection: Option<RecordKey>,
+}
+
+impl FromShape for Create {
+    const BODY_BYTES_MAX: usize = DOCUMENTS_BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let fields = Update { text: object.optional("text", text), ..Patch::from_shape(object)?.0 };
+        let file_id = object
+            .optional("file_id", |id| id.about("An uploaded file, instead of `text`").text(1..=64));
+        Some(Self { fields, file_id, collection: collection(object) })
+    }
+}
+
+impl Create {
+    pub(in crate::http) async fn into_change(
+        self,
+        app: &App,
+        caller: &Caller<JOBS_WRITE>,
+    ) -> Result<Change, Problem> {
+        let Self { fields: Update { mut title, metadata, text }, file_id, collection } = self;
+        let text = match (text, file_id) {
+            (Some(text), None) => text,
+            (None, Some(id)) => {
+                let file = Box::pin(app.file_text(caller.tenant, &id)).await?;
+                title = title.or_else(|| file.name.as_deref().map(title_of));
+                file.text
+            }
+            _ => return Err(Problem::invalid("/text", "either text or file_id is required")),
+        };
+        caller.check_size(1, text.len() as u64)?;
+        Ok(Change::Create(vec![NewDocument { id: new_id(), title, collection, metadata, text }]))
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Patch(pub(super) Update);
+
+impl FromShape for Patch {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let title = object.optional("title", |title| title.text(0..=TITLE_CHARS_MAX));
+        if title.as_ref().is_some_and(|title| title.contains(char::is_control)) {
+            object.mistake("title", "must have no control characters");
+        }
+        Some(Self(Update { title, metadata: metadata(object, "metadata"), text: None }))
+    }
+}
+
+/// A body that has only a text.
+#[derive(Debug)]
+pub(in crate::http) struct NewText(pub(in crate::http) String);
+
+impl FromShape for NewText {
+    const BODY_BYTES_MAX: usize = DOCUMENTS_BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        object.required("text", text).map(Self)
+    }
+}
+
+pub(in crate::http) fn new_id() -> DocumentId {
+    DocumentId(uuid::Uuid::now_v7().as_u128())
+}
+
+/// The name of a file as a title.
+pub(crate) fn title_of(name: &str) -> String {
+    name.chars().filter(|letter| !letter.is_control()).take(TITLE_CHARS_MAX).collect()
+}
+
+pub(in crate::http) fn text(item: Item<'_, '_>) -> Option<String> {
+    item.excess_is_413().text(0..=TEXT_CHARS_MAX)
+}
+
+pub(in crate::http) fn collection(object: &mut Object<'_, '_>) -> Option<RecordKey> {
+    object.optional("collection", |name| name.example("contracts").parsed(RecordKey::parse))
+}
+
+/// Reads metadata, or a filter for it.
+pub(in crate::http) fn metadata(object: &mut Object<'_, '_>, name: &str) -> Option<Value> {
+    let value = object.optional(name, |value| value.about("An object of at most 16 KiB").json())?;
+    if !value.is_object() || value.to_string().len() > METADATA_BYTES_MAX {
+        object.mistake(name, format!("must be an object of at most {METADATA_BYTES_MAX} bytes"));
+    }
+    Some(value)
+}

@@ -1,0 +1,183 @@
+//! The versions of a document: their list, their texts, the difference of two, and the return to one.
+
+use actors::document_store::edit;
+use axum::Extension;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use protocol::api::List;
+use protocol::api::documents::{DocumentDiff, DocumentVersion, StoredDocument};
+use protocol::documents::{Document, Splice, Unit, Update, Version, WHOLE_TEXT_EVERY};
+use protocol::{TenantId, Time};
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::redline::CHANGES_MAX;
+use super::{NUMBER_MAX, Named, store};
+use crate::http::app::App;
+use crate::http::auth::{Caller, Idempotency, JOBS_READ, JOBS_WRITE};
+use crate::http::conditions::Conditions;
+use crate::http::error::Problem;
+use crate::http::json::{FromShape, Json, Object, request_schemas};
+use crate::http::openapi::ProblemResponse;
+use crate::http::query::{
+    Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Segments,
+};
+use crate::http::records::internal;
+
+/// Diffs that a node computes at a time. One of long texts takes a second and many times their memory.
+static DIFFS: Semaphore = Semaphore::const_new(2);
+
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(versions)).routes(routes!(diff)).routes(routes!(restore))
+}
+
+/// The text of a version and its time; 404 if it is not kept. Edits are undone from the next whole text.
+pub(super) async fn text_at(
+    app: &App,
+    tenant: TenantId,
+    document: &Document,
+    version: u64,
+) -> Result<(String, Time), Problem> {
+    let blobs = app.system.blobs.of(tenant);
+    if version == document.version {
+        return Ok((blobs.text(document.text.blob).await?, document.updated_at));
+    }
+    let whole = version.next_multiple_of(WHOLE_TEXT_EVERY).min(document.version);
+    let query = store::query::<Version>(
+        Some(Version::record(document.id, version - 1)),
+        WHOLE_TEXT_EVERY as usize,
+        Order::Ascending,
+    );
+    let mut chain = app.values::<Version>(tenant, query, Consistency::Linearizable).await?.values;
+    chain.retain(|link| link.document == document.id && link.version <= whole);
+    let wanted =
+        chain.first().filter(|first| first.version == version).ok_or_else(Problem::not_found)?;
+    let mut text =
+        blobs.text(chain.last().and_then(|last| last.text).unwrap_or(document.text.blob)).await?;
+    for link in chain[1..].iter().rev() {
+        let Some(undo) = link.undo else { continue };
+        text = edit::apply(&text, &blobs.json::<Vec<Splice>>(undo).await?)
+            .ok_or_else(|| internal(()))?;
+    }
+    Ok((text, wanted.created_at))
+}
+
+/// The kept versions of a document
+#[utoipa::path(get, path = "/v1/documents/{id}/versions", tag = "documents", operation_id = "documents_versions",
+    params(("id" = String, Path, description = "The document"), Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<DocumentVersion>),
+        (status = 404, response = ProblemResponse)))]
+pub(in crate::http) async fn versions(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(Read { query: page, consistency }): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    let (cursors, scope) = (app.cursors()?, caller.tenant.to_string());
+    let list = format!("versions {:?}", path.as_ref().ok().map(|path| path.0.0));
+    let after = page
+        .after(&cursors, &scope, &list)?
+        .and_then(|bytes| bytes.try_into().ok())
+        .map(u64::from_be_bytes);
+    let Segments((id,)) = path?;
+    let (document, _) = app.document(caller.tenant, id, consistency).await?;
+    let after =
+        after.unwrap_or(if page.order == Order::Ascending { 0 } else { document.version + 1 });
+    let query =
+        store::query::<Version>(Some(Version::record(id, after)), page.limit + 1, page.order);
+    let rows = app.values::<Version>(caller.tenant, query, consistency).await?;
+    let is_cut = rows.has_more && rows.values.iter().all(|row| row.document == id);
+    let mut own = rows.values.into_iter().filter(|row| row.document == id);
+    let show = |Version { version, author, created_at, .. }| DocumentVersion {
+        version,
+        author,
+        created_at: created_at.to_string(),
+    };
+    let shown: Vec<_> = own.by_ref().take(page.limit).map(show).collect();
+    let last = shown.last().filter(|_| is_cut || own.next().is_some());
+    let next = last.map(|last| page.next(&cursors, &scope, &list, &last.version.to_be_bytes()));
+    Ok((Extension(rows.served), axum::Json(List::new(shown, next))).into_response())
+}
+
+#[derive(Debug)]
+struct Compared {
+    from: Option<u64>,
+    to: Option<u64>,
+    unit: Unit,
+}
+
+impl FromQuery for Compared {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let [from, to] = ["from", "to"].map(|name| parameters.integer(name, 1..=NUMBER_MAX));
+        let unit = parameters.one_of("unit", &Unit::NAMES).unwrap_or_default();
+        parameters.about("from", "The version before `to` if absent");
+        parameters.about("to", "The current version if absent");
+        parameters.about("unit", "The unit of offsets; `char` if absent");
+        Some(Self { from, to, unit })
+    }
+}
+
+/// The redline that turns one version of a document into another
+#[utoipa::path(get, path = "/v1/documents/{id}/diff", tag = "documents", operation_id = "documents_diff",
+    params(("id" = String, Path, description = "The document"), Query<Compared>),
+    responses((status = 200, description = "At most 1,000 changes", body = DocumentDiff),
+        (status = 404, response = ProblemResponse)))]
+async fn diff(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(Compared { from, to, unit }): Query<Compared>,
+) -> Result<Response, Problem> {
+    let turn = super::turn(&DIFFS).await?;
+    let (document, served) =
+        app.document(caller.tenant, path?.0.0, Consistency::Linearizable).await?;
+    let to = to.unwrap_or(document.version);
+    let (old, _) = text_at(&app, caller.tenant, &document, from.unwrap_or(to - 1).max(1)).await?;
+    let (new, _) = text_at(&app, caller.tenant, &document, to).await?;
+    let (changes, _) =
+        spawn_blocking(move || (super::diff::diff(&old, &new, unit, CHANGES_MAX), turn))
+            .await
+            .map_err(internal)?;
+    Ok((Extension(served), axum::Json(DocumentDiff { changes })).into_response())
+}
+
+#[derive(Debug)]
+struct Restore(u64);
+
+request_schemas!(Restore = "RestoreDocument");
+
+impl FromShape for Restore {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        object.required("version", |version| version.integer(1..=NUMBER_MAX)).map(Self)
+    }
+}
+
+/// Make the text of an earlier version the next version
+#[utoipa::path(post, path = "/v1/documents/{id}/restore", tag = "documents", operation_id = "documents_restore",
+    params(("id" = String, Path, description = "The document"), Conditions),
+    responses((status = 200, description = "The new version", body = StoredDocument),
+        (status = 404, response = ProblemResponse)))]
+async fn restore(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+    body: Json<Restore>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let (document, _) = app.document(caller.tenant, path?.0.0, Consistency::Linearizable).await?;
+    let (text, _) = text_at(&app, caller.tenant, &document, body.value.0).await?;
+    super::update(
+        &app,
+        &caller,
+        document.id,
+        Update { text: Some(text), ..Update::default() },
+        &conditions,
+        &write,
+    )
+    .await
+}

@@ -1,0 +1,160 @@
+//! Reads documents from the owner of a tenant, and sends it changes.
+
+use axum::http::StatusCode;
+use protocol::TenantId;
+use protocol::api::documents::StoredDocument;
+use protocol::documents::{Change, ChangeRequest, Changed, Document, NotProposed, Payload};
+use protocol::id::DocumentId;
+use protocol::peer::{OwnerRequest, OwnerResponse};
+use protocol::records::{self, Collection, RecordId, RecordKey};
+use protocol::versions::ProtocolRange;
+
+use crate::http::app::{App, CommittedWrite, RoutedResponse};
+use crate::http::auth::{Caller, JOBS_WRITE};
+use crate::http::conditions::Conditions;
+use crate::http::error::{Code, Outcome, Problem};
+use crate::http::headers::Served;
+use crate::http::idempotency::IdempotentWrite;
+use crate::http::query::{Consistency, Order};
+use crate::http::records::internal;
+
+/// A larger change reaches the owner as a blob, because all requests to a node share a window of 8 MiB.
+const CHANGE_INLINE_MAX: usize = 32 << 10;
+
+/// A page of decoded records.
+pub(super) struct Values<C> {
+    pub(super) values: Vec<C>,
+    pub(super) has_more: bool,
+    pub(super) served: Served,
+}
+
+pub(super) fn query<C: Collection>(
+    after: Option<RecordId>,
+    limit: usize,
+    order: Order,
+) -> records::Query {
+    let collection = Some(RecordKey::constant(C::NAME));
+    records::Query {
+        collection,
+        index: None,
+        after,
+        limit: limit as u32,
+        ascending: order == Order::Ascending,
+    }
+}
+
+impl From<actors::blobs::BlobError> for Problem {
+    fn from(error: actors::blobs::BlobError) -> Self {
+        crate::http::jobs::unstored(&error)
+    }
+}
+
+impl App {
+    /// The current version of a document; 404 if there is none.
+    pub async fn document(
+        &self,
+        tenant: TenantId,
+        id: DocumentId,
+        consistency: Consistency,
+    ) -> Result<(Document, Served), Problem> {
+        let (record, served) = self.record(tenant, Document::record(id), consistency).await?;
+        Ok((record.value().map_err(internal)?, served))
+    }
+
+    /// Documents with their metadata.
+    pub async fn show_documents(
+        &self,
+        tenant: TenantId,
+        documents: Vec<Document>,
+    ) -> Result<Vec<StoredDocument>, Problem> {
+        let (blobs, mut shown) = (self.system.blobs.of(tenant), Vec::new());
+        for document in documents {
+            let metadata = blobs.object(document.metadata).await?;
+            shown.push(StoredDocument::new(document, metadata));
+        }
+        Ok(shown)
+    }
+
+    /// The version to which the headers of a request bind the change of a document.
+    pub async fn required_version(
+        &self,
+        tenant: TenantId,
+        id: DocumentId,
+        conditions: &Conditions,
+    ) -> Result<Option<u64>, Problem> {
+        let now = async {
+            match self.document(tenant, id, Consistency::Linearizable).await {
+                Err(problem) if problem.code() == Code::NotFound => Ok(None),
+                found => Ok(Some(found?.0.version)),
+            }
+        };
+        conditions.bind(now).await
+    }
+
+    /// Commits a change as one request of the caller. `status` is that of a success.
+    pub async fn change_documents(
+        &self,
+        caller: &Caller<JOBS_WRITE>,
+        change: Change,
+        write: &IdempotentWrite,
+        status: StatusCode,
+    ) -> Result<(CommittedWrite, Changed), Problem> {
+        self.check_protocol(ProtocolRange::WORKLOADS)?;
+        // A repeated request gets its first response, whatever is left of the limits.
+        if write.key.is_none() {
+            caller.check_exhausted(self, 0)?;
+        }
+        let blobs = self.system.blobs.of(caller.tenant);
+        let change = blobs.pack(&change, CHANGE_INLINE_MAX).await?;
+        let (billing, _held) = caller.billing(self);
+        let idempotency = self.idempotency_record(write, None)?;
+        let request_info = *write.audit_info(status).ok_or_else(|| internal(()))?;
+        let claim = self.claim(write, idempotency.as_ref()).await?;
+        let request = Box::new(ChangeRequest { change, billing, idempotency, request_info });
+        let response = Box::pin(
+            self.request(caller.tenant, OwnerRequest::ChangeDocuments(caller.tenant, request)),
+        )
+        .await;
+        let mut result = Payload::Inline(Vec::new());
+        let response = response.and_then(|response| proposal_of(response, &mut result));
+        self.release_claim(claim, &response).await;
+        let written = response?.written()?;
+        let changed = blobs
+            .unpack(&result)
+            .await
+            .map_err(|error| Problem::from(error).outcome(Outcome::Unknown))?;
+        Ok((written, changed))
+    }
+
+    pub(super) async fn values<C: Collection>(
+        &self,
+        tenant: TenantId,
+        query: records::Query,
+        consistency: Consistency,
+    ) -> Result<Values<C>, Problem> {
+        self.check_protocol(ProtocolRange::RECORDS)?;
+        let response =
+            self.read(tenant, OwnerRequest::Records(tenant, Box::new(query)), consistency).await?;
+        let served = response.served();
+        let OwnerResponse::Records(page) = response.known()? else { return Err(internal(())) };
+        let values =
+            page.records.iter().map(|(_, record)| record.value()).collect::<Result<_, _>>();
+        Ok(Values { values: values.map_err(internal)?, has_more: page.has_more, served })
+    }
+}
+
+/// Separates the answer to the proposal from the result of the change.
+fn proposal_of(routed: RoutedResponse, result: &mut Payload) -> Result<RoutedResponse, Problem> {
+    if let OwnerResponse::DocumentsChanged(response, changed) = routed.response {
+        *result = changed;
+        return Ok(RoutedResponse { response: *response, ..routed });
+    }
+    let OwnerResponse::DocumentsUnchanged(reason) = routed.response else { return Ok(routed) };
+    let problem = match reason {
+        NotProposed::DiskFull => Problem::new(Code::DiskFull),
+        NotProposed::TooLarge { what, limit, got } => {
+            Problem::too_large(limit, got).detail(format!("{what}: {got} is more than {limit}"))
+        }
+    };
+    Err(problem.outcome(Outcome::NotApplied))
+}

@@ -1,0 +1,196 @@
+//! `POST /v1/search`: the passages of a tenant's documents that fit a question, by words and by meaning.
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::TenantId;
+use protocol::api::List;
+use protocol::api::search::PassageHit;
+use protocol::documents::Unit;
+use protocol::documents::search::{
+    self as owner, DEFAULT_ENCODER, Encoder, Match, Mode, PassageMatch, Passages, Tag,
+};
+use protocol::peer::{OwnerRequest, OwnerResponse};
+use protocol::versions::ProtocolRange;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::app::{App, CommittedWrite};
+use super::auth::{Caller, Idempotency, JOBS_READ};
+use super::documents;
+use super::error::{Code, Outcome, Problem};
+use super::headers::Served;
+use super::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
+use super::query::NoQuery;
+use super::records::internal;
+
+pub(super) mod indexes;
+pub(super) mod occurrences;
+
+pub(super) const QUESTION_CHARS_MAX: usize = 4_000;
+pub(super) const PASSAGES_MAX: usize = search::ranking::DEPTH;
+const MODES: [(&str, Mode); 3] =
+    [("hybrid", Mode::Hybrid), ("text", Mode::Text), ("vector", Mode::Vector)];
+
+/// The routes of all searches.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(passages))
+        .merge(occurrences::routes())
+        .merge(indexes::routes())
+}
+
+/// A search for passages.
+#[derive(Debug)]
+pub(super) struct Search {
+    pub(super) question: String,
+    pub(super) tags: Vec<Tag>,
+    pub(super) mode: Mode,
+    pub(super) limit: usize,
+}
+
+/// The result of a [`Search`].
+#[derive(Debug)]
+pub(super) struct Retrieved {
+    pub(super) hits: Vec<PassageHit>,
+    pub(super) weights: Vec<(String, f32)>,
+    pub(super) encoder: Option<Encoder>,
+}
+
+request_schemas!(Search = "SearchPassages");
+
+impl FromShape for Search {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let mode = object.optional("mode", |mode| mode.about("`hybrid` if absent").one_of(&MODES));
+        let limit =
+            object.optional("limit", |limit| limit.about("10 if absent").integer(1..=PASSAGES_MAX));
+        let (tags, question) = (tags(object), object.required("query", question)?);
+        Some(Self {
+            question,
+            tags,
+            mode: mode.unwrap_or(Mode::Hybrid),
+            limit: limit.unwrap_or(10),
+        })
+    }
+}
+
+pub(super) fn question(item: Item<'_, '_>) -> Option<String> {
+    item.text(1..=QUESTION_CHARS_MAX)
+}
+
+/// Reads the fields `collection` and `filter`.
+pub(super) fn tags(object: &mut Object<'_, '_>) -> Vec<Tag> {
+    Tag::all(documents::collection(object).as_ref(), documents::metadata(object, "filter").as_ref())
+}
+
+/// Find passages by words and by meaning
+#[utoipa::path(post, path = "/v1/search", tag = "search", operation_id = "search_passages",
+    responses((status = 200, description = "The best passages first", body = List<PassageHit>)))]
+async fn passages(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Search>,
+) -> Result<Response, Problem> {
+    let (admitted, found) =
+        body.value.run_counted(&app, &caller, &idempotency, body.digests).await?;
+    Ok(admitted.respond(StatusCode::OK, &List::new(found.hits, None)))
+}
+
+impl Search {
+    pub(super) fn hybrid(question: String, tags: Vec<Tag>, limit: usize) -> Self {
+        Self { question, tags, mode: Mode::Hybrid, limit }
+    }
+
+    /// Searches, and counts a request of the caller if that succeeded.
+    pub(super) async fn run_counted(
+        self,
+        app: &App,
+        caller: &Caller<JOBS_READ>,
+        idempotency: &Idempotency,
+        body: BodyDigests,
+    ) -> Result<(CommittedWrite, Retrieved), Problem> {
+        if idempotency.key().is_none() {
+            caller.check_exhausted(app, 0)?;
+        }
+        let found = Box::pin(self.run(app, caller.tenant)).await?;
+        let write = caller.idempotent_write(idempotency, body);
+        Ok((Box::pin(app.transact(caller, Vec::new(), Vec::new(), &write)).await?, found))
+    }
+
+    pub(super) async fn run(self, app: &App, tenant: TenantId) -> Result<Retrieved, Problem> {
+        let Self { question, tags, mode, limit } = self;
+        let (response, _) =
+            ask_owner(app, tenant, owner::Request::Passages { question, tags, mode, limit })
+                .await?;
+        let owner::Response::Passages(Passages { mut passages, weights, encoder }) = response
+        else {
+            return Err(internal(()));
+        };
+        // Each text is read once.
+        passages.sort_by_key(|passage| passage.of.id);
+        let (blobs, mut hits) = (app.system.blobs.of(tenant), Vec::new());
+        for own in passages.chunk_by(is_same_document) {
+            let (whole, metadata) =
+                tokio::try_join!(blobs.text(own[0].of.text), blobs.object(own[0].metadata))?;
+            for passage in own {
+                let PassageMatch {
+                    of: Match { id, version, score, .. },
+                    title,
+                    bytes,
+                    text_score,
+                    vector_score,
+                    ..
+                } = passage.clone();
+                let text = whole.get(bytes.clone()).ok_or_else(|| internal(()))?.to_owned();
+                let start = Unit::Char.count(&whole[..bytes.start]);
+                let (document_id, metadata, end) =
+                    (id.to_string(), metadata.clone(), start + Unit::Char.count(&text));
+                hits.push(PassageHit {
+                    document_id,
+                    version,
+                    title,
+                    metadata,
+                    start,
+                    end,
+                    text,
+                    score,
+                    text_score,
+                    vector_score,
+                });
+            }
+        }
+        hits.sort_by(|a, b| b.score.total_cmp(&a.score));
+        Ok(Retrieved { hits, weights, encoder })
+    }
+}
+
+fn is_same_document(a: &PassageMatch, b: &PassageMatch) -> bool {
+    a.of.id == b.of.id
+}
+
+async fn ask_owner(
+    app: &App,
+    tenant: TenantId,
+    request: owner::Request,
+) -> Result<(owner::Response, Served), Problem> {
+    app.check_protocol(ProtocolRange::WORKLOADS)?;
+    let response = app.request(tenant, OwnerRequest::Search(tenant, Box::new(request))).await?;
+    let served = response.served();
+    let OwnerResponse::Found(json) = response.known()? else { return Err(internal(())) };
+    match serde_json::from_slice(&json) {
+        Ok(owner::Response::Behind) => Err(Problem::new(Code::NotReady)
+            .detail("the search index is being built")
+            .outcome(Outcome::NotApplied)),
+        Ok(owner::Response::NoEncoder) => Err(no_encoder()),
+        response => Ok((response.map_err(internal)?, served)),
+    }
+}
+
+fn no_encoder() -> Problem {
+    let detail = format!(
+        "vectors need a sentence encoder, which an operator serves as the model `{DEFAULT_ENCODER}`"
+    );
+    Problem::new(Code::Conflict).detail(detail)
+}

@@ -1,0 +1,244 @@
+//! Full-text search with one hit for each occurrence. The owner ranks documents, and this node finds the places.
+
+use std::ops::Range;
+
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use protocol::api::List;
+use protocol::api::search::Occurrence;
+use protocol::documents::Unit;
+use protocol::documents::search::{self as owner, Match, Tag};
+use protocol::id::DocumentId;
+use protocol::records::RecordKey;
+use protocol::{TenantId, codec};
+use tokio::sync::Semaphore;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::http::app::App;
+use crate::http::auth::{Caller, JOBS_READ};
+use crate::http::documents::{Named, turn};
+use crate::http::error::Problem;
+use crate::http::headers::Served;
+use crate::http::openapi::ProblemResponse;
+use crate::http::query::{Consistency, FromQuery, Order, PAGE_LIMIT_MAX, Page, Parameters, Query};
+use crate::http::records::internal;
+
+const BUFFER_MAX: u64 = 1_000;
+/// A page ends after this many bytes of text were read, each document counting as at least [`INLINE_BYTES_MAX`].
+const READ_BYTES_MAX: u64 = 64 << 20;
+/// A longer text is searched on another thread.
+const INLINE_BYTES_MAX: u64 = 8 << 10;
+/// Long texts that a node searches at a time.
+static LONG_TEXTS: Semaphore = Semaphore::const_new(8);
+
+/// The rank of a document and the number of an occurrence in it.
+type Position = (usize, usize);
+
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(in_all)).routes(routes!(in_one))
+}
+
+/// A full-text search.
+#[derive(Debug, Clone)]
+pub(in crate::http) struct Find {
+    text: String,
+    query: search::query::Query,
+    collection: Option<RecordKey>,
+    buffer: usize,
+    unit: Unit,
+}
+
+/// A page of hits.
+#[derive(Debug, Default)]
+pub(in crate::http) struct Found {
+    pub(in crate::http) hits: Vec<Occurrence>,
+    next: Option<Position>,
+    served: Option<Served>,
+}
+
+impl FromQuery for Find {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let query = parameters.required("q", |text| {
+            search::query::Query::parse(text).map(|query| (text.to_owned(), query))
+        });
+        let collection = parameters.parsed("collection", RecordKey::parse);
+        let buffer = parameters.integer("buffer", 0..=BUFFER_MAX).unwrap_or(50) as usize;
+        let unit = parameters.one_of("unit", &Unit::NAMES).unwrap_or_default();
+        parameters.about("q", "Words, phrases in quotes, `prefix*` and `fuzzy~1`; all must occur");
+        parameters.about("collection", "Only documents of this collection");
+        parameters.about("buffer", "Characters of context on each side; 50 if absent");
+        parameters.about("unit", "The unit of offsets; `char` if absent");
+        query.map(|(text, query)| Self { text, query, collection, buffer, unit })
+    }
+}
+
+#[derive(Debug)]
+struct Paged(Find, Page);
+
+impl FromQuery for Paged {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let (find, page) = (Find::from_query(parameters), Page::read(parameters));
+        parameters
+            .about("order", "Only `asc`: the best document first, and its hits from the beginning");
+        if page.order == Order::Descending {
+            parameters.mistake("order", "must be asc");
+        }
+        Some(Self(find?, page))
+    }
+}
+
+/// Find words in all documents
+#[utoipa::path(get, path = "/v1/documents/search", tag = "documents", operation_id = "documents_search",
+    params(Query<Paged>),
+    responses((status = 200, description = "A page of occurrences", body = List<Occurrence>)))]
+async fn in_all(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(query): Query<Paged>,
+) -> Result<Response, Problem> {
+    respond(&app, caller.tenant, Ok(None), query).await
+}
+
+/// Find words in one document
+#[utoipa::path(get, path = "/v1/documents/{id}/search", tag = "documents", operation_id = "documents_search_one",
+    params(("id" = String, Path, description = "The document"), Query<Paged>),
+    responses((status = 200, description = "A page of occurrences", body = List<Occurrence>),
+        (status = 404, response = ProblemResponse)))]
+async fn in_one(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(query): Query<Paged>,
+) -> Result<Response, Problem> {
+    respond(&app, caller.tenant, path.map(|path| Some(path.0.0)), query).await
+}
+
+async fn respond(
+    app: &App,
+    tenant: TenantId,
+    within: Result<Option<DocumentId>, Problem>,
+    Paged(find, page): Paged,
+) -> Result<Response, Problem> {
+    let (cursors, scope, list) =
+        (app.cursors()?, tenant.to_string(), format!("search {:?}", within.as_ref().ok()));
+    let from =
+        page.after(&cursors, &scope, &list)?.and_then(|position| codec::decode(&position).ok());
+    let Found { hits, next, served } =
+        find.run(app, tenant, within?, from.unwrap_or_default(), page.limit).await?;
+    let next = next
+        .and_then(|next| codec::encode(&next).ok())
+        .map(|next| page.next(&cursors, &scope, &list, &next));
+    Ok((served.map(Extension), Json(List::new(hits, next))).into_response())
+}
+
+impl Find {
+    pub(in crate::http) async fn run(
+        &self,
+        app: &App,
+        tenant: TenantId,
+        within: Option<DocumentId>,
+        (mut rank, mut skip): Position,
+        limit: usize,
+    ) -> Result<Found, Problem> {
+        let (mut found, mut read, mut batch) = (Found::default(), 0, limit.min(PAGE_LIMIT_MAX) + 1);
+        loop {
+            let (documents, served) = self.rank(app, tenant, within, rank..rank + batch).await?;
+            found.served = Some(served);
+            for &document in &documents {
+                if read > READ_BYTES_MAX {
+                    return Ok(Found { next: Some((rank, 0)), ..found });
+                }
+                let room = limit - found.hits.len();
+                found.hits.extend(self.read(app, tenant, document, skip..skip + room + 1).await?);
+                if found.hits.len() > limit {
+                    found.hits.pop();
+                    return Ok(Found { next: Some((rank, skip + room)), ..found });
+                }
+                (rank, skip, read) =
+                    (rank + 1, 0, read + document.text.bytes.max(INLINE_BYTES_MAX));
+            }
+            if documents.len() < batch {
+                return Ok(found);
+            }
+            batch = PAGE_LIMIT_MAX;
+        }
+    }
+
+    async fn rank(
+        &self,
+        app: &App,
+        tenant: TenantId,
+        within: Option<DocumentId>,
+        ranks: Range<usize>,
+    ) -> Result<(Vec<Match>, Served), Problem> {
+        if let Some(id) = within {
+            let (document, served) = app.document(tenant, id, Consistency::Linearizable).await?;
+            let is_wanted = self.collection.is_none() || self.collection == document.collection;
+            let only =
+                Match { id, version: document.version, text: document.text.blob, score: 1.0 };
+            return Ok((is_wanted.then_some(only).into_iter().collect(), served));
+        }
+        let (query, tags) = (self.text.clone(), Tag::all(self.collection.as_ref(), None));
+        match super::ask_owner(app, tenant, owner::Request::Documents { query, tags, ranks })
+            .await?
+        {
+            (owner::Response::Documents(documents), served) => Ok((documents, served)),
+            _ => Err(internal(())),
+        }
+    }
+
+    async fn read(
+        &self,
+        app: &App,
+        tenant: TenantId,
+        document: Match,
+        numbers: Range<usize>,
+    ) -> Result<Vec<Occurrence>, Problem> {
+        let blobs = app.system.blobs.of(tenant);
+        if document.text.bytes <= INLINE_BYTES_MAX {
+            return Ok(self.hits(document, &blobs.text(document.text).await?, numbers));
+        }
+        let (turn, find, text) =
+            (turn(&LONG_TEXTS).await?, self.clone(), blobs.text(document.text).await?);
+        Ok(tokio::task::spawn_blocking(move || (find.hits(document, &text, numbers), turn))
+            .await
+            .map_err(internal)?
+            .0)
+    }
+
+    fn hits(
+        &self,
+        Match { id, version, score, .. }: Match,
+        text: &str,
+        numbers: Range<usize>,
+    ) -> Vec<Occurrence> {
+        let (mut hits, mut byte, mut end) = (Vec::new(), 0, 0);
+        for bytes in self.query.occurrences(text, numbers.end).into_iter().skip(numbers.start) {
+            (byte, end) = (bytes.end, end + self.unit.count(&text[byte..bytes.end]));
+            let from = bytes.start
+                - text[..bytes.start]
+                    .chars()
+                    .rev()
+                    .take(self.buffer)
+                    .map(char::len_utf8)
+                    .sum::<usize>();
+            let to = bytes.end
+                + text[bytes.end..].chars().take(self.buffer).map(char::len_utf8).sum::<usize>();
+            let [start, context_start] =
+                [bytes.start, from].map(|at| end - self.unit.count(&text[at..bytes.end]));
+            let context = text[from..to].to_owned();
+            hits.push(Occurrence {
+                document_id: id.to_string(),
+                version,
+                start,
+                end,
+                context,
+                context_start,
+                score,
+            });
+        }
+        hits
+    }
+}

@@ -1,0 +1,105 @@
+//! Results of searches, answers, and the state of indexes.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// One occurrence of a word or phrase.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Occurrence {
+    pub document_id: String,
+    pub version: u64,
+    pub start: usize,
+    pub end: usize,
+    /// The occurrence with `buffer` characters on each side.
+    pub context: String,
+    /// The offset of `context` in the text.
+    pub context_start: usize,
+    /// BM25 of the document; 1 in a search within one document.
+    pub score: f32,
+}
+
+/// A passage of a document. `text` is the document's from `start` to `end`, counted in characters.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PassageHit {
+    pub document_id: String,
+    pub version: u64,
+    pub title: Option<String>,
+    pub metadata: serde_json::Value,
+    pub start: usize,
+    pub end: usize,
+    pub text: String,
+    /// Orders the hits of one search; at most 1.
+    pub score: f32,
+    /// BM25; `null` if words were not compared, or none matches.
+    pub text_score: Option<f32>,
+    /// The cosine; `null` if vectors were not compared, or the passage has none yet.
+    pub vector_score: Option<f32>,
+}
+
+/// A sentence of a document. `text` is the document's from `start` to `end`, counted in characters.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Citation {
+    pub document_id: String,
+    pub version: u64,
+    pub title: Option<String>,
+    pub start: usize,
+    pub end: usize,
+    pub text: String,
+    /// How well it supports the answer, from 0 to 1.
+    pub score: f32,
+    /// The number by which the answer of a model refers to its passage, as `[1]`.
+    pub source: usize,
+}
+
+/// The answer to a question.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct CitedAnswer {
+    pub answer: String,
+    /// Empty if the documents do not answer the question.
+    pub citations: Vec<Citation>,
+    /// Sentences of a model's answer that the passages they cite do not support.
+    pub unsupported: Vec<String>,
+    /// The support of the best sentence in the documents, from 0 to 1. It is no probability.
+    pub confidence: f32,
+    /// `extractive` or `model`.
+    pub answered_by: String,
+    /// Why the operator's model did not write this answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fallback: Option<String>,
+    pub timings: AnswerTimings,
+}
+
+/// The milliseconds that an answer took.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AnswerTimings {
+    pub retrieval_ms: u64,
+    pub model_ms: u64,
+    pub total_ms: u64,
+}
+
+/// A question of a conversation, and its answer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ConversationTurn {
+    pub question: String,
+    pub answer: String,
+}
+
+/// One index of a tenant.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct IndexStatus {
+    /// `text` or `vector`.
+    pub kind: String,
+    /// `active`, `building`, `rejected` or `previous`.
+    pub status: String,
+    /// Counts the builds of the vector index.
+    pub generation: Option<u64>,
+    /// The encoder and its version.
+    pub model: Option<String>,
+    /// Documents that are in the index.
+    pub documents: usize,
+    /// Documents that still wait for it.
+    pub pending: usize,
+    pub passages: usize,
+    /// Recall at 10 against an exact scan, measured at the end of a rebuild.
+    pub recall: Option<f32>,
+}

@@ -1,0 +1,192 @@
+//! Stored vectors of documents, and searches as the owner of a shard answers them. The answers name texts by their
+//! blobs, which the node of the client reads.
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{id_as_text, key};
+use crate::Digest;
+use crate::api::search::IndexStatus;
+use crate::id::DocumentId;
+use crate::jobs::Blob;
+use crate::models::ModelId;
+use crate::records::{Collection, RecordId, RecordKey};
+
+/// Name in the registry of the model that embeds documents, unless a tenant chooses another.
+pub const DEFAULT_ENCODER: &str = "encoder";
+
+/// A model and one of its versions.
+pub type Encoder = (ModelId, u32);
+
+/// One build of a tenant's vector index.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Generation {
+    pub number: u64,
+    pub encoder: Encoder,
+    /// The name of the encoder.
+    pub model: String,
+    /// Measured at the end of a rebuild.
+    pub recall: Option<f32>,
+}
+
+/// The vector indexes of a tenant.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Generations {
+    pub active: Generation,
+    /// It is being built, or was rejected if it has a recall.
+    pub next: Option<Generation>,
+    pub previous: Option<Generation>,
+}
+
+impl Generations {
+    #[must_use]
+    pub fn record() -> RecordId {
+        RecordId::of::<Self>(key("vectors"))
+    }
+
+    /// Starts a generation. The first one of a tenant serves at once.
+    #[must_use]
+    pub fn rebuild(now: Option<Self>, model: String, encoder: Encoder) -> Self {
+        let number = now.as_ref().map_or(1, |now| now.active.number + 1);
+        let new = Generation { number, encoder, model, recall: None };
+        match now {
+            Some(now) => Self { next: Some(new), ..now },
+            None => Self { active: new, next: None, previous: None },
+        }
+    }
+
+    #[must_use]
+    pub fn building(&self) -> Option<&Generation> {
+        self.next.as_ref().filter(|next| next.recall.is_none())
+    }
+}
+
+impl Collection for Generations {
+    const NAME: &'static str = "document_indexes";
+    const IS_PERSONAL: bool = false;
+    const RECORDS_MAX: u64 = 1;
+
+    fn key(&self) -> RecordKey {
+        Self::record().key
+    }
+}
+
+/// The vectors of the passages of a document.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Vectors {
+    #[serde(with = "id_as_text")]
+    pub document: DocumentId,
+    pub generation: u64,
+    pub encoder: Encoder,
+    /// The text for which they were computed.
+    pub text: Digest,
+    pub blob: Blob,
+    /// A long text is embedded in several steps.
+    pub is_complete: bool,
+}
+
+impl Vectors {
+    /// Generations use two records in turn, so a rollback finds the vectors of the previous one.
+    #[must_use]
+    pub fn record(document: DocumentId, generation: u64) -> RecordId {
+        RecordId::of::<Self>(key(&format!("{document}/{}", generation % 2)))
+    }
+}
+
+impl Collection for Vectors {
+    const NAME: &'static str = "document_vectors";
+    const IS_PERSONAL: bool = true;
+    const RECORDS_MAX: u64 = 2 * super::Document::RECORDS_MAX;
+
+    fn key(&self) -> RecordKey {
+        Self::record(self.document, self.generation).key
+    }
+
+    fn blobs(&self) -> Vec<Blob> {
+        vec![self.blob]
+    }
+}
+
+/// The hash of a property by which searches filter documents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tag(u64);
+
+impl Tag {
+    /// The tags of a document, or those that a filter demands. Each item of a list in the metadata is one.
+    #[must_use]
+    pub fn all(collection: Option<&RecordKey>, metadata: Option<&Value>) -> Vec<Self> {
+        let mut texts: Vec<_> = collection.iter().map(|name| format!("in {name}")).collect();
+        for (name, value) in metadata.and_then(Value::as_object).into_iter().flatten() {
+            let items = value.as_array().map_or_else(|| std::slice::from_ref(value), Vec::as_slice);
+            texts.extend(items.iter().map(|item| serde_json::json!([name, item]).to_string()));
+        }
+        texts.iter().map(|text| Self(Digest::blake3(text).prefix())).collect()
+    }
+}
+
+/// The order of passages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Mode {
+    Hybrid,
+    Text,
+    Vector,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Request {
+    /// The documents that may match a query, at some ranks.
+    Documents {
+        query: String,
+        tags: Vec<Tag>,
+        ranks: Range<usize>,
+    },
+    Passages {
+        question: String,
+        tags: Vec<Tag>,
+        mode: Mode,
+        limit: usize,
+    },
+    Status,
+}
+
+/// It travels as JSON.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Response {
+    Documents(Vec<Match>),
+    Passages(Passages),
+    Status(Vec<IndexStatus>),
+    /// The index lacks acknowledged changes, and goes on reading them.
+    Behind,
+    NoEncoder,
+}
+
+/// A version of a document that a search has found.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Match {
+    pub id: DocumentId,
+    pub version: u64,
+    pub text: Blob,
+    pub score: f32,
+}
+
+/// The best passages for a question.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Passages {
+    pub passages: Vec<PassageMatch>,
+    /// The stems of the question, with their inverse document frequencies.
+    pub weights: Vec<(String, f32)>,
+    /// The encoder, if vectors were compared.
+    pub encoder: Option<Encoder>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PassageMatch {
+    pub of: Match,
+    pub title: Option<String>,
+    pub metadata: Option<Blob>,
+    pub bytes: Range<usize>,
+    pub text_score: Option<f32>,
+    pub vector_score: Option<f32>,
+}
