@@ -25,6 +25,7 @@ mod poisoning;
 mod priority;
 mod proposals;
 mod replicas;
+mod retrieval;
 mod sample;
 mod scale;
 mod skep;
@@ -84,6 +85,8 @@ enum Command {
     Poisoning(poisoning::Plan),
     /// Memory of nodes while 1 GiB of files is uploaded, read and scanned
     Uploads(uploads::Plan),
+    #[command(flatten)]
+    Retrieval(retrieval::Command),
     /// The write-ahead log alone, compared with write + fdatasync
     Wal(wal::Plan),
     /// `wal`, `proposals`, `http` and `limits`, a minute or two each, with their defaults
@@ -142,6 +145,7 @@ async fn run(command: Command) -> Result<()> {
             tokio::task::spawn_blocking(move || poisoning::run(&plan)).await?
         }
         Command::Uploads(plan) => uploads::run(&plan).await,
+        Command::Retrieval(command) => Box::pin(retrieval::run(command)).await,
         Command::Wal(plan) => wal::run(&plan).await,
         Command::All => all().await,
         Command::RaftNode(arguments) => replicas::process::run(arguments).await,

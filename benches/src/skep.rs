@@ -288,7 +288,7 @@ impl Skep {
 }
 
 /// Path of the `skep` binary: `SKEP_BIN`, or the one in the directory of this program.
-fn binary() -> Result<PathBuf> {
+pub(crate) fn binary() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("SKEP_BIN") {
         return std::path::absolute(path).context("SKEP_BIN");
     }
