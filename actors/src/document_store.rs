@@ -6,10 +6,10 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use protocol::documents::{Change, ChangeRequest, NotProposed, Payload, Receipt};
+use protocol::documents::{Change, NotProposed, Payload, Receipt};
 use protocol::id::DocumentId;
 use protocol::idempotency::{IdempotencyRecord, RETENTION_MS};
-use protocol::peer::OwnerResponse;
+use protocol::peer::{ChangeRequest, OwnerResponse};
 use protocol::records::{Admission, Transaction, Write};
 use protocol::{Command, Refusal, TenantId, codec};
 use tokio::sync::{OwnedMutexGuard, Semaphore};
@@ -22,6 +22,7 @@ use crate::owner_request::{OwnerError, OwnerResult};
 mod decide;
 pub mod edit;
 
+pub use decide::Changed;
 use decide::{Decider, Decision, Failure};
 
 /// Longest wait for earlier changes of the same documents. The node of the client waits 8 s for the answer.

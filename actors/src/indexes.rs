@@ -32,6 +32,7 @@ mod vectors;
 
 use corpus::Corpus;
 pub use encoders::Encoders;
+pub use queries::SearchResponse;
 
 /// Interval at which changes are indexed and committed while no search asks for them.
 const INTERVAL: Duration = Duration::from_millis(800);
@@ -236,10 +237,14 @@ fn changed_tenants(group: &Group, seen: &mut u64, is_sweep: bool) -> BTreeSet<Te
 
 fn open_store(dir: &Path) -> Result<Store, search::text::Error> {
     std::fs::create_dir_all(dir)?;
-    Store::open(dir).or_else(|error| {
-        warn!(%error, "search index cannot be opened and is built again");
-        std::fs::remove_dir_all(dir)?;
-        std::fs::create_dir(dir)?;
-        Store::open(dir)
-    })
+    // tantivy panics on some damaged files.
+    let opened = std::panic::catch_unwind(|| Store::open(dir));
+    opened.unwrap_or_else(|_| Err(std::io::Error::other("a file is damaged").into())).or_else(
+        |error| {
+            warn!(%error, "search index cannot be opened and is built again");
+            std::fs::remove_dir_all(dir)?;
+            std::fs::create_dir(dir)?;
+            Store::open(dir)
+        },
+    )
 }

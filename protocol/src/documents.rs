@@ -5,12 +5,8 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
-use crate::api::documents::RedlineResult;
-use crate::audit::RequestInfo;
 use crate::id::DocumentId;
-use crate::idempotency::IdempotencyRecord;
 use crate::jobs::Blob;
-use crate::limits::BillingContext;
 use crate::records::timers::Timer;
 use crate::records::{Collection, IndexEntry, RecordId, RecordKey};
 
@@ -49,7 +45,7 @@ pub struct Text {
 impl Document {
     #[must_use]
     pub fn record(id: DocumentId) -> RecordId {
-        RecordId::of::<Self>(key(&id.to_string()))
+        RecordId::of::<Self>(RecordKey::of_id(id))
     }
 
     #[must_use]
@@ -94,7 +90,7 @@ pub struct Version {
 impl Version {
     #[must_use]
     pub fn record(document: DocumentId, version: u64) -> RecordId {
-        RecordId::of::<Self>(key(&format!("{document}/{version:012}")))
+        RecordId::of::<Self>(RecordKey::of_id(format!("{document}/{version:012}")))
     }
 }
 
@@ -120,7 +116,7 @@ pub struct Splice {
     pub text: String,
 }
 
-/// Keeps the blob of a large [`Changed`] as long as its request can be repeated.
+/// Keeps the blob of a large result as long as its request can be repeated.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Receipt {
     pub blob: Blob,
@@ -133,7 +129,7 @@ impl Collection for Receipt {
     const RECORDS_MAX: u64 = 10_000_000;
 
     fn key(&self) -> RecordKey {
-        key(&self.blob.digest.to_string())
+        RecordKey::of_id(self.blob.digest)
     }
 
     fn blobs(&self) -> Vec<Blob> {
@@ -150,15 +146,6 @@ impl Collection for Receipt {
 pub enum Payload {
     Inline(Vec<u8>),
     Stored(Blob),
-}
-
-/// Asks the owner of a shard to decide a [`Change`] and to propose it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChangeRequest {
-    pub change: Payload,
-    pub billing: BillingContext,
-    pub idempotency: Option<IdempotencyRecord>,
-    pub request_info: RequestInfo,
 }
 
 /// Why the owner did not propose a [`Change`].
@@ -257,18 +244,6 @@ pub enum Base {
     Original,
     /// The result of the replacement before it.
     Previous,
-}
-
-/// The result of a [`Change`]. It is stored under the Idempotency-Key of the request.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Changed {
-    /// Those that were created or updated.
-    pub documents: Vec<crate::api::documents::StoredDocument>,
-    pub redlines: Vec<RedlineResult>,
-}
-
-fn key(text: &str) -> RecordKey {
-    RecordKey::parse(text).unwrap_or_else(|error| unreachable!("a key of ids and numbers {error}"))
 }
 
 /// Most readers of JSON cannot hold a number of 128 bits.

@@ -153,7 +153,7 @@ pub enum OwnerRequest {
     Record(TenantId, RecordId),
     Records(TenantId, Box<records::Query>),
     Outbox(TenantId, outbox::Query),
-    ChangeDocuments(TenantId, Box<documents::ChangeRequest>),
+    ChangeDocuments(TenantId, Box<ChangeRequest>),
     Search(TenantId, Box<documents::search::Request>),
 }
 
@@ -222,11 +222,20 @@ pub enum OwnerResponse {
     Record(Box<Record>),
     Records(records::Page),
     Deliveries(Vec<outbox::Delivery>),
-    /// The answer to a proposed change of documents, and the JSON of a [`documents::Changed`] if it succeeded.
+    /// The answer to a proposed change of documents, and the JSON of its result if it succeeded.
     DocumentsChanged(Box<OwnerResponse>, documents::Payload),
     DocumentsUnchanged(documents::NotProposed),
-    /// The JSON of a [`documents::search::Response`].
+    /// The result of a search as JSON.
     Found(Vec<u8>),
+}
+
+/// Asks the owner of a shard to decide a [`documents::Change`] and to propose it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangeRequest {
+    pub change: documents::Payload,
+    pub billing: limits::BillingContext,
+    pub idempotency: Option<IdempotencyRecord>,
+    pub request_info: RequestInfo,
 }
 
 /// Filter of a job list. An empty or missing field is no condition.

@@ -311,11 +311,7 @@ async fn the_facade_reports_what_it_skips(cluster: &Cluster) -> Result<()> {
     )?;
     same("ids", send(cluster, "GET /redline/documents", Value::Null).await?.ok(200)?, json!([id]))?;
     at("DELETE", &id, Value::Null).await?.ok(200)?;
-    same(
-        "deleted",
-        &at("GET", &id, Value::Null).await?.problem(404, "not_found")?["detail"],
-        &json!("Document not found"),
-    )
+    at("GET", &id, Value::Null).await?.problem(404, "not_found").map(drop)
 }
 
 async fn commands_import_and_find(cluster: &Cluster) -> Result<()> {

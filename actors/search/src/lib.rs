@@ -18,3 +18,15 @@ pub struct Passage {
     pub start: u32,
     pub end: u32,
 }
+
+/// The items with the highest scores, in order. Items with equal scores are in their own order.
+#[must_use]
+pub fn best<T: Ord>(mut items: Vec<(T, f32)>, limit: usize) -> Vec<(T, f32)> {
+    let order = |a: &(T, f32), b: &(T, f32)| b.1.total_cmp(&a.1).then_with(|| a.0.cmp(&b.0));
+    if items.len() > limit {
+        items.select_nth_unstable_by(limit, order);
+        items.truncate(limit);
+    }
+    items.sort_unstable_by(order);
+    items
+}

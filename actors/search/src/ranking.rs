@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::Passage;
 use crate::vectors::{Filter, VectorIndex};
+use crate::{Passage, best};
 
 /// Passages that each of the two rankings contributes.
 pub const DEPTH: usize = 100;
@@ -50,16 +50,4 @@ pub fn rank(
     let mut ranked: Vec<_> = both.into_keys().map(score).collect();
     ranked.sort_by(|a, b| b.score.total_cmp(&a.score));
     ranked
-}
-
-/// The items with the highest scores, in order. Items with equal scores are in their own order.
-#[must_use]
-pub fn best<T: Ord>(mut items: Vec<(T, f32)>, limit: usize) -> Vec<(T, f32)> {
-    let order = |a: &(T, f32), b: &(T, f32)| b.1.total_cmp(&a.1).then_with(|| a.0.cmp(&b.0));
-    if items.len() > limit {
-        items.select_nth_unstable_by(limit, order);
-        items.truncate(limit);
-    }
-    items.sort_unstable_by(order);
-    items
 }

@@ -6,8 +6,7 @@ use std::ops::Range;
 
 use rten_simd::{Isa, SimdOp};
 
-use crate::ranking::best;
-use crate::{Key, Passage};
+use crate::{Key, Passage, best};
 
 /// Vectors that are ranked by their bytes. Up to this size, a search is exact.
 const CANDIDATES: usize = 8_000;

@@ -6,15 +6,15 @@ use protocol::api::documents::{RedlineResult, StoredDocument};
 use protocol::codec::CodecError;
 use protocol::documents::search::Vectors;
 use protocol::documents::{
-    Base, Change, Changed, Document, NewDocument, Place, Redline, Splice, Text, Unit, Update,
-    VERSIONS_KEPT, Version, WHOLE_TEXT_EVERY,
+    Base, Change, Document, NewDocument, Place, Redline, Splice, Text, Unit, Update, VERSIONS_KEPT,
+    Version, WHOLE_TEXT_EVERY,
 };
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
 use protocol::records::{Check, RecordId, Write};
 use protocol::{Digest, TenantId, Time};
 use raft::Group;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinError, spawn_blocking};
 
@@ -42,6 +42,14 @@ pub(super) enum Failure {
     Codec(#[from] CodecError),
     #[error("an edit panicked")]
     Panicked(#[from] JoinError),
+}
+
+/// The result of a [`Change`]. It is stored under the Idempotency-Key of the request.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Changed {
+    /// Those that were created or updated.
+    pub documents: Vec<StoredDocument>,
+    pub redlines: Vec<RedlineResult>,
 }
 
 /// A transaction, and the result that the client gets if it succeeds.

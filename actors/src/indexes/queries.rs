@@ -7,7 +7,7 @@ use std::time::Duration;
 use protocol::api::search::IndexStatus;
 use protocol::documents::Document;
 use protocol::documents::search::{
-    DEFAULT_ENCODER, Generation, Mode, PassageMatch, Passages, Request, Response, Tag,
+    DEFAULT_ENCODER, Generation, Match, Mode, PassageMatch, Passages, Request, Tag,
 };
 use protocol::peer::OwnerResponse;
 use protocol::{Refusal, TenantId};
@@ -28,6 +28,17 @@ use crate::owner_request::{OwnerError, OwnerResult};
 const TEXTS_TIMEOUT: Duration = Duration::from_secs(6);
 /// Longest wait for stored vectors that are not loaded yet.
 const VECTORS_WAIT: Duration = Duration::from_secs(1);
+
+/// The answer to a search. It travels between nodes as JSON.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub enum SearchResponse {
+    Documents(Vec<Match>),
+    Passages(Passages),
+    Status(Vec<IndexStatus>),
+    /// The index lacks acknowledged changes, and goes on reading them.
+    Behind,
+    NoEncoder,
+}
 
 impl Indexes {
     pub(crate) async fn answer(
@@ -52,15 +63,15 @@ impl Indexes {
         group: &Group,
         tenant: TenantId,
         request: Request,
-    ) -> Result<Response, IndexError> {
+    ) -> Result<SearchResponse, IndexError> {
         // The task goes on when the search stops waiting, because a commit must not be cancelled halfway.
         let waiting = Arc::clone(&self.waiting).try_acquire_owned();
-        let Ok(waiting) = waiting else { return Ok(Response::Behind) };
+        let Ok(waiting) = waiting else { return Ok(SearchResponse::Behind) };
         let (indexes, replica) = (Arc::clone(self), group.clone());
         let caught_up =
             tokio::spawn(async move { (indexes.catch_up(&replica, tenant).await, waiting).0 });
         let Ok(corpus) = timeout(TEXTS_TIMEOUT, caught_up).await else {
-            return Ok(Response::Behind);
+            return Ok(SearchResponse::Behind);
         };
         let corpus = corpus??;
         match request {
@@ -73,7 +84,7 @@ impl Indexes {
             }
             Request::Status => {
                 self.load_vectors(group, &corpus).await?;
-                Ok(Response::Status(status(&*corpus.state.read().await)))
+                Ok(SearchResponse::Status(status(&*corpus.state.read().await)))
             }
         }
     }
@@ -86,7 +97,7 @@ impl Indexes {
         tags: Vec<Tag>,
         mode: Mode,
         limit: usize,
-    ) -> Result<Response, IndexError> {
+    ) -> Result<SearchResponse, IndexError> {
         let (state, vector) = loop {
             let vector = if mode == Mode::Text {
                 None
@@ -102,7 +113,7 @@ impl Indexes {
         let has_encoder =
             || self.router.map().is_some_and(|map| map.models.encoder(DEFAULT_ENCODER).is_some());
         if mode == Mode::Vector && vector.is_none() && !has_encoder() {
-            return Ok(Response::NoEncoder);
+            return Ok(SearchResponse::NoEncoder);
         }
         let encoder = vector.as_ref().map(|&((_, encoder), _)| encoder);
         let stems = if mode == Mode::Vector { Vec::new() } else { search::answer::terms(question) };
@@ -133,7 +144,7 @@ impl Indexes {
                 });
             }
         }
-        Ok(Response::Passages(Passages { passages, weights, encoder }))
+        Ok(SearchResponse::Passages(Passages { passages, weights, encoder }))
     }
 
     /// The vector of a question in the active generation, if there is one and its encoder still exists.
@@ -167,14 +178,16 @@ fn documents(
     query: &str,
     tags: &[Tag],
     ranks: Range<usize>,
-) -> Result<Response, IndexError> {
+) -> Result<SearchResponse, IndexError> {
     // The node of the client has checked the query.
     let mut found = Query::parse(query).map_or(Ok(Vec::new()), |query| state.text.find(&query))?;
     found.retain(|&(key, _)| state.has_tags(key, tags));
     // Of documents with equal scores, the oldest comes first.
     let found = found.into_iter().map(|(key, score)| ((state.entries[&key].id, key), score));
-    let best = ranking::best(found.collect(), ranks.end).into_iter().skip(ranks.start);
-    Ok(Response::Documents(best.filter_map(|((_, key), score)| state.found(key, score)).collect()))
+    let best = search::best(found.collect(), ranks.end).into_iter().skip(ranks.start);
+    Ok(SearchResponse::Documents(
+        best.filter_map(|((_, key), score)| state.found(key, score)).collect(),
+    ))
 }
 
 fn status(state: &State) -> Vec<IndexStatus> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use client::search::Search;
-use search::ranking::best;
+use search::best;
 use search::vectors::cosine;
 use tantivy::collector::TopDocs;
 use tantivy::query::QueryParser;

@@ -7,7 +7,7 @@ use anyhow::Result;
 use client::search::Search;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use search::ranking::best;
+use search::best;
 
 use super::{Data, crash, embedded, latency, resident_mib, serve_encoder, store, tenant};
 use crate::claims::Claims;

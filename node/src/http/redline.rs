@@ -155,7 +155,7 @@ async fn get(
 ) -> Result<Response, Problem> {
     let read =
         Read { query: Parts { text: true, version: None }, consistency: Consistency::Linearizable };
-    documents::get(app, caller, path, Query(read), Conditions::default()).await.map_err(worded)
+    documents::get(app, caller, path, Query(read), Conditions::default()).await
 }
 
 /// Redlining: delete a document
@@ -170,9 +170,9 @@ async fn delete(
     conditions: Conditions,
     idempotency: Idempotency,
 ) -> Result<Response, Problem> {
-    let id = path.map_err(worded)?.0.0;
+    let id = path?.0.0;
     let body = json!({"message": format!("Document {id} deleted successfully")});
-    documents::remove(&app, &caller, id, &conditions, &idempotency, &body).await.map_err(worded)
+    documents::remove(&app, &caller, id, &conditions, &idempotency, &body).await
 }
 
 /// Redlining: the log of changes of a document
@@ -185,7 +185,7 @@ async fn changes(
     path: Named,
     page: Query<Read<Page>>,
 ) -> Result<Response, Problem> {
-    documents::history::versions(app, caller, path, page).await.map_err(worded)
+    documents::history::versions(app, caller, path, page).await
 }
 
 /// Redlining: append a text to a document
@@ -204,7 +204,6 @@ async fn append(
     let call = Call { app, caller, idempotency, body: body.digests };
     call.one(path, &conditions, vec![(Place::End, body.value.0)], "Text appended successfully")
         .await
-        .map_err(worded)
 }
 
 /// Redlining: apply all changes to a document, or none
@@ -221,9 +220,7 @@ async fn change(
     body: Json<Changes>,
 ) -> Result<Response, Problem> {
     let call = Call { app, caller, idempotency, body: body.digests };
-    call.one(path, &conditions, native::placed(body.value.0, "")?, "Changes applied")
-        .await
-        .map_err(worded)
+    call.one(path, &conditions, native::placed(body.value.0, "")?, "Changes applied").await
 }
 
 /// Redlining: replace ranges
@@ -351,7 +348,7 @@ async fn search_one(
     path: Named,
     Query(window): Query<Window>,
 ) -> Result<axum::Json<Value>, Problem> {
-    find(&app, &caller, Some(path.map_err(worded)?.0.0), window).await.map_err(worded)
+    find(&app, &caller, Some(path?.0.0), window).await
 }
 
 async fn find(
@@ -369,9 +366,4 @@ async fn find(
         .skip(offset);
     let results = hits.map(|hit| json!({"document_id": hit.document_id, "context": hit.context, "position": hit.start}));
     Ok(axum::Json(json!({"results": results.collect::<Value>()})))
-}
-
-/// Gives a 404 the words of the original.
-fn worded(problem: Problem) -> Problem {
-    if problem.code() == Code::NotFound { problem.detail("Document not found") } else { problem }
 }

@@ -1,5 +1,6 @@
 //! `POST /v1/search`: the passages of a tenant's documents that fit a question, by words and by meaning.
 
+use actors::indexes::SearchResponse;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -124,8 +125,7 @@ impl Search {
         let (response, _) =
             ask_owner(app, tenant, owner::Request::Passages { question, tags, mode, limit })
                 .await?;
-        let owner::Response::Passages(Passages { mut passages, weights, encoder }) = response
-        else {
+        let SearchResponse::Passages(Passages { mut passages, weights, encoder }) = response else {
             return Err(internal(()));
         };
         // Each text is read once.
@@ -174,16 +174,16 @@ async fn ask_owner(
     app: &App,
     tenant: TenantId,
     request: owner::Request,
-) -> Result<(owner::Response, Served), Problem> {
+) -> Result<(SearchResponse, Served), Problem> {
     app.check_protocol(ProtocolRange::WORKLOADS)?;
     let response = app.request(tenant, OwnerRequest::Search(tenant, Box::new(request))).await?;
     let served = response.served();
     let OwnerResponse::Found(json) = response.known()? else { return Err(internal(())) };
     match serde_json::from_slice(&json) {
-        Ok(owner::Response::Behind) => Err(Problem::new(Code::NotReady)
+        Ok(SearchResponse::Behind) => Err(Problem::new(Code::NotReady)
             .detail("the search index is being built")
             .outcome(Outcome::NotApplied)),
-        Ok(owner::Response::NoEncoder) => Err(no_encoder()),
+        Ok(SearchResponse::NoEncoder) => Err(no_encoder()),
         response => Ok((response.map_err(internal)?, served)),
     }
 }

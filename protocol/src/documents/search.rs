@@ -6,9 +6,8 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{id_as_text, key};
+use super::id_as_text;
 use crate::Digest;
-use crate::api::search::IndexStatus;
 use crate::id::DocumentId;
 use crate::jobs::Blob;
 use crate::models::ModelId;
@@ -43,7 +42,7 @@ pub struct Generations {
 impl Generations {
     #[must_use]
     pub fn record() -> RecordId {
-        RecordId::of::<Self>(key("vectors"))
+        RecordId::of::<Self>(RecordKey::constant("vectors"))
     }
 
     /// Starts a generation. The first one of a tenant serves at once.
@@ -91,7 +90,7 @@ impl Vectors {
     /// Generations use two records in turn, so a rollback finds the vectors of the previous one.
     #[must_use]
     pub fn record(document: DocumentId, generation: u64) -> RecordId {
-        RecordId::of::<Self>(key(&format!("{document}/{}", generation % 2)))
+        RecordId::of::<Self>(RecordKey::of_id(format!("{document}/{}", generation % 2)))
     }
 }
 
@@ -149,17 +148,6 @@ pub enum Request {
         limit: usize,
     },
     Status,
-}
-
-/// It travels as JSON.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Response {
-    Documents(Vec<Match>),
-    Passages(Passages),
-    Status(Vec<IndexStatus>),
-    /// The index lacks acknowledged changes, and goes on reading them.
-    Behind,
-    NoEncoder,
 }
 
 /// A version of a document that a search has found.

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use search::answer::{Source, check_claims};
+use search::best;
 use search::passages::{PASSAGE_BYTES_MAX, passages, sentences};
 use search::query::{BadQuery, Query};
-use search::ranking::best;
 use search::text::{Analysed, Store, TextIndex};
 use search::vectors::{VectorIndex, cosine, quantise};
 

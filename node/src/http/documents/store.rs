@@ -1,11 +1,12 @@
 //! Reads documents from the owner of a tenant, and sends it changes.
 
+use actors::document_store::Changed;
 use axum::http::StatusCode;
 use protocol::TenantId;
 use protocol::api::documents::StoredDocument;
-use protocol::documents::{Change, ChangeRequest, Changed, Document, NotProposed, Payload};
+use protocol::documents::{Change, Document, NotProposed, Payload};
 use protocol::id::DocumentId;
-use protocol::peer::{OwnerRequest, OwnerResponse};
+use protocol::peer::{ChangeRequest, OwnerRequest, OwnerResponse};
 use protocol::records::{self, Collection, RecordId, RecordKey};
 use protocol::versions::ProtocolRange;
 

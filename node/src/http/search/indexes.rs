@@ -1,5 +1,6 @@
 //! `/v1/indexes`: the state of a tenant's indexes, and new generations of its vector index.
 
+use actors::indexes::SearchResponse;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -30,7 +31,7 @@ pub(in crate::http) async fn status(
     tenant: TenantId,
 ) -> Result<Vec<IndexStatus>, Problem> {
     match super::ask_owner(app, tenant, owner::Request::Status).await? {
-        (owner::Response::Status(all), _) => Ok(all),
+        (SearchResponse::Status(all), _) => Ok(all),
         _ => Err(internal(())),
     }
 }

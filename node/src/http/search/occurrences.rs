@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use actors::indexes::SearchResponse;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
@@ -184,7 +185,7 @@ impl Find {
         match super::ask_owner(app, tenant, owner::Request::Documents { query, tags, ranks })
             .await?
         {
-            (owner::Response::Documents(documents), served) => Ok((documents, served)),
+            (SearchResponse::Documents(documents), served) => Ok((documents, served)),
             _ => Err(internal(())),
         }
     }
