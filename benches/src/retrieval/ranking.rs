@@ -21,7 +21,7 @@ pub(super) async fn run(skep: &Skep, data: &Data) -> Result<()> {
     let ([texts, queries], client) = (data.read()?, tenant(skep).await?);
     let mut relevant = vec![BTreeSet::new(); queries.len()];
     for row in std::fs::read_to_string(data.cranfield.join("cranqrel.trec.txt"))?.lines() {
-        if let [query, _, document, 1..] =
+        if let [query, _, document, 1..=4] =
             row.split_whitespace().flat_map(str::parse).collect::<Vec<usize>>()[..]
         {
             relevant[query - 1].insert(document - 1);
