@@ -85,6 +85,6 @@ pub(super) async fn crawl(args: CrawlArgs, context: &Context) -> Result<(), Fail
     if context.output.is_json() {
         return Ok(context.output.json(&job)?);
     }
-    context.output.note(&format!("`skep job results {} -o json` prints the pages", job.id));
+    context.output.note(&format!("`skep job results {}` prints the pages", job.id));
     Ok(context.output.line(&job.id)?)
 }

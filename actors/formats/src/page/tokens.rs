@@ -15,7 +15,8 @@ const SET_BITS: u32 = 13;
 const EXACT_BYTES_MAX: usize = 6;
 
 thread_local! {
-    static CACHE: RefCell<Cache> = RefCell::new(Cache { sets: vec![[0; 4]; 1 << SET_BITS], hasher: RandomState::new() });
+    static CACHE: RefCell<Cache> =
+        RefCell::new(Cache { sets: vec![[0; 4]; 1 << SET_BITS], hasher: RandomState::new() });
 }
 
 /// The number of tokens of a text.
