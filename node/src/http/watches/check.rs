@@ -93,7 +93,12 @@ impl Routine for Watch {
             }
             Ok(text) => {
                 let mut checked = record.clone();
-                let writes = checked.compare(&step, text.into()).await?;
+                // An error would repeat the step, and fetch the page every second while a disk is full.
+                let Ok(writes) = checked.compare(&step, text.into()).await else {
+                    return record
+                        .fail(&step, "the texts cannot be stored or read".to_owned())
+                        .await;
+                };
                 checked.finish(step.now, None);
                 // A full outbox refuses the callback. The next check finds the change again.
                 let Err(refusal) = step.commit(&checked, Admission::Free, writes).await? else {
