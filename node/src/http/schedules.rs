@@ -73,7 +73,8 @@ impl FromShape for Create {
         let catch_up = object.optional("catch_up", |rule| {
             rule.about("The overdue ticks that still run; `last` if absent").one_of(&CatchUp::NAMES)
         });
-        let job = object.required("job", |job| job.named("SubmitJob").object(Submit::from_shape));
+        let job =
+            object.required("job", |job| job.named("ScheduledJob").object(Submit::from_shape));
         Some(Self {
             rhythm: cron.xor(every_s),
             time_zone,

@@ -15,7 +15,7 @@ use crate::http::error::Problem;
 use crate::http::records::internal;
 use crate::http::recurring::{Recurring, Routine, Step, reason};
 
-/// A timetable and a job whose documents are stored.
+/// A timetable and a job whose documents are stored. The record is JSON, so the field names of these types are data.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Schedule {
     pub(super) timetable: Timetable,
