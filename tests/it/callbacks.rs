@@ -108,7 +108,7 @@ async fn submit(client: &Client, job: &Value) -> Result<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_thousand_callbacks_and_webhook_events_survive_two_owners_and_a_minute_of_errors()
+async fn a_thousand_callbacks_and_webhook_events_survive_three_owners_and_a_minute_of_errors()
 -> Result<()> {
     let recovers_at = Arc::new(std::sync::OnceLock::new());
     let receiver = Receiver::start(move |path, _| {
@@ -128,7 +128,7 @@ async fn a_thousand_callbacks_and_webhook_events_survive_two_owners_and_a_minute
             anyhow::Ok((text(&submitted, "id")?, text(&submitted, "callback_secret")?))
         });
         let kills = async {
-            for delivered in [JOBS / 10, JOBS / 3] {
+            for delivered in [JOBS / 10, JOBS / 3, JOBS * 3 / 2] {
                 receiver.accepted(delivered).await?;
                 restart_owner(cluster, &client).await?;
             }

@@ -72,6 +72,27 @@ fn cluster_events() -> Vec<Event> {
     changes.map(|change| Event { at: Time(1_795_219_200_123), change }).into()
 }
 
+/// The variants that schedules, watches and webhooks add to a transaction.
+fn recurring_step() -> records::Transaction {
+    use records::timers::{Action, Queue, Timer};
+    let id = records::RecordId::default();
+    let content = records::Content {
+        encryption: crate::encryption::Encryption::NONE,
+        body: Vec::new(),
+        is_personal: false,
+        indexes: Vec::new(),
+        blobs: Vec::new(),
+    };
+    let timer = Some(Timer { due: Time(7), action: Action::Wake(Queue::Watches) });
+    let put = records::Write::Put { id: id.clone(), content, timer, records_max: 1 };
+    let writes = vec![put, records::Write::Publish(outbox::Event::new("k", &1).unwrap())];
+    records::Transaction {
+        checks: vec![(id, records::Check::Unchanged(3))],
+        writes,
+        ..Default::default()
+    }
+}
+
 /// Bytes that released nodes have on disk. A line here is never changed, only added.
 #[test]
 fn golden_bytes_stay() {
@@ -199,6 +220,7 @@ fn golden_bytes_stay() {
             result: TaskResult::none(blob),
             next: TaskSpec { input: blob, documents: 8 },
         }),
+        Command::Transact(tenant, Box::new(recurring_step())),
     ];
     let written: Vec<String> =
         commands.into_iter().map(|command| hex(&encode(&entry(command)).unwrap())).collect();

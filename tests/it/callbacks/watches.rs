@@ -67,7 +67,11 @@ async fn small_changes_add_up_to_one_signed_diff_across_a_failover() -> Result<(
             events.iter().map(|event| &*event.kind).collect(),
             vec!["watch.changed", "watch.failed"],
         )?;
-        same("the change", events[0].change, Some(0.03))?;
+        same(
+            "changed words of 90",
+            events[0].change.map(|share| (share * 90.0).round()),
+            Some(3.0),
+        )?;
         let diff = events[0].diff.as_ref().context("no diff")?;
         ensure!(
             diff.contains("-Item 0") && diff.contains("costs 7.") && !diff.contains("Item 4"),

@@ -44,7 +44,8 @@ async fn a_failing_webhook_is_paused_alone_and_its_delivery_is_sent_again() -> R
         ensure!(create(&client, &not_allowed, "", "job.failed").await.is_err(), "another port");
         let event = "analysis.finding";
         let good = json!({"url": format!("http://{}/good", receiver.address), "events": [event], "secret": SECRET});
-        let once = Request::post("/v1/webhooks").bearer(&home.key).header("Idempotency-Key", "a").json(good.to_string());
+        let once = Request::post("/v1/webhooks").bearer(&home.key).header("Idempotency-Key", "a");
+        let once = once.json(good.to_string());
         let first = once.send(&cluster.url(0)).await?.ok(201)?;
         same("repeated", once.send(&cluster.url(1)).await?.ok(201)?, first)?;
         client.delete_webhook(create(&client, &receiver, "deleted", event).await?.id).await?;

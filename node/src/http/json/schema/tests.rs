@@ -116,7 +116,10 @@ impl Schemas {
         let without = |name: &str| -> Map<String, Value> {
             least.clone().into_iter().filter(|(key, _)| key != name).collect()
         };
-        let mut broken = vec![(with("no-field", json!(1)), "/no-field".to_owned())];
+        let mut broken = Vec::new();
+        if schema["additionalProperties"] == false {
+            broken.push((with("no-field", json!(1)), "/no-field".to_owned()));
+        }
         broken.extend(least.keys().map(|name| (without(name).into(), format!("/{name}"))));
         for (name, field) in schema["properties"].as_object().into_iter().flatten() {
             let of_field = self.broken(field).into_iter();
