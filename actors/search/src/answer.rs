@@ -7,7 +7,7 @@ use crate::passages::sentences;
 use crate::words::{fold, stems, words};
 
 /// Below this support, the documents do not answer a question. `benches answers` shows the effect of other values.
-pub const SUPPORT_MIN: f32 = 0.6;
+pub const SUPPORT_MIN: f32 = 0.45;
 /// A language model understands other wordings, so it is asked from a lower support on.
 pub const MODEL_SUPPORT_MIN: f32 = 0.3;
 /// Sentences that are compared with the question by their vectors.
@@ -15,9 +15,7 @@ const CANDIDATES_MAX: usize = 6;
 const SENTENCES_MAX: usize = 3;
 /// A further sentence is cited if it has this share of the support of the best one.
 const FURTHER_SHARE: f32 = 0.9;
-/// The value of a word that is only in the title or in another sentence of the passage.
-const CONTEXT_VALUE: f32 = 0.5;
-/// The factor for a sentence whose passage lacks a name or number of the question: it is about something else.
+/// The factor for a sentence that is about other names or numbers than the question.
 const OTHER_SUBJECT: f32 = 0.5;
 /// The share of its words that a claim must have in common with its sources.
 const CLAIM_SHARE_MIN: f32 = 0.6;
@@ -63,11 +61,8 @@ pub fn terms(question: &str) -> Vec<String> {
 /// Whether a question depends on an earlier one: it names nothing, and has a word that refers back.
 #[must_use]
 pub fn is_follow_up(question: &str) -> bool {
-    const REFERRING: &str = "it its they them their he him his she her this that these those there";
-    let mut all = words(question).map(|word| fold(&question[word])).peekable();
-    let goes_on = all.peek().is_some_and(|first| first == "and");
-    names(question).is_empty()
-        && (goes_on || all.any(|word| REFERRING.split(' ').any(|known| known == word)))
+    let goes_on = words(question).next().is_some_and(|first| fold(&question[first]) == "and");
+    names(question).is_empty() && (goes_on || refers_back(question))
 }
 
 /// A follow-up together with the names of the question before it, or with all of that question if it has none.
@@ -89,28 +84,26 @@ pub fn candidates(
     weights: &[(String, f32)],
     sources: &[Source<'_>],
 ) -> Vec<Sentence> {
-    let names = names(subject);
-    let wanted: HashSet<String> = stems(question).collect();
+    let (names, wanted) = (names(subject), asked_stems(question));
     // The root keeps one rare word from deciding alone.
-    let weights = weights
-        .iter()
-        .filter(|(stem, _)| wanted.contains(stem))
-        .map(|(stem, idf)| (stem, (1.0 + idf).sqrt()));
-    let total = weights.clone().map(|(_, weight)| weight).sum::<f32>().max(1.0);
+    let weights = weights.iter().filter(|(stem, _)| wanted.contains(stem));
+    let all: Vec<_> = weights.map(|(stem, idf)| (stem, (1.0 + idf).sqrt())).collect();
+    let predicate: Vec<_> =
+        all.iter().copied().filter(|(stem, _)| !names.contains(*stem)).collect();
     let mut found = Vec::new();
     for (source, Source { title, text }) in sources.iter().enumerate() {
         let context: BTreeSet<String> = stems(text).chain(stems(title)).collect();
-        let has_names = names.is_subset(&context);
+        let opening = &text[sentences(text).next().unwrap_or_default()];
+        let is_topic = names.is_empty()
+            || stems(opening).chain(stems(title)).any(|stem| names.contains(&stem));
         for bytes in sentences(text).filter(|bytes| !text[bytes.clone()].ends_with('?')) {
-            let own: HashSet<String> = stems(&text[bytes.clone()]).collect();
-            let value =
-                |(stem, weight): (&String, f32)| match (own.contains(stem), context.contains(stem))
-                {
-                    (true, _) => weight,
-                    (false, true) => weight * CONTEXT_VALUE,
-                    (false, false) => 0.0,
-                };
-            let coverage = weights.clone().map(value).sum::<f32>() / total;
+            let sentence = &text[bytes.clone()];
+            let own: BTreeSet<String> = stems(sentence).collect();
+            let [here, nearby] = [&own, &context].map(|has| share(&all, has).unwrap_or(0.0));
+            // Without the second factor, any sentence with the right name would seem to be an answer.
+            let coverage = (here.midpoint(nearby) * share(&predicate, &own).unwrap_or(here)).sqrt();
+            let is_about = is_topic || !own.is_disjoint(&names) || refers_back(sentence);
+            let has_names = is_about && names.is_subset(&context);
             found.push(Sentence { source, bytes, similarity: None, coverage, has_names });
         }
     }
@@ -166,6 +159,33 @@ pub fn check_claims(answer: &str, sources: &[Source<'_>]) -> Vec<(Range<usize>, 
         (claim, best.filter(|sentence| sentence.support() >= CLAIM_SHARE_MIN))
     };
     sentences(&plain).map(check).collect()
+}
+
+/// The weighted share of some stems that a set has; `None` without stems.
+fn share(weights: &[(&String, f32)], has: &BTreeSet<String>) -> Option<f32> {
+    let present = weights
+        .iter()
+        .filter(|(stem, _)| has.contains(*stem))
+        .fold(0.0, |sum, (_, weight)| sum + weight);
+    (!weights.is_empty()).then(|| present / weights.iter().map(|(_, weight)| weight).sum::<f32>())
+}
+
+/// The stems of a question, without those that an answer replaces by a value: "how long", "which year".
+fn asked_stems(question: &str) -> HashSet<String> {
+    let all: Vec<_> = words(question).map(|word| fold(&question[word])).collect();
+    let is_slot = |at: usize| match (&*all[at.saturating_sub(1)], &*all[at]) {
+        ("how", word) => ["long", "often", "old", "far", "big", "large", "high"].contains(&word),
+        ("what" | "which", word) => ["year", "day", "date", "time", "kind", "type"].contains(&word),
+        _ => false,
+    };
+    (0..all.len()).filter(|&at| !is_slot(at)).flat_map(|at| stems(&all[at])).collect()
+}
+
+fn refers_back(text: &str) -> bool {
+    const WORDS: &str = "it its they them their he him his she her this that these those there";
+    words(text)
+        .map(|word| fold(&text[word]))
+        .any(|word| WORDS.split(' ').any(|known| known == word))
 }
 
 fn names(text: &str) -> BTreeSet<String> {

@@ -128,7 +128,7 @@ async fn ask(client: &Client, texts: &HashMap<String, String>, cases: &[Case]) -
     let shares = |counts: &dyn Fn(&&(bool, f32)) -> bool| {
         outcomes.each_ref().map(|all| all.iter().filter(counts).count() as f64 / all.len() as f64)
     };
-    for threshold in [0.4, 0.45, 0.5, 0.55, 0.6, 0.65] {
+    for threshold in [0.35, 0.4, 0.45, 0.5, 0.55, 0.6] {
         line(&format!(
             "  support from {threshold:.2}, with and without an answer: {:.3?}",
             shares(&|it| it.1 >= threshold)
