@@ -62,11 +62,13 @@ impl FromShape for Announcement {
             let sizes = sizes.about("Bytes of each file; without them a file has up to 64 MiB");
             sizes.list(1..=FILES_MAX, |size| size.integer(0..=BYTES_MAX))
         });
+        const EXAMPLE: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
         let hex = |text: &str| {
             Digest::parse(&text.to_ascii_lowercase()).map_err(|_| "must be 64 hex digits")
         };
-        let hashes =
-            object.optional("sha256", |hashes| hashes.list(1..=FILES_MAX, |hash| hash.parsed(hex)));
+        let hashes = object.optional("sha256", |hashes| {
+            hashes.list(1..=FILES_MAX, |hash| hash.example(EXAMPLE).parsed(hex))
+        });
         let ttl = object.optional("ttl_minutes", |ttl| {
             ttl.about("Life of the URLs; 15 if absent").integer(5..=60)
         });

@@ -33,6 +33,15 @@ fn mistakes<T: FromShape>(body: &Value) -> Vec<String> {
     mistakes.map(|mistake| mistake["pointer"].as_str().unwrap().to_owned()).collect()
 }
 
+/// An object with all fields of such a set needs exactly one of them. Its schema says so only in words.
+const ALTERNATIVES: [&[&str]; 3] =
+    [&["documents", "inputs"], &["url", "html", "file_id"], &["cron", "every_s"]];
+
+fn alternatives(schema: &Value) -> &'static [&'static str] {
+    let has_all = |names: &&[&str]| names.iter().all(|name| !schema["properties"][name].is_null());
+    ALTERNATIVES.into_iter().find(has_all).unwrap_or_default()
+}
+
 /// Schemas, with what is behind their references.
 struct Schemas(Value);
 
@@ -58,7 +67,9 @@ impl Schemas {
         match kind(schema) {
             "object" => {
                 let required = schema["required"].as_array().into_iter().flatten();
-                let names = required.map(|name| name.as_str().unwrap());
+                let names = required
+                    .map(|name| name.as_str().unwrap())
+                    .chain(alternatives(schema).first().copied());
                 let field = |name: &str| (name.to_owned(), self.least(&schema["properties"][name]));
                 Value::Object(names.map(field).collect())
             }
@@ -108,11 +119,7 @@ impl Schemas {
 
     fn broken_objects(&self, schema: &Value) -> Vec<(Value, String)> {
         let least = self.least(schema).as_object().unwrap().clone();
-        let with = |name: &str, value: Value| {
-            let mut object = least.clone();
-            object.insert(name.to_owned(), value);
-            Value::Object(object)
-        };
+        let with = |name: &str, value: Value| self.least_with(schema, name, value);
         let without = |name: &str| -> Map<String, Value> {
             least.clone().into_iter().filter(|(key, _)| key != name).collect()
         };
@@ -142,14 +149,17 @@ impl Schemas {
 
     /// The smallest object, once with each other field.
     fn each_field(&self, schema: &Value) -> Vec<Value> {
-        let least = self.least(schema);
         let fields = schema["properties"].as_object().unwrap().iter();
-        let with = |(name, field): (&String, &Value)| {
-            let mut object = least.clone();
-            object[name] = self.least(field);
-            object
-        };
-        fields.map(with).collect()
+        fields.map(|(name, field)| self.least_with(schema, name, self.least(field))).collect()
+    }
+
+    fn least_with(&self, schema: &Value, name: &str, value: Value) -> Value {
+        let mut object = self.least(schema);
+        if alternatives(schema).contains(&name) {
+            object.as_object_mut().unwrap().remove(alternatives(schema)[0]);
+        }
+        object[name] = value;
+        object
     }
 }
 
@@ -163,7 +173,7 @@ fn kind(schema: &Value) -> &str {
 fn request_bodies_are_accepted_and_refused_as_the_document_says() {
     let schemas = Schemas(document());
     let readers = READERS.take();
-    let (mut bodies, mut refused) = (0, 0);
+    let (mut bodies, mut refused, mut wrong) = (0, 0, Vec::new());
     for (path, item) in schemas.0["paths"].as_object().unwrap() {
         for (method, operation) in item.as_object().unwrap() {
             let Some(schema) = operation.pointer("/requestBody/content/application~1json/schema")
@@ -177,15 +187,22 @@ fn request_bodies_are_accepted_and_refused_as_the_document_says() {
             bodies += 1;
             let target = schemas.target(schema);
             for body in [schemas.least(schema)].into_iter().chain(schemas.each_field(target)) {
-                assert_eq!(read(&body), Vec::<String>::new(), "{name}: {body}");
+                wrong.extend(
+                    read(&body).iter().map(|at| format!("{name}: {body} is refused at {at}")),
+                );
             }
             for (body, pointer) in schemas.broken(schema) {
                 refused += 1;
-                let mut text = body.to_string();
-                text.truncate(300);
-                assert_eq!(read(&body), [pointer], "{name}: {text}");
+                let found = read(&body);
+                if found != [pointer.as_str()] {
+                    wrong.push(format!(
+                        "{name}: {:.200} is refused at {found:?}, not {pointer}",
+                        body.to_string()
+                    ));
+                }
             }
         }
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(bodies >= 15 && refused > 200, "{bodies} bodies, {refused} refused");
 }
