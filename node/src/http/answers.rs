@@ -81,7 +81,7 @@ pub(super) fn conversation(item: Item<'_, '_>) -> Option<RecordKey> {
 }
 
 /// Answer a question from the documents
-#[utoipa::path(post, path = "/v1/answers", tag = "search", operation_id = "answers_create",
+#[utoipa::path(post, path = "/v1/answers", tag = "answers", operation_id = "answers_create",
     responses((status = 200, body = CitedAnswer,
         description = "The answer. With `stream`, events `delta` with a `text`, then `done` with the answer")))]
 async fn create(

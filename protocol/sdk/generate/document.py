@@ -16,6 +16,8 @@ WITH_HELPERS = {"jobs": "JobHelpers"}
 #: Writes without an Idempotency-Key of their own, which can be repeated all the same: the first
 #: accepts none, and the second is much faster without.
 UNKEYED = {"cluster_init", "limits_check"}
+#: Routes for the clients of other systems, and URLs that responses name in whole.
+LEFT_OUT = ("/anno/", "/apfa/", "/redline/", "/smartcompute/", "/signed/")
 #: Names of queries that several operations have, by their parameters.
 SHARED_QUERIES = {
     ("consistency",): "ReadQuery",
@@ -94,6 +96,8 @@ class Document:
         self.queries: dict[str, Model] = {}
         groups: dict[str, list[Operation]] = {}
         for path, item in sorted(document["paths"].items()):
+            if path.startswith(LEFT_OUT):
+                continue
             for method, described in item.items():
                 group = groups.setdefault(described["tags"][0], [])
                 group += self.operations(method.upper(), path, described)
@@ -129,7 +133,8 @@ class Document:
             result, reading = response.get("schema", {}), READINGS.get(media, "text")
             if media == "text/html" or (reading == "lines" and len(content) > 1):
                 continue  # For people, or the same as JSON.
-            if item := self.item_of_page(result):
+            # Pages are fetched only when they are read, which a write must not wait for.
+            if method == "GET" and (item := self.item_of_page(result)):
                 result, reading = item, "list"
             name = operation.name + ("_stream" if reading == "events" and made else "")
             made.append(replace(operation, name=name, reading=reading, result=result))

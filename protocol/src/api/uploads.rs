@@ -46,6 +46,7 @@ pub struct UploadedFile {
 
 /// Response of `POST /v1/scan/async`.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[schema(as = FileScan)]
 pub struct AsyncScan {
     pub job_id: String,
     /// `pending`.
@@ -60,6 +61,7 @@ pub struct AsyncScan {
 
 /// Response of `GET /v1/scan/status/{id}`.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[schema(as = FileScanStatus)]
 pub struct AsyncScanStatus {
     pub job_id: String,
     /// `pending`, `processing`, `completed` or `failed`.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use search::answer::{Source, check_claims};
+use search::answer::{Source, candidates, check_claims, choose, terms};
 use search::best;
 use search::passages::{PASSAGE_BYTES_MAX, passages, sentences};
 use search::query::{BadQuery, Query};
@@ -92,7 +92,7 @@ fn scores_depend_on_neither_history_nor_commits_nor_other_tenants() {
         assert_eq!(found, expected, "{query:?}");
         assert_eq!(found.len(), texts.keys().copied().filter(matches).count().max(1), "{query:?}");
     }
-    let stems = search::answer::terms("terms of the lease");
+    let stems = terms("terms of the lease");
     assert_eq!(index.rank(&stems).unwrap(), fresh.rank(&stems).unwrap());
     store.remove(vec!["ab".to_owned()]).unwrap();
     assert_eq!((open("ab").passages(), open("a").passages() > 0), (0, true));
@@ -151,4 +151,13 @@ fn a_claim_is_supported_only_by_a_source_that_it_cites_and_that_says_so() {
         .into_iter()
         .map(|(_, by)| by.map(|by| (by.source, by.bytes.start)));
     assert_eq!(found.collect::<Vec<_>>(), [Some((0, 18)), Some((1, 0)), None, None, None]);
+}
+
+#[test]
+fn a_name_in_one_sentence_and_a_fact_in_another_are_no_answer() {
+    let sources = [Source { title: "", text: "Two firms remain. Acme employs 40 people. Birch was founded in 1950." }];
+    for (question, answers) in [("When was Acme founded?", 0), ("In which year was Birch founded?", 1)] {
+        let weights: Vec<_> = terms(question).into_iter().map(|stem| (stem, 1.0)).collect();
+        assert_eq!(choose(candidates(question, question, &weights, &sources), &sources).0.len(), answers);
+    }
 }

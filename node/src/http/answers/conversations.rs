@@ -92,7 +92,7 @@ pub(super) async fn append(
 }
 
 /// The last ten turns of a conversation
-#[utoipa::path(get, path = ONE, tag = "search", operation_id = "conversations_get",
+#[utoipa::path(get, path = ONE, tag = "conversations", operation_id = "conversations_get",
     params(("name" = String, Path, description = "Its `conversation_id`")),
     responses((status = 200, description = "The oldest first", body = List<ConversationTurn>),
         (status = 404, response = ProblemResponse)))]
@@ -109,7 +109,7 @@ async fn get(
 }
 
 /// Delete a conversation
-#[utoipa::path(delete, path = ONE, tag = "search", operation_id = "conversations_delete",
+#[utoipa::path(delete, path = ONE, tag = "conversations", operation_id = "conversations_delete",
     params(("name" = String, Path, description = "Its `conversation_id`")),
     responses((status = 200, description = "It is deleted", body = DeletedRecord),
         (status = 404, response = ProblemResponse)))]

@@ -69,7 +69,7 @@ impl FromShape for Submit {
         if model.is_some() && depth.is_some() {
             object.mistake("model", "cannot be given together with options.depth");
         }
-        if kind.is_some_and(JobType::fetches) && (model.is_some() || depth.is_some()) {
+        if kind.is_some_and(|kind| !runs_model(kind)) && (model.is_some() || depth.is_some()) {
             object.mistake("type", "takes neither model nor options.depth");
         }
         match &mut inputs {

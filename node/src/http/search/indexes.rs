@@ -37,7 +37,7 @@ pub(in crate::http) async fn status(
 }
 
 /// The indexes of the tenant, and how far they are
-#[utoipa::path(get, path = "/v1/indexes", tag = "search", operation_id = "indexes_list",
+#[utoipa::path(get, path = "/v1/indexes", tag = "indexes", operation_id = "indexes_list",
     responses((status = 200, description = "All indexes", body = List<IndexStatus>)))]
 async fn list(
     State(app): State<App>,
@@ -61,7 +61,7 @@ impl FromShape for Rebuild {
 }
 
 /// Build a new vector index beside the active one, and switch if its recall is good
-#[utoipa::path(post, path = "/v1/indexes/rebuild", tag = "search", operation_id = "indexes_rebuild",
+#[utoipa::path(post, path = "/v1/indexes/rebuild", tag = "indexes", operation_id = "indexes_rebuild",
     responses((status = 202, description = "All indexes", body = List<IndexStatus>)))]
 async fn rebuild(
     State(app): State<App>,
@@ -89,7 +89,7 @@ async fn rebuild(
 }
 
 /// Go back to the previous vector index, after it has caught up
-#[utoipa::path(post, path = "/v1/indexes/rollback", tag = "search", operation_id = "indexes_rollback",
+#[utoipa::path(post, path = "/v1/indexes/rollback", tag = "indexes", operation_id = "indexes_rollback",
     responses((status = 202, description = "All indexes", body = List<IndexStatus>)))]
 async fn rollback(
     State(app): State<App>,

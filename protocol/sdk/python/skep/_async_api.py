@@ -10,8 +10,13 @@ from ._async_client import AsyncClient, AsyncJobHelpers, AsyncPages, AsyncResour
 from ._core import Call, new_key, segment
 from .types import (
     AccessToken,
+    AnalysesListQuery,
+    Analysis,
+    AnalysisSource,
     AnalyzeAnswer,
     AnalyzeTexts,
+    AsyncScan,
+    AsyncScanStatus,
     AuditClusterListQuery,
     AuditListQuery,
     AuditRecord,
@@ -19,26 +24,46 @@ from .types import (
     Begun,
     Checked,
     CheckLimits,
+    CitedAnswer,
     Cluster,
     ClusterEvent,
     ClusterEventsQuery,
+    ConversationTurn,
     CreateAccessToken,
+    CreateAnalysis,
+    CreateDocument,
     CreateJoinToken,
     CreateKey,
     CreateMbom,
     CreateModel,
     CreateOperatorKey,
+    CreateSchedule,
     CreateTenant,
+    CreateUpload,
+    CreateWatch,
+    CreateWebhook,
     Dataset,
     DatasetsListQuery,
     DeletedRecord,
+    DeletedWebhook,
+    DocumentDiff,
     DocumentResult,
+    DocumentsDiffQuery,
+    DocumentsGetQuery,
+    DocumentsListQuery,
+    DocumentsSearchOneQuery,
+    DocumentsSearchQuery,
+    DocumentText,
+    DocumentVersion,
     Event,
     Explained,
     ExplainLimits,
     Explanation,
     ExportedRecord,
+    ExtractContent,
+    Extraction,
     Health,
+    IndexStatus,
     Initialised,
     Job,
     JobDocument,
@@ -51,6 +76,8 @@ from .types import (
     KeysCreateNamedQuery,
     KeyUsage,
     Limit,
+    List_IndexStatus,
+    List_PassageHit,
     ListedTenant,
     ListQuery,
     Load,
@@ -66,6 +93,7 @@ from .types import (
     NewOperatorKey,
     NewTenant,
     NodeChange,
+    Occurrence,
     OperationsReadyzQuery,
     OperatorKey,
     OutboxListQuery,
@@ -75,18 +103,33 @@ from .types import (
     PutDataset,
     PutPlan,
     PutUser,
+    QuarantinedDocument,
+    QuarantineListQuery,
+    Question,
     Queue,
     ReadQuery,
     Ready,
+    RebuildIndex,
+    Redline,
+    RedlineResults,
     Restart,
+    RestoreDocument,
     ResultSummary,
+    ReviewDocument,
+    ReviewSummary,
     RotateKey,
     ScanAnswer,
     ScanDocuments,
+    ScanFiles,
+    Schedule,
+    ScheduleRun,
+    SearchPassages,
     SetModelAlias,
     SetTenantPlan,
     ShardDigest,
     ShardsGetDigestQuery,
+    StoredDocument,
+    SubmitCrawl,
     SubmitJob,
     Submitted,
     Task,
@@ -96,7 +139,10 @@ from .types import (
     Transfer,
     TransferShard,
     Trust,
+    UpdateDocument,
     UpdateTenant,
+    Upload,
+    UploadedFile,
     Usage,
     UsageDays,
     UsageDaysQuery,
@@ -104,11 +150,37 @@ from .types import (
     User,
     Version,
     VersionDeleted,
+    Watch,
+    WatchEvent,
+    Webhook,
+    WebhookDelivery,
     Whoami,
 )
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
+
+
+class AsyncAnalysesApi(AsyncResource):
+    def list(self, **query: Unpack[AnalysesListQuery]) -> AsyncPages[Analysis]:
+        """Analyses of the last seven days."""
+        call = Call("GET", "/v1/analyses", query=query)
+        return AsyncPages(self._client, Analysis, call)
+
+    async def create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreateAnalysis],
+    ) -> Analysis:
+        """Analyse a measurement or an event; its source learns from it."""
+        call = Call("POST", "/v1/analyses", body=body, key=idempotency_key or new_key())
+        return await self._client.json(Analysis, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Analysis:
+        """One analysis."""
+        call = Call("GET", f"/v1/analyses/{segment(id)}", query=query)
+        return await self._client.json(Analysis, call)
 
 
 class AsyncAuditApi(AsyncResource):
@@ -203,6 +275,11 @@ class AsyncClusterApi(AsyncResource):
         call = Call("POST", "/admin/v1/keys", body=body, key=idempotency_key or new_key())
         return await self._client.json(NewOperatorKey, call)
 
+    async def operator_keys_get(self, id: int, /) -> OperatorKey:
+        """One operator key."""
+        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
+        return await self._client.json(OperatorKey, call)
+
     async def operator_keys_revoke(
         self,
         id: int,
@@ -213,11 +290,6 @@ class AsyncClusterApi(AsyncResource):
         """Revoke an operator key; the last one that has all rights and does not expire stays."""
         call = Call("DELETE", f"/admin/v1/keys/{segment(id)}", key=idempotency_key or new_key())
         return await self._client.json(KeyDeleted, call)
-
-    async def operator_keys_get(self, id: int, /) -> OperatorKey:
-        """One operator key."""
-        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
-        return await self._client.json(OperatorKey, call)
 
     async def nodes_drain(self, id: str, /, *, idempotency_key: str | None = None) -> NodeChange:
         """Drain a node: move leadership and new work away from it; its replicas stay."""
@@ -319,23 +391,6 @@ class AsyncDatasetsApi(AsyncResource):
         call = Call("GET", "/v1/datasets", query=query)
         return AsyncPages(self._client, Dataset, call)
 
-    async def delete(
-        self,
-        name: str,
-        /,
-        *,
-        idempotency_key: str | None = None,
-        if_match: int | None = None,
-    ) -> DeletedRecord:
-        """Delete a data set; its jobs stay."""
-        call = Call(
-            "DELETE",
-            f"/v1/datasets/{segment(name)}",
-            key=idempotency_key or new_key(),
-            if_match=if_match,
-        )
-        return await self._client.json(DeletedRecord, call)
-
     async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> Dataset:
         """One data set."""
         call = Call("GET", f"/v1/datasets/{segment(name)}", query=query)
@@ -359,6 +414,176 @@ class AsyncDatasetsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(Dataset, call)
+
+    async def delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a data set; its jobs stay."""
+        call = Call(
+            "DELETE",
+            f"/v1/datasets/{segment(name)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
+
+
+class AsyncDocumentsApi(AsyncResource):
+    def list(self, **query: Unpack[DocumentsListQuery]) -> AsyncPages[StoredDocument]:
+        """Documents of the tenant, without their texts."""
+        call = Call("GET", "/v1/documents", query=query)
+        return AsyncPages(self._client, StoredDocument, call)
+
+    async def create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreateDocument],
+    ) -> StoredDocument:
+        """Store a document."""
+        call = Call("POST", "/v1/documents", body=body, key=idempotency_key or new_key())
+        return await self._client.json(StoredDocument, call)
+
+    async def redline(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[Redline],
+    ) -> RedlineResults:
+        """Replace ranges or quoted texts in documents."""
+        call = Call("POST", "/v1/documents/redline", body=body, key=idempotency_key or new_key())
+        return await self._client.json(RedlineResults, call)
+
+    def search(self, **query: Unpack[DocumentsSearchQuery]) -> AsyncPages[Occurrence]:
+        """Find words in all documents."""
+        call = Call("GET", "/v1/documents/search", query=query)
+        return AsyncPages(self._client, Occurrence, call)
+
+    async def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
+        """One document."""
+        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
+        return await self._client.json(StoredDocument, call)
+
+    async def delete(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a document with all its versions."""
+        call = Call(
+            "DELETE",
+            f"/v1/documents/{segment(id)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
+
+    async def update(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[UpdateDocument],
+    ) -> StoredDocument:
+        """Replace the title or the metadata of a document."""
+        call = Call(
+            "PATCH",
+            f"/v1/documents/{segment(id)}",
+            body=body,
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(StoredDocument, call)
+
+    async def diff(self, id: str, /, **query: Unpack[DocumentsDiffQuery]) -> DocumentDiff:
+        """The redline that turns one version of a document into another."""
+        call = Call("GET", f"/v1/documents/{segment(id)}/diff", query=query)
+        return await self._client.json(DocumentDiff, call)
+
+    async def restore(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[RestoreDocument],
+    ) -> StoredDocument:
+        """Make the text of an earlier version the next version."""
+        call = Call(
+            "POST",
+            f"/v1/documents/{segment(id)}/restore",
+            body=body,
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(StoredDocument, call)
+
+    def search_one(
+        self,
+        id: str,
+        /,
+        **query: Unpack[DocumentsSearchOneQuery],
+    ) -> AsyncPages[Occurrence]:
+        """Find words in one document."""
+        call = Call("GET", f"/v1/documents/{segment(id)}/search", query=query)
+        return AsyncPages(self._client, Occurrence, call)
+
+    async def put_text(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[DocumentText],
+    ) -> StoredDocument:
+        """Replace the text of a document."""
+        call = Call(
+            "PUT",
+            f"/v1/documents/{segment(id)}/text",
+            body=body,
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(StoredDocument, call)
+
+    def versions(self, id: str, /, **query: Unpack[ListQuery]) -> AsyncPages[DocumentVersion]:
+        """The kept versions of a document."""
+        call = Call("GET", f"/v1/documents/{segment(id)}/versions", query=query)
+        return AsyncPages(self._client, DocumentVersion, call)
+
+
+class AsyncExtractApi(AsyncResource):
+    async def crawl(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[SubmitCrawl],
+    ) -> Submitted:
+        """Crawl a site, as a job."""
+        call = Call("POST", "/v1/crawls", body=body, key=idempotency_key or new_key())
+        return await self._client.json(Submitted, call)
+
+    async def content(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[ExtractContent],
+    ) -> Extraction:
+        """Extract the main content of a page or a file."""
+        call = Call("POST", "/v1/extract", body=body, key=idempotency_key or new_key())
+        return await self._client.json(Extraction, call)
 
 
 class AsyncJobsApi(AsyncJobHelpers):
@@ -474,15 +699,15 @@ class AsyncKeysApi(AsyncResource):
         call = Call("GET", "/v1/keys/usage", query=query)
         return await self._client.json(KeyUsage, call)
 
-    async def revoke(self, id: int, /, *, idempotency_key: str | None = None) -> KeyDeleted:
-        """Revoke a key."""
-        call = Call("DELETE", f"/v1/keys/{segment(id)}", key=idempotency_key or new_key())
-        return await self._client.json(KeyDeleted, call)
-
     async def get(self, id: int, /, **query: Unpack[ReadQuery]) -> Key:
         """One key."""
         call = Call("GET", f"/v1/keys/{segment(id)}", query=query)
         return await self._client.json(Key, call)
+
+    async def revoke(self, id: int, /, *, idempotency_key: str | None = None) -> KeyDeleted:
+        """Revoke a key."""
+        call = Call("DELETE", f"/v1/keys/{segment(id)}", key=idempotency_key or new_key())
+        return await self._client.json(KeyDeleted, call)
 
     async def rotate(
         self,
@@ -722,6 +947,59 @@ class AsyncPlansApi(AsyncResource):
         return await self._client.json(Plan, call)
 
 
+class AsyncQuarantineApi(AsyncResource):
+    async def confirm(
+        self,
+        id: str,
+        doc_id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[ReviewDocument],
+    ) -> QuarantinedDocument:
+        """Confirm that a quarantined document is dangerous."""
+        call = Call(
+            "POST",
+            f"/v1/jobs/{segment(id)}/documents/{segment(doc_id)}/confirm",
+            body=body,
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(QuarantinedDocument, call)
+
+    async def release(
+        self,
+        id: str,
+        doc_id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[ReviewDocument],
+    ) -> QuarantinedDocument:
+        """Release a quarantined document as harmless."""
+        call = Call(
+            "POST",
+            f"/v1/jobs/{segment(id)}/documents/{segment(doc_id)}/release",
+            body=body,
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(QuarantinedDocument, call)
+
+    def list(
+        self,
+        id: str,
+        /,
+        **query: Unpack[QuarantineListQuery],
+    ) -> AsyncPages[QuarantinedDocument]:
+        """Quarantined documents of a job with their reviews, in the order of the job."""
+        call = Call("GET", f"/v1/jobs/{segment(id)}/quarantine", query=query)
+        return AsyncPages(self._client, QuarantinedDocument, call)
+
+    async def summary(self, id: str, /) -> ReviewSummary:
+        """How many released and confirmed documents each threshold would keep in quarantine."""
+        call = Call("GET", f"/v1/jobs/{segment(id)}/quarantine/summary")
+        return await self._client.json(ReviewSummary, call)
+
+
 class AsyncScanApi(AsyncResource):
     async def texts(
         self,
@@ -758,6 +1036,175 @@ class AsyncScanApi(AsyncResource):
         call = Call("POST", "/v1/scan", body=body, key=idempotency_key or new_key())
         return await self._client.json(ScanAnswer, call)
 
+    async def files(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[ScanFiles],
+    ) -> AsyncScan:
+        """Scan uploaded files in the background."""
+        call = Call("POST", "/v1/scan/async", body=body, key=idempotency_key or new_key())
+        return await self._client.json(AsyncScan, call)
+
+    async def status(self, id: str, /, **query: Unpack[ReadQuery]) -> AsyncScanStatus:
+        """Progress of a scan of files, and the URL of its results."""
+        call = Call("GET", f"/v1/scan/status/{segment(id)}", query=query)
+        return await self._client.json(AsyncScanStatus, call)
+
+
+class AsyncSchedulesApi(AsyncResource):
+    def list(self, **query: Unpack[ListQuery]) -> AsyncPages[Schedule]:
+        """Schedules of the tenant."""
+        call = Call("GET", "/v1/schedules", query=query)
+        return AsyncPages(self._client, Schedule, call)
+
+    async def create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreateSchedule],
+    ) -> Schedule:
+        """Create a schedule."""
+        call = Call("POST", "/v1/schedules", body=body, key=idempotency_key or new_key())
+        return await self._client.json(Schedule, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
+        """One schedule."""
+        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
+        return await self._client.json(Schedule, call)
+
+    async def delete(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a schedule and its runs."""
+        call = Call(
+            "DELETE",
+            f"/v1/schedules/{segment(id)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
+
+    async def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Schedule:
+        """Pause a schedule."""
+        call = Call("POST", f"/v1/schedules/{segment(id)}/pause", key=idempotency_key or new_key())
+        return await self._client.json(Schedule, call)
+
+    async def resume(self, id: str, /, *, idempotency_key: str | None = None) -> Schedule:
+        """Resume a schedule; from now on it counts for the key of this request."""
+        call = Call("POST", f"/v1/schedules/{segment(id)}/resume", key=idempotency_key or new_key())
+        return await self._client.json(Schedule, call)
+
+    def runs(self, id: str, /, **query: Unpack[ListQuery]) -> AsyncPages[ScheduleRun]:
+        """The last 100 runs of a schedule."""
+        call = Call("GET", f"/v1/schedules/{segment(id)}/runs", query=query)
+        return AsyncPages(self._client, ScheduleRun, call)
+
+    async def trigger(self, id: str, /, *, idempotency_key: str | None = None) -> ScheduleRun:
+        """Submit the job of a schedule now; its ticks stay as they are."""
+        call = Call(
+            "POST",
+            f"/v1/schedules/{segment(id)}/trigger",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(ScheduleRun, call)
+
+
+class AsyncSearchApi(AsyncResource):
+    async def answers_create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[Question],
+    ) -> CitedAnswer:
+        """Answer a question from the documents."""
+        call = Call("POST", "/v1/answers", body=body, key=idempotency_key or new_key())
+        return await self._client.json(CitedAnswer, call)
+
+    def conversations_get(self, name: str, /) -> AsyncPages[ConversationTurn]:
+        """The last ten turns of a conversation."""
+        call = Call("GET", f"/v1/conversations/{segment(name)}")
+        return AsyncPages(self._client, ConversationTurn, call)
+
+    async def conversations_delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+    ) -> DeletedRecord:
+        """Delete a conversation."""
+        call = Call(
+            "DELETE",
+            f"/v1/conversations/{segment(name)}",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(DeletedRecord, call)
+
+    def indexes_list(self) -> AsyncPages[IndexStatus]:
+        """The indexes of the tenant, and how far they are."""
+        call = Call("GET", "/v1/indexes")
+        return AsyncPages(self._client, IndexStatus, call)
+
+    async def indexes_rebuild(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[RebuildIndex],
+    ) -> List_IndexStatus:
+        """Build a new vector index beside the active one, and switch if its recall is good."""
+        call = Call("POST", "/v1/indexes/rebuild", body=body, key=idempotency_key or new_key())
+        return await self._client.json(List_IndexStatus, call)
+
+    async def indexes_rollback(self, *, idempotency_key: str | None = None) -> List_IndexStatus:
+        """Go back to the previous vector index, after it has caught up."""
+        call = Call("POST", "/v1/indexes/rollback", key=idempotency_key or new_key())
+        return await self._client.json(List_IndexStatus, call)
+
+    async def passages(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[SearchPassages],
+    ) -> List_PassageHit:
+        """Find passages by words and by meaning."""
+        call = Call("POST", "/v1/search", body=body, key=idempotency_key or new_key())
+        return await self._client.json(List_PassageHit, call)
+
+
+class AsyncSourcesApi(AsyncResource):
+    def list(self, **query: Unpack[ListQuery]) -> AsyncPages[AnalysisSource]:
+        """Sources of the tenant, by name."""
+        call = Call("GET", "/v1/sources", query=query)
+        return AsyncPages(self._client, AnalysisSource, call)
+
+    async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
+        """The baselines of a source."""
+        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
+        return await self._client.json(AnalysisSource, call)
+
+    async def delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete the baselines of a source, so that it learns anew."""
+        call = Call(
+            "DELETE",
+            f"/v1/sources/{segment(name)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
+
 
 class AsyncTenantsApi(AsyncResource):
     def list(self, **query: Unpack[TenantsListQuery]) -> AsyncPages[ListedTenant]:
@@ -775,6 +1222,11 @@ class AsyncTenantsApi(AsyncResource):
         call = Call("POST", "/v1/tenants", body=body, key=idempotency_key or new_key())
         return await self._client.json(NewTenant, call)
 
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
+        """One tenant."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
+        return await self._client.json(Tenant, call)
+
     async def delete(
         self,
         id: str,
@@ -791,11 +1243,6 @@ class AsyncTenantsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(TenantDeleted, call)
-
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
-        """One tenant."""
-        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
-        return await self._client.json(Tenant, call)
 
     async def update(
         self,
@@ -875,6 +1322,50 @@ class AsyncTenantsApi(AsyncResource):
         return await self._client.json(Tenant, call)
 
 
+class AsyncUploadsApi(AsyncResource):
+    def list(self, **query: Unpack[ListQuery]) -> AsyncPages[UploadedFile]:
+        """Files of the tenant, oldest first."""
+        call = Call("GET", "/v1/uploads", query=query)
+        return AsyncPages(self._client, UploadedFile, call)
+
+    async def create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreateUpload],
+    ) -> Upload:
+        """Announce files, and get a URL for the content of each."""
+        call = Call("POST", "/v1/uploads", body=body, key=idempotency_key or new_key())
+        return await self._client.json(Upload, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
+        """One file."""
+        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
+        return await self._client.json(UploadedFile, call)
+
+    async def delete(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a file; jobs and documents keep their texts."""
+        call = Call(
+            "DELETE",
+            f"/v1/uploads/{segment(id)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
+
+    async def complete(self, id: str, /, *, idempotency_key: str | None = None) -> UploadedFile:
+        """Complete a file, so that its content no longer changes."""
+        call = Call("POST", f"/v1/uploads/{segment(id)}/complete", key=idempotency_key or new_key())
+        return await self._client.json(UploadedFile, call)
+
+
 class AsyncUsageApi(AsyncResource):
     async def get(self, **query: Unpack[UsageGetQuery]) -> Usage:
         """Usage of the tenant, exact to the last acknowledged request."""
@@ -892,11 +1383,6 @@ class AsyncUsersApi(AsyncResource):
         """Users of the tenant, by name."""
         call = Call("GET", "/v1/users", query=query)
         return AsyncPages(self._client, User, call)
-
-    async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete a user; the tokens end at once."""
-        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
-        return await self._client.json(DeletedRecord, call)
 
     async def put(
         self,
@@ -917,6 +1403,11 @@ class AsyncUsersApi(AsyncResource):
         )
         return await self._client.json(User, call)
 
+    async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a user; the tokens end at once."""
+        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
+        return await self._client.json(DeletedRecord, call)
+
     async def create_token(
         self,
         name: str,
@@ -935,8 +1426,151 @@ class AsyncUsersApi(AsyncResource):
         return await self._client.json(AccessToken, call)
 
 
+class AsyncWatchesApi(AsyncResource):
+    def list(self, **query: Unpack[ListQuery]) -> AsyncPages[Watch]:
+        """Watches of the tenant."""
+        call = Call("GET", "/v1/watches", query=query)
+        return AsyncPages(self._client, Watch, call)
+
+    async def create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreateWatch],
+    ) -> Watch:
+        """Watch a page; the first check runs at once."""
+        call = Call("POST", "/v1/watches", body=body, key=idempotency_key or new_key())
+        return await self._client.json(Watch, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
+        """One watch."""
+        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
+        return await self._client.json(Watch, call)
+
+    async def delete(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a watch and its events."""
+        call = Call(
+            "DELETE",
+            f"/v1/watches/{segment(id)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
+
+    def events(self, id: str, /, **query: Unpack[ListQuery]) -> AsyncPages[WatchEvent]:
+        """The last 100 events of a watch."""
+        call = Call("GET", f"/v1/watches/{segment(id)}/events", query=query)
+        return AsyncPages(self._client, WatchEvent, call)
+
+    async def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Watch:
+        """Pause a watch."""
+        call = Call("POST", f"/v1/watches/{segment(id)}/pause", key=idempotency_key or new_key())
+        return await self._client.json(Watch, call)
+
+    async def resume(self, id: str, /, *, idempotency_key: str | None = None) -> Watch:
+        """Resume a watch; from now on it counts for the key of this request."""
+        call = Call("POST", f"/v1/watches/{segment(id)}/resume", key=idempotency_key or new_key())
+        return await self._client.json(Watch, call)
+
+
+class AsyncWebhooksApi(AsyncResource):
+    def list(self, **query: Unpack[ListQuery]) -> AsyncPages[Webhook]:
+        """Webhooks of the tenant."""
+        call = Call("GET", "/v1/webhooks", query=query)
+        return AsyncPages(self._client, Webhook, call)
+
+    async def create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreateWebhook],
+    ) -> Webhook:
+        """Create a webhook."""
+        call = Call("POST", "/v1/webhooks", body=body, key=idempotency_key or new_key())
+        return await self._client.json(Webhook, call)
+
+    async def retry_delivery(
+        self,
+        delivery_id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+    ) -> WebhookDelivery:
+        """Send a delivery again by its id alone, which is all that a receiver knows."""
+        call = Call(
+            "POST",
+            f"/v1/webhooks/deliveries/{segment(delivery_id)}/retry",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(WebhookDelivery, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Webhook:
+        """One webhook."""
+        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
+        return await self._client.json(Webhook, call)
+
+    async def delete(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedWebhook:
+        """Delete a webhook; its pending deliveries are dropped."""
+        call = Call(
+            "DELETE",
+            f"/v1/webhooks/{segment(id)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedWebhook, call)
+
+    def deliveries(self, id: str, /, **query: Unpack[ListQuery]) -> AsyncPages[WebhookDelivery]:
+        """Deliveries of a webhook, in the order of their events."""
+        call = Call("GET", f"/v1/webhooks/{segment(id)}/deliveries", query=query)
+        return AsyncPages(self._client, WebhookDelivery, call)
+
+    async def retry(
+        self,
+        id: str,
+        delivery_id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+    ) -> WebhookDelivery:
+        """Send a delivery of a webhook again, or try a pending one now."""
+        call = Call(
+            "POST",
+            f"/v1/webhooks/{segment(id)}/deliveries/{segment(delivery_id)}/retry",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(WebhookDelivery, call)
+
+    async def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Webhook:
+        """Pause a webhook: it gets no new events, and its pending deliveries fail."""
+        call = Call("POST", f"/v1/webhooks/{segment(id)}/pause", key=idempotency_key or new_key())
+        return await self._client.json(Webhook, call)
+
+    async def resume(self, id: str, /, *, idempotency_key: str | None = None) -> Webhook:
+        """Resume a paused webhook."""
+        call = Call("POST", f"/v1/webhooks/{segment(id)}/resume", key=idempotency_key or new_key())
+        return await self._client.json(Webhook, call)
+
+
 class AsyncSkep(AsyncClient):
     """A client for a cluster, with its operations by group."""
+
+    @property
+    def analyses(self) -> AsyncAnalysesApi:
+        return AsyncAnalysesApi(self)
 
     @property
     def audit(self) -> AsyncAuditApi:
@@ -949,6 +1583,14 @@ class AsyncSkep(AsyncClient):
     @property
     def datasets(self) -> AsyncDatasetsApi:
         return AsyncDatasetsApi(self)
+
+    @property
+    def documents(self) -> AsyncDocumentsApi:
+        return AsyncDocumentsApi(self)
+
+    @property
+    def extract(self) -> AsyncExtractApi:
+        return AsyncExtractApi(self)
 
     @property
     def jobs(self) -> AsyncJobsApi:
@@ -979,12 +1621,32 @@ class AsyncSkep(AsyncClient):
         return AsyncPlansApi(self)
 
     @property
+    def quarantine(self) -> AsyncQuarantineApi:
+        return AsyncQuarantineApi(self)
+
+    @property
     def scan(self) -> AsyncScanApi:
         return AsyncScanApi(self)
 
     @property
+    def schedules(self) -> AsyncSchedulesApi:
+        return AsyncSchedulesApi(self)
+
+    @property
+    def search(self) -> AsyncSearchApi:
+        return AsyncSearchApi(self)
+
+    @property
+    def sources(self) -> AsyncSourcesApi:
+        return AsyncSourcesApi(self)
+
+    @property
     def tenants(self) -> AsyncTenantsApi:
         return AsyncTenantsApi(self)
+
+    @property
+    def uploads(self) -> AsyncUploadsApi:
+        return AsyncUploadsApi(self)
 
     @property
     def usage(self) -> AsyncUsageApi:
@@ -993,3 +1655,11 @@ class AsyncSkep(AsyncClient):
     @property
     def users(self) -> AsyncUsersApi:
         return AsyncUsersApi(self)
+
+    @property
+    def watches(self) -> AsyncWatchesApi:
+        return AsyncWatchesApi(self)
+
+    @property
+    def webhooks(self) -> AsyncWebhooksApi:
+        return AsyncWebhooksApi(self)

@@ -55,7 +55,7 @@ class Call:
             "Last-Event-ID": self.last_event_id and str(self.last_event_id),
         }
         return {
-            "params": {name: _text(value) for name, value in self.query.items()},
+            "params": {name.rstrip("_"): _text(value) for name, value in self.query.items()},
             "headers": {name: value for name, value in headers.items() if value},
             "content" if isinstance(self.body, bytes) else "json": self.body,
         }

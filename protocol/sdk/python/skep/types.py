@@ -72,6 +72,19 @@ class Alias:
     version: int
 
 
+class AnalysesListQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"]
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    verdict: Literal["normal", "anomaly", "threat", "learning"]
+    """Only analyses with this verdict"""
+    limit: int
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"]
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str
+    """`next_cursor` of the page before"""
+
+
 @dataclass(frozen=True, kw_only=True)
 class AnalyzeAnswer:
     """Response of `POST /v1/analyze`."""
@@ -82,6 +95,15 @@ class AnalyzeAnswer:
 class AnalyzeTexts(TypedDict):
     options: NotRequired[ScanOptions]
     texts: Sequence[str]
+
+
+@dataclass(frozen=True, kw_only=True)
+class AnswerTimings:
+    """The milliseconds that an answer took."""
+
+    model_ms: int
+    retrieval_ms: int
+    total_ms: int
 
 
 class ApprovedResult(TypedDict):
@@ -111,6 +133,68 @@ class ApprovedResult(TypedDict):
     """Not part of the manifest"""
 
 
+@dataclass(frozen=True, kw_only=True)
+class Assessment:
+    """A verdict and its reasons."""
+
+    confidence: float
+    """The amount of history behind the verdict, 0 to 1. It is not a probability."""
+    indicators: list[Indicator]
+    """The heaviest first."""
+    score: float
+    """0 to 1; from 0.5 on it is a finding."""
+    verdict: str
+    """`normal`, `anomaly`, `threat` or `learning`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Analysis(Assessment):
+    """The analysis of one measurement or event."""
+
+    at: str
+    """When the data was measured."""
+    created_at: str
+    id: str
+    priority: str
+    source: str
+    status: str
+    """`completed`: an analysis runs while the client waits."""
+    type: str
+    """`threat` or `anomaly`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class AsyncScan:
+    """Response of `POST /v1/scan/async`."""
+
+    callback_secret: str | None = None
+    """Verifies the signature of the callback."""
+    estimated_time_seconds: int
+    """The time that the job takes on an idle cluster."""
+    job_id: str
+    status: str
+    """`pending`."""
+    status_url: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class AsyncScanStatus:
+    """Response of `GET /v1/scan/status/{id}`."""
+
+    created_at: str
+    error: str | None = None
+    files_processed: int
+    files_total: int
+    job_id: str
+    progress: float
+    """From 0 to 1."""
+    result_url: str | None = None
+    """After the end: serves all results for an hour, without a credential."""
+    status: str
+    """`pending`, `processing`, `completed` or `failed`."""
+    updated_at: str
+
+
 class AuditClusterListQuery(TypedDict, total=False):
     limit: int
     """Most items on the page; 50 if absent"""
@@ -128,6 +212,8 @@ class AuditClusterListQuery(TypedDict, total=False):
     """Written then or later"""
     until: str
     """Written before"""
+    q: str
+    """Words, phrases in quotes, `prefix*` and `fuzzy~1` in any field"""
 
 
 class AuditListQuery(TypedDict, total=False):
@@ -149,6 +235,8 @@ class AuditListQuery(TypedDict, total=False):
     """Written then or later"""
     until: str
     """Written before"""
+    q: str
+    """Words, phrases in quotes, `prefix*` and `fuzzy~1` in any field"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -230,6 +318,18 @@ class BackupGroup:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Baseline:
+    """The usual values of one number."""
+
+    deviation: float
+    hourly_means: list[float | None]
+    """The mean for each hour of the day in UTC; `null` without a sample."""
+    mean: float
+    name: str
+    samples: int
+
+
+@dataclass(frozen=True, kw_only=True)
 class Begun:
     """Response of `POST /admin/v1/backups`."""
 
@@ -274,6 +374,42 @@ class Checked:
     remaining: int | None = None
     reset_s: int
     """Seconds until the full limit is available again."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Citation:
+    """A sentence of a document. `text` is the document's from `start` to `end`, counted in
+    characters.
+    """
+
+    document_id: str
+    end: int
+    score: float
+    """How well it supports the answer, from 0 to 1."""
+    source: int
+    """The number by which the answer of a model refers to its passage, as `[1]`."""
+    start: int
+    text: str
+    title: str | None = None
+    version: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class CitedAnswer:
+    """The answer to a question."""
+
+    answer: str
+    answered_by: str
+    """`extractive` or `model`."""
+    citations: list[Citation]
+    """Empty if the documents do not answer the question."""
+    confidence: float
+    """The support of the best sentence in the documents, from 0 to 1. It is no probability."""
+    fallback: str | None = None
+    """Why the operator's model did not write this answer."""
+    timings: AnswerTimings
+    unsupported: list[str]
+    """Sentences of a model's answer that the passages they cite do not support."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -340,6 +476,26 @@ class ClusterEventsQuery(TypedDict, total=False):
 
 
 @dataclass(frozen=True, kw_only=True)
+class ContentNode:
+    """A block of the content, as plain text."""
+
+    level: int | None = None
+    """The level of a heading, from 1 to 6."""
+    text: str
+    """A table has a line for each row, and tabs between its cells."""
+    type: str
+    """`heading`, `paragraph`, `list_item`, `quote`, `code` or `table`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConversationTurn:
+    """A question of a conversation, and its answer."""
+
+    answer: str
+    question: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class Counts:
     """Number of documents by status."""
 
@@ -352,6 +508,26 @@ class Counts:
 class CreateAccessToken(TypedDict, total=False):
     ttl_s: int
     """Seconds until it expires; 900 if absent"""
+
+
+class CreateAnalysis(TypedDict):
+    data: dict[str, Any]
+    """Numbers by name, or the fields of an event; `at` is their time"""
+    priority: NotRequired[Literal["low", "normal", "high", "urgent"]]
+    """Is passed on with a finding"""
+    source: str
+    """Names the baselines"""
+    type: Literal["threat", "anomaly"]
+
+
+class CreateDocument(TypedDict, total=False):
+    collection: str
+    file_id: str
+    """An uploaded file, instead of `text`"""
+    metadata: Any
+    """An object of at most 16 KiB"""
+    text: str
+    title: str
 
 
 class CreateJoinToken(TypedDict, total=False):
@@ -383,6 +559,18 @@ class CreateOperatorKey(TypedDict):
     rights: Sequence[Literal["read", "tenants", "cluster", "all"]]
 
 
+class CreateSchedule(TypedDict):
+    catch_up: NotRequired[Literal["none", "last", "all"]]
+    """The overdue ticks that still run; `last` if absent"""
+    cron: NotRequired[str]
+    """Five fields, or six with seconds first"""
+    every_s: NotRequired[int]
+    """Instead of `cron`"""
+    job: SubmitJob
+    time_zone: NotRequired[str]
+    """That of the tenant if absent"""
+
+
 class CreateTenant(TypedDict):
     domain: NotRequired[str]
     name: str
@@ -391,6 +579,33 @@ class CreateTenant(TypedDict):
     plan: NotRequired[str]
     region: NotRequired[str]
     time_zone: NotRequired[str]
+
+
+class CreateUpload(TypedDict):
+    file_count: int
+    file_names: NotRequired[Sequence[str]]
+    """The extension tells text, HTML, CSV and JSON Lines apart"""
+    sha256: NotRequired[Sequence[str]]
+    sizes: NotRequired[Sequence[int]]
+    """Bytes of each file; without them a file has up to 64 MiB"""
+    ttl_minutes: NotRequired[int]
+    """Life of the URLs; 15 if absent"""
+
+
+class CreateWatch(TypedDict):
+    callback_url: NotRequired[str]
+    """Gets a signed message for each change"""
+    every_s: int
+    threshold: NotRequired[float]
+    """Least share of changed words; any change if absent"""
+    url: str
+
+
+class CreateWebhook(TypedDict):
+    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed"]]
+    secret: NotRequired[str]
+    """`whsec_` and 16 to 64 bytes in base64; random if absent"""
+    url: str
 
 
 class DatasetsListQuery(TypedDict, total=False):
@@ -435,6 +650,102 @@ class DeletedRecord:
     id: str
 
 
+@dataclass(frozen=True, kw_only=True)
+class DeletedWebhook:
+    """The response to the deletion of a webhook."""
+
+    deleted: bool
+    id: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class DocumentDiff:
+    """The redline that turns one version into another."""
+
+    changes: list[Replacement]
+
+
+class DocumentText(TypedDict):
+    text: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class DocumentVersion:
+    """One version in the history of a document."""
+
+    author: str
+    """The masked API key, the user or the operator."""
+    created_at: str
+    version: int
+
+
+class DocumentsDiffQuery(TypedDict, total=False):
+    from_: int
+    """The version before `to` if absent"""
+    to: int
+    """The current version if absent"""
+    unit: Literal["char", "utf16"]
+    """The unit of offsets; `char` if absent"""
+
+
+class DocumentsGetQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"]
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    text: bool
+    """With the text"""
+    version: int
+    """An earlier version of the text. Title and metadata are the current ones"""
+
+
+class DocumentsListQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"]
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    collection: str
+    """Only documents of this collection"""
+    title: str
+    """Part of the title, in any case"""
+    limit: int
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"]
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str
+    """`next_cursor` of the page before"""
+
+
+class DocumentsSearchOneQuery(TypedDict):
+    q: str
+    """Words, phrases in quotes, `prefix*` and `fuzzy~1`; all must occur"""
+    collection: NotRequired[str]
+    """Only documents of this collection"""
+    buffer: NotRequired[int]
+    """Characters of context on each side; 50 if absent"""
+    unit: NotRequired[Literal["char", "utf16"]]
+    """The unit of offsets; `char` if absent"""
+    limit: NotRequired[int]
+    """Most items on the page; 50 if absent"""
+    order: NotRequired[Literal["asc", "desc"]]
+    """Only `asc`: the best document first, and its hits from the beginning"""
+    cursor: NotRequired[str]
+    """`next_cursor` of the page before"""
+
+
+class DocumentsSearchQuery(TypedDict):
+    q: str
+    """Words, phrases in quotes, `prefix*` and `fuzzy~1`; all must occur"""
+    collection: NotRequired[str]
+    """Only documents of this collection"""
+    buffer: NotRequired[int]
+    """Characters of context on each side; 50 if absent"""
+    unit: NotRequired[Literal["char", "utf16"]]
+    """The unit of offsets; `char` if absent"""
+    limit: NotRequired[int]
+    """Most items on the page; 50 if absent"""
+    order: NotRequired[Literal["asc", "desc"]]
+    """Only `asc`: the best document first, and its hits from the beginning"""
+    cursor: NotRequired[str]
+    """`next_cursor` of the page before"""
+
+
 class ExplainLimits(TypedDict):
     route: Literal["/v1/limits/check", "/v1/scan", "/v1/analyze", "/v1/jobs"]
     units: NotRequired[int]
@@ -462,6 +773,42 @@ class Explanation:
     retryable: bool
     status: int
     title: str
+
+
+class ExtractContent(TypedDict, total=False):
+    confidence: bool
+    """`false` saves the second extractor"""
+    file_id: str
+    format: Literal["markdown", "text", "nodes"]
+    """`markdown` if absent"""
+    html: str
+    max_nodes: int
+    """Most headings, paragraphs and other blocks"""
+    url: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Extraction:
+    """The main content of a page or a file."""
+
+    byline: str | None = None
+    confidence: float | None = None
+    """Agreement of two extractors, from 0 to 1; `null` if it was turned off."""
+    content: str | None = None
+    """Absent in the format `nodes`."""
+    language: str | None = None
+    """The language that the page declares, or else the detected one, such as `en`."""
+    links: list[PageLink]
+    """The links of the main content; in a crawl, those of the whole page."""
+    nodes: list[ContentNode] | None = None
+    """Only in the format `nodes`."""
+    published_at: str | None = None
+    """The date as the page writes it."""
+    source: PageSource
+    title: str | None = None
+    tokens: TokenCounts
+    truncated: bool
+    """Whether `max_nodes` cut the content."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -516,6 +863,41 @@ class HttpCertificate:
     expires_at: str
     problem: str | None = None
     """Why the files cannot be used; the node keeps the certificate from before."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class IndexStatus:
+    """One index of a tenant."""
+
+    documents: int
+    """Documents that are in the index."""
+    generation: int | None = None
+    """Counts the builds of the vector index."""
+    kind: str
+    """`text` or `vector`."""
+    model: str | None = None
+    """The encoder and its version."""
+    passages: int
+    pending: int
+    """Documents that still wait for it."""
+    recall: float | None = None
+    """Recall at 10 against an exact scan, measured at the end of a rebuild."""
+    status: str
+    """`active`, `building`, `rejected` or `previous`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Indicator:
+    """One reason of a verdict."""
+
+    basis: str
+    """The origin of `expected`: `overall`, `hour`, `level` or `rule`."""
+    expected: float
+    name: str
+    """The name of a number in the data, or of a rule."""
+    value: float
+    weight: float
+    """The score of this indicator alone."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -584,6 +966,8 @@ class JobDocument:
 
 
 class JobOptions(TypedDict, total=False):
+    column: str
+    """The column or field of `inputs` with the text"""
     depth: Depth
     max_attempts: int
     """Attempts of each task"""
@@ -611,7 +995,7 @@ class JobsListQuery(TypedDict, total=False):
     """`next_cursor` of the page before"""
     status: Sequence[Literal["queued", "running", "paused", "completed", "failed", "cancelled"]]
     priority: Literal["low", "normal", "high", "urgent"]
-    type: Literal["scan", "embed"]
+    type: Literal["scan", "embed", "analyze", "extract", "crawl"]
     since: str
     """Submitted then or later"""
     until: str
@@ -620,6 +1004,8 @@ class JobsListQuery(TypedDict, total=False):
     """Text in what is told of the failure"""
     name: str
     """Part of the name, in any case"""
+    q: str
+    """Words, phrases in quotes, `prefix*` and `fuzzy~1` in any field"""
 
 
 class JobsResultsQuery(TypedDict, total=False):
@@ -819,6 +1205,30 @@ class ListQuery(TypedDict, total=False):
     """By age: `asc`, the default, begins with the oldest"""
     cursor: str
     """`next_cursor` of the page before"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class List_IndexStatus:
+    """A page of a list."""
+
+    data: list[IndexStatus]
+    has_more: bool
+    """Whether there is another page, at `next_cursor`."""
+    next_cursor: str | None = None
+    object: str
+    """Always `list`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class List_PassageHit:
+    """A page of a list."""
+
+    data: list[PassageHit]
+    has_more: bool
+    """Whether there is another page, at `next_cursor`."""
+    next_cursor: str | None = None
+    object: str
+    """Always `list`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1081,6 +1491,22 @@ class NodeChange:
     """`active`, `draining`, `drained` or `removing`."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class Occurrence:
+    """One occurrence of a word or phrase."""
+
+    context: str
+    """The occurrence with `buffer` characters on each side."""
+    context_start: int
+    """The offset of `context` in the text."""
+    document_id: str
+    end: int
+    score: float
+    """BM25 of the document; 1 in a search within one document."""
+    start: int
+    version: int
+
+
 class OperationsReadyzQuery(TypedDict, total=False):
     verbose: bool
     """List each check, and how the node is"""
@@ -1135,7 +1561,51 @@ class OutboxMessage:
     next_attempt_at: str | None = None
     """`null` for a dead letter, and while the message waits for earlier ones."""
     url: str
-    """Without its query, which may contain a secret."""
+    """Without its query, which may contain a secret. For a webhook, its path in this API."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PageLink:
+    """A link to a web page."""
+
+    text: str
+    url: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class PageSource:
+    """The origin of extracted content. Content that was not fetched has only `sha256`."""
+
+    content_type: str | None = None
+    fetched_at: str | None = None
+    final_url: str | None = None
+    """The URL after redirects."""
+    not_modified: bool
+    """Whether the server answered 304, so that the copy of an earlier request was read."""
+    sha256: str
+    """SHA-256 of the bytes of the page or file."""
+    url: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class PassageHit:
+    """A passage of a document. `text` is the document's from `start` to `end`, counted in
+    characters.
+    """
+
+    document_id: str
+    end: int
+    metadata: Any
+    score: float
+    """Orders the hits of one search; at most 1."""
+    start: int
+    text: str
+    text_score: float | None = None
+    """BM25; `null` if words were not compared, or none matches."""
+    title: str | None = None
+    vector_score: float | None = None
+    """The cosine; `null` if vectors were not compared, or the passage has none yet."""
+    version: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1210,6 +1680,8 @@ class Problem:
     outcome: Outcome | None = None
     policy: str | None = None
     """The limit that rejected the request (402, 429)."""
+    reason: str | None = None
+    """Why a page was not fetched (`fetch_failed`), such as `robots` or `timeout`."""
     remaining: int | None = None
     """What is left of the limit (429)."""
     request_id: str
@@ -1260,6 +1732,7 @@ class DocumentResult(Provenance):
     """From 0 (harmless) to 100 (certainly a risk)."""
     signals: Signals | None = None
     spans: list[Span] | None = None
+    analysis: Assessment | None = None
     attempt: int
     """The attempt that produced the result."""
     doc_id: str
@@ -1267,8 +1740,11 @@ class DocumentResult(Provenance):
     """Vector of an encoder; absent for other models."""
     error: str | None = None
     """Why the document failed; absent otherwise."""
+    extraction: Extraction | None = None
     labels: list[Label] | None = None
     """Scores of a classifier, in the order of its labels; absent for other models."""
+    note: str | None = None
+    """The guesses with which its file was read: encoding, format, header, column."""
     status: DocumentStatus
     """`done` or `failed`."""
 
@@ -1329,6 +1805,44 @@ class PutPlan(TypedDict, total=False):
 
 class PutUser(TypedDict):
     role: Literal["viewer", "editor", "admin"]
+
+
+class QuarantineListQuery(TypedDict, total=False):
+    review: Literal["pending", "released", "confirmed"]
+    limit: int
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"]
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str
+    """`next_cursor` of the page before"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class QuarantinedDocument:
+    """A quarantined document of a job, and the decision about it."""
+
+    doc_id: str
+    note: str | None = None
+    reasons: list[str]
+    review: str
+    """`pending`, `released` (it is harmless) or `confirmed` (it is dangerous)."""
+    reviewed_at: str | None = None
+    reviewed_by: str | None = None
+    """The key or user, as the audit names it."""
+    risk: int
+
+
+class Question(TypedDict):
+    collection: NotRequired[str]
+    conversation_id: NotRequired[str]
+    """A name of your choice. Questions with the same one share their context"""
+    filter: NotRequired[Any]
+    """An object of at most 16 KiB"""
+    k: NotRequired[int]
+    """Passages that are read; 8 if absent"""
+    question: str
+    stream: NotRequired[bool]
+    """Answer with server-sent events"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1400,6 +1914,70 @@ class ReasonCount:
     reason: str
 
 
+class RebuildIndex(TypedDict, total=False):
+    model: str
+    """An encoder; `encoder` if absent"""
+
+
+class Redline(TypedDict):
+    documents: Sequence[RedlineDocument]
+    unit: NotRequired[Literal["char", "utf16"]]
+    """The unit of offsets; `char` if absent"""
+
+
+class RedlineChange(TypedDict):
+    range: NotRequired[RedlineRange]
+    replacement: str
+    target: NotRequired[RedlineTarget]
+
+
+class RedlineDocument(TypedDict):
+    changes: Sequence[RedlineChange]
+    id: str
+    if_version: NotRequired[int]
+
+
+class RedlineRange(TypedDict):
+    end: int
+    start: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class RedlineResult:
+    """The result of a redline for one document."""
+
+    changes: list[TextRange]
+    """The places of the replacements in the new text, in the order of the request."""
+    id: str
+    reason: str | None = None
+    """`not_found`, `target_missing`, `out_of_range`, `overlap`, `version_conflict` or `too_large`.
+    """
+    status: str
+    """`changed`, `unchanged` or `refused`."""
+    version: int | None = None
+    """The version after the call; `null` if there is no such document."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RedlineResults:
+    """The results of a redline, in the order of the request."""
+
+    documents: list[RedlineResult]
+
+
+class RedlineTarget(TypedDict):
+    occurrence: NotRequired[int]
+    text: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Replacement:
+    """One change of a diff."""
+
+    range: TextRange
+    replacement: str
+
+
 @dataclass(frozen=True, kw_only=True)
 class Replica:
     """A replica of a shard."""
@@ -1450,6 +2028,10 @@ class Restart:
     """Incarnation before the restart."""
 
 
+class RestoreDocument(TypedDict):
+    version: int
+
+
 @dataclass(frozen=True, kw_only=True)
 class ResultSummary:
     """Totals over the results of a job."""
@@ -1464,6 +2046,28 @@ class ResultSummary:
     """Documents by risk, in bands of equal width from 0 to 100."""
     status: JobStatus
     """Status of the job. While it is not final, the totals grow."""
+
+
+class ReviewDocument(TypedDict, total=False):
+    note: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReviewSummary:
+    """The decisions about the quarantined documents of a job."""
+
+    id: str
+    thresholds: list[ReviewThreshold]
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReviewThreshold:
+    """The documents that a threshold would keep in quarantine, by their review."""
+
+    confirmed: int
+    pending: int
+    released: int
+    risk_from: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1517,8 +2121,46 @@ class ScanDocuments(TypedDict):
     page_size: NotRequired[int]
 
 
+class ScanFiles(TypedDict):
+    callback_url: NotRequired[str]
+    """Gets a signed message when the job ends"""
+    file_ids: Sequence[str]
+    """Ids of uploaded files"""
+    job_id: str
+    """As `POST /v1/uploads` gave it"""
+    priority: NotRequired[Literal["low", "normal", "high", "urgent"]]
+
+
 class ScanOptions(TypedDict, total=False):
     depth: Depth
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScheduleRun:
+    """The outcome of a tick, or of consecutive missed ticks."""
+
+    created_at: str
+    due_at: str
+    """The first of its ticks."""
+    error: str | None = None
+    """Why the job was refused."""
+    job_id: str | None = None
+    schedule_id: str
+    status: str
+    """`submitted`, `missed` or `refused`."""
+    ticks: int
+    """0 for a run on request."""
+
+
+class SearchPassages(TypedDict):
+    collection: NotRequired[str]
+    filter: NotRequired[Any]
+    """An object of at most 16 KiB"""
+    limit: NotRequired[int]
+    """10 if absent"""
+    mode: NotRequired[Literal["hybrid", "text", "vector"]]
+    """`hybrid` if absent"""
+    query: str
 
 
 class SetModelAlias(TypedDict):
@@ -1614,19 +2256,60 @@ class Spoken:
     min: int
 
 
+@dataclass(frozen=True, kw_only=True)
+class StoredDocument:
+    """A document of a tenant."""
+
+    characters: int
+    """Length of the text in Unicode scalar values."""
+    collection: str | None = None
+    created_at: str
+    id: str
+    metadata: Any
+    sha256: str
+    """Of the text in UTF-8."""
+    text: str | None = None
+    """Only with `text=true`."""
+    title: str | None = None
+    updated_at: str
+    version: int
+    """Counts from 1. It is the entity tag."""
+
+
+class SubmitCrawl(TypedDict):
+    callback_url: NotRequired[str]
+    concurrency: NotRequired[int]
+    """Most pages at a time; 2 if absent"""
+    exclude: NotRequired[Sequence[str]]
+    """Beginnings of paths; `*` is any text, and a last `$` is the end"""
+    format: NotRequired[Literal["markdown", "text", "nodes"]]
+    """`markdown` if absent"""
+    include: NotRequired[Sequence[str]]
+    """Beginnings of paths; `*` is any text, and a last `$` is the end"""
+    max_depth: NotRequired[int]
+    """2 if absent"""
+    max_pages: NotRequired[int]
+    """20 if absent"""
+    name: NotRequired[str]
+    url: str
+
+
 class SubmitJob(TypedDict):
     callback_url: NotRequired[str]
     """Gets a signed message when the job ends"""
     deadline_s: NotRequired[int]
     """Seconds after which the job is neither run nor billed"""
-    documents: Sequence[NewDocument]
+    documents: NotRequired[Sequence[NewDocument]]
+    """Required without `inputs`"""
+    inputs: NotRequired[Sequence[str]]
+    """Ids of uploaded files"""
     model: NotRequired[str]
     name: NotRequired[str]
     options: NotRequired[JobOptions]
     priority: NotRequired[Literal["low", "normal", "high", "urgent"]]
     run_at: NotRequired[str]
     """Earliest start, within a year"""
-    type: Literal["scan", "embed"]
+    type: Literal["scan", "embed", "analyze", "extract", "crawl"]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1762,6 +2445,24 @@ class TenantsListQuery(TypedDict, total=False):
 
 
 @dataclass(frozen=True, kw_only=True)
+class TextRange:
+    """A part of a text: `start` is included, `end` is not."""
+
+    end: int
+    start: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class TokenCounts:
+    """Tokens before and after the extraction, in the vocabulary `cl100k_base`."""
+
+    extracted: int
+    original: int
+    reduction: float
+    """1 - `extracted` / `original`."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Transfer:
     """Response of `POST /admin/v1/shards/{id}/transfer`."""
 
@@ -1800,6 +2501,12 @@ class TrustedKey:
     """Public key, 64 hex digits."""
 
 
+class UpdateDocument(TypedDict, total=False):
+    metadata: Any
+    """An object of at most 16 KiB"""
+    title: str
+
+
 class UpdateTenant(TypedDict, total=False):
     domain: str | None
     model: str | None
@@ -1807,6 +2514,31 @@ class UpdateTenant(TypedDict, total=False):
     name: str
     region: str | None
     time_zone: str | None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Upload:
+    """Response of `POST /v1/uploads`."""
+
+    expires_in_seconds: int
+    job_id: str
+    """The id that `POST /v1/scan/async` gives to the job over these files."""
+    upload_urls: list[UploadUrl]
+
+
+@dataclass(frozen=True, kw_only=True)
+class UploadUrl:
+    """The address that takes the content of one file with `PUT`, without a credential."""
+
+    exists: bool
+    """Whether the tenant has uploaded content with this `sha256` before. Then the `PUT` is not
+    needed.
+    """
+    expires_at: str
+    file_id: str
+    headers: dict[str, str]
+    """Headers that the `PUT` must have."""
+    upload_url: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1919,6 +2651,20 @@ class Versioned:
 
 
 @dataclass(frozen=True, kw_only=True)
+class AnalysisSource(Versioned):
+    """The baselines that a source has learned."""
+
+    baselines: list[Baseline]
+    findings: int
+    first_at: str
+    last_at: str
+    measurements: int
+    name: str
+    status: str
+    """`learning` or `ready`."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Dataset(Versioned):
     """A data set, and what the tenant has decided about it."""
 
@@ -1945,12 +2691,125 @@ class ExportedRecord(Versioned):
 
 
 @dataclass(frozen=True, kw_only=True)
+class Recurrence(Versioned):
+    """The fields that schedules and watches share."""
+
+    id: str
+    next_run_at: str | None = None
+    status: str
+    """`active`, `paused`, or `ended` after the last tick."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Schedule(Recurrence):
+    """A job that is submitted again and again."""
+
+    callback_secret: str | None = None
+    """Verifies the callbacks of its jobs. Only the response to the creation has it."""
+    catch_up: str
+    """`none`, `last` or `all`."""
+    cron: str | None = None
+    every_s: int | None = None
+    job_name: str | None = None
+    job_type: str
+    missed: int
+    """Ticks without a job: too late, or refused."""
+    submitted: int
+    """Jobs that it has submitted."""
+    time_zone: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class UploadedFile(Versioned):
+    """An uploaded file."""
+
+    expires_at: str
+    """When the file is deleted."""
+    file_id: str
+    name: str | None = None
+    sha256: str | None = None
+    size: int | None = None
+    """Bytes of the content."""
+    status: str
+    """`pending` without content, `uploaded` while a `PUT` may replace it, then `complete`."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class User(Versioned):
     """A person who works for a tenant."""
 
     name: str
     """Chosen by the tenant, such as the id in its own sign-in."""
     role: UserRole
+
+
+@dataclass(frozen=True, kw_only=True)
+class Watch(Recurrence):
+    """A page whose main text is compared at intervals."""
+
+    callback_secret: str | None = None
+    """Verifies the callbacks. Only the response to the creation has it."""
+    callback_url: str | None = None
+    """Without its query, which may contain a secret."""
+    checked_at: str | None = None
+    checks: int
+    error: str | None = None
+    """Why the last check failed."""
+    every_s: int
+    threshold: float
+    url: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class WatchEvent:
+    """A change of a page, or the first of consecutive failed checks."""
+
+    change: float | None = None
+    """Share of the words of both texts that differ, 0 to 1."""
+    created_at: str
+    diff: str | None = None
+    """A unified diff from the text of the last change, or of the first check."""
+    error: str | None = None
+    truncated: bool
+    """Whether the end of the diff is cut off."""
+    type: str
+    """`watch.changed` or `watch.failed`."""
+    url: str
+    watch_id: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Webhook(Versioned):
+    """A URL that gets chosen events."""
+
+    events: list[str]
+    id: int
+    pause_reason: str | None = None
+    secret: str | None = None
+    """Verifies the signatures. Only the response to the creation has it."""
+    status: str
+    """`active` or `paused`."""
+    url: str
+    """Without its query, which may contain a secret."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class WebhookDelivery:
+    """One event for one webhook."""
+
+    attempts: int
+    """Attempts since it was last queued."""
+    created_at: str
+    error: str | None = None
+    """Why the last attempt failed."""
+    event: str
+    """Such as `job.completed`."""
+    id: str
+    """The `webhook-id` of all its attempts."""
+    next_attempt_at: str | None = None
+    """Set after a failed attempt."""
+    status: str
+    """`pending`, `delivered` or `failed`."""
 
 
 @dataclass(frozen=True, kw_only=True)

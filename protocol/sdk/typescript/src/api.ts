@@ -3,8 +3,13 @@
 import { Client, JobHelpers, Pages, path, Resource, type CallOptions } from './client.js';
 import type {
   AccessToken,
+  AnalysesListQuery,
+  Analysis,
+  AnalysisSource,
   AnalyzeAnswer,
   AnalyzeTexts,
+  AsyncScan,
+  AsyncScanStatus,
   AuditClusterListQuery,
   AuditListQuery,
   AuditRecord,
@@ -12,26 +17,46 @@ import type {
   Begun,
   CheckLimits,
   Checked,
+  CitedAnswer,
   Cluster,
   ClusterEvent,
   ClusterEventsQuery,
+  ConversationTurn,
   CreateAccessToken,
+  CreateAnalysis,
+  CreateDocument,
   CreateJoinToken,
   CreateKey,
   CreateMbom,
   CreateModel,
   CreateOperatorKey,
+  CreateSchedule,
   CreateTenant,
+  CreateUpload,
+  CreateWatch,
+  CreateWebhook,
   Dataset,
   DatasetsListQuery,
   DeletedRecord,
+  DeletedWebhook,
+  DocumentDiff,
   DocumentResult,
+  DocumentText,
+  DocumentVersion,
+  DocumentsDiffQuery,
+  DocumentsGetQuery,
+  DocumentsListQuery,
+  DocumentsSearchOneQuery,
+  DocumentsSearchQuery,
   Event,
   ExplainLimits,
   Explained,
   Explanation,
   ExportedRecord,
+  ExtractContent,
+  Extraction,
   Health,
+  IndexStatus,
   Initialised,
   Job,
   JobDocument,
@@ -45,6 +70,8 @@ import type {
   KeysCreateNamedQuery,
   Limit,
   ListQuery,
+  List_IndexStatus,
+  List_PassageHit,
   ListedTenant,
   Load,
   Marker,
@@ -59,6 +86,7 @@ import type {
   NewOperatorKey,
   NewTenant,
   NodeChange,
+  Occurrence,
   OperationsReadyzQuery,
   OperatorKey,
   OutboxListQuery,
@@ -68,18 +96,33 @@ import type {
   PutDataset,
   PutPlan,
   PutUser,
+  QuarantineListQuery,
+  QuarantinedDocument,
+  Question,
   Queue,
   ReadQuery,
   Ready,
+  RebuildIndex,
+  Redline,
+  RedlineResults,
   Restart,
+  RestoreDocument,
   ResultSummary,
+  ReviewDocument,
+  ReviewSummary,
   RotateKey,
   ScanAnswer,
   ScanDocuments,
+  ScanFiles,
+  Schedule,
+  ScheduleRun,
+  SearchPassages,
   SetModelAlias,
   SetTenantPlan,
   ShardDigest,
   ShardsGetDigestQuery,
+  StoredDocument,
+  SubmitCrawl,
   SubmitJob,
   Submitted,
   Task,
@@ -89,7 +132,10 @@ import type {
   Transfer,
   TransferShard,
   Trust,
+  UpdateDocument,
   UpdateTenant,
+  Upload,
+  UploadedFile,
   Usage,
   UsageDays,
   UsageDaysQuery,
@@ -97,8 +143,29 @@ import type {
   User,
   Version,
   VersionDeleted,
+  Watch,
+  WatchEvent,
+  Webhook,
+  WebhookDelivery,
   Whoami,
 } from './types.js';
+
+export class AnalysesApi extends Resource {
+  /** Analyses of the last seven days. */
+  list(query: AnalysesListQuery = {}, options?: CallOptions): Pages<Analysis> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/analyses', query, options });
+  }
+
+  /** Analyse a measurement or an event; its source learns from it. */
+  create(body: CreateAnalysis, options?: CallOptions): Promise<Analysis> {
+    return this.client.json({ method: 'POST', path: '/v1/analyses', body, options });
+  }
+
+  /** One analysis. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Analysis> {
+    return this.client.json({ method: 'GET', path: path`/v1/analyses/${id}`, query, options });
+  }
+}
 
 export class AuditApi extends Resource {
   /**
@@ -179,14 +246,14 @@ export class ClusterApi extends Resource {
     return this.client.json({ method: 'POST', path: '/admin/v1/keys', body, options });
   }
 
-  /** Revoke an operator key; the last one that has all rights and does not expire stays. */
-  operatorKeysRevoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
-    return this.client.json({ method: 'DELETE', path: path`/admin/v1/keys/${id}`, options });
-  }
-
   /** One operator key. */
   operatorKeysGet(id: number, options?: CallOptions): Promise<OperatorKey> {
     return this.client.json({ method: 'GET', path: path`/admin/v1/keys/${id}`, options });
+  }
+
+  /** Revoke an operator key; the last one that has all rights and does not expire stays. */
+  operatorKeysRevoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
+    return this.client.json({ method: 'DELETE', path: path`/admin/v1/keys/${id}`, options });
   }
 
   /** Drain a node: move leadership and new work away from it; its replicas stay. */
@@ -260,11 +327,6 @@ export class DatasetsApi extends Resource {
     return new Pages(this.client, { method: 'GET', path: '/v1/datasets', query, options });
   }
 
-  /** Delete a data set; its jobs stay. */
-  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/datasets/${name}`, options });
-  }
-
   /** One data set. */
   get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<Dataset> {
     return this.client.json({ method: 'GET', path: path`/v1/datasets/${name}`, query, options });
@@ -273,6 +335,105 @@ export class DatasetsApi extends Resource {
   /** Create or replace a data set. */
   put(name: string, body: PutDataset = {}, options?: CallOptions): Promise<Dataset> {
     return this.client.json({ method: 'PUT', path: path`/v1/datasets/${name}`, body, options });
+  }
+
+  /** Delete a data set; its jobs stay. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/datasets/${name}`, options });
+  }
+}
+
+export class DocumentsApi extends Resource {
+  /** Documents of the tenant, without their texts. */
+  list(query: DocumentsListQuery = {}, options?: CallOptions): Pages<StoredDocument> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/documents', query, options });
+  }
+
+  /** Store a document. */
+  create(body: CreateDocument = {}, options?: CallOptions): Promise<StoredDocument> {
+    return this.client.json({ method: 'POST', path: '/v1/documents', body, options });
+  }
+
+  /** Replace ranges or quoted texts in documents. */
+  redline(body: Redline, options?: CallOptions): Promise<RedlineResults> {
+    return this.client.json({ method: 'POST', path: '/v1/documents/redline', body, options });
+  }
+
+  /** Find words in all documents. */
+  search(query: DocumentsSearchQuery, options?: CallOptions): Pages<Occurrence> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/documents/search', query, options });
+  }
+
+  /** One document. */
+  get(id: string, query: DocumentsGetQuery = {}, options?: CallOptions): Promise<StoredDocument> {
+    return this.client.json({ method: 'GET', path: path`/v1/documents/${id}`, query, options });
+  }
+
+  /** Delete a document with all its versions. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/documents/${id}`, options });
+  }
+
+  /** Replace the title or the metadata of a document. */
+  update(id: string, body: UpdateDocument = {}, options?: CallOptions): Promise<StoredDocument> {
+    return this.client.json({ method: 'PATCH', path: path`/v1/documents/${id}`, body, options });
+  }
+
+  /** The redline that turns one version of a document into another. */
+  diff(id: string, query: DocumentsDiffQuery = {}, options?: CallOptions): Promise<DocumentDiff> {
+    return this.client.json({
+      method: 'GET',
+      path: path`/v1/documents/${id}/diff`,
+      query,
+      options,
+    });
+  }
+
+  /** Make the text of an earlier version the next version. */
+  restore(id: string, body: RestoreDocument, options?: CallOptions): Promise<StoredDocument> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/documents/${id}/restore`,
+      body,
+      options,
+    });
+  }
+
+  /** Find words in one document. */
+  searchOne(id: string, query: DocumentsSearchOneQuery, options?: CallOptions): Pages<Occurrence> {
+    return new Pages(this.client, {
+      method: 'GET',
+      path: path`/v1/documents/${id}/search`,
+      query,
+      options,
+    });
+  }
+
+  /** Replace the text of a document. */
+  putText(id: string, body: DocumentText, options?: CallOptions): Promise<StoredDocument> {
+    return this.client.json({ method: 'PUT', path: path`/v1/documents/${id}/text`, body, options });
+  }
+
+  /** The kept versions of a document. */
+  versions(id: string, query: ListQuery = {}, options?: CallOptions): Pages<DocumentVersion> {
+    return new Pages(this.client, {
+      method: 'GET',
+      path: path`/v1/documents/${id}/versions`,
+      query,
+      options,
+    });
+  }
+}
+
+export class ExtractApi extends Resource {
+  /** Crawl a site, as a job. */
+  crawl(body: SubmitCrawl, options?: CallOptions): Promise<Submitted> {
+    return this.client.json({ method: 'POST', path: '/v1/crawls', body, options });
+  }
+
+  /** Extract the main content of a page or a file. */
+  content(body: ExtractContent = {}, options?: CallOptions): Promise<Extraction> {
+    return this.client.json({ method: 'POST', path: '/v1/extract', body, options });
   }
 }
 
@@ -394,14 +555,14 @@ export class KeysApi extends Resource {
     return this.client.json({ method: 'GET', path: '/v1/keys/usage', query, options });
   }
 
-  /** Revoke a key. */
-  revoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/keys/${id}`, options });
-  }
-
   /** One key. */
   get(id: number, query: ReadQuery = {}, options?: CallOptions): Promise<Key> {
     return this.client.json({ method: 'GET', path: path`/v1/keys/${id}`, query, options });
+  }
+
+  /** Revoke a key. */
+  revoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/keys/${id}`, options });
   }
 
   /** Replace a key by a new one. */
@@ -575,6 +736,61 @@ export class PlansApi extends Resource {
   }
 }
 
+export class QuarantineApi extends Resource {
+  /** Confirm that a quarantined document is dangerous. */
+  confirm(
+    id: string,
+    docId: string,
+    body: ReviewDocument = {},
+    options?: CallOptions,
+  ): Promise<QuarantinedDocument> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/jobs/${id}/documents/${docId}/confirm`,
+      body,
+      options,
+    });
+  }
+
+  /** Release a quarantined document as harmless. */
+  release(
+    id: string,
+    docId: string,
+    body: ReviewDocument = {},
+    options?: CallOptions,
+  ): Promise<QuarantinedDocument> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/jobs/${id}/documents/${docId}/release`,
+      body,
+      options,
+    });
+  }
+
+  /** Quarantined documents of a job with their reviews, in the order of the job. */
+  list(
+    id: string,
+    query: QuarantineListQuery = {},
+    options?: CallOptions,
+  ): Pages<QuarantinedDocument> {
+    return new Pages(this.client, {
+      method: 'GET',
+      path: path`/v1/jobs/${id}/quarantine`,
+      query,
+      options,
+    });
+  }
+
+  /** How many released and confirmed documents each threshold would keep in quarantine. */
+  summary(id: string, options?: CallOptions): Promise<ReviewSummary> {
+    return this.client.json({
+      method: 'GET',
+      path: path`/v1/jobs/${id}/quarantine/summary`,
+      options,
+    });
+  }
+}
+
 export class ScanApi extends Resource {
   /** Score texts for attacks. */
   texts(body: AnalyzeTexts, options?: CallOptions): Promise<AnalyzeAnswer> {
@@ -595,6 +811,121 @@ export class ScanApi extends Resource {
   documents(body: ScanDocuments, options?: CallOptions): Promise<ScanAnswer> {
     return this.client.json({ method: 'POST', path: '/v1/scan', body, options });
   }
+
+  /** Scan uploaded files in the background. */
+  files(body: ScanFiles, options?: CallOptions): Promise<AsyncScan> {
+    return this.client.json({ method: 'POST', path: '/v1/scan/async', body, options });
+  }
+
+  /** Progress of a scan of files, and the URL of its results. */
+  status(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<AsyncScanStatus> {
+    return this.client.json({ method: 'GET', path: path`/v1/scan/status/${id}`, query, options });
+  }
+}
+
+export class SchedulesApi extends Resource {
+  /** Schedules of the tenant. */
+  list(query: ListQuery = {}, options?: CallOptions): Pages<Schedule> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/schedules', query, options });
+  }
+
+  /** Create a schedule. */
+  create(body: CreateSchedule, options?: CallOptions): Promise<Schedule> {
+    return this.client.json({ method: 'POST', path: '/v1/schedules', body, options });
+  }
+
+  /** One schedule. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Schedule> {
+    return this.client.json({ method: 'GET', path: path`/v1/schedules/${id}`, query, options });
+  }
+
+  /** Delete a schedule and its runs. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/schedules/${id}`, options });
+  }
+
+  /** Pause a schedule. */
+  pause(id: string, options?: CallOptions): Promise<Schedule> {
+    return this.client.json({ method: 'POST', path: path`/v1/schedules/${id}/pause`, options });
+  }
+
+  /** Resume a schedule; from now on it counts for the key of this request. */
+  resume(id: string, options?: CallOptions): Promise<Schedule> {
+    return this.client.json({ method: 'POST', path: path`/v1/schedules/${id}/resume`, options });
+  }
+
+  /** The last 100 runs of a schedule. */
+  runs(id: string, query: ListQuery = {}, options?: CallOptions): Pages<ScheduleRun> {
+    return new Pages(this.client, {
+      method: 'GET',
+      path: path`/v1/schedules/${id}/runs`,
+      query,
+      options,
+    });
+  }
+
+  /** Submit the job of a schedule now; its ticks stay as they are. */
+  trigger(id: string, options?: CallOptions): Promise<ScheduleRun> {
+    return this.client.json({ method: 'POST', path: path`/v1/schedules/${id}/trigger`, options });
+  }
+}
+
+export class SearchApi extends Resource {
+  /** Answer a question from the documents. */
+  answersCreate(body: Question, options?: CallOptions): Promise<CitedAnswer> {
+    return this.client.json({ method: 'POST', path: '/v1/answers', body, options });
+  }
+
+  /** The last ten turns of a conversation. */
+  conversationsGet(name: string, options?: CallOptions): Pages<ConversationTurn> {
+    return new Pages(this.client, {
+      method: 'GET',
+      path: path`/v1/conversations/${name}`,
+      options,
+    });
+  }
+
+  /** Delete a conversation. */
+  conversationsDelete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/conversations/${name}`, options });
+  }
+
+  /** The indexes of the tenant, and how far they are. */
+  indexesList(options?: CallOptions): Pages<IndexStatus> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/indexes', options });
+  }
+
+  /** Build a new vector index beside the active one, and switch if its recall is good. */
+  indexesRebuild(body: RebuildIndex = {}, options?: CallOptions): Promise<List_IndexStatus> {
+    return this.client.json({ method: 'POST', path: '/v1/indexes/rebuild', body, options });
+  }
+
+  /** Go back to the previous vector index, after it has caught up. */
+  indexesRollback(options?: CallOptions): Promise<List_IndexStatus> {
+    return this.client.json({ method: 'POST', path: '/v1/indexes/rollback', options });
+  }
+
+  /** Find passages by words and by meaning. */
+  passages(body: SearchPassages, options?: CallOptions): Promise<List_PassageHit> {
+    return this.client.json({ method: 'POST', path: '/v1/search', body, options });
+  }
+}
+
+export class SourcesApi extends Resource {
+  /** Sources of the tenant, by name. */
+  list(query: ListQuery = {}, options?: CallOptions): Pages<AnalysisSource> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/sources', query, options });
+  }
+
+  /** The baselines of a source. */
+  get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<AnalysisSource> {
+    return this.client.json({ method: 'GET', path: path`/v1/sources/${name}`, query, options });
+  }
+
+  /** Delete the baselines of a source, so that it learns anew. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/sources/${name}`, options });
+  }
 }
 
 export class TenantsApi extends Resource {
@@ -608,14 +939,14 @@ export class TenantsApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/tenants', body, options });
   }
 
-  /** Delete a tenant with its keys and jobs. */
-  delete(id: string, options?: CallOptions): Promise<TenantDeleted> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/tenants/${id}`, options });
-  }
-
   /** One tenant. */
   get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Tenant> {
     return this.client.json({ method: 'GET', path: path`/v1/tenants/${id}`, query, options });
+  }
+
+  /** Delete a tenant with its keys and jobs. */
+  delete(id: string, options?: CallOptions): Promise<TenantDeleted> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/tenants/${id}`, options });
   }
 
   /** Change a tenant. */
@@ -649,6 +980,33 @@ export class TenantsApi extends Resource {
   }
 }
 
+export class UploadsApi extends Resource {
+  /** Files of the tenant, oldest first. */
+  list(query: ListQuery = {}, options?: CallOptions): Pages<UploadedFile> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/uploads', query, options });
+  }
+
+  /** Announce files, and get a URL for the content of each. */
+  create(body: CreateUpload, options?: CallOptions): Promise<Upload> {
+    return this.client.json({ method: 'POST', path: '/v1/uploads', body, options });
+  }
+
+  /** One file. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<UploadedFile> {
+    return this.client.json({ method: 'GET', path: path`/v1/uploads/${id}`, query, options });
+  }
+
+  /** Delete a file; jobs and documents keep their texts. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/uploads/${id}`, options });
+  }
+
+  /** Complete a file, so that its content no longer changes. */
+  complete(id: string, options?: CallOptions): Promise<UploadedFile> {
+    return this.client.json({ method: 'POST', path: path`/v1/uploads/${id}/complete`, options });
+  }
+}
+
 export class UsageApi extends Resource {
   /** Usage of the tenant, exact to the last acknowledged request. */
   get(query: UsageGetQuery = {}, options?: CallOptions): Promise<Usage> {
@@ -667,14 +1025,14 @@ export class UsersApi extends Resource {
     return new Pages(this.client, { method: 'GET', path: '/v1/users', query, options });
   }
 
-  /** Delete a user; the tokens end at once. */
-  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/users/${name}`, options });
-  }
-
   /** Create a user or change the role. */
   put(name: string, body: PutUser, options?: CallOptions): Promise<User> {
     return this.client.json({ method: 'PUT', path: path`/v1/users/${name}`, body, options });
+  }
+
+  /** Delete a user; the tokens end at once. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/users/${name}`, options });
   }
 
   /** Issue an access token; its requests count against the limits of the calling API key. */
@@ -692,11 +1050,116 @@ export class UsersApi extends Resource {
   }
 }
 
+export class WatchesApi extends Resource {
+  /** Watches of the tenant. */
+  list(query: ListQuery = {}, options?: CallOptions): Pages<Watch> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/watches', query, options });
+  }
+
+  /** Watch a page; the first check runs at once. */
+  create(body: CreateWatch, options?: CallOptions): Promise<Watch> {
+    return this.client.json({ method: 'POST', path: '/v1/watches', body, options });
+  }
+
+  /** One watch. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Watch> {
+    return this.client.json({ method: 'GET', path: path`/v1/watches/${id}`, query, options });
+  }
+
+  /** Delete a watch and its events. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/watches/${id}`, options });
+  }
+
+  /** The last 100 events of a watch. */
+  events(id: string, query: ListQuery = {}, options?: CallOptions): Pages<WatchEvent> {
+    return new Pages(this.client, {
+      method: 'GET',
+      path: path`/v1/watches/${id}/events`,
+      query,
+      options,
+    });
+  }
+
+  /** Pause a watch. */
+  pause(id: string, options?: CallOptions): Promise<Watch> {
+    return this.client.json({ method: 'POST', path: path`/v1/watches/${id}/pause`, options });
+  }
+
+  /** Resume a watch; from now on it counts for the key of this request. */
+  resume(id: string, options?: CallOptions): Promise<Watch> {
+    return this.client.json({ method: 'POST', path: path`/v1/watches/${id}/resume`, options });
+  }
+}
+
+export class WebhooksApi extends Resource {
+  /** Webhooks of the tenant. */
+  list(query: ListQuery = {}, options?: CallOptions): Pages<Webhook> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/webhooks', query, options });
+  }
+
+  /** Create a webhook. */
+  create(body: CreateWebhook, options?: CallOptions): Promise<Webhook> {
+    return this.client.json({ method: 'POST', path: '/v1/webhooks', body, options });
+  }
+
+  /** Send a delivery again by its id alone, which is all that a receiver knows. */
+  retryDelivery(deliveryId: string, options?: CallOptions): Promise<WebhookDelivery> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/webhooks/deliveries/${deliveryId}/retry`,
+      options,
+    });
+  }
+
+  /** One webhook. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Webhook> {
+    return this.client.json({ method: 'GET', path: path`/v1/webhooks/${id}`, query, options });
+  }
+
+  /** Delete a webhook; its pending deliveries are dropped. */
+  delete(id: string, options?: CallOptions): Promise<DeletedWebhook> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/webhooks/${id}`, options });
+  }
+
+  /** Deliveries of a webhook, in the order of their events. */
+  deliveries(id: string, query: ListQuery = {}, options?: CallOptions): Pages<WebhookDelivery> {
+    return new Pages(this.client, {
+      method: 'GET',
+      path: path`/v1/webhooks/${id}/deliveries`,
+      query,
+      options,
+    });
+  }
+
+  /** Send a delivery of a webhook again, or try a pending one now. */
+  retry(id: string, deliveryId: string, options?: CallOptions): Promise<WebhookDelivery> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/webhooks/${id}/deliveries/${deliveryId}/retry`,
+      options,
+    });
+  }
+
+  /** Pause a webhook: it gets no new events, and its pending deliveries fail. */
+  pause(id: string, options?: CallOptions): Promise<Webhook> {
+    return this.client.json({ method: 'POST', path: path`/v1/webhooks/${id}/pause`, options });
+  }
+
+  /** Resume a paused webhook. */
+  resume(id: string, options?: CallOptions): Promise<Webhook> {
+    return this.client.json({ method: 'POST', path: path`/v1/webhooks/${id}/resume`, options });
+  }
+}
+
 /** A client for a cluster, with its operations by group. */
 export class Skep extends Client {
+  readonly analyses = new AnalysesApi(this);
   readonly audit = new AuditApi(this);
   readonly cluster = new ClusterApi(this);
   readonly datasets = new DatasetsApi(this);
+  readonly documents = new DocumentsApi(this);
+  readonly extract = new ExtractApi(this);
   readonly jobs = new JobsApi(this);
   readonly keys = new KeysApi(this);
   readonly limits = new LimitsApi(this);
@@ -704,8 +1167,15 @@ export class Skep extends Client {
   readonly operations = new OperationsApi(this);
   readonly outbox = new OutboxApi(this);
   readonly plans = new PlansApi(this);
+  readonly quarantine = new QuarantineApi(this);
   readonly scan = new ScanApi(this);
+  readonly schedules = new SchedulesApi(this);
+  readonly search = new SearchApi(this);
+  readonly sources = new SourcesApi(this);
   readonly tenants = new TenantsApi(this);
+  readonly uploads = new UploadsApi(this);
   readonly usage = new UsageApi(this);
   readonly users = new UsersApi(this);
+  readonly watches = new WatchesApi(this);
+  readonly webhooks = new WebhooksApi(this);
 }

@@ -14,6 +14,45 @@ export interface Alias {
   version: number;
 }
 
+export interface AnalysesListQuery {
+  /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
+  consistency?: 'linearizable' | 'stale';
+  /** Only analyses with this verdict */
+  verdict?: 'normal' | 'anomaly' | 'threat' | 'learning';
+  /** Most items on the page; 50 if absent */
+  limit?: number;
+  /** By age: `asc`, the default, begins with the oldest */
+  order?: 'asc' | 'desc';
+  /** `next_cursor` of the page before */
+  cursor?: string;
+}
+
+/** The analysis of one measurement or event. */
+export interface Analysis extends Assessment {
+  /** When the data was measured. */
+  at: string;
+  created_at: string;
+  id: string;
+  priority: string;
+  source: string;
+  /** `completed`: an analysis runs while the client waits. */
+  status: string;
+  /** `threat` or `anomaly`. */
+  type: string;
+}
+
+/** The baselines that a source has learned. */
+export interface AnalysisSource extends Versioned {
+  baselines: Baseline[];
+  findings: number;
+  first_at: string;
+  last_at: string;
+  measurements: number;
+  name: string;
+  /** `learning` or `ready`. */
+  status: string;
+}
+
 /** Response of `POST /v1/analyze`. */
 export interface AnalyzeAnswer {
   results: AnalyzeResult[];
@@ -27,6 +66,13 @@ export interface AnalyzeResult extends Verdict, Provenance {
 export interface AnalyzeTexts {
   options?: ScanOptions;
   texts: string[];
+}
+
+/** The milliseconds that an answer took. */
+export interface AnswerTimings {
+  model_ms: number;
+  retrieval_ms: number;
+  total_ms: number;
 }
 
 export interface ApprovedResult {
@@ -56,6 +102,46 @@ export interface ApprovedResult {
   status?: unknown;
 }
 
+/** A verdict and its reasons. */
+export interface Assessment {
+  /** The amount of history behind the verdict, 0 to 1. It is not a probability. */
+  confidence: number;
+  /** The heaviest first. */
+  indicators: Indicator[];
+  /** 0 to 1; from 0.5 on it is a finding. */
+  score: number;
+  /** `normal`, `anomaly`, `threat` or `learning`. */
+  verdict: string;
+}
+
+/** Response of `POST /v1/scan/async`. */
+export interface AsyncScan {
+  /** Verifies the signature of the callback. */
+  callback_secret?: string | null;
+  /** The time that the job takes on an idle cluster. */
+  estimated_time_seconds: number;
+  job_id: string;
+  /** `pending`. */
+  status: string;
+  status_url: string;
+}
+
+/** Response of `GET /v1/scan/status/{id}`. */
+export interface AsyncScanStatus {
+  created_at: string;
+  error?: string | null;
+  files_processed: number;
+  files_total: number;
+  job_id: string;
+  /** From 0 to 1. */
+  progress: number;
+  /** After the end: serves all results for an hour, without a credential. */
+  result_url?: string | null;
+  /** `pending`, `processing`, `completed` or `failed`. */
+  status: string;
+  updated_at: string;
+}
+
 export interface AuditClusterListQuery {
   /** Most items on the page; 50 if absent */
   limit?: number;
@@ -73,6 +159,8 @@ export interface AuditClusterListQuery {
   since?: string;
   /** Written before */
   until?: string;
+  /** Words, phrases in quotes, `prefix*` and `fuzzy~1` in any field */
+  q?: string;
 }
 
 export interface AuditListQuery {
@@ -94,6 +182,8 @@ export interface AuditListQuery {
   since?: string;
   /** Written before */
   until?: string;
+  /** Words, phrases in quotes, `prefix*` and `fuzzy~1` in any field */
+  q?: string;
 }
 
 /** An audit record: an API call and its result. */
@@ -173,6 +263,16 @@ export interface BackupGroup {
 
 export type BackupState = 'running' | 'complete' | 'failed' | 'cut_off' | 'damaged';
 
+/** The usual values of one number. */
+export interface Baseline {
+  deviation: number;
+  /** The mean for each hour of the day in UTC; `null` without a sample. */
+  hourly_means: (number | null)[];
+  mean: number;
+  name: string;
+  samples: number;
+}
+
 /** Response of `POST /admin/v1/backups`. */
 export interface Begun {
   id: string;
@@ -210,6 +310,38 @@ export interface Checked {
   remaining?: number | null;
   /** Seconds until the full limit is available again. */
   reset_s: number;
+}
+
+/**
+ * A sentence of a document. `text` is the document's from `start` to `end`, counted in characters.
+ */
+export interface Citation {
+  document_id: string;
+  end: number;
+  /** How well it supports the answer, from 0 to 1. */
+  score: number;
+  /** The number by which the answer of a model refers to its passage, as `[1]`. */
+  source: number;
+  start: number;
+  text: string;
+  title?: string | null;
+  version: number;
+}
+
+/** The answer to a question. */
+export interface CitedAnswer {
+  answer: string;
+  /** `extractive` or `model`. */
+  answered_by: string;
+  /** Empty if the documents do not answer the question. */
+  citations: Citation[];
+  /** The support of the best sentence in the documents, from 0 to 1. It is no probability. */
+  confidence: number;
+  /** Why the operator's model did not write this answer. */
+  fallback?: string | null;
+  timings: AnswerTimings;
+  /** Sentences of a model's answer that the passages they cite do not support. */
+  unsupported: string[];
 }
 
 /** Response of `GET /admin/v1/cluster`: the cluster as the reporting node sees it. */
@@ -272,6 +404,22 @@ export interface ClusterEventsQuery {
   since?: string;
 }
 
+/** A block of the content, as plain text. */
+export interface ContentNode {
+  /** The level of a heading, from 1 to 6. */
+  level?: number | null;
+  /** A table has a line for each row, and tabs between its cells. */
+  text: string;
+  /** `heading`, `paragraph`, `list_item`, `quote`, `code` or `table`. */
+  type: string;
+}
+
+/** A question of a conversation, and its answer. */
+export interface ConversationTurn {
+  answer: string;
+  question: string;
+}
+
 /** Number of documents by status. */
 export interface Counts {
   cached: number;
@@ -283,6 +431,26 @@ export interface Counts {
 export interface CreateAccessToken {
   /** Seconds until it expires; 900 if absent */
   ttl_s?: number;
+}
+
+export interface CreateAnalysis {
+  /** Numbers by name, or the fields of an event; `at` is their time */
+  data: Record<string, unknown>;
+  /** Is passed on with a finding */
+  priority?: 'low' | 'normal' | 'high' | 'urgent';
+  /** Names the baselines */
+  source: string;
+  type: 'threat' | 'anomaly';
+}
+
+export interface CreateDocument {
+  collection?: string;
+  /** An uploaded file, instead of `text` */
+  file_id?: string;
+  /** An object of at most 16 KiB */
+  metadata?: unknown;
+  text?: string;
+  title?: string;
 }
 
 export interface CreateJoinToken {
@@ -314,6 +482,18 @@ export interface CreateOperatorKey {
   rights: ('read' | 'tenants' | 'cluster' | 'all')[];
 }
 
+export interface CreateSchedule {
+  /** The overdue ticks that still run; `last` if absent */
+  catch_up?: 'none' | 'last' | 'all';
+  /** Five fields, or six with seconds first */
+  cron?: string;
+  /** Instead of `cron` */
+  every_s?: number;
+  job: SubmitJob;
+  /** That of the tenant if absent */
+  time_zone?: string;
+}
+
 export interface CreateTenant {
   domain?: string;
   name: string;
@@ -322,6 +502,33 @@ export interface CreateTenant {
   plan?: string;
   region?: string;
   time_zone?: string;
+}
+
+export interface CreateUpload {
+  file_count: number;
+  /** The extension tells text, HTML, CSV and JSON Lines apart */
+  file_names?: string[];
+  sha256?: string[];
+  /** Bytes of each file; without them a file has up to 64 MiB */
+  sizes?: number[];
+  /** Life of the URLs; 15 if absent */
+  ttl_minutes?: number;
+}
+
+export interface CreateWatch {
+  /** Gets a signed message for each change */
+  callback_url?: string;
+  every_s: number;
+  /** Least share of changed words; any change if absent */
+  threshold?: number;
+  url: string;
+}
+
+export interface CreateWebhook {
+  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed')[];
+  /** `whsec_` and 16 to 64 bytes in base64; random if absent */
+  secret?: string;
+  url: string;
 }
 
 /** A data set, and what the tenant has decided about it. */
@@ -377,7 +584,18 @@ export interface DeletedRecord {
   id: string;
 }
 
+/** The response to the deletion of a webhook. */
+export interface DeletedWebhook {
+  deleted: boolean;
+  id: number;
+}
+
 export type Depth = 'fast' | 'thorough';
+
+/** The redline that turns one version into another. */
+export interface DocumentDiff {
+  changes: Replacement[];
+}
 
 /** Result of one document. */
 export interface DocumentResult extends Provenance {
@@ -393,6 +611,7 @@ export interface DocumentResult extends Provenance {
   risk?: number;
   signals?: Signals;
   spans?: Span[];
+  analysis?: Assessment | null;
   /** The attempt that produced the result. */
   attempt: number;
   doc_id: string;
@@ -400,13 +619,95 @@ export interface DocumentResult extends Provenance {
   embedding?: number[] | null;
   /** Why the document failed; absent otherwise. */
   error?: string | null;
+  extraction?: Extraction | null;
   /** Scores of a classifier, in the order of its labels; absent for other models. */
   labels?: Label[] | null;
+  /** The guesses with which its file was read: encoding, format, header, column. */
+  note?: string | null;
   /** `done` or `failed`. */
   status: DocumentStatus;
 }
 
 export type DocumentStatus = 'done' | 'failed';
+
+export interface DocumentText {
+  text: string;
+}
+
+/** One version in the history of a document. */
+export interface DocumentVersion {
+  /** The masked API key, the user or the operator. */
+  author: string;
+  created_at: string;
+  version: number;
+}
+
+export interface DocumentsDiffQuery {
+  /** The version before `to` if absent */
+  from?: number;
+  /** The current version if absent */
+  to?: number;
+  /** The unit of offsets; `char` if absent */
+  unit?: 'char' | 'utf16';
+}
+
+export interface DocumentsGetQuery {
+  /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
+  consistency?: 'linearizable' | 'stale';
+  /** With the text */
+  text?: boolean;
+  /** An earlier version of the text. Title and metadata are the current ones */
+  version?: number;
+}
+
+export interface DocumentsListQuery {
+  /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
+  consistency?: 'linearizable' | 'stale';
+  /** Only documents of this collection */
+  collection?: string;
+  /** Part of the title, in any case */
+  title?: string;
+  /** Most items on the page; 50 if absent */
+  limit?: number;
+  /** By age: `asc`, the default, begins with the oldest */
+  order?: 'asc' | 'desc';
+  /** `next_cursor` of the page before */
+  cursor?: string;
+}
+
+export interface DocumentsSearchOneQuery {
+  /** Words, phrases in quotes, `prefix*` and `fuzzy~1`; all must occur */
+  q: string;
+  /** Only documents of this collection */
+  collection?: string;
+  /** Characters of context on each side; 50 if absent */
+  buffer?: number;
+  /** The unit of offsets; `char` if absent */
+  unit?: 'char' | 'utf16';
+  /** Most items on the page; 50 if absent */
+  limit?: number;
+  /** Only `asc`: the best document first, and its hits from the beginning */
+  order?: 'asc' | 'desc';
+  /** `next_cursor` of the page before */
+  cursor?: string;
+}
+
+export interface DocumentsSearchQuery {
+  /** Words, phrases in quotes, `prefix*` and `fuzzy~1`; all must occur */
+  q: string;
+  /** Only documents of this collection */
+  collection?: string;
+  /** Characters of context on each side; 50 if absent */
+  buffer?: number;
+  /** The unit of offsets; `char` if absent */
+  unit?: 'char' | 'utf16';
+  /** Most items on the page; 50 if absent */
+  limit?: number;
+  /** Only `asc`: the best document first, and its hits from the beginning */
+  order?: 'asc' | 'desc';
+  /** `next_cursor` of the page before */
+  cursor?: string;
+}
 
 /** Data of a job event. */
 export interface Event extends Job {
@@ -447,6 +748,40 @@ export interface ExportedRecord extends Versioned {
   personal: boolean;
   /** The record as it is stored. */
   value: unknown;
+}
+
+export interface ExtractContent {
+  /** `false` saves the second extractor */
+  confidence?: boolean;
+  file_id?: string;
+  /** `markdown` if absent */
+  format?: 'markdown' | 'text' | 'nodes';
+  html?: string;
+  /** Most headings, paragraphs and other blocks */
+  max_nodes?: number;
+  url?: string;
+}
+
+/** The main content of a page or a file. */
+export interface Extraction {
+  byline?: string | null;
+  /** Agreement of two extractors, from 0 to 1; `null` if it was turned off. */
+  confidence?: number | null;
+  /** Absent in the format `nodes`. */
+  content?: string | null;
+  /** The language that the page declares, or else the detected one, such as `en`. */
+  language?: string | null;
+  /** The links of the main content; in a crawl, those of the whole page. */
+  links: PageLink[];
+  /** Only in the format `nodes`. */
+  nodes?: ContentNode[] | null;
+  /** The date as the page writes it. */
+  published_at?: string | null;
+  source: PageSource;
+  title?: string | null;
+  tokens: TokenCounts;
+  /** Whether `max_nodes` cut the content. */
+  truncated: boolean;
 }
 
 /** Why a job or one of its tasks failed. */
@@ -495,6 +830,37 @@ export interface HttpCertificate {
   expires_at: string;
   /** Why the files cannot be used; the node keeps the certificate from before. */
   problem?: string | null;
+}
+
+/** One index of a tenant. */
+export interface IndexStatus {
+  /** Documents that are in the index. */
+  documents: number;
+  /** Counts the builds of the vector index. */
+  generation?: number | null;
+  /** `text` or `vector`. */
+  kind: string;
+  /** The encoder and its version. */
+  model?: string | null;
+  passages: number;
+  /** Documents that still wait for it. */
+  pending: number;
+  /** Recall at 10 against an exact scan, measured at the end of a rebuild. */
+  recall?: number | null;
+  /** `active`, `building`, `rejected` or `previous`. */
+  status: string;
+}
+
+/** One reason of a verdict. */
+export interface Indicator {
+  /** The origin of `expected`: `overall`, `hour`, `level` or `rule`. */
+  basis: string;
+  expected: number;
+  /** The name of a number in the data, or of a rule. */
+  name: string;
+  value: number;
+  /** The score of this indicator alone. */
+  weight: number;
 }
 
 /** Response of `POST /admin/v1/init`. */
@@ -550,6 +916,8 @@ export interface JobDocument {
 }
 
 export interface JobOptions {
+  /** The column or field of `inputs` with the text */
+  column?: string;
   depth?: Depth;
   /** Attempts of each task */
   max_attempts?: number;
@@ -577,7 +945,7 @@ export interface JobsListQuery {
   cursor?: string;
   status?: ('queued' | 'running' | 'paused' | 'completed' | 'failed' | 'cancelled')[];
   priority?: 'low' | 'normal' | 'high' | 'urgent';
-  type?: 'scan' | 'embed';
+  type?: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl';
   /** Submitted then or later */
   since?: string;
   /** Submitted before */
@@ -586,6 +954,8 @@ export interface JobsListQuery {
   error?: string;
   /** Part of the name, in any case */
   name?: string;
+  /** Words, phrases in quotes, `prefix*` and `fuzzy~1` in any field */
+  q?: string;
 }
 
 export interface JobsResultsQuery {
@@ -784,6 +1154,26 @@ export interface ListQuery {
   order?: 'asc' | 'desc';
   /** `next_cursor` of the page before */
   cursor?: string;
+}
+
+/** A page of a list. */
+export interface List_IndexStatus {
+  data: IndexStatus[];
+  /** Whether there is another page, at `next_cursor`. */
+  has_more: boolean;
+  next_cursor?: string | null;
+  /** Always `list`. */
+  object: string;
+}
+
+/** A page of a list. */
+export interface List_PassageHit {
+  data: PassageHit[];
+  /** Whether there is another page, at `next_cursor`. */
+  has_more: boolean;
+  next_cursor?: string | null;
+  /** Always `list`. */
+  object: string;
 }
 
 /** A tenant in a list, with what the request asked to include. */
@@ -1046,6 +1436,20 @@ export interface NodeChange {
 
 export type NodeState = 'up' | 'draining' | 'drained' | 'removing' | 'down' | 'lost';
 
+/** One occurrence of a word or phrase. */
+export interface Occurrence {
+  /** The occurrence with `buffer` characters on each side. */
+  context: string;
+  /** The offset of `context` in the text. */
+  context_start: number;
+  document_id: string;
+  end: number;
+  /** BM25 of the document; 1 in a search within one document. */
+  score: number;
+  start: number;
+  version: number;
+}
+
 export interface OperationsReadyzQuery {
   /** List each check, and how the node is */
   verbose?: boolean;
@@ -1088,12 +1492,50 @@ export interface OutboxMessage {
   id: string;
   /** `null` for a dead letter, and while the message waits for earlier ones. */
   next_attempt_at?: string | null;
-  /** Without its query, which may contain a secret. */
+  /** Without its query, which may contain a secret. For a webhook, its path in this API. */
   url: string;
 }
 
 /** Whether a call that ended in a 5xx may have changed something. */
 export type Outcome = 'not-applied' | 'unknown';
+
+/** A link to a web page. */
+export interface PageLink {
+  text: string;
+  url: string;
+}
+
+/** The origin of extracted content. Content that was not fetched has only `sha256`. */
+export interface PageSource {
+  content_type?: string | null;
+  fetched_at?: string | null;
+  /** The URL after redirects. */
+  final_url?: string | null;
+  /** Whether the server answered 304, so that the copy of an earlier request was read. */
+  not_modified: boolean;
+  /** SHA-256 of the bytes of the page or file. */
+  sha256: string;
+  url?: string | null;
+}
+
+/**
+ * A passage of a document. `text` is the document's from `start` to `end`, counted in characters.
+ */
+export interface PassageHit {
+  document_id: string;
+  end: number;
+  metadata: unknown;
+  /** Orders the hits of one search; at most 1. */
+  score: number;
+  start: number;
+  text: string;
+  /** BM25; `null` if words were not compared, or none matches. */
+  text_score?: number | null;
+  title?: string | null;
+  /** The cosine; `null` if vectors were not compared, or the passage has none yet. */
+  vector_score?: number | null;
+  version: number;
+}
 
 export type Period = 'current_month' | 'last_month' | 'ytd';
 
@@ -1177,6 +1619,8 @@ export interface Problem {
   outcome?: Outcome | null;
   /** The limit that rejected the request (402, 429). */
   policy?: string | null;
+  /** Why a page was not fetched (`fetch_failed`), such as `robots` or `timeout`. */
+  reason?: string | null;
   /** What is left of the limit (429). */
   remaining?: number | null;
   /** The same as the header `X-Request-Id`. */
@@ -1267,6 +1711,42 @@ export interface PutUser {
   role: 'viewer' | 'editor' | 'admin';
 }
 
+export interface QuarantineListQuery {
+  review?: 'pending' | 'released' | 'confirmed';
+  /** Most items on the page; 50 if absent */
+  limit?: number;
+  /** By age: `asc`, the default, begins with the oldest */
+  order?: 'asc' | 'desc';
+  /** `next_cursor` of the page before */
+  cursor?: string;
+}
+
+/** A quarantined document of a job, and the decision about it. */
+export interface QuarantinedDocument {
+  doc_id: string;
+  note?: string | null;
+  reasons: string[];
+  /** `pending`, `released` (it is harmless) or `confirmed` (it is dangerous). */
+  review: string;
+  reviewed_at?: string | null;
+  /** The key or user, as the audit names it. */
+  reviewed_by?: string | null;
+  risk: number;
+}
+
+export interface Question {
+  collection?: string;
+  /** A name of your choice. Questions with the same one share their context */
+  conversation_id?: string;
+  /** An object of at most 16 KiB */
+  filter?: unknown;
+  /** Passages that are read; 8 if absent */
+  k?: number;
+  question: string;
+  /** Answer with server-sent events */
+  stream?: boolean;
+}
+
 /** Response of `GET /v1/queue`. */
 export interface Queue {
   /** Documents without a result. */
@@ -1332,6 +1812,73 @@ export interface ReasonCount {
   reason: string;
 }
 
+export interface RebuildIndex {
+  /** An encoder; `encoder` if absent */
+  model?: string;
+}
+
+/** The fields that schedules and watches share. */
+export interface Recurrence extends Versioned {
+  id: string;
+  next_run_at?: string | null;
+  /** `active`, `paused`, or `ended` after the last tick. */
+  status: string;
+}
+
+export interface Redline {
+  documents: RedlineDocument[];
+  /** The unit of offsets; `char` if absent */
+  unit?: 'char' | 'utf16';
+}
+
+export interface RedlineChange {
+  range?: RedlineRange;
+  replacement: string;
+  target?: RedlineTarget;
+}
+
+export interface RedlineDocument {
+  changes: RedlineChange[];
+  id: string;
+  if_version?: number;
+}
+
+export interface RedlineRange {
+  end: number;
+  start: number;
+}
+
+/** The result of a redline for one document. */
+export interface RedlineResult {
+  /** The places of the replacements in the new text, in the order of the request. */
+  changes: TextRange[];
+  id: string;
+  /**
+   * `not_found`, `target_missing`, `out_of_range`, `overlap`, `version_conflict` or `too_large`.
+   */
+  reason?: string | null;
+  /** `changed`, `unchanged` or `refused`. */
+  status: string;
+  /** The version after the call; `null` if there is no such document. */
+  version?: number | null;
+}
+
+/** The results of a redline, in the order of the request. */
+export interface RedlineResults {
+  documents: RedlineResult[];
+}
+
+export interface RedlineTarget {
+  occurrence?: number;
+  text: string;
+}
+
+/** One change of a diff. */
+export interface Replacement {
+  range: TextRange;
+  replacement: string;
+}
+
 /** A replica of a shard. */
 export interface Replica {
   /** Last log index that the replica has applied, as last reported by its node. */
@@ -1376,6 +1923,10 @@ export interface Restart {
   incarnation: number;
 }
 
+export interface RestoreDocument {
+  version: number;
+}
+
 /** Totals over the results of a job. */
 export interface ResultSummary {
   allowed: number;
@@ -1388,6 +1939,24 @@ export interface ResultSummary {
   risks: RiskBand[];
   /** Status of the job. While it is not final, the totals grow. */
   status: JobStatus;
+}
+
+export interface ReviewDocument {
+  note?: string;
+}
+
+/** The decisions about the quarantined documents of a job. */
+export interface ReviewSummary {
+  id: string;
+  thresholds: ReviewThreshold[];
+}
+
+/** The documents that a threshold would keep in quarantine, by their review. */
+export interface ReviewThreshold {
+  confirmed: number;
+  pending: number;
+  released: number;
+  risk_from: number;
 }
 
 export type Right = 'read' | 'tenants' | 'cluster' | 'all';
@@ -1437,6 +2006,16 @@ export interface ScanDocuments {
   page_size?: number;
 }
 
+export interface ScanFiles {
+  /** Gets a signed message when the job ends */
+  callback_url?: string;
+  /** Ids of uploaded files */
+  file_ids: string[];
+  /** As `POST /v1/uploads` gave it */
+  job_id: string;
+  priority?: 'low' | 'normal' | 'high' | 'urgent';
+}
+
 export interface ScanOptions {
   depth?: Depth;
 }
@@ -1444,6 +2023,38 @@ export interface ScanOptions {
 /** Result of one document of a scan. */
 export interface ScanResult extends Verdict, Provenance {
   doc_id: string;
+}
+
+/** A job that is submitted again and again. */
+export interface Schedule extends Recurrence {
+  /** Verifies the callbacks of its jobs. Only the response to the creation has it. */
+  callback_secret?: string | null;
+  /** `none`, `last` or `all`. */
+  catch_up: string;
+  cron?: string | null;
+  every_s?: number | null;
+  job_name?: string | null;
+  job_type: string;
+  /** Ticks without a job: too late, or refused. */
+  missed: number;
+  /** Jobs that it has submitted. */
+  submitted: number;
+  time_zone: string;
+}
+
+/** The outcome of a tick, or of consecutive missed ticks. */
+export interface ScheduleRun {
+  created_at: string;
+  /** The first of its ticks. */
+  due_at: string;
+  /** Why the job was refused. */
+  error?: string | null;
+  job_id?: string | null;
+  schedule_id: string;
+  /** `submitted`, `missed` or `refused`. */
+  status: string;
+  /** 0 for a run on request. */
+  ticks: number;
 }
 
 export type Scope =
@@ -1454,6 +2065,17 @@ export type Scope =
   | 'keys:write'
   | 'usage:read'
   | 'audit:read';
+
+export interface SearchPassages {
+  collection?: string;
+  /** An object of at most 16 KiB */
+  filter?: unknown;
+  /** 10 if absent */
+  limit?: number;
+  /** `hybrid` if absent */
+  mode?: 'hybrid' | 'text' | 'vector';
+  query: string;
+}
 
 export interface SetModelAlias {
   canary?: ModelCanary | null;
@@ -1539,19 +2161,58 @@ export interface Spoken {
   min: number;
 }
 
+/** A document of a tenant. */
+export interface StoredDocument {
+  /** Length of the text in Unicode scalar values. */
+  characters: number;
+  collection?: string | null;
+  created_at: string;
+  id: string;
+  metadata: unknown;
+  /** Of the text in UTF-8. */
+  sha256: string;
+  /** Only with `text=true`. */
+  text?: string | null;
+  title?: string | null;
+  updated_at: string;
+  /** Counts from 1. It is the entity tag. */
+  version: number;
+}
+
+export interface SubmitCrawl {
+  callback_url?: string;
+  /** Most pages at a time; 2 if absent */
+  concurrency?: number;
+  /** Beginnings of paths; `*` is any text, and a last `$` is the end */
+  exclude?: string[];
+  /** `markdown` if absent */
+  format?: 'markdown' | 'text' | 'nodes';
+  /** Beginnings of paths; `*` is any text, and a last `$` is the end */
+  include?: string[];
+  /** 2 if absent */
+  max_depth?: number;
+  /** 20 if absent */
+  max_pages?: number;
+  name?: string;
+  url: string;
+}
+
 export interface SubmitJob {
   /** Gets a signed message when the job ends */
   callback_url?: string;
   /** Seconds after which the job is neither run nor billed */
   deadline_s?: number;
-  documents: NewDocument[];
+  /** Required without `inputs` */
+  documents?: NewDocument[];
+  /** Ids of uploaded files */
+  inputs?: string[];
   model?: string;
   name?: string;
   options?: JobOptions;
   priority?: 'low' | 'normal' | 'high' | 'urgent';
   /** Earliest start, within a year */
   run_at?: string;
-  type: 'scan' | 'embed';
+  type: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl';
 }
 
 /** Response of `POST /v1/jobs`. */
@@ -1657,6 +2318,20 @@ export interface TenantsListQuery {
   include?: string;
 }
 
+/** A part of a text: `start` is included, `end` is not. */
+export interface TextRange {
+  end: number;
+  start: number;
+}
+
+/** Tokens before and after the extraction, in the vocabulary `cl100k_base`. */
+export interface TokenCounts {
+  extracted: number;
+  original: number;
+  /** 1 - `extracted` / `original`. */
+  reduction: number;
+}
+
 /** Response of `POST /admin/v1/shards/{id}/transfer`. */
 export interface Transfer {
   shard: number;
@@ -1691,6 +2366,12 @@ export interface TrustedKey {
   public_key: string;
 }
 
+export interface UpdateDocument {
+  /** An object of at most 16 KiB */
+  metadata?: unknown;
+  title?: string;
+}
+
 export interface UpdateTenant {
   domain?: string | null;
   /** Model of jobs that name none; `null` is that of the plan */
@@ -1698,6 +2379,41 @@ export interface UpdateTenant {
   name?: string;
   region?: string | null;
   time_zone?: string | null;
+}
+
+/** Response of `POST /v1/uploads`. */
+export interface Upload {
+  expires_in_seconds: number;
+  /** The id that `POST /v1/scan/async` gives to the job over these files. */
+  job_id: string;
+  upload_urls: UploadUrl[];
+}
+
+/** The address that takes the content of one file with `PUT`, without a credential. */
+export interface UploadUrl {
+  /**
+   * Whether the tenant has uploaded content with this `sha256` before. Then the `PUT` is not
+   * needed.
+   */
+  exists: boolean;
+  expires_at: string;
+  file_id: string;
+  /** Headers that the `PUT` must have. */
+  headers: Record<string, string>;
+  upload_url: string;
+}
+
+/** An uploaded file. */
+export interface UploadedFile extends Versioned {
+  /** When the file is deleted. */
+  expires_at: string;
+  file_id: string;
+  name?: string | null;
+  sha256?: string | null;
+  /** Bytes of the content. */
+  size?: number | null;
+  /** `pending` without content, `uploaded` while a `PUT` may replace it, then `complete`. */
+  status: string;
 }
 
 /** Response of `GET /v1/usage`. */
@@ -1791,6 +2507,67 @@ export interface Versioned {
   updated_at: string;
   /** The entity tag. It grows with each change, not always by 1. */
   version: number;
+}
+
+/** A page whose main text is compared at intervals. */
+export interface Watch extends Recurrence {
+  /** Verifies the callbacks. Only the response to the creation has it. */
+  callback_secret?: string | null;
+  /** Without its query, which may contain a secret. */
+  callback_url?: string | null;
+  checked_at?: string | null;
+  checks: number;
+  /** Why the last check failed. */
+  error?: string | null;
+  every_s: number;
+  threshold: number;
+  url: string;
+}
+
+/** A change of a page, or the first of consecutive failed checks. */
+export interface WatchEvent {
+  /** Share of the words of both texts that differ, 0 to 1. */
+  change?: number | null;
+  created_at: string;
+  /** A unified diff from the text of the last change, or of the first check. */
+  diff?: string | null;
+  error?: string | null;
+  /** Whether the end of the diff is cut off. */
+  truncated: boolean;
+  /** `watch.changed` or `watch.failed`. */
+  type: string;
+  url: string;
+  watch_id: string;
+}
+
+/** A URL that gets chosen events. */
+export interface Webhook extends Versioned {
+  events: string[];
+  id: number;
+  pause_reason?: string | null;
+  /** Verifies the signatures. Only the response to the creation has it. */
+  secret?: string | null;
+  /** `active` or `paused`. */
+  status: string;
+  /** Without its query, which may contain a secret. */
+  url: string;
+}
+
+/** One event for one webhook. */
+export interface WebhookDelivery {
+  /** Attempts since it was last queued. */
+  attempts: number;
+  created_at: string;
+  /** Why the last attempt failed. */
+  error?: string | null;
+  /** Such as `job.completed`. */
+  event: string;
+  /** The `webhook-id` of all its attempts. */
+  id: string;
+  /** Set after a failed attempt. */
+  next_attempt_at?: string | null;
+  /** `pending`, `delivered` or `failed`. */
+  status: string;
 }
 
 /** The holder of the credential of a request. `kind` says which. */
