@@ -155,9 +155,17 @@ fn a_claim_is_supported_only_by_a_source_that_it_cites_and_that_says_so() {
 
 #[test]
 fn a_name_in_one_sentence_and_a_fact_in_another_are_no_answer() {
-    let sources = [Source { title: "", text: "Two firms remain. Acme employs 40 people. Birch was founded in 1950." }];
-    for (question, answers) in [("When was Acme founded?", 0), ("In which year was Birch founded?", 1)] {
+    let sources = [Source {
+        title: "",
+        text: "Two firms remain. Acme employs 40 people. Birch was founded in 1950.",
+    }];
+    for (question, answers) in
+        [("When was Acme founded?", 0), ("In which year was Birch founded?", 1)]
+    {
         let weights: Vec<_> = terms(question).into_iter().map(|stem| (stem, 1.0)).collect();
-        assert_eq!(choose(candidates(question, question, &weights, &sources), &sources).0.len(), answers);
+        assert_eq!(
+            choose(candidates(question, question, &weights, &sources), &sources).0.len(),
+            answers
+        );
     }
 }

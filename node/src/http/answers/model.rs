@@ -1,4 +1,4 @@
-//! The client of the operator's language model: streamed chat completions as the OpenAI API defines them.
+//! The client of the operator's language model: streamed chat completions of an OpenAI-compatible API.
 
 use std::time::Duration;
 

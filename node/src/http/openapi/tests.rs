@@ -52,7 +52,11 @@ fn every_operation_says_which_credentials_it_takes() {
         let (_, path) = route.split_once(' ').unwrap();
         let guarded = ["/v1/", "/admin/", "/anno/", "/apfa/", "/redline/", "/smartcompute/"];
         let is_open = !guarded.iter().any(|prefix| path.starts_with(prefix));
-        let wanted = if is_open || ["/admin/v1/init", "/anno/health"].contains(&path) { 0 } else { schemes.len() };
+        let wanted = if is_open || ["/admin/v1/init", "/anno/health"].contains(&path) {
+            0
+        } else {
+            schemes.len()
+        };
         assert_eq!(security.len(), wanted, "{route}");
         let mut names = security.iter().flat_map(|one| one.as_object().unwrap().keys());
         assert!(names.all(|name| schemes.contains_key(name)), "{route}");

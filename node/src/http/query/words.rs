@@ -37,7 +37,7 @@ impl Words {
         let mut rows =
             rows.filter(|(_, row)| self.0.as_ref().is_none_or(|query| matches(query, row)));
         let (positions, shown): (Vec<P>, Vec<T>) = rows.by_ref().take(page.limit).unzip();
-        (shown, rows.next().and(positions.last().copied()).or(last))
+        (shown, rows.next().and_then(|_| positions.last().copied()).or(last))
     }
 }
 
