@@ -144,7 +144,7 @@ test('an uploaded file is found, marked, changed and cited', async () => {
   const confirm = (name) => tab.getByRole('dialog').getByRole('button', { name }).click();
   const search = async (kind, text) => {
     await goTo(tab, 'Search');
-    await tab.getByRole('button', { name: kind }).click();
+    if (kind !== 'Words') await tab.getByRole('button', { name: kind, exact: true }).click();
     await tab.getByRole('button', { name: kind, pressed: true }).waitFor();
     await tab.getByRole('searchbox').fill(text);
     await tab.getByRole('searchbox').press('Enter');
