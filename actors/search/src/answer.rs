@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeSet, HashSet};
 use std::ops::Range;
+use std::sync::LazyLock;
 
 use crate::passages::sentences;
 use crate::words::{fold, stems, words};
 
 /// Below this support, the documents do not answer a question. `benches answers` shows the effect of other values.
-pub const SUPPORT_MIN: f32 = 0.45;
+pub const SUPPORT_MIN: f32 = 0.5;
 /// A language model understands other wordings, so it is asked from a lower support on.
 pub const MODEL_SUPPORT_MIN: f32 = 0.3;
 /// Sentences that are compared with the question by their vectors.
@@ -85,6 +86,7 @@ pub fn candidates(
     sources: &[Source<'_>],
 ) -> Vec<Sentence> {
     let (names, wanted) = (names(subject), asked_stems(question));
+    let asks_who = words(question).any(|word| fold(&question[word]) == "who");
     // The root keeps one rare word from deciding alone.
     let weights = weights.iter().filter(|(stem, _)| wanted.contains(stem));
     let all: Vec<_> = weights.map(|(stem, idf)| (stem, (1.0 + idf).sqrt())).collect();
@@ -92,17 +94,18 @@ pub fn candidates(
         all.iter().copied().filter(|(stem, _)| !names.contains(*stem)).collect();
     let mut found = Vec::new();
     for (source, Source { title, text }) in sources.iter().enumerate() {
-        let context: BTreeSet<String> = stems(text).chain(stems(title)).collect();
+        let context: BTreeSet<String> = stems(text).chain(stems(title)).flat_map(forms).collect();
         let opening = &text[sentences(text).next().unwrap_or_default()];
-        let is_topic = names.is_empty()
-            || stems(opening).chain(stems(title)).any(|stem| names.contains(&stem));
+        let is_topic = stems(opening).chain(stems(title)).any(|stem| names.contains(&stem));
         for bytes in sentences(text).filter(|bytes| !text[bytes.clone()].ends_with('?')) {
             let sentence = &text[bytes.clone()];
-            let own: BTreeSet<String> = stems(sentence).collect();
+            let own: BTreeSet<String> = stems(sentence).flat_map(forms).collect();
             let [here, nearby] = [&own, &context].map(|has| share(&all, has).unwrap_or(0.0));
             // Without the second factor, any sentence with the right name would seem to be an answer.
             let coverage = (here.midpoint(nearby) * share(&predicate, &own).unwrap_or(here)).sqrt();
-            let is_about = is_topic || !own.is_disjoint(&names) || refers_back(sentence);
+            let inherits = (is_topic || refers_back(sentence))
+                && (asks_who || !has_other_subject(sentence, &wanted));
+            let is_about = names.is_empty() || !own.is_disjoint(&names) || inherits;
             let has_names = is_about && names.is_subset(&context);
             found.push(Sentence { source, bytes, similarity: None, coverage, has_names });
         }
@@ -179,6 +182,30 @@ fn asked_stems(question: &str) -> HashSet<String> {
         _ => false,
     };
     (0..all.len()).filter(|&at| !is_slot(at)).flat_map(|at| stems(&all[at])).collect()
+}
+
+/// A stem, and the other forms if it is that of an irregular verb.
+fn forms(stem: String) -> Vec<String> {
+    static VERBS: LazyLock<Vec<Vec<&str>>> = LazyLock::new(|| {
+        let all = "becom becam,begin began begun,bring brought,build built,buy bought,choos chose chosen,come came,\
+            fall fell,give gave given,go went,grow grew grown,hold held,keep kept,know knew known,lead led,lend lent,\
+            lose lost,make made,meet met,pay paid,rise rose,run ran,say said,sell sold,send sent,spend spent,\
+            take took taken,teach taught,win won,write wrote written";
+        all.split(',').map(|verb| verb.split(' ').collect()).collect()
+    });
+    match VERBS.iter().find(|verb| verb.contains(&stem.as_str())) {
+        Some(verb) => verb.iter().map(ToString::to_string).collect(),
+        None => vec![stem],
+    }
+}
+
+/// Whether a capitalised word that the question lacks comes before a word of the question.
+fn has_other_subject(sentence: &str, wanted: &HashSet<String>) -> bool {
+    let is_wanted = |word: &str| stems(word).flat_map(forms).any(|stem| wanted.contains(&stem));
+    let mut rest = words(sentence).map(|word| &sentence[word]);
+    rest.any(|word| {
+        word.starts_with(char::is_uppercase) && stems(word).next().is_some() && !is_wanted(word)
+    }) && rest.any(is_wanted)
 }
 
 fn refers_back(text: &str) -> bool {
