@@ -12,6 +12,7 @@ use crate::query::{Pattern, Query};
 use crate::words::{fold, stems, words};
 use crate::{Key, Passage};
 
+mod near;
 mod store;
 mod tokenizer;
 

@@ -18,6 +18,7 @@ use tantivy::{
     Term, doc,
 };
 
+use super::near::Near;
 use super::tokenizer::Prefixed;
 use super::{Changes, FORMAT, Level, Posting};
 use crate::query::Pattern;
@@ -137,10 +138,14 @@ impl Store {
 
     /// One posting for each unit that has a matching term.
     fn read(&self, field: Field, prefix: &str, pattern: &Pattern) -> Result<Vec<Posting>, Error> {
+        let near = match pattern {
+            Pattern::Fuzzy(word, errors) => Some(Near::new(prefix, word, *errors)),
+            Pattern::Word(_) | Pattern::Prefix(_) => None,
+        };
         let mut found = Vec::new();
         for segment in self.reader.searcher().segment_readers() {
             let (terms, mut counts) = (segment.inverted_index(field)?, Vec::new());
-            for term in matches(&terms, prefix, pattern)? {
+            for term in matches(&terms, prefix, pattern, near.as_ref())? {
                 let mut postings =
                     terms.read_postings_from_terminfo(&term, IndexRecordOption::WithFreqs)?;
                 while postings.doc() != TERMINATED {
@@ -223,19 +228,18 @@ fn matches(
     index: &InvertedIndexReader,
     prefix: &str,
     pattern: &Pattern,
+    near: Option<&Near<'_>>,
 ) -> Result<Vec<TermInfo>, Error> {
+    if let Some(near) = near {
+        let mut terms = index.terms().search(near).into_stream()?;
+        return Ok(std::iter::from_fn(|| Some(terms.next()?.1.clone())).collect());
+    }
     let first = [prefix, pattern.beginning()].concat().into_bytes();
     if pattern.word().is_some() {
         return Ok(index.terms().get(first)?.into_iter().collect());
     }
     // No UTF-8 has the byte 0xFF.
     let end = [&first[..], &[0xFF]].concat();
-    let (mut terms, mut found) =
-        (index.terms().range().ge(first).lt(end).into_stream()?, Vec::new());
-    while let Some((term, info)) = terms.next() {
-        if str::from_utf8(&term[prefix.len()..]).is_ok_and(|word| pattern.matches(word)) {
-            found.push(info.clone());
-        }
-    }
-    Ok(found)
+    let mut terms = index.terms().range().ge(first).lt(end).into_stream()?;
+    Ok(std::iter::from_fn(|| Some(terms.next()?.1.clone())).collect())
 }

@@ -77,7 +77,7 @@ fn scores_depend_on_neither_history_nor_commits_nor_other_tenants() {
     }
     let mut fresh = open("c");
     texts.iter().for_each(|(&key, text)| fresh.insert(key, Analysed::new(text)));
-    for query in ["lease", "term* due", "leasd~1", "\"the term\"", "東京 😀"]
+    for query in ["lease", "term* due", "leasd~1", "trem~1", "ret~2", "\"the term\"", "東京 😀"]
         .map(|query| Query::parse(query).unwrap())
     {
         let matches = |key: &u64| !query.occurrences(&texts[key], 1).is_empty();
