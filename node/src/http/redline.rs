@@ -78,10 +78,7 @@ impl FromShape for Changes {
             object.optional("operation", |name| name.one_of(&[("replace", ())]));
             let (place, text) = (native::place(object), object.optional("text", documents::text));
             let replacement = object.optional("replacement", documents::text).xor(text);
-            if place.is_some() && replacement.is_none() {
-                object.mistake("replacement", "either replacement or text is required");
-            }
-            Some((place, replacement.unwrap_or_default()))
+            Some((place.filter(|_| replacement.is_some()), replacement.unwrap_or_default()))
         };
         object
             .required("changes", |all| all.list(1..=DOCUMENTS_MAX, |one| one.object(change)))

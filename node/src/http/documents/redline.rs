@@ -100,7 +100,10 @@ pub(in crate::http) fn placed(
     pointer: &str,
 ) -> Result<Vec<(Place, String)>, Problem> {
     let wrong = |number| {
-        Problem::invalid(format!("{pointer}/changes/{number}"), "needs either range or target")
+        Problem::invalid(
+            format!("{pointer}/changes/{number}"),
+            "needs a replacement, and either range or target",
+        )
     };
     changes
         .into_iter()

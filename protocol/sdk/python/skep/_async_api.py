@@ -15,8 +15,6 @@ from .types import (
     AnalysisSource,
     AnalyzeAnswer,
     AnalyzeTexts,
-    AsyncScan,
-    AsyncScanStatus,
     AuditClusterListQuery,
     AuditListQuery,
     AuditRecord,
@@ -62,6 +60,8 @@ from .types import (
     ExportedRecord,
     ExtractContent,
     Extraction,
+    FileScan,
+    FileScanStatus,
     Health,
     IndexStatus,
     Initialised,
@@ -183,6 +183,18 @@ class AsyncAnalysesApi(AsyncResource):
         return await self._client.json(Analysis, call)
 
 
+class AsyncAnswersApi(AsyncResource):
+    async def create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[Question],
+    ) -> CitedAnswer:
+        """Answer a question from the documents."""
+        call = Call("POST", "/v1/answers", body=body, key=idempotency_key or new_key())
+        return await self._client.json(CitedAnswer, call)
+
+
 class AsyncAuditApi(AsyncResource):
     def cluster_list(self, **query: Unpack[AuditClusterListQuery]) -> AsyncPages[AuditRecord]:
         """Audit records of the cluster: changes and refusals of operators, and requests with
@@ -275,11 +287,6 @@ class AsyncClusterApi(AsyncResource):
         call = Call("POST", "/admin/v1/keys", body=body, key=idempotency_key or new_key())
         return await self._client.json(NewOperatorKey, call)
 
-    async def operator_keys_get(self, id: int, /) -> OperatorKey:
-        """One operator key."""
-        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
-        return await self._client.json(OperatorKey, call)
-
     async def operator_keys_revoke(
         self,
         id: int,
@@ -290,6 +297,11 @@ class AsyncClusterApi(AsyncResource):
         """Revoke an operator key; the last one that has all rights and does not expire stays."""
         call = Call("DELETE", f"/admin/v1/keys/{segment(id)}", key=idempotency_key or new_key())
         return await self._client.json(KeyDeleted, call)
+
+    async def operator_keys_get(self, id: int, /) -> OperatorKey:
+        """One operator key."""
+        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
+        return await self._client.json(OperatorKey, call)
 
     async def nodes_drain(self, id: str, /, *, idempotency_key: str | None = None) -> NodeChange:
         """Drain a node: move leadership and new work away from it; its replicas stay."""
@@ -385,11 +397,44 @@ class AsyncClusterApi(AsyncResource):
         return await self._client.json(Trust, call)
 
 
+class AsyncConversationsApi(AsyncResource):
+    async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a conversation."""
+        call = Call(
+            "DELETE",
+            f"/v1/conversations/{segment(name)}",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(DeletedRecord, call)
+
+    def get(self, name: str, /) -> AsyncPages[ConversationTurn]:
+        """The last ten turns of a conversation."""
+        call = Call("GET", f"/v1/conversations/{segment(name)}")
+        return AsyncPages(self._client, ConversationTurn, call)
+
+
 class AsyncDatasetsApi(AsyncResource):
     def list(self, **query: Unpack[DatasetsListQuery]) -> AsyncPages[Dataset]:
         """Data sets of the tenant, by name."""
         call = Call("GET", "/v1/datasets", query=query)
         return AsyncPages(self._client, Dataset, call)
+
+    async def delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a data set; its jobs stay."""
+        call = Call(
+            "DELETE",
+            f"/v1/datasets/{segment(name)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
 
     async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> Dataset:
         """One data set."""
@@ -414,23 +459,6 @@ class AsyncDatasetsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(Dataset, call)
-
-    async def delete(
-        self,
-        name: str,
-        /,
-        *,
-        idempotency_key: str | None = None,
-        if_match: int | None = None,
-    ) -> DeletedRecord:
-        """Delete a data set; its jobs stay."""
-        call = Call(
-            "DELETE",
-            f"/v1/datasets/{segment(name)}",
-            key=idempotency_key or new_key(),
-            if_match=if_match,
-        )
-        return await self._client.json(DeletedRecord, call)
 
 
 class AsyncDocumentsApi(AsyncResource):
@@ -464,11 +492,6 @@ class AsyncDocumentsApi(AsyncResource):
         call = Call("GET", "/v1/documents/search", query=query)
         return AsyncPages(self._client, Occurrence, call)
 
-    async def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
-        """One document."""
-        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
-        return await self._client.json(StoredDocument, call)
-
     async def delete(
         self,
         id: str,
@@ -485,6 +508,11 @@ class AsyncDocumentsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
+
+    async def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
+        """One document."""
+        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
+        return await self._client.json(StoredDocument, call)
 
     async def update(
         self,
@@ -584,6 +612,28 @@ class AsyncExtractApi(AsyncResource):
         """Extract the main content of a page or a file."""
         call = Call("POST", "/v1/extract", body=body, key=idempotency_key or new_key())
         return await self._client.json(Extraction, call)
+
+
+class AsyncIndexesApi(AsyncResource):
+    def list(self) -> AsyncPages[IndexStatus]:
+        """The indexes of the tenant, and how far they are."""
+        call = Call("GET", "/v1/indexes")
+        return AsyncPages(self._client, IndexStatus, call)
+
+    async def rebuild(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[RebuildIndex],
+    ) -> List_IndexStatus:
+        """Build a new vector index beside the active one, and switch if its recall is good."""
+        call = Call("POST", "/v1/indexes/rebuild", body=body, key=idempotency_key or new_key())
+        return await self._client.json(List_IndexStatus, call)
+
+    async def rollback(self, *, idempotency_key: str | None = None) -> List_IndexStatus:
+        """Go back to the previous vector index, after it has caught up."""
+        call = Call("POST", "/v1/indexes/rollback", key=idempotency_key or new_key())
+        return await self._client.json(List_IndexStatus, call)
 
 
 class AsyncJobsApi(AsyncJobHelpers):
@@ -699,15 +749,15 @@ class AsyncKeysApi(AsyncResource):
         call = Call("GET", "/v1/keys/usage", query=query)
         return await self._client.json(KeyUsage, call)
 
-    async def get(self, id: int, /, **query: Unpack[ReadQuery]) -> Key:
-        """One key."""
-        call = Call("GET", f"/v1/keys/{segment(id)}", query=query)
-        return await self._client.json(Key, call)
-
     async def revoke(self, id: int, /, *, idempotency_key: str | None = None) -> KeyDeleted:
         """Revoke a key."""
         call = Call("DELETE", f"/v1/keys/{segment(id)}", key=idempotency_key or new_key())
         return await self._client.json(KeyDeleted, call)
+
+    async def get(self, id: int, /, **query: Unpack[ReadQuery]) -> Key:
+        """One key."""
+        call = Call("GET", f"/v1/keys/{segment(id)}", query=query)
+        return await self._client.json(Key, call)
 
     async def rotate(
         self,
@@ -1041,15 +1091,15 @@ class AsyncScanApi(AsyncResource):
         *,
         idempotency_key: str | None = None,
         **body: Unpack[ScanFiles],
-    ) -> AsyncScan:
+    ) -> FileScan:
         """Scan uploaded files in the background."""
         call = Call("POST", "/v1/scan/async", body=body, key=idempotency_key or new_key())
-        return await self._client.json(AsyncScan, call)
+        return await self._client.json(FileScan, call)
 
-    async def status(self, id: str, /, **query: Unpack[ReadQuery]) -> AsyncScanStatus:
+    async def status(self, id: str, /, **query: Unpack[ReadQuery]) -> FileScanStatus:
         """Progress of a scan of files, and the URL of its results."""
         call = Call("GET", f"/v1/scan/status/{segment(id)}", query=query)
-        return await self._client.json(AsyncScanStatus, call)
+        return await self._client.json(FileScanStatus, call)
 
 
 class AsyncSchedulesApi(AsyncResource):
@@ -1068,11 +1118,6 @@ class AsyncSchedulesApi(AsyncResource):
         call = Call("POST", "/v1/schedules", body=body, key=idempotency_key or new_key())
         return await self._client.json(Schedule, call)
 
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
-        """One schedule."""
-        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
-        return await self._client.json(Schedule, call)
-
     async def delete(
         self,
         id: str,
@@ -1089,6 +1134,11 @@ class AsyncSchedulesApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
+        """One schedule."""
+        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
+        return await self._client.json(Schedule, call)
 
     async def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Schedule:
         """Pause a schedule."""
@@ -1116,56 +1166,6 @@ class AsyncSchedulesApi(AsyncResource):
 
 
 class AsyncSearchApi(AsyncResource):
-    async def answers_create(
-        self,
-        *,
-        idempotency_key: str | None = None,
-        **body: Unpack[Question],
-    ) -> CitedAnswer:
-        """Answer a question from the documents."""
-        call = Call("POST", "/v1/answers", body=body, key=idempotency_key or new_key())
-        return await self._client.json(CitedAnswer, call)
-
-    def conversations_get(self, name: str, /) -> AsyncPages[ConversationTurn]:
-        """The last ten turns of a conversation."""
-        call = Call("GET", f"/v1/conversations/{segment(name)}")
-        return AsyncPages(self._client, ConversationTurn, call)
-
-    async def conversations_delete(
-        self,
-        name: str,
-        /,
-        *,
-        idempotency_key: str | None = None,
-    ) -> DeletedRecord:
-        """Delete a conversation."""
-        call = Call(
-            "DELETE",
-            f"/v1/conversations/{segment(name)}",
-            key=idempotency_key or new_key(),
-        )
-        return await self._client.json(DeletedRecord, call)
-
-    def indexes_list(self) -> AsyncPages[IndexStatus]:
-        """The indexes of the tenant, and how far they are."""
-        call = Call("GET", "/v1/indexes")
-        return AsyncPages(self._client, IndexStatus, call)
-
-    async def indexes_rebuild(
-        self,
-        *,
-        idempotency_key: str | None = None,
-        **body: Unpack[RebuildIndex],
-    ) -> List_IndexStatus:
-        """Build a new vector index beside the active one, and switch if its recall is good."""
-        call = Call("POST", "/v1/indexes/rebuild", body=body, key=idempotency_key or new_key())
-        return await self._client.json(List_IndexStatus, call)
-
-    async def indexes_rollback(self, *, idempotency_key: str | None = None) -> List_IndexStatus:
-        """Go back to the previous vector index, after it has caught up."""
-        call = Call("POST", "/v1/indexes/rollback", key=idempotency_key or new_key())
-        return await self._client.json(List_IndexStatus, call)
-
     async def passages(
         self,
         *,
@@ -1182,11 +1182,6 @@ class AsyncSourcesApi(AsyncResource):
         """Sources of the tenant, by name."""
         call = Call("GET", "/v1/sources", query=query)
         return AsyncPages(self._client, AnalysisSource, call)
-
-    async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
-        """The baselines of a source."""
-        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
-        return await self._client.json(AnalysisSource, call)
 
     async def delete(
         self,
@@ -1205,6 +1200,11 @@ class AsyncSourcesApi(AsyncResource):
         )
         return await self._client.json(DeletedRecord, call)
 
+    async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
+        """The baselines of a source."""
+        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
+        return await self._client.json(AnalysisSource, call)
+
 
 class AsyncTenantsApi(AsyncResource):
     def list(self, **query: Unpack[TenantsListQuery]) -> AsyncPages[ListedTenant]:
@@ -1222,11 +1222,6 @@ class AsyncTenantsApi(AsyncResource):
         call = Call("POST", "/v1/tenants", body=body, key=idempotency_key or new_key())
         return await self._client.json(NewTenant, call)
 
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
-        """One tenant."""
-        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
-        return await self._client.json(Tenant, call)
-
     async def delete(
         self,
         id: str,
@@ -1243,6 +1238,11 @@ class AsyncTenantsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(TenantDeleted, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
+        """One tenant."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
+        return await self._client.json(Tenant, call)
 
     async def update(
         self,
@@ -1338,11 +1338,6 @@ class AsyncUploadsApi(AsyncResource):
         call = Call("POST", "/v1/uploads", body=body, key=idempotency_key or new_key())
         return await self._client.json(Upload, call)
 
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
-        """One file."""
-        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
-        return await self._client.json(UploadedFile, call)
-
     async def delete(
         self,
         id: str,
@@ -1359,6 +1354,11 @@ class AsyncUploadsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
+        """One file."""
+        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
+        return await self._client.json(UploadedFile, call)
 
     async def complete(self, id: str, /, *, idempotency_key: str | None = None) -> UploadedFile:
         """Complete a file, so that its content no longer changes."""
@@ -1384,6 +1384,11 @@ class AsyncUsersApi(AsyncResource):
         call = Call("GET", "/v1/users", query=query)
         return AsyncPages(self._client, User, call)
 
+    async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a user; the tokens end at once."""
+        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
+        return await self._client.json(DeletedRecord, call)
+
     async def put(
         self,
         name: str,
@@ -1402,11 +1407,6 @@ class AsyncUsersApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(User, call)
-
-    async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete a user; the tokens end at once."""
-        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
-        return await self._client.json(DeletedRecord, call)
 
     async def create_token(
         self,
@@ -1442,11 +1442,6 @@ class AsyncWatchesApi(AsyncResource):
         call = Call("POST", "/v1/watches", body=body, key=idempotency_key or new_key())
         return await self._client.json(Watch, call)
 
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
-        """One watch."""
-        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
-        return await self._client.json(Watch, call)
-
     async def delete(
         self,
         id: str,
@@ -1463,6 +1458,11 @@ class AsyncWatchesApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
+        """One watch."""
+        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
+        return await self._client.json(Watch, call)
 
     def events(self, id: str, /, **query: Unpack[ListQuery]) -> AsyncPages[WatchEvent]:
         """The last 100 events of a watch."""
@@ -1511,11 +1511,6 @@ class AsyncWebhooksApi(AsyncResource):
         )
         return await self._client.json(WebhookDelivery, call)
 
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Webhook:
-        """One webhook."""
-        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
-        return await self._client.json(Webhook, call)
-
     async def delete(
         self,
         id: str,
@@ -1532,6 +1527,11 @@ class AsyncWebhooksApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedWebhook, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Webhook:
+        """One webhook."""
+        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
+        return await self._client.json(Webhook, call)
 
     def deliveries(self, id: str, /, **query: Unpack[ListQuery]) -> AsyncPages[WebhookDelivery]:
         """Deliveries of a webhook, in the order of their events."""
@@ -1573,12 +1573,20 @@ class AsyncSkep(AsyncClient):
         return AsyncAnalysesApi(self)
 
     @property
+    def answers(self) -> AsyncAnswersApi:
+        return AsyncAnswersApi(self)
+
+    @property
     def audit(self) -> AsyncAuditApi:
         return AsyncAuditApi(self)
 
     @property
     def cluster(self) -> AsyncClusterApi:
         return AsyncClusterApi(self)
+
+    @property
+    def conversations(self) -> AsyncConversationsApi:
+        return AsyncConversationsApi(self)
 
     @property
     def datasets(self) -> AsyncDatasetsApi:
@@ -1591,6 +1599,10 @@ class AsyncSkep(AsyncClient):
     @property
     def extract(self) -> AsyncExtractApi:
         return AsyncExtractApi(self)
+
+    @property
+    def indexes(self) -> AsyncIndexesApi:
+        return AsyncIndexesApi(self)
 
     @property
     def jobs(self) -> AsyncJobsApi:

@@ -163,38 +163,6 @@ class Analysis(Assessment):
     """`threat` or `anomaly`."""
 
 
-@dataclass(frozen=True, kw_only=True)
-class AsyncScan:
-    """Response of `POST /v1/scan/async`."""
-
-    callback_secret: str | None = None
-    """Verifies the signature of the callback."""
-    estimated_time_seconds: int
-    """The time that the job takes on an idle cluster."""
-    job_id: str
-    status: str
-    """`pending`."""
-    status_url: str
-
-
-@dataclass(frozen=True, kw_only=True)
-class AsyncScanStatus:
-    """Response of `GET /v1/scan/status/{id}`."""
-
-    created_at: str
-    error: str | None = None
-    files_processed: int
-    files_total: int
-    job_id: str
-    progress: float
-    """From 0 to 1."""
-    result_url: str | None = None
-    """After the end: serves all results for an hour, without a credential."""
-    status: str
-    """`pending`, `processing`, `completed` or `failed`."""
-    updated_at: str
-
-
 class AuditClusterListQuery(TypedDict, total=False):
     limit: int
     """Most items on the page; 50 if absent"""
@@ -566,7 +534,7 @@ class CreateSchedule(TypedDict):
     """Five fields, or six with seconds first"""
     every_s: NotRequired[int]
     """Instead of `cron`"""
-    job: SubmitJob
+    job: ScheduledJob
     time_zone: NotRequired[str]
     """That of the tenant if absent"""
 
@@ -818,6 +786,38 @@ class Failure:
     code: FailureCode
     """`worker_lost`, `task_failed` or `deadline_exceeded`."""
     detail: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class FileScan:
+    """Response of `POST /v1/scan/async`."""
+
+    callback_secret: str | None = None
+    """Verifies the signature of the callback."""
+    estimated_time_seconds: int
+    """The time that the job takes on an idle cluster."""
+    job_id: str
+    status: str
+    """`pending`."""
+    status_url: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class FileScanStatus:
+    """Response of `GET /v1/scan/status/{id}`."""
+
+    created_at: str
+    error: str | None = None
+    files_processed: int
+    files_total: int
+    job_id: str
+    progress: float
+    """From 0 to 1."""
+    result_url: str | None = None
+    """After the end: serves all results for an hour, without a credential."""
+    status: str
+    """`pending`, `processing`, `completed` or `failed`."""
+    updated_at: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2150,6 +2150,24 @@ class ScheduleRun:
     """`submitted`, `missed` or `refused`."""
     ticks: int
     """0 for a run on request."""
+
+
+class ScheduledJob(TypedDict):
+    callback_url: NotRequired[str]
+    """Gets a signed message when the job ends"""
+    deadline_s: NotRequired[int]
+    """Seconds after which the job is neither run nor billed"""
+    documents: NotRequired[Sequence[NewDocument]]
+    """Required without `inputs`"""
+    inputs: NotRequired[Sequence[str]]
+    """Ids of uploaded files"""
+    model: NotRequired[str]
+    name: NotRequired[str]
+    options: NotRequired[JobOptions]
+    priority: NotRequired[Literal["low", "normal", "high", "urgent"]]
+    run_at: NotRequired[str]
+    """Earliest start, within a year"""
+    type: Literal["scan", "embed", "analyze", "extract", "crawl"]
 
 
 class SearchPassages(TypedDict):

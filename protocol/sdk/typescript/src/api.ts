@@ -8,8 +8,6 @@ import type {
   AnalysisSource,
   AnalyzeAnswer,
   AnalyzeTexts,
-  AsyncScan,
-  AsyncScanStatus,
   AuditClusterListQuery,
   AuditListQuery,
   AuditRecord,
@@ -55,6 +53,8 @@ import type {
   ExportedRecord,
   ExtractContent,
   Extraction,
+  FileScan,
+  FileScanStatus,
   Health,
   IndexStatus,
   Initialised,
@@ -167,6 +167,13 @@ export class AnalysesApi extends Resource {
   }
 }
 
+export class AnswersApi extends Resource {
+  /** Answer a question from the documents. */
+  create(body: Question, options?: CallOptions): Promise<CitedAnswer> {
+    return this.client.json({ method: 'POST', path: '/v1/answers', body, options });
+  }
+}
+
 export class AuditApi extends Resource {
   /**
    * Audit records of the cluster: changes and refusals of operators, and requests with unknown
@@ -246,14 +253,14 @@ export class ClusterApi extends Resource {
     return this.client.json({ method: 'POST', path: '/admin/v1/keys', body, options });
   }
 
-  /** One operator key. */
-  operatorKeysGet(id: number, options?: CallOptions): Promise<OperatorKey> {
-    return this.client.json({ method: 'GET', path: path`/admin/v1/keys/${id}`, options });
-  }
-
   /** Revoke an operator key; the last one that has all rights and does not expire stays. */
   operatorKeysRevoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
     return this.client.json({ method: 'DELETE', path: path`/admin/v1/keys/${id}`, options });
+  }
+
+  /** One operator key. */
+  operatorKeysGet(id: number, options?: CallOptions): Promise<OperatorKey> {
+    return this.client.json({ method: 'GET', path: path`/admin/v1/keys/${id}`, options });
   }
 
   /** Drain a node: move leadership and new work away from it; its replicas stay. */
@@ -321,10 +328,31 @@ export class ClusterApi extends Resource {
   }
 }
 
+export class ConversationsApi extends Resource {
+  /** Delete a conversation. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/conversations/${name}`, options });
+  }
+
+  /** The last ten turns of a conversation. */
+  get(name: string, options?: CallOptions): Pages<ConversationTurn> {
+    return new Pages(this.client, {
+      method: 'GET',
+      path: path`/v1/conversations/${name}`,
+      options,
+    });
+  }
+}
+
 export class DatasetsApi extends Resource {
   /** Data sets of the tenant, by name. */
   list(query: DatasetsListQuery = {}, options?: CallOptions): Pages<Dataset> {
     return new Pages(this.client, { method: 'GET', path: '/v1/datasets', query, options });
+  }
+
+  /** Delete a data set; its jobs stay. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/datasets/${name}`, options });
   }
 
   /** One data set. */
@@ -335,11 +363,6 @@ export class DatasetsApi extends Resource {
   /** Create or replace a data set. */
   put(name: string, body: PutDataset = {}, options?: CallOptions): Promise<Dataset> {
     return this.client.json({ method: 'PUT', path: path`/v1/datasets/${name}`, body, options });
-  }
-
-  /** Delete a data set; its jobs stay. */
-  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/datasets/${name}`, options });
   }
 }
 
@@ -364,14 +387,14 @@ export class DocumentsApi extends Resource {
     return new Pages(this.client, { method: 'GET', path: '/v1/documents/search', query, options });
   }
 
-  /** One document. */
-  get(id: string, query: DocumentsGetQuery = {}, options?: CallOptions): Promise<StoredDocument> {
-    return this.client.json({ method: 'GET', path: path`/v1/documents/${id}`, query, options });
-  }
-
   /** Delete a document with all its versions. */
   delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/documents/${id}`, options });
+  }
+
+  /** One document. */
+  get(id: string, query: DocumentsGetQuery = {}, options?: CallOptions): Promise<StoredDocument> {
+    return this.client.json({ method: 'GET', path: path`/v1/documents/${id}`, query, options });
   }
 
   /** Replace the title or the metadata of a document. */
@@ -434,6 +457,23 @@ export class ExtractApi extends Resource {
   /** Extract the main content of a page or a file. */
   content(body: ExtractContent = {}, options?: CallOptions): Promise<Extraction> {
     return this.client.json({ method: 'POST', path: '/v1/extract', body, options });
+  }
+}
+
+export class IndexesApi extends Resource {
+  /** The indexes of the tenant, and how far they are. */
+  list(options?: CallOptions): Pages<IndexStatus> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/indexes', options });
+  }
+
+  /** Build a new vector index beside the active one, and switch if its recall is good. */
+  rebuild(body: RebuildIndex = {}, options?: CallOptions): Promise<List_IndexStatus> {
+    return this.client.json({ method: 'POST', path: '/v1/indexes/rebuild', body, options });
+  }
+
+  /** Go back to the previous vector index, after it has caught up. */
+  rollback(options?: CallOptions): Promise<List_IndexStatus> {
+    return this.client.json({ method: 'POST', path: '/v1/indexes/rollback', options });
   }
 }
 
@@ -555,14 +595,14 @@ export class KeysApi extends Resource {
     return this.client.json({ method: 'GET', path: '/v1/keys/usage', query, options });
   }
 
-  /** One key. */
-  get(id: number, query: ReadQuery = {}, options?: CallOptions): Promise<Key> {
-    return this.client.json({ method: 'GET', path: path`/v1/keys/${id}`, query, options });
-  }
-
   /** Revoke a key. */
   revoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
     return this.client.json({ method: 'DELETE', path: path`/v1/keys/${id}`, options });
+  }
+
+  /** One key. */
+  get(id: number, query: ReadQuery = {}, options?: CallOptions): Promise<Key> {
+    return this.client.json({ method: 'GET', path: path`/v1/keys/${id}`, query, options });
   }
 
   /** Replace a key by a new one. */
@@ -813,12 +853,12 @@ export class ScanApi extends Resource {
   }
 
   /** Scan uploaded files in the background. */
-  files(body: ScanFiles, options?: CallOptions): Promise<AsyncScan> {
+  files(body: ScanFiles, options?: CallOptions): Promise<FileScan> {
     return this.client.json({ method: 'POST', path: '/v1/scan/async', body, options });
   }
 
   /** Progress of a scan of files, and the URL of its results. */
-  status(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<AsyncScanStatus> {
+  status(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<FileScanStatus> {
     return this.client.json({ method: 'GET', path: path`/v1/scan/status/${id}`, query, options });
   }
 }
@@ -834,14 +874,14 @@ export class SchedulesApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/schedules', body, options });
   }
 
-  /** One schedule. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Schedule> {
-    return this.client.json({ method: 'GET', path: path`/v1/schedules/${id}`, query, options });
-  }
-
   /** Delete a schedule and its runs. */
   delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/schedules/${id}`, options });
+  }
+
+  /** One schedule. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Schedule> {
+    return this.client.json({ method: 'GET', path: path`/v1/schedules/${id}`, query, options });
   }
 
   /** Pause a schedule. */
@@ -871,40 +911,6 @@ export class SchedulesApi extends Resource {
 }
 
 export class SearchApi extends Resource {
-  /** Answer a question from the documents. */
-  answersCreate(body: Question, options?: CallOptions): Promise<CitedAnswer> {
-    return this.client.json({ method: 'POST', path: '/v1/answers', body, options });
-  }
-
-  /** The last ten turns of a conversation. */
-  conversationsGet(name: string, options?: CallOptions): Pages<ConversationTurn> {
-    return new Pages(this.client, {
-      method: 'GET',
-      path: path`/v1/conversations/${name}`,
-      options,
-    });
-  }
-
-  /** Delete a conversation. */
-  conversationsDelete(name: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/conversations/${name}`, options });
-  }
-
-  /** The indexes of the tenant, and how far they are. */
-  indexesList(options?: CallOptions): Pages<IndexStatus> {
-    return new Pages(this.client, { method: 'GET', path: '/v1/indexes', options });
-  }
-
-  /** Build a new vector index beside the active one, and switch if its recall is good. */
-  indexesRebuild(body: RebuildIndex = {}, options?: CallOptions): Promise<List_IndexStatus> {
-    return this.client.json({ method: 'POST', path: '/v1/indexes/rebuild', body, options });
-  }
-
-  /** Go back to the previous vector index, after it has caught up. */
-  indexesRollback(options?: CallOptions): Promise<List_IndexStatus> {
-    return this.client.json({ method: 'POST', path: '/v1/indexes/rollback', options });
-  }
-
   /** Find passages by words and by meaning. */
   passages(body: SearchPassages, options?: CallOptions): Promise<List_PassageHit> {
     return this.client.json({ method: 'POST', path: '/v1/search', body, options });
@@ -917,14 +923,14 @@ export class SourcesApi extends Resource {
     return new Pages(this.client, { method: 'GET', path: '/v1/sources', query, options });
   }
 
-  /** The baselines of a source. */
-  get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<AnalysisSource> {
-    return this.client.json({ method: 'GET', path: path`/v1/sources/${name}`, query, options });
-  }
-
   /** Delete the baselines of a source, so that it learns anew. */
   delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/sources/${name}`, options });
+  }
+
+  /** The baselines of a source. */
+  get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<AnalysisSource> {
+    return this.client.json({ method: 'GET', path: path`/v1/sources/${name}`, query, options });
   }
 }
 
@@ -939,14 +945,14 @@ export class TenantsApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/tenants', body, options });
   }
 
-  /** One tenant. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Tenant> {
-    return this.client.json({ method: 'GET', path: path`/v1/tenants/${id}`, query, options });
-  }
-
   /** Delete a tenant with its keys and jobs. */
   delete(id: string, options?: CallOptions): Promise<TenantDeleted> {
     return this.client.json({ method: 'DELETE', path: path`/v1/tenants/${id}`, options });
+  }
+
+  /** One tenant. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Tenant> {
+    return this.client.json({ method: 'GET', path: path`/v1/tenants/${id}`, query, options });
   }
 
   /** Change a tenant. */
@@ -991,14 +997,14 @@ export class UploadsApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/uploads', body, options });
   }
 
-  /** One file. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<UploadedFile> {
-    return this.client.json({ method: 'GET', path: path`/v1/uploads/${id}`, query, options });
-  }
-
   /** Delete a file; jobs and documents keep their texts. */
   delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/uploads/${id}`, options });
+  }
+
+  /** One file. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<UploadedFile> {
+    return this.client.json({ method: 'GET', path: path`/v1/uploads/${id}`, query, options });
   }
 
   /** Complete a file, so that its content no longer changes. */
@@ -1025,14 +1031,14 @@ export class UsersApi extends Resource {
     return new Pages(this.client, { method: 'GET', path: '/v1/users', query, options });
   }
 
-  /** Create a user or change the role. */
-  put(name: string, body: PutUser, options?: CallOptions): Promise<User> {
-    return this.client.json({ method: 'PUT', path: path`/v1/users/${name}`, body, options });
-  }
-
   /** Delete a user; the tokens end at once. */
   delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/users/${name}`, options });
+  }
+
+  /** Create a user or change the role. */
+  put(name: string, body: PutUser, options?: CallOptions): Promise<User> {
+    return this.client.json({ method: 'PUT', path: path`/v1/users/${name}`, body, options });
   }
 
   /** Issue an access token; its requests count against the limits of the calling API key. */
@@ -1061,14 +1067,14 @@ export class WatchesApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/watches', body, options });
   }
 
-  /** One watch. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Watch> {
-    return this.client.json({ method: 'GET', path: path`/v1/watches/${id}`, query, options });
-  }
-
   /** Delete a watch and its events. */
   delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/watches/${id}`, options });
+  }
+
+  /** One watch. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Watch> {
+    return this.client.json({ method: 'GET', path: path`/v1/watches/${id}`, query, options });
   }
 
   /** The last 100 events of a watch. */
@@ -1112,14 +1118,14 @@ export class WebhooksApi extends Resource {
     });
   }
 
-  /** One webhook. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Webhook> {
-    return this.client.json({ method: 'GET', path: path`/v1/webhooks/${id}`, query, options });
-  }
-
   /** Delete a webhook; its pending deliveries are dropped. */
   delete(id: string, options?: CallOptions): Promise<DeletedWebhook> {
     return this.client.json({ method: 'DELETE', path: path`/v1/webhooks/${id}`, options });
+  }
+
+  /** One webhook. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Webhook> {
+    return this.client.json({ method: 'GET', path: path`/v1/webhooks/${id}`, query, options });
   }
 
   /** Deliveries of a webhook, in the order of their events. */
@@ -1155,11 +1161,14 @@ export class WebhooksApi extends Resource {
 /** A client for a cluster, with its operations by group. */
 export class Skep extends Client {
   readonly analyses = new AnalysesApi(this);
+  readonly answers = new AnswersApi(this);
   readonly audit = new AuditApi(this);
   readonly cluster = new ClusterApi(this);
+  readonly conversations = new ConversationsApi(this);
   readonly datasets = new DatasetsApi(this);
   readonly documents = new DocumentsApi(this);
   readonly extract = new ExtractApi(this);
+  readonly indexes = new IndexesApi(this);
   readonly jobs = new JobsApi(this);
   readonly keys = new KeysApi(this);
   readonly limits = new LimitsApi(this);

@@ -114,34 +114,6 @@ export interface Assessment {
   verdict: string;
 }
 
-/** Response of `POST /v1/scan/async`. */
-export interface AsyncScan {
-  /** Verifies the signature of the callback. */
-  callback_secret?: string | null;
-  /** The time that the job takes on an idle cluster. */
-  estimated_time_seconds: number;
-  job_id: string;
-  /** `pending`. */
-  status: string;
-  status_url: string;
-}
-
-/** Response of `GET /v1/scan/status/{id}`. */
-export interface AsyncScanStatus {
-  created_at: string;
-  error?: string | null;
-  files_processed: number;
-  files_total: number;
-  job_id: string;
-  /** From 0 to 1. */
-  progress: number;
-  /** After the end: serves all results for an hour, without a credential. */
-  result_url?: string | null;
-  /** `pending`, `processing`, `completed` or `failed`. */
-  status: string;
-  updated_at: string;
-}
-
 export interface AuditClusterListQuery {
   /** Most items on the page; 50 if absent */
   limit?: number;
@@ -489,7 +461,7 @@ export interface CreateSchedule {
   cron?: string;
   /** Instead of `cron` */
   every_s?: number;
-  job: SubmitJob;
+  job: ScheduledJob;
   /** That of the tenant if absent */
   time_zone?: string;
 }
@@ -792,6 +764,34 @@ export interface Failure {
 }
 
 export type FailureCode = 'worker_lost' | 'task_failed' | 'deadline_exceeded';
+
+/** Response of `POST /v1/scan/async`. */
+export interface FileScan {
+  /** Verifies the signature of the callback. */
+  callback_secret?: string | null;
+  /** The time that the job takes on an idle cluster. */
+  estimated_time_seconds: number;
+  job_id: string;
+  /** `pending`. */
+  status: string;
+  status_url: string;
+}
+
+/** Response of `GET /v1/scan/status/{id}`. */
+export interface FileScanStatus {
+  created_at: string;
+  error?: string | null;
+  files_processed: number;
+  files_total: number;
+  job_id: string;
+  /** From 0 to 1. */
+  progress: number;
+  /** After the end: serves all results for an hour, without a credential. */
+  result_url?: string | null;
+  /** `pending`, `processing`, `completed` or `failed`. */
+  status: string;
+  updated_at: string;
+}
 
 /** State of a replica on this node. */
 export interface GroupReport {
@@ -2055,6 +2055,24 @@ export interface ScheduleRun {
   status: string;
   /** 0 for a run on request. */
   ticks: number;
+}
+
+export interface ScheduledJob {
+  /** Gets a signed message when the job ends */
+  callback_url?: string;
+  /** Seconds after which the job is neither run nor billed */
+  deadline_s?: number;
+  /** Required without `inputs` */
+  documents?: NewDocument[];
+  /** Ids of uploaded files */
+  inputs?: string[];
+  model?: string;
+  name?: string;
+  options?: JobOptions;
+  priority?: 'low' | 'normal' | 'high' | 'urgent';
+  /** Earliest start, within a year */
+  run_at?: string;
+  type: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl';
 }
 
 export type Scope =
