@@ -40,7 +40,8 @@ pub struct VectorIndex {
     centre: Vec<f32>,
     /// Rows that were added since the centre was computed.
     added: usize,
-    bits: Vec<u64>,
+    /// One column for each 64 dimensions, so that vector instructions compare several rows at once.
+    bits: Vec<Vec<u64>>,
     bytes: Vec<i8>,
     /// The factor that gives a row the length 1; 0 for a deleted row.
     scales: Vec<f32>,
@@ -76,8 +77,10 @@ impl VectorIndex {
         if self.added > self.passages.len() / 2 {
             self.recentre();
         }
-        for row in self.bits.len() / self.words()..self.passages.len() {
-            self.bits.extend(self.signs(&self.vector(row)));
+        for row in self.bits.first().map_or(0, Vec::len)..self.passages.len() {
+            let signs = self.signs(&self.vector(row));
+            self.bits.resize(signs.len(), Vec::new());
+            self.bits.iter_mut().zip(signs).for_each(|(column, word)| column.push(word));
         }
     }
 
@@ -141,13 +144,13 @@ impl VectorIndex {
     }
 
     fn compact(&mut self) {
-        let (dimensions, words, mut end) = (self.centre.len(), self.words(), 0);
+        let (dimensions, mut end) = (self.centre.len(), 0);
         let mut texts: Vec<_> = self.rows.values_mut().collect();
         texts.sort_unstable_by_key(|rows| rows.start);
         for rows in texts {
             self.bytes
                 .copy_within(rows.start * dimensions..rows.end * dimensions, end * dimensions);
-            self.bits.copy_within(rows.start * words..rows.end * words, end * words);
+            self.bits.iter_mut().for_each(|column| column.copy_within(rows.clone(), end));
             self.scales.copy_within(rows.clone(), end);
             self.passages.copy_within(rows.clone(), end);
             *rows = end..end + rows.len();
@@ -155,14 +158,10 @@ impl VectorIndex {
         }
         self.bytes.truncate(end * dimensions);
         self.bytes.shrink_to(2 * end * dimensions);
-        self.bits.truncate(end * words);
+        self.bits.iter_mut().for_each(|column| column.truncate(end));
         self.scales.truncate(end);
         self.passages.truncate(end);
         self.deleted = 0;
-    }
-
-    fn words(&self) -> usize {
-        self.centre.len().div_ceil(64).max(1)
     }
 
     fn row(&self, row: usize) -> &[i8] {
@@ -205,19 +204,20 @@ impl SimdOp for Scan<'_> {
         }
         let length = query.iter().map(|value| value * value).sum::<f32>().sqrt();
         let query: Vec<f32> = query.iter().map(|value| value / length).collect();
-        let signs = index.signs(&query);
-        let mut distances = vec![u16::MAX; index.scales.len()];
+        let mut distances = vec![0_u16; index.scales.len()];
+        for (column, signs) in index.bits.iter().zip(index.signs(&query)) {
+            for (distance, bits) in distances.iter_mut().zip(column) {
+                *distance += (bits ^ signs).count_ones() as u16;
+            }
+        }
         let mut counts = vec![0; query.len() + 1];
-        for (row, bits) in index.bits.chunks_exact(index.words()).enumerate() {
-            if index.scales[row] > 0.0
-                && filter.is_none_or(|allows| allows(index.passages[row].key))
-            {
-                let mut distance = 0;
-                for (a, b) in bits.iter().zip(&signs) {
-                    distance += (a ^ b).count_ones();
-                }
-                distances[row] = distance as u16;
-                counts[distance as usize] += 1;
+        for ((distance, &scale), passage) in
+            distances.iter_mut().zip(&index.scales).zip(&index.passages)
+        {
+            if scale > 0.0 && filter.is_none_or(|allows| allows(passage.key)) {
+                counts[usize::from(*distance)] += 1;
+            } else {
+                *distance = u16::MAX;
             }
         }
         let mut nearer = 0;
