@@ -97,7 +97,9 @@ pub fn candidates(
         let context: BTreeSet<String> = stems(text).chain(stems(title)).flat_map(forms).collect();
         let opening = &text[sentences(text).next().unwrap_or_default()];
         let is_topic = stems(opening).chain(stems(title)).any(|stem| names.contains(&stem));
-        for bytes in sentences(text).filter(|bytes| !text[bytes.clone()].ends_with('?')) {
+        for bytes in sentences(text)
+            .filter(|bytes| !text[bytes.clone()].trim_end_matches(['"', '”', ')']).ends_with('?'))
+        {
             let sentence = &text[bytes.clone()];
             let own: BTreeSet<String> = stems(sentence).flat_map(forms).collect();
             let [here, nearby] = [&own, &context].map(|has| share(&all, has).unwrap_or(0.0));

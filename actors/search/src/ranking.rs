@@ -22,13 +22,13 @@ pub struct Ranked {
     pub vector: Option<f32>,
 }
 
-/// The best passages, given their BM25 scores and the vector of the question. Scores are added instead of ranks, so
-/// that the only passage with a rare name keeps its lead.
+/// The best passages, given their BM25 scores and the vector of the question.
 #[must_use]
 pub fn rank(
     by_text: &HashMap<Passage, f32>,
     by_vector: Option<(&VectorIndex, &[f32])>,
     filter: Filter<'_>,
+    limit: usize,
 ) -> Vec<Ranked> {
     let allowed =
         by_text.iter().filter(|(passage, _)| filter.is_none_or(|allows| allows(passage.key)));
@@ -38,6 +38,8 @@ pub fn rank(
     let [best_text, best_vector] =
         [&texts, &vectors].map(|hits| hits.first().map_or(1.0, |hit| hit.1.max(1e-6)));
     let weight = if texts.is_empty() { 0.0 } else { TEXT_WEIGHT };
+    // One sentence hardly moves the vector of a long passage, so a quarter of the places go to the best words.
+    let reserved: Vec<_> = texts.iter().take(limit / 4).map(|hit| hit.0).collect();
     let both: BTreeMap<_, _> = texts.into_iter().chain(vectors).collect();
     let score = |passage| {
         let text = by_text.get(&passage).copied();
@@ -48,6 +50,9 @@ pub fn rank(
         Ranked { passage, score, text, vector }
     };
     let mut ranked: Vec<_> = both.into_keys().map(score).collect();
+    ranked.sort_by(|a, b| b.score.total_cmp(&a.score));
+    ranked.sort_by_key(|hit| !reserved.contains(&hit.passage));
+    ranked.truncate(limit);
     ranked.sort_by(|a, b| b.score.total_cmp(&a.score));
     ranked
 }

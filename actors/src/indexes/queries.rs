@@ -123,7 +123,7 @@ impl Indexes {
                 vector.as_ref().map(|(space, vector)| (&state.spaces[space].index, &vector[..]));
             let allows = |key| state.has_tags(key, &tags);
             let filter: Filter<'_> = if tags.is_empty() { None } else { Some(&allows) };
-            let ranked = ranking::rank(&by_text, by_vector, filter).into_iter().take(limit);
+            let ranked = ranking::rank(&by_text, by_vector, filter, limit).into_iter();
             let ranked =
                 ranked.filter_map(|hit| Some((state.found(hit.passage.key, hit.score)?, hit)));
             Ok((ranked.collect::<Vec<_>>(), stems.into_iter().zip(weights).collect()))

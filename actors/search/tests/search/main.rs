@@ -169,3 +169,15 @@ fn a_name_in_one_sentence_and_a_fact_in_another_are_no_answer() {
         );
     }
 }
+
+#[test]
+fn the_best_passage_by_words_stays_among_the_hybrid_hits() {
+    let (mut index, passage) =
+        (VectorIndex::default(), search::Passage { key: 0, start: 0, end: 1 });
+    for key in 0..20 {
+        index.insert(key, [(0..1, quantise(&[key as f32, 1.0]))]);
+    }
+    let hits =
+        search::ranking::rank(&[(passage, 9.0)].into(), Some((&index, &[1.0, 0.0])), None, 8);
+    assert_eq!((hits.len(), hits[7].passage), (8, passage));
+}
