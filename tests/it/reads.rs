@@ -9,7 +9,7 @@ use tests::raw::{Request, Response};
 use tests::{Cluster, Options, Probe, until};
 
 use crate::openapi::operations;
-use crate::stage::{Account, account, call, on_three_nodes, same, text};
+use crate::stage::{Account, account, call, on_three_nodes, same};
 
 /// Largest accepted staleness. A follower hears from its leader three times in this period.
 const OLDEST_MS: u64 = 2_000;
@@ -77,7 +77,12 @@ async fn only_reads_that_say_so_may_be_old(cluster: &Cluster, home: &Account) ->
             old += 1;
         } else {
             let refused = answer.problem(400, "malformed").with_context(|| target.clone())?;
-            same(&target, text(&refused["errors"][0], "pointer")?, "?consistency".to_owned())?;
+            // The route may also miss a required parameter.
+            let mut mistakes = refused["errors"].as_array().into_iter().flatten();
+            ensure!(
+                mistakes.any(|mistake| mistake["pointer"] == "?consistency"),
+                "{target}: {refused}"
+            );
         }
     }
     ensure!(old >= 8, "{old} reads may be old");
