@@ -10,6 +10,8 @@ use crate::{Key, Passage, best};
 
 /// Vectors that are ranked by their bytes. Up to this size, a search is exact.
 const CANDIDATES: usize = 8_000;
+/// Share of the dimensions that the scan ignores. In these the query is near the centre, so its signs are noise.
+const IGNORED_SHARE: f32 = 0.4;
 /// Vectors from which the centre is computed.
 const CENTRE_SAMPLE: usize = 4_000;
 /// Queries and neighbours with which the recall is measured.
@@ -174,11 +176,25 @@ impl VectorIndex {
     }
 
     fn signs(&self, vector: &[f32]) -> Vec<u64> {
+        self.bits_where(vector, |offset| offset > 0.0)
+    }
+
+    /// The dimensions in which the scan compares signs with a query.
+    fn mask(&self, query: &[f32]) -> Vec<u64> {
+        let mut offsets: Vec<_> =
+            query.iter().zip(&self.centre).map(|(value, mean)| (value - mean).abs()).collect();
+        offsets.sort_by(f32::total_cmp);
+        let least = offsets.get((offsets.len() as f32 * IGNORED_SHARE) as usize);
+        self.bits_where(query, |offset| Some(&offset.abs()) >= least)
+    }
+
+    /// One bit for each dimension, from its offset to the centre.
+    fn bits_where(&self, vector: &[f32], is_set: impl Fn(f32) -> bool) -> Vec<u64> {
         let word = |(values, means): (&[f32], &[f32])| {
             values
                 .iter()
                 .zip(means)
-                .fold(0, |word, (value, mean)| word << 1 | u64::from(value > mean))
+                .fold(0, |word, (value, mean)| word << 1 | u64::from(is_set(value - mean)))
         };
         vector.chunks(64).zip(self.centre.chunks(64)).map(word).collect()
     }
@@ -205,9 +221,11 @@ impl SimdOp for Scan<'_> {
         let length = query.iter().map(|value| value * value).sum::<f32>().sqrt();
         let query: Vec<f32> = query.iter().map(|value| value / length).collect();
         let mut distances = vec![0_u16; index.scales.len()];
-        for (column, signs) in index.bits.iter().zip(index.signs(&query)) {
+        for ((column, signs), mask) in
+            index.bits.iter().zip(index.signs(&query)).zip(index.mask(&query))
+        {
             for (distance, bits) in distances.iter_mut().zip(column) {
-                *distance += (bits ^ signs).count_ones() as u16;
+                *distance += ((bits ^ signs) & mask).count_ones() as u16;
             }
         }
         let mut counts = vec![0; query.len() + 1];
