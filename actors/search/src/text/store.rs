@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeSet, HashSet};
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 pub use tantivy::TantivyError as Error;
-use tantivy::directory::MmapDirectory;
+use tantivy::columnar::Column;
+use tantivy::directory::{Directory as _, META_LOCK, MmapDirectory};
 use tantivy::indexer::{IndexWriterOptions, LogMergePolicy};
 use tantivy::postings::{Postings as _, TermInfo};
 use tantivy::query::{EnableScoring, PhraseQuery, Query as _};
@@ -14,8 +15,7 @@ use tantivy::schema::{
     FAST, Field, IndexRecordOption, STRING, Schema, TextFieldIndexing, TextOptions,
 };
 use tantivy::{
-    DocSet as _, Index, IndexReader, IndexWriter, InvertedIndexReader, ReloadPolicy, TERMINATED,
-    Term, doc,
+    DocSet as _, Index, IndexWriter, InvertedIndexReader, SegmentReader, TERMINATED, Term, doc,
 };
 
 use super::near::Near;
@@ -34,9 +34,17 @@ const COLUMNS: [&str; 4] = ["key", "start", "end", "length"];
 /// The index files of a node.
 pub struct Store {
     index: Index,
-    reader: IndexReader,
+    /// Those of the last commit.
+    segments: Mutex<Arc<[Segment]>>,
     /// Started by the first commit, and after a failed one. It stays, because dropping it stops merges.
     writer: Mutex<Option<IndexWriter>>,
+}
+
+/// A segment with its columns. A commit opens them, so that no search has to.
+#[derive(Clone)]
+struct Segment {
+    reader: SegmentReader,
+    columns: [Column<u64>; 4],
 }
 
 impl std::fmt::Debug for Store {
@@ -54,8 +62,9 @@ impl Store {
             return Err(std::io::Error::other(format!("{} is damaged", file.display())).into());
         }
         index.tokenizers().register(FORMAT, Prefixed);
-        let reader = index.reader_builder().reload_policy(ReloadPolicy::Manual).try_into()?;
-        Ok(Self { index, reader, writer: Mutex::default() })
+        let store = Self { index, segments: Mutex::default(), writer: Mutex::default() };
+        store.reload()?;
+        Ok(store)
     }
 
     /// Writes the changes of some tenants.
@@ -89,14 +98,40 @@ impl Store {
         change(&writer)?;
         writer.commit()?;
         *kept = Some(writer);
-        self.reader.reload()
+        self.reload()
+    }
+
+    /// Opens the segments that are new or have new deletions. tantivy's own reader would open all again.
+    fn reload(&self) -> Result<(), Error> {
+        // The lock keeps a finished merge from deleting files meanwhile.
+        let _files = self.index.directory().acquire_lock(&META_LOCK)?;
+        let (before, mut segments) = (self.segments(), Vec::new());
+        for segment in self.index.searchable_segments()? {
+            let version = (segment.id(), segment.meta().delete_opstamp());
+            if let Some(open) = before
+                .iter()
+                .find(|open| (open.reader.segment_id(), open.reader.delete_opstamp()) == version)
+            {
+                segments.push(open.clone());
+                continue;
+            }
+            let reader = SegmentReader::open(&segment)?;
+            let [key, start, end, length] = COLUMNS.map(|name| reader.fast_fields().u64(name));
+            segments.push(Segment { reader, columns: [key?, start?, end?, length?] });
+        }
+        *self.segments.lock().unwrap_or_else(PoisonError::into_inner) = segments.into();
+        Ok(())
+    }
+
+    fn segments(&self) -> Arc<[Segment]> {
+        Arc::clone(&self.segments.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// The tenants that have texts here, or had some since the last merge.
     pub fn tenants(&self) -> Result<BTreeSet<String>, Error> {
         let mut tenants = BTreeSet::new();
-        for segment in self.reader.searcher().segment_readers() {
-            let sets = segment.inverted_index(SET)?;
+        for segment in self.segments().iter() {
+            let sets = segment.reader.inverted_index(SET)?;
             let mut sets = sets.terms().stream()?;
             while let Some((set, _)) = sets.next() {
                 tenants.extend(String::from_utf8_lossy(set).split('/').next().map(str::to_owned));
@@ -123,13 +158,11 @@ impl Store {
         let term = |word: &Pattern| {
             Term::from_field_text(TERMS, &(prefix(tenant, Level::Text) + word.beginning()))
         };
-        let (searcher, query) =
-            (self.reader.searcher(), PhraseQuery::new(words.iter().map(term).collect()));
-        let weight = query.weight(EnableScoring::disabled_from_searcher(&searcher))?;
+        let query = PhraseQuery::new(words.iter().map(term).collect());
+        let weight = query.weight(EnableScoring::disabled_from_schema(&self.index.schema()))?;
         let mut found = HashSet::new();
-        for segment in searcher.segment_readers() {
-            let keys = segment.fast_fields().u64(COLUMNS[0])?;
-            weight.for_each_no_score(segment, &mut |units| {
+        for Segment { reader, columns: [keys, ..] } in self.segments().iter() {
+            weight.for_each_no_score(reader, &mut |units| {
                 found.extend(units.iter().filter_map(|&unit| keys.first(unit)));
             })?;
         }
@@ -143,8 +176,8 @@ impl Store {
             Pattern::Word(_) | Pattern::Prefix(_) => None,
         };
         let mut found = Vec::new();
-        for segment in self.reader.searcher().segment_readers() {
-            let (terms, mut counts) = (segment.inverted_index(field)?, Vec::new());
+        for Segment { reader, columns } in self.segments().iter() {
+            let (terms, mut counts) = (reader.inverted_index(field)?, Vec::new());
             for term in matches(&terms, prefix, pattern, near.as_ref())? {
                 let mut postings =
                     terms.read_postings_from_terminfo(&term, IndexRecordOption::WithFreqs)?;
@@ -153,13 +186,8 @@ impl Store {
                     postings.advance();
                 }
             }
-            counts.retain(|&(unit, _)| !segment.is_deleted(unit));
-            if counts.is_empty() {
-                continue;
-            }
+            counts.retain(|&(unit, _)| !reader.is_deleted(unit));
             counts.sort_unstable();
-            let [key, start, end, length] = COLUMNS.map(|name| segment.fast_fields().u64(name));
-            let columns = [key?, start?, end?, length?];
             found.extend(counts.chunk_by(|a, b| a.0 == b.0).map(|counts| {
                 let [key, start, end, length] =
                     columns.each_ref().map(|column| column.first(counts[0].0).unwrap_or(0));
