@@ -25,6 +25,7 @@ use crate::router::Router;
 mod corpus;
 mod embed;
 mod encoders;
+mod histories;
 mod queries;
 mod texts;
 mod vector_file;
@@ -32,6 +33,7 @@ mod vectors;
 
 use corpus::Corpus;
 pub use encoders::Encoders;
+pub use histories::row_text;
 pub use queries::SearchResponse;
 
 /// Interval at which changes are indexed and committed while no search asks for them.
@@ -58,6 +60,8 @@ pub enum IndexError {
     Model(#[from] crate::models::NotReady),
     #[error("encoder: {0}")]
     Slot(#[from] crate::slots::SlotError),
+    #[error("the index lacks acknowledged changes")]
+    Behind,
     #[error("a task of the index panicked")]
     Panicked(#[from] JoinError),
 }
@@ -75,12 +79,15 @@ pub struct Indexes {
     /// Held exclusively during a commit, and shared while the index of a tenant is opened.
     files: tokio::sync::RwLock<()>,
     uncommitted_bytes: AtomicUsize,
+    histories: Mutex<histories::Histories>,
+    /// Held while jobs or audit records are indexed.
+    history_turn: tokio::sync::Mutex<()>,
     searches: Semaphore,
     waiting: Arc<Semaphore>,
 }
 
 impl Indexes {
-    /// Starts to follow the replicas of a node. `dir` is created with the first document.
+    /// Starts to follow the replicas of a node. `dir` is created when the first index needs it.
     pub(crate) fn start(
         host: Arc<NodeHost>,
         router: Router,
@@ -101,6 +108,8 @@ impl Indexes {
             tenants,
             files,
             uncommitted_bytes,
+            histories: Mutex::default(),
+            history_turn: tokio::sync::Mutex::default(),
             searches,
             waiting,
         });
@@ -129,7 +138,8 @@ impl Indexes {
                 if is_sweep {
                     self.remove_departed().await?;
                 }
-                self.commit().await
+                self.commit().await?;
+                self.update_histories().await
             };
             if let Err(error) = done.await {
                 warn!(%error, "search index not written");
@@ -182,7 +192,7 @@ impl Indexes {
         Ok(())
     }
 
-    /// Removes tenants that were deleted, or whose shard has no replica here any more.
+    /// Removes ended indexes of lists, and tenants that were deleted or whose shard has no replica here any more.
     async fn remove_departed(&self) -> Result<(), IndexError> {
         let Some(map) = self.router.map().filter(|_| self.dir.exists()) else { return Ok(()) };
         // A replica that has not heard from a leader may not have applied its log yet.
@@ -193,10 +203,11 @@ impl Indexes {
             })
         };
         let (store, _files) = (self.store().await?, self.files.write().await);
-        let stored = store.tenants()?.into_iter().filter_map(|name| TenantId::parse(&name).ok());
+        let mut names = Vec::from_iter(store.tenants()?);
+        let stored = names.iter().filter_map(|name| TenantId::parse(name).ok());
         let all: BTreeSet<_> =
             stored.chain(self.all().iter().map(|corpus| corpus.tenant)).collect();
-        let mut names = Vec::new();
+        names.retain(|name| self.is_ended_history(name));
         for tenant in all.into_iter().filter(|&tenant| has_departed(tenant)) {
             self.tenants().remove(&tenant);
             names.push(tenant.to_string());

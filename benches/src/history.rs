@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use client::{Call, Client, Credential, List, all_pages};
+use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::load::{Cycle, Loop, request};
@@ -67,6 +69,8 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
         row("a random job", &[full.read(|| format!("/v1/jobs/{}", job())).await?])?;
         row("the 50 oldest jobs", &[full.read(|| "/v1/jobs".to_owned()).await?])?;
     }
+    let route = if plan.audit { "/v1/audit" } else { "/v1/jobs" };
+    full.search(route, plan.rows / TENANTS).await?;
     let empty = Node::start().await?;
     let (mut with, mut without) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
@@ -115,6 +119,28 @@ impl Node {
         };
         let cycle = || self.tenants.iter().cycle().take(READS as usize).map(get).collect();
         self.load(vec![cycle(), cycle()]).await
+    }
+
+    /// Looks for a word that no row of a tenant has: without the index, while it is built, and with it.
+    async fn search(&self, route: &'static str, rows: u64) -> Result<()> {
+        let client = Client::new(self.skep.urls(), Credential::key(&self.tenants[0].key))?;
+        for (name, consistency) in [
+            ("without the index", Some("stale")),
+            ("first", None),
+            ("second", None),
+            ("third", None),
+        ] {
+            let began = Instant::now();
+            let page = async |cursor: Option<&str>| {
+                let call =
+                    Call::get(route).query("q", Some("needle")).query("consistency", consistency);
+                client.json::<List<Value>>(call.query("cursor", cursor)).await
+            };
+            all_pages(page).await?;
+            line(&format!("search in {rows} rows, {name}: {:.1?}", began.elapsed()));
+            tokio::time::sleep(2 * began.elapsed()).await;
+        }
+        Ok(())
     }
 
     /// Each scan is admitted, metered and audited by a log entry.

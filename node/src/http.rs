@@ -26,6 +26,7 @@ pub mod events;
 pub mod extract;
 pub mod headers;
 pub mod health;
+mod history;
 pub mod idempotency;
 pub mod jobs;
 pub mod json;

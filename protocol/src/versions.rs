@@ -33,7 +33,7 @@ pub struct ProtocolRange {
 
 impl ProtocolRange {
     /// Versions that this build supports.
-    pub const SUPPORTED: Self = Self { min: 1, max: 7 };
+    pub const SUPPORTED: Self = Self { min: 1, max: 8 };
     /// First version in which jobs have more options than a priority, and plans a weight.
     pub const JOB_LIFECYCLE: u16 = 2;
     /// First version in which an operator's idempotency key is valid for the whole cluster.
@@ -60,6 +60,8 @@ impl ProtocolRange {
     pub const OUTBOX: u16 = 6;
     /// First version with documents, uploads, extraction, analyses, webhooks and schedules.
     pub const WORKLOADS: u16 = 7;
+    /// First version in which owners index jobs and audit records.
+    pub const HISTORY_INDEX: u16 = 8;
 
     /// Whether this version is supported.
     #[must_use]

@@ -26,6 +26,7 @@ mod embed;
 mod events;
 mod extract;
 mod failover;
+mod history;
 mod house;
 mod isolation;
 mod job_details;

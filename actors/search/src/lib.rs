@@ -4,6 +4,7 @@ pub mod answer;
 pub mod passages;
 pub mod query;
 pub mod ranking;
+pub mod rows;
 pub mod text;
 pub mod vectors;
 pub mod words;

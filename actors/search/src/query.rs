@@ -60,6 +60,14 @@ impl Query {
         }
     }
 
+    /// A wider query, without the prefixes that would read a large part of a vocabulary of hashes and ids.
+    pub(crate) fn without_short_prefixes(mut self) -> Option<Self> {
+        let is_short =
+            |pattern: &Pattern| matches!(pattern, Pattern::Prefix(prefix) if prefix.len() < 3);
+        self.phrases.retain(|phrase| !phrase.iter().any(is_short));
+        (!self.phrases.is_empty()).then_some(self)
+    }
+
     /// The first `limit` occurrences as ranges of bytes, by their ends. Empty unless the text matches.
     #[must_use]
     pub fn occurrences(&self, text: &str, limit: usize) -> Vec<Range<usize>> {

@@ -58,14 +58,22 @@ pub struct Analysed(Arc<[Unit]>);
 impl Analysed {
     #[must_use]
     pub fn new(text: &str) -> Self {
-        let whole = Unit::new(Level::Text, 0..0, words(text).map(|word| fold(&text[word])));
         let part =
             |bytes: Range<usize>| Unit::new(Level::Passage, bytes.clone(), stems(&text[bytes]));
-        Self(passages(text).into_iter().map(part).chain([whole]).collect())
+        Self(passages(text).into_iter().map(part).chain([Unit::whole(text)]).collect())
+    }
+
+    /// A text for [`TextIndex::find`] only.
+    pub(crate) fn without_passages(text: &str) -> Self {
+        Self([Unit::whole(text)].into())
     }
 }
 
 impl Unit {
+    fn whole(text: &str) -> Self {
+        Self::new(Level::Text, 0..0, words(text).map(|word| fold(&text[word])))
+    }
+
     fn new(level: Level, bytes: Range<usize>, found: impl Iterator<Item: AsRef<str>>) -> Self {
         let (mut terms, mut length) = (String::new(), 0);
         for term in found {
@@ -152,6 +160,15 @@ impl TextIndex {
         let identity = |text: &Option<Analysed>| text.as_ref().map(|text| text.0.as_ptr());
         self.recent.retain(|key, text| changes.get(key).map(identity) != Some(identity(text)));
         self.recent.shrink_to_fit();
+    }
+
+    /// Writes the changes of this index alone.
+    pub fn commit(&mut self) -> Result<(), Error> {
+        if !self.recent.is_empty() {
+            self.store.commit(&[(self.tenant.clone(), self.recent.clone())])?;
+            self.recent.clear();
+        }
+        Ok(())
     }
 
     /// The texts that have all words of a query, with their scores. Some may lack a phrase, which

@@ -1,6 +1,6 @@
 //! Answers searches on the owner of a shard.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,6 +38,8 @@ pub enum SearchResponse {
     /// The index lacks acknowledged changes, and goes on reading them.
     Behind,
     NoEncoder,
+    /// Ranges of jobs or audit records without a match.
+    Skip(Vec<RangeInclusive<u128>>),
 }
 
 impl Indexes {
@@ -50,7 +52,10 @@ impl Indexes {
         if group.read().await?.tenants.get(tenant).is_none() {
             return Ok(OwnerResponse::Refused(Refusal::NoTenant));
         }
-        let response = Box::pin(self.search(&group, tenant, request)).await;
+        let response = match Box::pin(self.search(&group, tenant, request)).await {
+            Err(IndexError::Behind) => Ok(SearchResponse::Behind),
+            response => response,
+        };
         let json = response.and_then(|response| Ok(serde_json::to_vec(&response)?));
         json.map(OwnerResponse::Found).map_err(|error| {
             warn!(%tenant, %error, "search failed");
@@ -64,29 +69,38 @@ impl Indexes {
         tenant: TenantId,
         request: Request,
     ) -> Result<SearchResponse, IndexError> {
-        // The task goes on when the search stops waiting, because a commit must not be cancelled halfway.
-        let waiting = Arc::clone(&self.waiting).try_acquire_owned();
-        let Ok(waiting) = waiting else { return Ok(SearchResponse::Behind) };
-        let (indexes, replica) = (Arc::clone(self), group.clone());
-        let caught_up =
-            tokio::spawn(async move { (indexes.catch_up(&replica, tenant).await, waiting).0 });
-        let Ok(corpus) = timeout(TEXTS_TIMEOUT, caught_up).await else {
-            return Ok(SearchResponse::Behind);
-        };
-        let corpus = corpus??;
         match request {
             Request::Documents { query, tags, ranks } => {
+                let corpus = self.current(group, tenant).await?;
                 let state = Arc::clone(&corpus.state).read_owned().await;
                 self.compute(state, move |state| documents(state, &query, &tags, ranks)).await
             }
             Request::Passages { question, tags, mode, limit } => {
+                let corpus = self.current(group, tenant).await?;
                 self.passages(group, &corpus, &question, tags, mode, limit).await
             }
             Request::Status => {
+                let corpus = self.current(group, tenant).await?;
                 self.load_vectors(group, &corpus).await?;
                 Ok(SearchResponse::Status(status(&*corpus.state.read().await)))
             }
+            Request::History(search) => self.search_history(group, tenant, search).await,
         }
+    }
+
+    /// Waits until the text index of a tenant has all documents of the replica.
+    async fn current(
+        self: &Arc<Self>,
+        group: &Group,
+        tenant: TenantId,
+    ) -> Result<Arc<Corpus>, IndexError> {
+        let waiting =
+            Arc::clone(&self.waiting).try_acquire_owned().map_err(|_| IndexError::Behind)?;
+        let (indexes, replica) = (Arc::clone(self), group.clone());
+        // The task goes on when the search stops waiting, because a commit must not be cancelled halfway.
+        let caught_up =
+            tokio::spawn(async move { (indexes.catch_up(&replica, tenant).await, waiting).0 });
+        timeout(TEXTS_TIMEOUT, caught_up).await.map_err(|_| IndexError::Behind)??
     }
 
     async fn passages(

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use protocol::api::{List, audit as api};
 use protocol::audit::{ChainedRecord, Head, PATH_MAX, Page as Links, RecordFilter, RecordQuery};
+use protocol::documents::search::History;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
 use protocol::{Digest, GroupId, KeyId, TenantId};
@@ -21,9 +22,8 @@ use utoipa_axum::routes;
 use super::app::{App, RoutedResponse, refused};
 use super::auth::{AUDIT_READ, Caller, Operator};
 use super::error::{Code, Problem};
-use super::query::{
-    Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Words, time,
-};
+use super::history::{Listing, Words};
+use super::query::{Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, time};
 
 const LIST: &str = "/v1/audit";
 const CLUSTER_LIST: &str = "/admin/v1/audit";
@@ -45,7 +45,7 @@ pub fn routes() -> OpenApiRouter<App> {
 struct Wanted {
     page: Page,
     filter: RecordFilter,
-    words: Words,
+    words: Option<Words>,
 }
 
 impl FromQuery for Wanted {
@@ -122,38 +122,34 @@ async fn listed(
     route: &str,
     (Wanted { page, filter, words }, consistency): (&Wanted, Consistency),
 ) -> Result<Response, Problem> {
-    let scope = tenant.to_string();
-    let cursors = app.cursors()?;
-    let after = page.after(&cursors, &scope, route)?;
-    let after = after.and_then(|bytes| bytes.try_into().ok()).map(u64::from_be_bytes);
-    let ascending = page.order == Order::Ascending;
-    let after_seq = after.unwrap_or(if ascending { 0 } else { u64::MAX });
+    let listing =
+        Listing { app, tenant, list: History::Audit, page, words: words.as_ref(), consistency };
+    let (rows, ascending) = (listing.rows_per_read(), page.order == Order::Ascending);
     let is_filtered = *filter != RecordFilter::default();
-    let limit = words.rows(page) as u32 + u32::from(!is_filtered);
-    let wanted = RecordQuery { tenant, after: after_seq, limit, ascending };
-    let response = match is_filtered {
-        true => found(app, wanted, filter, consistency).await?,
-        false => links(app, wanted, consistency).await?,
+    let read = |after: Option<u128>| async move {
+        let after = after.map_or(if ascending { 0 } else { u64::MAX }, |after| after as u64);
+        let wanted =
+            RecordQuery { tenant, after, limit: rows as u32 + u32::from(!is_filtered), ascending };
+        match is_filtered {
+            true => found(app, wanted, filter, consistency).await,
+            false => links(app, wanted, consistency).await,
+        }
     };
-    response.render(|answer, _| {
+    let decode = |answer, _| {
         let (records, last) = if let OwnerResponse::AuditPage(found) = answer {
             (found.records, found.next)
         } else if let OwnerResponse::Audit(Links { mut records, .. }) = answer {
-            let more = records.len() > words.rows(page);
-            records.truncate(words.rows(page));
+            let more = records.len() > rows;
+            records.truncate(rows);
             let last = records.last().filter(|_| more).map(|last| last.record.seq);
             (records, last)
         } else {
             return None;
         };
-        let (shown, last) = words.select(
-            page,
-            records.iter().map(|link| (link.record.seq, api::Record::of(link))),
-            last,
-        );
-        let next = last.map(|seq| page.next(&cursors, &scope, route, &seq.to_be_bytes()));
-        Some(List::new(shown, next))
-    })
+        let shown = records.iter().map(|link| (link.record.seq.into(), api::Record::of(link)));
+        Some((shown.collect(), last.map(u128::from)))
+    };
+    listing.respond(route, read, decode).await
 }
 
 /// Records that match a filter, from where [`links`] has them.

@@ -5,6 +5,7 @@ use axum::extract::State;
 use axum::response::Response;
 use axum::routing::MethodFilter;
 use protocol::api::{List, jobs as api};
+use protocol::documents::search::History;
 use protocol::jobs::{Job, JobType, Priority, Status};
 use protocol::peer::{Filter, OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
@@ -15,8 +16,9 @@ use utoipa_axum::routes;
 use super::app::{App, RoutedResponse};
 use super::auth::{Caller, JOBS_READ};
 use super::error::{Code, Outcome, Problem};
+use super::history::{Listing, Words};
 use super::openapi::ProblemResponse;
-use super::query::{FromQuery, Order, Page, Parameters, Query, Read, Segments, Words, time};
+use super::query::{FromQuery, Order, Page, Parameters, Query, Read, Segments, time};
 use super::signed;
 
 mod document;
@@ -97,7 +99,7 @@ fn unread(_: impl std::error::Error) -> Problem {
 /// Query of `GET /v1/jobs`: filters and the parameters of every list.
 struct Wanted {
     page: Page,
-    words: Words,
+    words: Option<Words>,
     filter: Filter,
     kind: Option<JobType>,
     name: Option<Name>,
@@ -150,27 +152,33 @@ async fn list(
     Query(Read { query, consistency }): Query<Read<Wanted>>,
 ) -> Result<Response, Problem> {
     let Wanted { page, words, filter, kind, name } = query;
-    let (scope, rows) = (caller.tenant.to_string(), words.rows(&page));
-    let cursors = app.cursors()?;
-    let after = page.after(&cursors, &scope, LIST)?;
-    let after = after.and_then(|bytes| bytes.try_into().ok()).map(u128::from_be_bytes).map(JobId);
     let (tenant, ascending) = (caller.tenant, page.order == Order::Ascending);
     // Before the upgrade every job is a scan.
     let has_types = app.check_protocol(ProtocolRange::JOB_DETAILS).is_ok();
     let kind = kind.filter(|&kind| has_types || kind != JobType::Scan);
-    let request = if name.is_some() || kind.is_some() {
+    let has_details = name.is_some() || kind.is_some();
+    if has_details {
         app.check_protocol(ProtocolRange::JOB_DETAILS)?;
         kind.map_or(Ok(()), |kind| submission::check_type(&app, kind))?;
-        let (limit, filter) = (rows as u32, Box::new(filter));
-        OwnerRequest::FindJobsByDetails { name, kind, tenant, after, limit, ascending, filter }
-    } else if filter == Filter::default() {
-        OwnerRequest::Jobs { tenant, after, limit: rows as u32 + 1, ascending }
-    } else {
+    } else if filter != Filter::default() {
         app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
-        let (limit, filter) = (rows as u32, Box::new(filter));
-        OwnerRequest::FindJobs { tenant, after, limit, ascending, filter }
+    }
+    let (app, page, words) = (&app, &page, words.as_ref());
+    let listing = Listing { app, tenant, list: History::Jobs, page, words, consistency };
+    let rows = listing.rows_per_read();
+    let read = |after: Option<u128>| {
+        let (after, limit, name, filter) =
+            (after.map(JobId), rows as u32, name.clone(), Box::new(filter.clone()));
+        let request = if has_details {
+            OwnerRequest::FindJobsByDetails { name, kind, tenant, after, limit, ascending, filter }
+        } else if *filter == Filter::default() {
+            OwnerRequest::Jobs { tenant, after, limit: limit + 1, ascending }
+        } else {
+            OwnerRequest::FindJobs { tenant, after, limit, ascending, filter }
+        };
+        app.read(tenant, request, consistency)
     };
-    app.read(tenant, request, consistency).await?.render(|answer, group| {
+    let decode = |answer, group| {
         let (jobs, last) = if let OwnerResponse::JobPage { jobs, next } = answer {
             (jobs, next)
         } else if let OwnerResponse::Jobs(mut jobs) = answer {
@@ -181,11 +189,10 @@ async fn list(
         } else {
             return None;
         };
-        let (shown, last) =
-            words.select(&page, jobs.iter().map(|job| (job.id, api::Job::of(job, group))), last);
-        let next = last.map(|job| page.next(&cursors, &scope, LIST, &job.0.to_be_bytes()));
-        Some(List::new(shown, next))
-    })
+        let shown = jobs.iter().map(|job| (job.id.0, api::Job::of(job, group)));
+        Some((shown.collect(), last.map(|job| job.0)))
+    };
+    listing.respond(LIST, read, decode).await
 }
 
 /// One job

@@ -6,7 +6,6 @@
 //! The readers also describe themselves in the API document, like those of bodies: `params(Query<Page>)`.
 
 mod cursor;
-mod words;
 
 use std::fmt::Display;
 
@@ -20,7 +19,6 @@ use utoipa::openapi::{RefOr, Required};
 use utoipa::{IntoParams, PartialSchema as _};
 
 pub use self::cursor::{Cursor, CursorKey};
-pub use self::words::Words;
 use super::error::{InvalidField, MISTAKES_MAX, Problem};
 use super::json::schema::{of_integer, of_text, of_words};
 

@@ -133,6 +133,7 @@ pub enum Mode {
     Vector,
 }
 
+/// A request to the indexes on the owner of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// The documents that may match a query, at some ranks.
@@ -148,6 +149,24 @@ pub enum Request {
         limit: usize,
     },
     Status,
+    History(HistoryQuery),
+}
+
+/// A list of a tenant that grows with use and can be searched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum History {
+    Jobs,
+    Audit,
+}
+
+/// Asks for the next ranges of a list in which no row matches a query.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HistoryQuery {
+    pub list: History,
+    pub query: String,
+    /// The id of the last job that was read, or the number of the last audit record.
+    pub from: u128,
+    pub ascending: bool,
 }
 
 /// A version of a document that a search has found.

@@ -10,6 +10,7 @@ use search::answer::{Source, candidates, check_claims, choose, terms};
 use search::best;
 use search::passages::{PASSAGE_BYTES_MAX, passages, sentences};
 use search::query::{BadQuery, Query};
+use search::rows::{BLOCK_ROWS, RowIndex};
 use search::text::{Analysed, Store, TextIndex};
 use search::vectors::{VectorIndex, cosine, quantise};
 
@@ -180,4 +181,44 @@ fn the_best_passage_by_words_stays_among_the_hybrid_hits() {
     let hits =
         search::ranking::rank(&[(passage, 9.0)].into(), Some((&index, &[1.0, 0.0])), None, 8);
     assert_eq!((hits.len(), hits[7].passage), (8, passage));
+}
+
+#[test]
+fn a_search_of_changing_rows_skips_most_of_them_and_no_match() {
+    let (dir, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(4));
+    let mut index =
+        RowIndex::new(Store::open(dir.path()).unwrap().into(), "rows".to_owned()).unwrap();
+    let mut rows: BTreeMap<u128, _> = (1..=5_000).map(|row| (2 * row, "hay".to_owned())).collect();
+    for round in 0..40 {
+        let (row, word) = (random.random_range(1..11_000), format!("needle{round}"));
+        let deleted = random.random_range(1..11_000);
+        rows.remove(&deleted);
+        rows.insert(row, word.clone());
+        [row, deleted].into_iter().for_each(|row| index.invalidate(row));
+        let mut next = (round % 2 == 0).then_some(0);
+        while let Some(after) = next {
+            next = index.index_next(after, |after| {
+                rows.range(after + 1..)
+                    .take(BLOCK_ROWS)
+                    .map(|(&row, text)| (row, text.clone()))
+                    .collect()
+            });
+        }
+        if round % 3 == 0 {
+            index.commit().unwrap();
+        }
+        let skipped = |query: &str| {
+            let ranges = index.ranges_without(Query::parse(query).unwrap(), 0, true).unwrap();
+            ranges
+                .into_iter()
+                .flat_map(|range| rows.range(range))
+                .map(|(_, text)| text)
+                .collect::<Vec<_>>()
+        };
+        assert!(skipped("need*").iter().all(|text| *text == "hay"), "{round}");
+        assert!(
+            !skipped(&word).contains(&&word) && skipped(&word).len() > rows.len() - 3 * BLOCK_ROWS,
+            "{round}"
+        );
+    }
 }

@@ -27,6 +27,7 @@ pub(in crate::state_machine) fn delete_old(
         .collect();
     for &(id, _) in jobs.iter().filter(|(_, is_expired)| *is_expired) {
         machine.jobs.jobs.remove(&(tenant, id));
+        machine.jobs.changes.record((tenant, id));
     }
     let after = jobs.get(JOBS_MAX - 1).map(|&(id, _)| id);
     let due = if after.is_some() { now } else { now.plus_ms(HOUR_MS) };
