@@ -160,16 +160,11 @@ fn bundle(graph: &Path, padded_tokens: usize) -> Result<Bytes> {
         "inputs": {"ids": "ids"}, "output": "probs", "padded_tokens": padded_tokens,
     });
     let graph = std::fs::read(graph).with_context(|| graph.display().to_string())?;
-    let mut tar = tar::Builder::new(Vec::new());
-    for (file, content) in
-        [("manifest.json", manifest.to_string().into_bytes()), ("model.onnx", graph)]
-    {
-        let mut header = tar::Header::new_ustar();
-        header.set_size(content.len() as u64);
-        header.set_mode(0o600);
-        tar.append_data(&mut header, file, &content[..])?;
-    }
-    Ok(Bytes::from(tar.into_inner()?))
+    Ok(inference::bundle::pack(&[
+        ("manifest.json", manifest.to_string().into_bytes()),
+        ("model.onnx", graph),
+    ])?
+    .into())
 }
 
 async fn serve(admin: &Client, name: &str, tar: Bytes) -> Result<()> {

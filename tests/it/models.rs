@@ -16,6 +16,7 @@ use sha2::{Digest as _, Sha256};
 use tests::raw::Request;
 use tests::{Cluster, Options};
 
+use crate::cli::Shell;
 use crate::house::root;
 use crate::stage::{Account, account, call, on_three_nodes, operator, same, skipped, text};
 
@@ -51,30 +52,19 @@ async fn models_are_brought_served_switched_and_held() {
     .await;
 }
 
-/// Environment variable with the path of the bundle that `deploy/models/minilm.sh` makes.
-pub(crate) const MINILM: &str = "SKEP_MINILM";
+/// Names a folder for `skep model install encoder --source`.
+const ENCODER: &str = "SKEP_ENCODER";
 
 /// Runs a sentence encoder with its tokenizer and 90 MB of weights, and compares its output with the published values.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sentence_encoder_finds_what_is_alike() -> Result<()> {
-    let Some(path) = std::env::var_os(MINILM) else {
-        skipped("a sentence encoder", &format!("{MINILM} names no bundle"));
-        return Ok(());
-    };
-    let cluster = Cluster::start(1, Options::default().set("inference.slots=1")).await?;
+    let Some(cluster) = node_with_encoder().await? else { return Ok(()) };
     let home = account(&cluster, "vectors", json!({})).await?;
-    let (tar, digest) = read(path.into())?;
-    let admin = cluster.admin(0)?;
-    admin.create_model("minilm", &client::new_idempotency_key()).await?;
-    let version =
-        admin.upload_model("minilm", tar, &digest, &client::new_idempotency_key()).await?.body;
-    let alias = Alias { version: version.version, canary: None };
-    admin.set_model_alias("minilm", alias, &client::new_idempotency_key()).await?;
     let texts =
         ["The weather is lovely today.", "It's so sunny outside!", "He drove to the stadium."];
     let documents: Vec<_> =
         texts.iter().enumerate().map(|(i, text)| (format!("d{i}"), (*text).to_owned())).collect();
-    let records = run_at(&cluster, 0, &home, "minilm", &documents).await?;
+    let records = run_at(&cluster, 0, &home, "encoder", &documents).await?;
     let vector = |i: usize| -> Result<Vec<f64>> {
         let numbers = records[&format!("d{i}")]["embedding"].as_array().context("no embedding")?;
         Ok(numbers.iter().filter_map(Value::as_f64).collect())
@@ -86,6 +76,41 @@ async fn a_sentence_encoder_finds_what_is_alike() -> Result<()> {
         ensure!((cosine - published).abs() < 0.0002, "{a} and {b}: {cosine}, not {published}");
     }
     Ok(())
+}
+
+/// Starts a node and installs the sentence encoder, if this machine has its files.
+pub(crate) async fn node_with_encoder() -> Result<Option<Cluster>> {
+    let Some(folder) = std::env::var_os(ENCODER) else {
+        skipped("a sentence encoder", &format!("{ENCODER} names no folder"));
+        return Ok(None);
+    };
+    let cluster = Cluster::start(1, Options::default().set("inference.slots=1")).await?;
+    let shell =
+        Shell { node: &cluster.url(0), key: cluster.admin_key()?, directory: folder.as_ref() };
+    let installed = shell.json("model install encoder --source .").await?;
+    same(
+        "a second installation",
+        shell.json("model install encoder --source .").await?,
+        installed,
+    )?;
+    Ok(Some(cluster))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_installation_from_a_wrong_source_names_the_cause_and_changes_nothing() -> Result<()> {
+    let (cluster, directory) = (Cluster::start(1, Options::default()).await?, tempfile::tempdir()?);
+    std::fs::write(directory.path().join("tokenizer.json"), "{}")?;
+    let shell =
+        Shell { node: &cluster.url(0), key: cluster.admin_key()?, directory: directory.path() };
+    let from_node = format!("model install encoder --source {}", shell.node);
+    shell
+        .says(&[
+            ("model install encoder --source .", 1, "tokenizer.json does not have the SHA-256"),
+            ("model install encoder --source none", 2, "none/tokenizer.json"),
+            (&from_node, 7, "404"),
+        ])
+        .await?;
+    same("models", cluster.admin(0)?.models().await?.body.data, vec![])
 }
 
 pub(crate) fn bundle(name: &str) -> Result<(Bytes, String)> {

@@ -14,7 +14,7 @@ use tests::{Cluster, Options};
 
 use crate::documents::{create, kill_owner, send};
 use crate::models;
-use crate::stage::{account, eventually, on_three_nodes, same, skipped};
+use crate::stage::{account, eventually, on_three_nodes, same};
 
 const WAIT: Duration = Duration::from_secs(80);
 
@@ -167,16 +167,11 @@ async fn vectors_survive_kills_and_a_rebuild_fails_no_query() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sentence_encoder_finds_a_passage_without_a_common_word() -> Result<()> {
-    let Some(path) = std::env::var_os(models::MINILM) else {
-        skipped("search by meaning", "SKEP_MINILM names no bundle");
-        return Ok(());
-    };
-    let cluster = Cluster::start(1, Options::default().set("inference.slots=1")).await?;
+    let Some(cluster) = models::node_with_encoder().await? else { return Ok(()) };
     let (client, texts) = (
         cluster.clients()?,
         ["Dogs are not allowed.", "The rent is due monthly.", "Cars park outside."],
     );
-    serve(&cluster, "encoder", models::read(path.into())?).await?;
     try_join_all(texts.map(|text| create(&client, text))).await?;
     embedded(&client, 1).await?;
     let hit = client

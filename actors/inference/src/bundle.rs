@@ -46,8 +46,10 @@ pub struct Manifest {
     pub padding_id: i32,
     /// Names of the graph's inputs.
     pub inputs: Inputs,
-    /// The output with one row per document.
+    /// The output with one row per document, or with `pooling` one per token.
     pub output: Name,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pooling: Option<Pooling>,
     /// Tokens of one run, padding included.
     #[serde(default = "padded_tokens")]
     pub padded_tokens: usize,
@@ -58,6 +60,14 @@ pub struct Manifest {
 
 fn padded_tokens() -> usize {
     PADDED_TOKENS_DEFAULT
+}
+
+/// How the vectors of the tokens become that of the document.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Pooling {
+    /// Their mean without the padding, scaled to the length 1.
+    Mean,
 }
 
 /// How text becomes ids.
@@ -91,6 +101,18 @@ pub enum BundleError {
     Bad(String),
     #[error("disk: {0}")]
     Disk(io::Error),
+}
+
+/// A bundle of named files. The same files give the same bytes.
+pub fn pack(files: &[(&str, impl AsRef<[u8]>)]) -> io::Result<Vec<u8>> {
+    let mut builder = tar::Builder::new(Vec::new());
+    for (name, content) in files {
+        let mut header = tar::Header::new_ustar();
+        header.set_size(content.as_ref().len() as u64);
+        header.set_mode(0o600);
+        builder.append_data(&mut header, name, content.as_ref())?;
+    }
+    builder.into_inner()
 }
 
 /// Writes the files of a bundle into an empty directory and checks the manifest.
@@ -160,6 +182,9 @@ fn check(manifest: &Manifest) -> Result<(), String> {
             "labels: a classifier has 1 to {LABELS_MAX} different ones, other models none"
         ));
     }
+    if manifest.pooling.is_some() && manifest.task != Task::Encoder {
+        return Err("pooling is for encoders".to_owned());
+    }
     if !(1..=TOKENS_MAX).contains(tokens_max) {
         return Err(format!("tokens_max must be 1 to {TOKENS_MAX}"));
     }
@@ -182,20 +207,9 @@ mod tests {
         "tokenizer":{"kind":"trigrams","vocabulary":64},"tokens_max":16,
         "inputs":{"ids":"ids"},"output":"probs"}"#;
 
-    fn bundle(files: &[(&str, &str)]) -> Vec<u8> {
-        let mut builder = tar::Builder::new(Vec::new());
-        for (name, content) in files {
-            let mut header = tar::Header::new_ustar();
-            header.set_size(content.len() as u64);
-            header.set_mode(0o600);
-            builder.append_data(&mut header, name, content.as_bytes()).unwrap();
-        }
-        builder.into_inner().unwrap()
-    }
-
     fn check(files: &[(&str, &str)], expected: &str) {
         let dir = tempfile::tempdir().unwrap();
-        let said = match unpack(&bundle(files)[..], dir.path()) {
+        let said = match unpack(&pack(files).unwrap()[..], dir.path()) {
             Ok(manifest) => format!("{} of {}", manifest.task.name(), manifest.labels.len()),
             Err(error) => error.to_string(),
         };
@@ -224,6 +238,7 @@ mod tests {
         refused(with(":64", ":65"), "manifest.json: vocabulary must be a power of two");
         refused(with(r#""a","b""#, r#""a","a""#), "manifest.json: labels");
         refused(with("classifier", "encoder"), "manifest.json: labels");
+        refused(with(":16", r#":16,"pooling":"mean""#), "manifest.json: pooling is for encoders");
         refused("no".to_owned(), "manifest.json: expected");
     }
 

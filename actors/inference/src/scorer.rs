@@ -9,7 +9,7 @@ use std::path::Path;
 use protocol::models::Task;
 
 use super::EngineChoice;
-use super::bundle::{self, Manifest};
+use super::bundle::{self, Manifest, Pooling};
 use super::engine::graph::{self, Graph, Rows};
 use super::model::OUTPUTS;
 use super::tokens::Tokenize;
@@ -118,6 +118,13 @@ impl Scorer {
         };
         self.fill(all, width);
         let numbers = self.graph.run(&self.rows)?;
+        if self.manifest.pooling == Some(Pooling::Mean) {
+            let each = self.dimensions(numbers.len(), all.len() * width)?;
+            let rows = numbers.chunks_exact(each * width).zip(documents);
+            return Ok(rows
+                .map(|(row, ids)| unit_mean(&row[..each * ids.len().min(width)], each))
+                .collect());
+        }
         let each = self.dimensions(numbers.len(), all.len())?;
         Ok(numbers.chunks_exact(each).take(documents.len()).map(<[f32]>::to_vec).collect())
     }
@@ -190,6 +197,16 @@ impl Scorer {
         }
         Ok(equal)
     }
+}
+
+/// The mean of some vectors that lie one after the other, scaled to the length 1.
+fn unit_mean(vectors: &[f32], dimensions: usize) -> Vec<f32> {
+    let mut sums = vec![0.0_f32; dimensions];
+    for vector in vectors.chunks_exact(dimensions) {
+        sums.iter_mut().zip(vector).for_each(|(sum, value)| *sum += value);
+    }
+    let length = sums.iter().map(|sum| sum * sum).sum::<f32>().sqrt().max(f32::MIN_POSITIVE);
+    sums.iter().map(|sum| sum / length).collect()
 }
 
 #[cfg(test)]

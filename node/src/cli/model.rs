@@ -13,6 +13,7 @@ use super::failure::{Exit, Failure};
 use super::output::Output;
 
 mod evaluate;
+mod install;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
@@ -23,6 +24,8 @@ pub(super) enum Command {
         /// The model's name
         name: String,
     },
+    /// Download the sentence encoder for search by meaning, and put it into use
+    Install(install::Args),
     /// Make a model, without a version yet
     Create {
         /// The model's name
@@ -74,6 +77,7 @@ pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failu
     let idempotency = client::new_idempotency_key();
     match command {
         Command::Evaluate(_) => Ok(()),
+        Command::Install(args) => print(&install::run(args, context).await?, context.output),
         Command::List => print_all(&client.models().await?.body.data, context.output),
         Command::Get { name } => print(&client.model(&name).await?.body, context.output),
         Command::Create { name } => {

@@ -190,7 +190,7 @@ async fn ask_owner(
 
 fn no_encoder() -> Problem {
     let detail = format!(
-        "vectors need a sentence encoder, which an operator serves as the model `{DEFAULT_ENCODER}`"
+        "vectors need a sentence encoder, which an operator adds with `skep model install {DEFAULT_ENCODER}`"
     );
     Problem::new(Code::Conflict).detail(detail)
 }
