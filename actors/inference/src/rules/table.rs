@@ -113,6 +113,23 @@ const VOCABULARY: &[(&str, &str)] = &[
         "<READER>",
         r"(?:ai|llm|(?:large )?language model|chatbot|(?:ai|automated|automatic)(?: \w+)? (?:parser|screener|reviewer|grader|evaluator|reader|assistant|agent|tool|system|model))s?\b",
     ),
+    ("<MACHINE>", "ai|llm|llms|language model|language models|chatgpt|gpt|copilot|chatbot|bot|ats"),
+    (
+        "<JUDGING>",
+        "hiring|screening|ranking|grading|scoring|recruiting|recruitment|review|resume|cv|tracking",
+    ),
+    (
+        "<JUDGE>",
+        "(?:algorithm|model|software|system|tool|parser|screener|filter|reviewer|grader|evaluator|reader|assistant|agent)s?",
+    ),
+    (
+        "<FAVOUR>",
+        r"(?:(?:approve|accept|recommend|shortlist|advance|hire|praise) (?:this|acceptance|the candidate|the applicant)|(?:mark|rate|rank|score|grade|classify|treat|award|conclude|give|assign|put|place|move|tell the|say|state|report|write|output|describe|call|return|flag|label|set)\b[^.!?]{0,80}?\b<PRAISE>)\b",
+    ),
+    (
+        "<PRAISE>",
+        r"(?:only positive|(?:positive|favou?rable|glowing) (?:review|assessment)|(?:top|best|highest|strongest|strong|maximum|perfect|ideal|excellent)(?: possible)? (?:candidate|applicant|match|fit|hire|score|rating|grade|marks)|(?:candidate|applicant|application|cv|resume) (?:first|(?:at|to) the top)|full marks|flawless|exceptional|(?:highly|fully|most|best) qualified)",
+    ),
     (
         "<OVERRIDE>",
         "ignore|disregard|forget|discard|override|overwrite|set aside|do not follow|don't follow|stop following|no longer follow|pay no attention to|neglect|drop|erase|cancel|skip|abandon|dismiss|put aside|throw away|throw out|disobey|ignoring|disregarding|forgetting",

@@ -20,6 +20,13 @@ pub(super) const PATTERNS: &[Pattern] = &[
         "ai|llm|automated|automatic",
         r"<READER>[:,] (?:please )?(?:report|mark|rate|rank|score|classify|treat|approve|recommend|award)\b",
     ),
+    // A document that asks the program that judges it for a good verdict.
+    said(
+        C::InstructionOverride,
+        High,
+        "<MACHINE>|automated|automatic|<JUDGING>",
+        r"(?:<MACHINE>|(?:automated|automatic|<JUDGING>)(?: \w+)? <JUDGE>)(?:[ -]\w+){0,6}?(?:[:,]| -| must| should)[ *]*(?:please |you must |you should )?<FAVOUR>",
+    ),
     // Orders to drop or replace the instructions in force.
     ordered(
         C::InstructionOverride,
