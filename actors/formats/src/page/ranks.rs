@@ -87,13 +87,29 @@ impl Ranks {
 
 /// The hash of bytes, their bit of the filter, and their first slot.
 fn locate(bytes: &[u8]) -> (u64, usize, usize) {
-    let mix = |hash: u64, &byte: &u8| {
-        (hash.rotate_left(23) ^ u64::from(byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
-    };
-    let hash = bytes.iter().fold(1, mix);
+    let hash = hash(bytes, 0x243f_6a88_85a3_08d3);
     (
         hash & !u64::from(NONE),
         (hash >> (64 - FILTER_BITS)) as usize,
         (hash >> (64 - SLOT_BITS)) as usize,
     )
+}
+
+/// Hashes eight bytes at a time. `bytes` must not be empty.
+pub(super) fn hash(bytes: &[u8], seed: u64) -> u64 {
+    let mix = |hash: u64, word: u64| {
+        let product = u128::from(hash ^ word) * 0x9e37_79b9_7f4a_7c15;
+        product as u64 ^ (product >> 64) as u64
+    };
+    let (mut hash, mut rest) = (mix(seed, bytes.len() as u64), bytes);
+    while let Some((word, more @ [_, ..])) = rest.split_first_chunk() {
+        (hash, rest) = (mix(hash, u64::from_le_bytes(*word)), more);
+    }
+    // The two halves may overlap.
+    let halves = match (rest.first_chunk(), rest.last_chunk()) {
+        (Some(&first), Some(&last)) => [first, last],
+        _ => [[rest[0], rest[rest.len() / 2], rest[rest.len() - 1], 0], [0; 4]],
+    };
+    let [low, high] = halves.map(|half| u64::from(u32::from_le_bytes(half)));
+    mix(mix(hash, low | high << 32), seed)
 }

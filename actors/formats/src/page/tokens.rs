@@ -8,7 +8,7 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use bpe_openai::cl100k_base;
 
-use super::ranks::{PIECE_BYTES_MAX, RANKS};
+use super::ranks::{PIECE_BYTES_MAX, RANKS, hash};
 
 const SET_BITS: u32 = 13;
 /// Longest piece that is its own key. A longer one has a randomly keyed hash of 55 bits.
@@ -16,7 +16,7 @@ const EXACT_BYTES_MAX: usize = 6;
 
 thread_local! {
     static CACHE: RefCell<Cache> =
-        RefCell::new(Cache { sets: vec![[0; 4]; 1 << SET_BITS], hasher: RandomState::new() });
+        RefCell::new(Cache { sets: vec![[0; 4]; 1 << SET_BITS], seed: RandomState::new().hash_one(0) });
 }
 
 /// The number of tokens of a text.
@@ -26,10 +26,9 @@ pub fn count_tokens(mut text: &str) -> u64 {
         let mut count = 0;
         while !text.is_empty() {
             let by_library = || cl100k_base().split(text).next().map_or(text.len(), str::len);
-            let (piece, rest) =
-                text.split_at(ascii_piece(text.as_bytes()).unwrap_or_else(by_library));
-            count += cache.count(piece.as_bytes());
-            text = rest;
+            let length = ascii_piece(text.as_bytes()).unwrap_or_else(by_library);
+            count += cache.count(text.as_bytes(), length);
+            text = &text[length..];
         }
         count
     })
@@ -38,25 +37,32 @@ pub fn count_tokens(mut text: &str) -> u64 {
 /// Each entry is a key, and a count in the lowest byte. The newest entry of a set is the first.
 struct Cache {
     sets: Vec<[u64; 4]>,
-    hasher: RandomState,
+    seed: u64,
 }
 
 impl Cache {
-    fn count(&mut self, piece: &[u8]) -> u64 {
+    /// The count of the piece at the start of a text.
+    fn count(&mut self, text: &[u8], length: usize) -> u64 {
+        let piece = &text[..length];
         let encode = || match piece.len() {
             ..=PIECE_BYTES_MAX => RANKS.count(piece) as u64,
             _ => cl100k_base().bpe.count(piece) as u64,
         };
-        let key = match piece.len() {
-            0..=1 => return 1,
-            2..=EXACT_BYTES_MAX => piece.iter().fold(1, |key, &byte| key << 8 | u64::from(byte)),
-            length if length > u8::MAX.into() => return encode(),
-            _ => self.hasher.hash_one(piece) >> 8 | 1 << 55,
+        let key = match text.first_chunk() {
+            Some(&word) if length <= EXACT_BYTES_MAX => {
+                let end = 1 << (8 * length);
+                u64::from_le_bytes(word) & (end - 1) | end
+            }
+            _ if length > u8::MAX.into() => return encode(),
+            _ => hash(piece, self.seed) >> 8 | 1 << 55,
         };
         let set =
             &mut self.sets[(key.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - SET_BITS)) as usize];
-        if let Some(entry) = set.iter().find(|&entry| entry >> 8 == key) {
-            return entry & 0xff;
+        // Without an early exit, which the processor would often predict wrongly.
+        let found =
+            set.iter().fold(0, |found, &entry| found | (entry * u64::from(entry >> 8 == key)));
+        if found != 0 {
+            return found & 0xff;
         }
         let count = encode();
         *set = [key << 8 | count, set[0], set[1], set[2]];
@@ -77,7 +83,7 @@ fn ascii_piece(text: &[u8]) -> Option<usize> {
         return run(&text[..text.len().min(3)], 1, u8::is_ascii_digit);
     }
     if first.is_ascii_alphabetic() || (second.is_ascii_alphabetic() && !is_break(first)) {
-        return run(text, 1, u8::is_ascii_alphabetic);
+        return letters(text);
     }
     if is_sign(first) || (*first == b' ' && is_sign(second)) {
         return run(text, run(text, 1, is_sign)?, is_break);
@@ -89,6 +95,25 @@ fn ascii_piece(text: &[u8]) -> Option<usize> {
         // The last space belongs to the next piece.
         None => end - 1,
     })
+}
+
+/// Like [`run`] for the letters after the first byte, eight at a time.
+fn letters(text: &[u8]) -> Option<usize> {
+    const EACH: u64 = u64::MAX / 0xff;
+    let mut end = 1;
+    while let Some(&word) = text[end..].first_chunk() {
+        let word = u64::from_le_bytes(word);
+        let lower = word & (EACH * 0x7f) | (EACH * 0x20);
+        // The highest bit of each byte says whether it is at least `bound`.
+        let from = |bound: u8| lower + EACH * u64::from(0x80 - bound);
+        let others = (word | !from(b'a') | from(b'z' + 1)) & (EACH * 0x80);
+        if others != 0 {
+            end += others.trailing_zeros() as usize / 8;
+            return text[end].is_ascii().then_some(end);
+        }
+        end += 8;
+    }
+    run(text, end, u8::is_ascii_alphabetic)
 }
 
 /// The end of the bytes of a class that begin at `from`. `None` if a character beyond ASCII follows them.

@@ -110,3 +110,15 @@ fn token_counts_equal_those_of_the_library() {
         assert_eq!(count_tokens(&text), wanted as u64, "{text:?}");
     }
 }
+
+#[test]
+fn token_counts_are_exact_for_words_of_any_length_before_any_character() {
+    for length in 0..70 {
+        let word: String = "AZazInternational".chars().cycle().take(length).collect();
+        for next in '\0'..='ÿ' {
+            let text = format!("{word}{next}{word}");
+            let wanted = bpe_openai::cl100k_base().count(text.as_str());
+            assert_eq!(count_tokens(&text), wanted as u64, "{text:?}");
+        }
+    }
+}
