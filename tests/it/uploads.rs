@@ -27,6 +27,7 @@ async fn files_are_uploaded_read_and_reviewed() {
     on_three_nodes(Options::default(), async |cluster| {
         let parts = [
             urls_are_bound(cluster).await.context("URLs"),
+            an_acknowledged_put_survives_a_completion(cluster).await.context("races"),
             reading::every_format(cluster).await.context("formats"),
             reading::long_text(cluster).await.context("a long text"),
             reading::hostile_files(cluster).await.context("hostile files"),
@@ -167,6 +168,34 @@ async fn urls_are_bound(cluster: &Cluster) -> Result<()> {
         .await?
         .problem(422, "validation")
         .map(drop)
+}
+
+async fn an_acknowledged_put_survives_a_completion(cluster: &Cluster) -> Result<()> {
+    let key = account(cluster, "racing", json!({})).await?.key;
+    let client = cluster.clients_of(&key)?;
+    let new = NewUpload { file_count: 30, ..NewUpload::default() };
+    for (round, url) in client.create_upload(&new).await?.body.upload_urls.iter().enumerate() {
+        let (file, job) = (
+            format!("/v1/uploads/{}", url.file_id),
+            json!({"type": "scan", "inputs": [url.file_id]}),
+        );
+        let (target, body, second, allowed) = match round % 3 {
+            0 => (format!("{file}/complete"), json!({}), BAD, [200, 200]),
+            1 => ("/v1/jobs".to_owned(), job, BAD, [202, 409]),
+            _ => ("/v1/jobs".to_owned(), job, GOOD, [202, 202]),
+        };
+        client.put_file(url, GOOD.into()).await?;
+        let post = |node| Box::pin(call(cluster, node, &key, "POST", &target, Some(&body)));
+        let (put, one, other) =
+            tokio::join!(Box::pin(client.put_file(url, second.into())), post(1), post(2));
+        for response in [one?, other?] {
+            ensure!(allowed.contains(&response.status), "{}", response.text());
+        }
+        let wanted = Digest::of(if put.is_ok() { second } else { GOOD }).to_string();
+        let stored = call(cluster, 0, &key, "GET", &file, None).await?.ok(200)?;
+        same("content", &stored["sha256"], &json!(wanted))?;
+    }
+    Ok(())
 }
 
 pub(crate) fn announcement(files: &[(impl ToString, Vec<u8>)]) -> NewUpload {

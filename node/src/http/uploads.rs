@@ -25,6 +25,7 @@ use super::context::Context;
 use super::error::{Code, Problem};
 use super::json::{BodyDigests, Empty, Json};
 use super::openapi::{Binary, ProblemResponse};
+use super::optimistic::contended;
 use super::query::{NoQuery, Page, Query, Read, Segments};
 use super::records::Resource as _;
 use super::signed::{self, Signed};
@@ -36,7 +37,7 @@ mod file;
 mod read;
 mod spool;
 
-pub use changes::Changes;
+pub use changes::{Changes, Contents};
 pub use content::Uploads;
 pub use file::{FILES_MAX, File};
 pub use read::{FileText, unreadable, whole_text};
@@ -45,7 +46,7 @@ const ONE: &str = "/v1/uploads/{id}";
 const SIGNED: &str = "/signed/files/{id}";
 /// Actor in the audit for a request to a signed URL.
 const ACTOR: &str = "signed-url";
-/// Attempts to store content while other requests change the same file.
+/// Attempts to write a file while other requests change it.
 const ATTEMPTS_MAX: usize = 8;
 
 type Named = Result<Segments<(FileId,)>, Problem>;
@@ -130,11 +131,18 @@ async fn complete(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
     let Segments((id,)) = path?;
-    let file = app.arrived_file(caller.tenant, id).await?.completed();
-    let checks = vec![(File::record(id), Check::Exists)];
-    let written = app.transact(&caller, checks, vec![file.write()?], &write).await?;
-    app.uploads.remove_objects(caller.tenant, vec![id]);
-    respond(written, file)
+    for _ in 0..ATTEMPTS_MAX {
+        let (file, version) = app.arrived_file(caller.tenant, id).await?;
+        let checks = vec![(File::record(id), file.same_content(version))];
+        let file = file.completed();
+        let written = match app.transact(&caller, checks, vec![file.write()?], &write).await {
+            Err(problem) if problem.code() == Code::Conflict => continue,
+            written => written?,
+        };
+        app.uploads.remove_objects(caller.tenant, vec![id]);
+        return respond(written, file);
+    }
+    Err(contended())
 }
 
 fn respond(written: CommittedWrite, file: File) -> Result<Response, Problem> {

@@ -71,12 +71,12 @@ impl Inputs {
             Options { column: self.column.clone(), with_hidden, keeps_html, ..Options::default() };
         let all = async {
             let mut read = ReadFiles::default();
-            for (id, file) in self.files(tasks.app, tasks.tenant).await? {
+            for (id, (file, version)) in self.files(tasks.app, tasks.tenant).await? {
                 tasks.add_file(&file, options.clone()).await?;
                 read.ends.push(tasks.total);
                 if !file.is_complete {
                     read.completed.push(id);
-                    read.changes.put(&file.completed(), Some(File::record(id)))?;
+                    read.changes.complete(file, version)?;
                 }
             }
             tasks.flush().await?;
@@ -91,7 +91,11 @@ impl Inputs {
         })?
     }
 
-    async fn files(&self, app: &App, tenant: TenantId) -> Result<Vec<(FileId, File)>, Problem> {
+    async fn files(
+        &self,
+        app: &App,
+        tenant: TenantId,
+    ) -> Result<Vec<(FileId, (File, u64))>, Problem> {
         let lookups = self.ids.clone().into_iter().map(|id| async move {
             let id = FileId::parse(&id).map_err(|_| Problem::not_found())?;
             Ok::<_, Problem>((id, app.arrived_file(tenant, id).await?))
@@ -99,7 +103,9 @@ impl Inputs {
         let files: Vec<_> =
             futures::stream::iter(lookups).buffered(LOOKUPS_AT_ONCE).try_collect().await?;
         match self.upload.map(|job| job.to_string()) {
-            Some(job) if files.iter().all(|(_, file)| file.job != job) => Err(Problem::not_found()),
+            Some(job) if files.iter().all(|(_, (file, _))| file.job != job) => {
+                Err(Problem::not_found())
+            }
             _ => Ok(files),
         }
     }

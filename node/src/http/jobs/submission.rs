@@ -267,26 +267,27 @@ impl Prepared {
     ) -> Result<CommittedWrite, Problem> {
         let count = self.tasks.iter().map(|task| u64::from(task.documents)).sum();
         let (billing, _held) = caller.billing(app);
-        let ReadFiles { completed, changes: Changes { main, others, .. }, .. } =
+        let ReadFiles { completed, changes: Changes { main, others, contents, .. }, .. } =
             std::mem::take(&mut self.files);
         let (tenant, command) = (caller.tenant, self.command(app, id, billing));
-        let command = if main.writes.is_empty() {
-            protocol::Command::Job(tenant, command)
+        let written = if main.writes.is_empty() {
+            let command = protocol::Command::Job(tenant, command);
+            app.propose(tenant, command, write, None, StatusCode::ACCEPTED).await?.written()
         } else {
-            let admission = Admission::Job(command);
-            protocol::Command::Transact(tenant, Box::new(Transaction { admission, ..main }))
+            let main = Transaction { admission: Admission::Job(command), ..main };
+            Box::pin(contents.commit(app, tenant, main, Some(write))).await
         };
-        let written =
-            app.propose(tenant, command, write, None, StatusCode::ACCEPTED).await?.written();
         let written =
             written.map_err(|full| full.limit(|limit| estimate_retry_after(app, limit, count)))?;
         // The job has its own copy of the texts, so it stands even if some files stay incomplete.
-        match Box::pin(Changes::propose(app, tenant, others)).await {
-            Ok(()) if written.replayed.is_none() => app.uploads.remove_objects(tenant, completed),
-            Ok(()) => {}
-            Err(problem) => {
-                tracing::warn!(job = %id, code = ?problem.code(), "files of a job not completed")
+        for other in others {
+            if let Err(problem) = Box::pin(contents.commit(app, tenant, other, None)).await {
+                tracing::warn!(job = %id, code = ?problem.code(), "files of a job not completed");
+                return Ok(written);
             }
+        }
+        if written.replayed.is_none() {
+            app.uploads.remove_objects(tenant, completed);
         }
         Ok(written)
     }

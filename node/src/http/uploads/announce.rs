@@ -11,7 +11,7 @@ use protocol::api::uploads as api;
 use protocol::id::FileId;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::records::{
-    self, Admission, Collection as _, RecordId, RecordKey, Transaction, Write,
+    self, Admission, Check, Collection as _, RecordId, RecordKey, Transaction, Write,
 };
 use protocol::versions::ProtocolRange;
 use protocol::{Command, Digest, JobId, TenantId, Time};
@@ -197,7 +197,7 @@ impl Announcement {
                 is_complete: false,
                 announced_at: decided.at,
             };
-            changes.put(&file, holder)?;
+            changes.put(&file, holder.map(|id| (id, Check::Exists)))?;
         }
         Ok((decided, changes))
     }

@@ -91,15 +91,16 @@ impl AsRef<[u8]> for Part {
 }
 
 impl App {
-    /// A file with its content; 409 if that never came. Content from the bucket is kept only if the file is written.
-    pub async fn arrived_file(&self, tenant: TenantId, id: FileId) -> Result<File, Problem> {
-        let (mut file, _) = self.file(tenant, id).await?;
+    /// A file with its content, and the version of its record; 409 if the content never came. Content from the bucket
+    /// is kept only if the file is written.
+    pub async fn arrived_file(&self, tenant: TenantId, id: FileId) -> Result<(File, u64), Problem> {
+        let (mut file, mut version) = self.file(tenant, id).await?;
         if file.content.is_none()
             && let Some(bucket) = self.uploads.bucket().await?
         {
             match Box::pin(bucket.read(tenant, id)).await {
                 // Another request may just have completed the file and deleted its object.
-                Err(StoreError::Gone(_)) => file = self.file(tenant, id).await?.0,
+                Err(StoreError::Gone(_)) => (file, version) = self.file(tenant, id).await?,
                 pieces => {
                     let pieces = pieces.map_err(unreachable_bucket)?.map_err(unreachable_bucket);
                     file.content = Some(self.receive(tenant, &file, pieces.boxed()).await?);
@@ -110,7 +111,7 @@ impl App {
             return Err(Problem::new(Code::Conflict)
                 .detail(format!("the content of {id} has not been uploaded")));
         }
-        Ok(file)
+        Ok((file, version))
     }
 
     /// Checks content against the announcement of its file, and stores it on a quorum.

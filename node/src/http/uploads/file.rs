@@ -5,7 +5,7 @@ use protocol::api::uploads as api;
 use protocol::id::FileId;
 use protocol::jobs::Blob;
 use protocol::records::timers::Timer;
-use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Write};
+use protocol::records::{Check, Collection, IndexEntry, RecordId, RecordKey, Write};
 use protocol::{Digest, TenantId, Time};
 use serde::{Deserialize, Serialize};
 
@@ -52,10 +52,15 @@ impl File {
         RecordId::of::<Self>(key(id))
     }
 
-    /// The file with the content that it has now, for good. A `PUT` that overlaps the completion has no effect.
+    /// The file with the content that it has now, for good.
     #[must_use]
     pub fn completed(self) -> Self {
         Self { is_complete: true, ..self }
+    }
+
+    /// The check that the content is still the one of the record with this version.
+    pub(super) fn same_content(&self, version: u64) -> Check {
+        if self.is_fixed() { Check::Exists } else { Check::Unchanged(version) }
     }
 
     /// The write that stores this record.
@@ -65,6 +70,14 @@ impl File {
 
     pub(super) fn expires_at(&self) -> Time {
         self.announced_at.plus_ms(if self.is_complete { KEPT_MS } else { ABANDONED_MS })
+    }
+
+    pub(super) fn content_hash(&self) -> Option<Digest> {
+        self.content.as_ref().map(|content| content.sha256)
+    }
+
+    fn is_fixed(&self) -> bool {
+        self.is_complete || self.sha256.is_some()
     }
 }
 
@@ -88,7 +101,7 @@ impl Collection for File {
 
     /// Other files share only content that can no longer change.
     fn indexes(&self) -> Vec<IndexEntry> {
-        let fixed = self.content.iter().filter(|_| self.is_complete || self.sha256.is_some());
+        let fixed = self.content.iter().filter(|_| self.is_fixed());
         fixed.map(|content| by_hash(content.sha256)).collect()
     }
 

@@ -83,8 +83,8 @@ impl App {
     }
 
     async fn named_file(&self, tenant: TenantId, id: &str) -> Result<File, Problem> {
-        Box::pin(self.arrived_file(tenant, FileId::parse(id).map_err(|_| Problem::not_found())?))
-            .await
+        let id = FileId::parse(id).map_err(|_| Problem::not_found())?;
+        Ok(Box::pin(self.arrived_file(tenant, id)).await?.0)
     }
 
     async fn part(&self, tenant: TenantId, part: Blob) -> Result<Bytes, Problem> {
