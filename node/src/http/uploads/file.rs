@@ -142,3 +142,27 @@ impl App {
         Ok((record.value().map_err(|_| Code::Internal)?, record.version))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_expires_after_a_day_and_a_complete_one_after_a_week() {
+        let record = File::record(FileId(1));
+        let file = File {
+            id: record.key.clone(),
+            job: String::new(),
+            name: None,
+            size: None,
+            sha256: None,
+            bytes_max: 0,
+            content: None,
+            is_complete: false,
+            announced_at: Time(5),
+        };
+        for (file, days) in [(file.clone(), 1), (file.completed(), 7)] {
+            assert_eq!(file.timer(), Some(record.clone().expiry(Time(5 + days * 86_400_000))));
+        }
+    }
+}
