@@ -117,7 +117,7 @@ impl Extractor {
             not_modified: page.not_modified,
             ..PageSource::default()
         };
-        parse(page.body, media_type, source, options).await
+        parse(tenant, page.body, media_type, source, options).await
     }
 
     /// Extracts a page or a file. With an empty media type, the format is recognized by the content.
@@ -129,7 +129,7 @@ impl Extractor {
         options: Options,
     ) -> Result<Extraction, ExtractError> {
         let _places = self.enter(tenant).await?;
-        parse(content, media_type.to_owned(), PageSource::default(), options).await
+        parse(tenant, content, media_type.to_owned(), PageSource::default(), options).await
     }
 
     async fn enter(&self, tenant: TenantId) -> Result<[OwnedSemaphorePermit; 2], ExtractError> {
@@ -143,6 +143,7 @@ impl Extractor {
 }
 
 async fn parse(
+    tenant: TenantId,
     content: Bytes,
     media_type: String,
     mut source: PageSource,
@@ -157,7 +158,7 @@ async fn parse(
         confidence,
         all_links,
     };
-    match parsers::call(Request::Page { media_type, options }, content).await {
+    match parsers::call(tenant, Request::Page { media_type, options }, content).await {
         Ok(page) => Ok(extraction(page, format, source)),
         Err(ReadError::Unavailable(_)) => Err(ExtractError::Busy),
         Err(error) => Err(ExtractError::Unreadable(error)),

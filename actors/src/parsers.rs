@@ -1,23 +1,31 @@
 //! The parser processes of this node. They start when they are needed and are reused.
 
 use std::ops::ControlFlow;
-use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use formats::process::{Parser, Request, Source};
 use formats::{Item, Options, ReadError};
+use protocol::TenantId;
+use quick_cache::sync::Cache;
 use serde::de::DeserializeOwned;
 use tempfile::TempPath;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, mpsc};
 
 /// Longest wait for a free process.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
-/// One for each core. At least two, so that one slow file does not hold up all others.
-static TURNS: LazyLock<Semaphore> = LazyLock::new(|| {
-    Semaphore::new(std::thread::available_parallelism().map_or(2, usize::from).clamp(2, 8))
-});
+/// Tenants whose turns are counted.
+const TENANTS_MAX: usize = 4_096;
+
+/// Processes for one tenant: one for each core. At least two, so that one slow file does not hold up all others.
+static TENANT_TURNS_MAX: LazyLock<usize> =
+    LazyLock::new(|| std::thread::available_parallelism().map_or(2, usize::from).clamp(2, 8));
+static TENANT_TURNS: LazyLock<Cache<TenantId, Arc<Semaphore>>> =
+    LazyLock::new(|| Cache::new(TENANTS_MAX));
+/// One more than a tenant can take.
+static TURNS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(*TENANT_TURNS_MAX + 1));
 static IDLE: Mutex<Vec<Parser>> = Mutex::new(Vec::new());
 
 /// The content of a file.
@@ -29,10 +37,11 @@ pub enum Content {
 
 /// Runs a request that has one answer.
 pub async fn call<T: DeserializeOwned + Send + 'static>(
+    tenant: TenantId,
     request: Request,
     content: Bytes,
 ) -> Result<T, ReadError> {
-    with_parser(move |parser| {
+    with_parser(tenant, move |parser| {
         parser.call(request, Source::Bytes(&content), &mut |_| ControlFlow::Continue(()))
     })
     .await
@@ -40,10 +49,14 @@ pub async fn call<T: DeserializeOwned + Send + 'static>(
 
 /// Reads the documents of a file, as fast as the receiver takes them. An error is the last message.
 #[must_use]
-pub fn read(content: Content, options: Options) -> mpsc::Receiver<Result<Item, ReadError>> {
+pub fn read(
+    tenant: TenantId,
+    content: Content,
+    options: Options,
+) -> mpsc::Receiver<Result<Item, ReadError>> {
     let (items, receiver) = mpsc::channel(1);
     let errors = items.clone();
-    let read = with_parser(move |parser| {
+    let read = with_parser(tenant, move |parser| {
         let source = match &content {
             Content::Memory(bytes) => Source::Bytes(bytes),
             Content::Disk(path) => Source::Path(path),
@@ -63,9 +76,10 @@ pub fn read(content: Content, options: Options) -> mpsc::Receiver<Result<Item, R
 }
 
 async fn with_parser<T: Send + 'static>(
+    tenant: TenantId,
     work: impl FnOnce(&mut Parser) -> Result<T, ReadError> + Send + 'static,
 ) -> Result<T, ReadError> {
-    let Ok(Ok(turn)) = tokio::time::timeout(WAIT_MAX, TURNS.acquire()).await else {
+    let Ok(Some(turn)) = tokio::time::timeout(WAIT_MAX, take_turn(tenant)).await else {
         return Err(ReadError::Unavailable("all are busy".to_owned()));
     };
     let done = tokio::task::spawn_blocking(move || {
@@ -79,6 +93,27 @@ async fn with_parser<T: Send + 'static>(
     done.await.map_err(|error| ReadError::Unavailable(error.to_string()))?
 }
 
+async fn take_turn(tenant: TenantId) -> Option<(OwnedSemaphorePermit, SemaphorePermit<'static>)> {
+    let new = || Ok::<_, ()>(Arc::new(Semaphore::new(*TENANT_TURNS_MAX)));
+    let own = TENANT_TURNS.get_or_insert_with(&tenant, new).ok()?;
+    Some((own.acquire_owned().await.ok()?, TURNS.acquire().await.ok()?))
+}
+
 fn idle() -> MutexGuard<'static, Vec<Parser>> {
     IDLE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn a_busy_tenant_leaves_a_process_for_another() {
+        let take = |tenant| take_turn(TenantId(tenant)).now_or_never().flatten();
+        let held: Vec<_> = std::iter::from_fn(|| take(1)).collect();
+        assert!(take(2).is_some());
+        assert_eq!(held.len(), *TENANT_TURNS_MAX);
+    }
 }

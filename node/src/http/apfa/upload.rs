@@ -52,7 +52,7 @@ pub(super) async fn upload(
         ..Options::default()
     };
     let text = uploads::whole_text(
-        parsers::read(Content::Memory(form.bytes.slice_ref(file)), options),
+        parsers::read(caller.tenant, Content::Memory(form.bytes.slice_ref(file)), options),
         "/file",
     )
     .await?;

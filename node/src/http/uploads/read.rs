@@ -77,6 +77,7 @@ impl App {
         }
         let format = file.name.as_deref().and_then(Format::of_name);
         Ok(parsers::read(
+            tenant,
             spool.content().await?,
             Options { format, characters_max: Some(CHARACTERS_MAX), ..options },
         ))
