@@ -87,6 +87,10 @@ async fn refusals_name_their_reason_and_cost_nothing(cluster: &Cluster, site: &S
         let response = post(cluster, EXTRACT, json!({"url": url})).await?;
         same(&url, &response.problem(422, "fetch_failed")?["reason"], &json!(reason))?;
     }
+    let options = ExtractOptions { format: Format::Text, max_nodes: None, confidence: None };
+    let refused = cluster.client(0)?.extract(&Input::Url(site.url("/missing")), options).await;
+    let message = refused.err().context("a page")?.to_string();
+    same(&message, message.matches("answered 404").count(), 1)?;
     post(cluster, "/v1/crawls", json!({"url": private.url("/")}))
         .await?
         .problem(422, "fetch_failed")?;

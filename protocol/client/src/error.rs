@@ -68,7 +68,11 @@ impl fmt::Display for Problem {
         let text = if self.detail.is_empty() { &self.title } else { &self.detail };
         write!(f, "{text} ({} {})", self.status, self.code)?;
         for error in &self.errors {
-            write!(f, "; {}: {}", error.pointer, error.detail)?;
+            let mistake = format!("{}: {}", error.pointer, error.detail);
+            // A single mistake is also the detail.
+            if mistake != *text {
+                write!(f, "; {mistake}")?;
+            }
         }
         Ok(())
     }
