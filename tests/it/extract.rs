@@ -25,6 +25,7 @@ async fn pages_become_text_and_bad_ones_are_refused() -> Result<()> {
         async |cluster| {
             each_format_has_the_main_content(cluster).await?;
             refusals_name_their_reason_and_cost_nothing(cluster, &site).await?;
+            fetches_end_at_a_limit(cluster, &site).await?;
             pages_are_revalidated_for_each_tenant(cluster, &site).await?;
             a_repeated_request_gets_the_first_page(cluster, &site).await?;
             hostile_pages_leave_the_node_small(cluster).await?;
@@ -100,6 +101,22 @@ async fn refusals_name_their_reason_and_cost_nothing(cluster: &Cluster, site: &S
     let requests = [private.requests("/"), site.requests("/secret"), site.requests("/robots.txt")];
     same("requests", requests, [0, 0, 1])?;
     same("usage", get(cluster, "/v1/usage").await?, usage)
+}
+
+async fn fetches_end_at_a_limit(cluster: &Cluster, site: &Site) -> Result<()> {
+    for (name, route, path, status) in [
+        ("failing", EXTRACT, "/gone", 422),
+        ("fetching", EXTRACT, "/901/", 200),
+        ("facade", "/anno/v1/content/fetch", "/902/", 200),
+    ] {
+        let key = account(cluster, name, json!({"overrides": {"per_day": 2}})).await?.key;
+        let body = json!({"url": site.url(path)});
+        for status in [status; 2].into_iter().chain([429; 8]) {
+            same(name, call(cluster, 0, &key, "POST", route, Some(&body)).await?.status, status)?;
+        }
+        ensure!(site.requests(path) <= 4, "{name}: {} fetches", site.requests(path));
+    }
+    Ok(())
 }
 
 async fn pages_are_revalidated_for_each_tenant(cluster: &Cluster, site: &Site) -> Result<()> {

@@ -79,7 +79,9 @@ impl Batch {
         arrange: impl FnOnce(Vec<Vec<Value>>) -> Vec<Value>,
     ) -> Result<Response, Problem> {
         let write = caller.idempotent_write(idempotency, body);
-        extract::precheck(app, caller, &write, self.urls.len(), body.bytes)?;
+        caller.check_size(self.urls.len(), body.bytes)?;
+        // Also for a repeated request, because it fetches again.
+        caller.check_exhausted(app, self.urls.len())?;
         let (format, max_nodes) = (Format::Nodes, Some(self.max_nodes));
         let options = Options { format, max_nodes, confidence: true, all_links: false };
         let pages = futures::stream::iter(self.urls.clone()).map(|url| async move {
@@ -89,7 +91,7 @@ impl Batch {
         });
         let (events, pages): (Vec<_>, Vec<_>) = pages.buffered(self.parallel).unzip().await;
         let pages: Vec<&Extraction> = pages.iter().flatten().collect();
-        let written = extract::charge(app, caller, &write, &pages).await?;
+        let written = extract::charge(app, caller, &write, &pages, true).await?;
         let lines: String = arrange(events).iter().map(|line| line.to_string() + "\n").collect();
         let mut response = written.respond_written(StatusCode::OK, lines.into());
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(NDJSON));

@@ -1,6 +1,7 @@
 //! `/v1/extract`: the main content of a page or a file, while the caller waits.
 
 use actors::extract::{ExtractError, Options};
+use actors::key_cache::SpendOutcome;
 use actors::outbound::parse_url;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -10,7 +11,7 @@ use protocol::usage::{Cached, Command};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::app::{App, CommittedWrite};
+use super::app::{App, CommittedWrite, refused};
 use super::auth::{Caller, Idempotency, SCAN};
 use super::error::{Code, Problem};
 use super::idempotency::IdempotentWrite;
@@ -92,14 +93,17 @@ async fn extract(
     let write = caller.idempotent_write(&idempotency, body.digests);
     precheck(&app, &caller, &write, 1, body.digests.bytes)?;
     let (Extract(input, options), tenant) = (body.value, caller.tenant);
-    let mut kept_as = None;
+    let (mut kept_as, mut is_fetched) = (None, false);
     let extractor = &app.system.extractor;
     let page = match input {
         Input::Url(url) => {
             kept_as = replay::key(&app, &write, body.digests)?;
             match replay::find(&app, tenant, kept_as.clone()).await? {
                 Some(first) => first,
-                None => extractor.url(tenant, &url, options).await.map_err(problem_at("/url"))?,
+                None => {
+                    is_fetched = true;
+                    Box::pin(fetch(&app, &caller, &url, options)).await?
+                }
             }
         }
         Input::Html(html) => {
@@ -111,11 +115,25 @@ async fn extract(
             extractor.bytes(tenant, file, "", options).await.map_err(problem_at("/file_id"))?
         }
     };
-    let written = charge(&app, &caller, &write, &[&page]).await?;
+    let written = charge(&app, &caller, &write, &[&page], is_fetched).await?;
     if let Some(key) = kept_as.filter(|_| written.replayed.is_none()) {
         Box::pin(replay::keep(&app, tenant, key, &page)).await;
     }
     Ok(written.respond(StatusCode::OK, &page))
+}
+
+async fn fetch(
+    app: &App,
+    caller: &Caller<SCAN>,
+    url: &str,
+    options: Options,
+) -> Result<Extraction, Problem> {
+    caller.check_exhausted(app, 1)?;
+    let page = app.system.extractor.url(caller.tenant, url, options).await;
+    if page.as_ref().is_err_and(|error| *error != ExtractError::Busy) {
+        count_request(app, caller).await?;
+    }
+    page.map_err(problem_at("/url"))
 }
 
 /// Refuses a request before its work if this node knows that the limits would refuse it afterwards.
@@ -137,13 +155,27 @@ pub(super) async fn charge(
     caller: &Caller<SCAN>,
     write: &IdempotentWrite,
     pages: &[&Extraction],
+    is_fetched: bool,
 ) -> Result<CommittedWrite, Problem> {
     let (billing, _held) = caller.billing(app);
     let tokens = pages.iter().map(|page| page.tokens.extracted).sum();
     let command =
         Command::Scan { documents: pages.len() as u32, cached: Cached::default(), tokens, billing };
     let command = protocol::Command::Usage(caller.tenant, command);
-    app.propose(caller.tenant, command, write, None, StatusCode::OK).await?.written()
+    let written = app.propose(caller.tenant, command, write, None, StatusCode::OK).await?.written();
+    if is_fetched && !written.as_ref().is_ok_and(|written| written.replayed.is_none()) {
+        // The response stands; a refusal stops the next fetch.
+        let _ = count_request(app, caller).await;
+    }
+    written
+}
+
+/// Counts a fetch that is not charged. After a refusal this node knows the limit, and refuses before it fetches.
+async fn count_request(app: &App, caller: &Caller<SCAN>) -> Result<(), Problem> {
+    let Some(key) = caller.key() else { return Ok(()) };
+    let outcome = Box::pin(app.system.key_cache.spend_at_owner(key, 1, None)).await;
+    let SpendOutcome::Refused(refusal) = outcome else { return Ok(()) };
+    Err(refused(*refusal))
 }
 
 /// The problem for an input at this place in the body.
