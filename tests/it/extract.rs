@@ -181,6 +181,11 @@ async fn files_are_extracted_alone_and_in_jobs(cluster: &Cluster, site: &Site) -
     let ids: Vec<_> = files.iter().map(|file| &file.file_id).collect();
     let page = post(cluster, EXTRACT, json!({"file_id": ids[0]})).await?.ok(200)?;
     same("file", &page["content"], &wanted)?;
+    let part =
+        crate::uploads::upload(&client, &[("part.html", b"Bees <b>hum</b>".to_vec())]).await?;
+    let page =
+        post(cluster, EXTRACT, json!({"file_id": part.upload_urls[0].file_id})).await?.ok(200)?;
+    same("fragment", &page["content"], &json!("Bees hum"))?;
     let job =
         post(cluster, "/v1/jobs", json!({"type": "extract", "inputs": ids})).await?.ok(202)?;
     eventually("the results", crawls::WITHIN, async || {

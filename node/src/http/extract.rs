@@ -111,8 +111,12 @@ async fn extract(
             page.await.map_err(problem_at("/html"))?
         }
         Input::File(id) => {
-            let file = app.file_bytes(tenant, &id, INPUT_BYTES_MAX).await?;
-            extractor.bytes(tenant, file, "", options).await.map_err(problem_at("/file_id"))?
+            let (file, named) = app.file_bytes(tenant, &id, INPUT_BYTES_MAX).await?;
+            let media_type = if named == Some(formats::Format::Html) { "text/html" } else { "" };
+            extractor
+                .bytes(tenant, file, media_type, options)
+                .await
+                .map_err(problem_at("/file_id"))?
         }
     };
     let written = charge(&app, &caller, &write, &[&page], is_fetched).await?;

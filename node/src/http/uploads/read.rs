@@ -42,14 +42,15 @@ impl App {
         Ok(FileText { name: file.name, text: whole_text(items, POINTER).await? })
     }
 
-    /// The content as it was uploaded; 413 if it is larger.
+    /// The content as it was uploaded, and the format that its name stands for; 413 if it is larger.
     pub async fn file_bytes(
         &self,
         tenant: TenantId,
         id: &str,
         bytes_max: usize,
-    ) -> Result<Bytes, Problem> {
-        let parts = self.named_file(tenant, id).await?.blobs();
+    ) -> Result<(Bytes, Option<Format>), Problem> {
+        let file = self.named_file(tenant, id).await?;
+        let parts = file.blobs();
         let size: u64 = parts.iter().map(|part| part.bytes).sum();
         if size > bytes_max as u64 {
             return Err(Problem::too_large(bytes_max as u64, size));
@@ -58,7 +59,7 @@ impl App {
         for part in parts {
             bytes.extend_from_slice(&self.part(tenant, part).await?);
         }
-        Ok(bytes.into())
+        Ok((bytes.into(), file.name.as_deref().and_then(Format::of_name)))
     }
 
     /// Gives a file to a parser. The format follows from its name.
