@@ -40,6 +40,7 @@ pub use tenant::TenantBlobs;
 pub const BLOB_BYTES_MAX: usize = raft::network::FRAME_BYTES_MAX - 1024;
 /// Time limit for a peer to sync or send one blob.
 const PEER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Length of a blob's name in a message: the tenant id and the digest.
 const NAME_BYTES: usize = 16 + 32;
 /// Reply of a node that does not have a blob.
 const NOT_HERE: &str = "not here";
@@ -288,6 +289,7 @@ enum PeerLookup {
 enum FetchOutcome {
     /// This node already had the blob.
     Before,
+    /// The blob was fetched and stored.
     Now,
     /// No node has it.
     Nowhere,
@@ -311,6 +313,7 @@ impl OfflineBlobs {
     }
 }
 
+/// Handles the requests of other nodes to store or read a blob.
 struct BlobService {
     disk: Disk,
 }

@@ -1,19 +1,20 @@
-//! Measures the time per document of a model.
+//! Estimates how long a model takes to score one document.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Microseconds for which a document holds its slot: a mean in which newer documents weigh more. When two slots
-/// record at the same time, one value may be lost, which a mean can tolerate.
+/// Moving average of the microseconds for which a document occupies an inference slot. When two slots record at the
+/// same time, one value may be lost, which an average can tolerate.
 #[derive(Debug)]
 pub(crate) struct DocumentTime(AtomicU64);
 
 impl DocumentTime {
     /// Assumed before anything was measured: a short text with the built-in model.
     const GUESS: Duration = Duration::from_micros(500);
-    /// Number of new documents after which the old mean weighs a half.
+    /// Size of a batch that weighs as much as the previous average.
     const MEMORY: f64 = 64.0;
 
+    /// The estimate before the first measurement, plus `delay`.
     pub(crate) fn first(delay: Duration) -> Self {
         Self(AtomicU64::new((Self::GUESS + delay).as_micros() as u64))
     }

@@ -194,6 +194,7 @@ enum Command {
     Full,
 }
 
+/// Size of each scenario in a run of all scenarios. Fields that end in `_s` are durations in seconds.
 struct Rounds {
     crash_one: u32,
     crash_all: u32,
@@ -212,6 +213,7 @@ struct Rounds {
     members: Option<Members>,
 }
 
+/// Load of the fairness scenario.
 struct Fair {
     /// Queued tasks of the busy tenant.
     tasks: u64,

@@ -86,7 +86,8 @@ pub struct RestoredGroup {
     pub shard: u32,
     pub index: u64,
     pub rows: u64,
-    /// Digest of the backup. That of the meta group differs, because its map names the new cluster.
+    /// Digest of the restored state. It equals the digest in the backup, except for the meta group, whose cluster map
+    /// names the new cluster.
     pub digest: String,
 }
 
@@ -200,10 +201,10 @@ async fn fetch_blobs(
 ) -> Result<(), RestoreError> {
     let dir = data.join("blobs");
     let failed = |cause| RestoreError::Io { path: dir.clone(), cause };
-    let shelf = blobs::OfflineBlobs::open(&dir).map_err(|error| failed(io::Error::other(error)))?;
+    let store = blobs::OfflineBlobs::open(&dir).map_err(|error| failed(io::Error::other(error)))?;
     for (tenant, digest, bytes) in source.blobs(group).await? {
         let content = source.blob(tenant, Blob::plain(digest, bytes)).await?;
-        shelf.put(tenant, digest, content).await.map_err(failed)?;
+        store.put(tenant, digest, content).await.map_err(failed)?;
     }
     Ok(())
 }
@@ -218,7 +219,7 @@ fn must_be_empty(data: &Path) -> Result<(), RestoreError> {
     }
 }
 
-/// A directory that becomes the data directory of a node; if the restore fails, it is as it was before.
+/// Guard of the new data directory. Dropping it deletes the restored files, unless `keep` was called.
 struct TargetDirectory {
     data: PathBuf,
     made: bool,

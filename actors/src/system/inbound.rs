@@ -59,6 +59,7 @@ impl PeerRequestHandler {
         }
     }
 
+    /// Passes a request to the owner of a shard on this node.
     async fn ask(self, group: GroupId, payload: Bytes) -> ReplyFrame {
         let Ok(request) = codec::decode::<OwnerRequest>(&payload) else {
             return ReplyFrame::Internal;
@@ -84,46 +85,47 @@ fn reply<T: serde::Serialize>(answer: &T) -> ReplyFrame {
 
 impl Inbound for PeerRequestHandler {
     fn call(&self, from: PeerId, envelope: Envelope) -> BoxFuture<'static, ReplyFrame> {
-        let gate = self.clone();
+        let handler = self.clone();
         Box::pin(async move {
             match envelope.kind {
                 KIND_OWNER_REQUEST => {
-                    // In a task of its own, which ends even if the caller gives up: what was proposed stands.
+                    // A separate task runs the request to its end even if the caller gives up, because a proposal
+                    // cannot be withdrawn.
                     let sent = envelope.trace;
-                    let asked = gate.ask(GroupId(envelope.shard), envelope.payload);
+                    let asked = handler.ask(GroupId(envelope.shard), envelope.payload);
                     let asked = trace::remote_span("serve owner request", &sent, asked);
                     tokio::spawn(asked).await.unwrap_or(ReplyFrame::Internal)
                 }
                 KIND_SCAN => match codec::decode(&envelope.payload) {
-                    Ok(question) => scans::answer(gate.scans.scan_for(question).await),
+                    Ok(question) => scans::answer(handler.scans.scan_for(question).await),
                     Err(_) => ReplyFrame::Internal,
                 },
-                KIND_CACHE => gate.cache.answer(&envelope.payload).await,
+                KIND_CACHE => handler.cache.answer(&envelope.payload).await,
                 KIND_WARM => match codec::decode(&envelope.payload) {
-                    Ok(key) => reply(&gate.models.warm_here(key).await),
+                    Ok(key) => reply(&handler.models.warm_here(key).await),
                     Err(_) => ReplyFrame::Internal,
                 },
                 KIND_SIGN => match codec::decode(&envelope.payload) {
                     Ok(head) => {
                         let group = GroupId(envelope.shard);
-                        reply(&gate.signer.sign(&gate.host, group, &head).await)
+                        reply(&handler.signer.sign(&handler.host, group, &head).await)
                     }
                     Err(_) => ReplyFrame::Internal,
                 },
                 KIND_INVALIDATE => match codec::decode(&envelope.payload) {
                     Ok(invalidation) => {
-                        gate.key_cache.invalidate(GroupId(envelope.shard), invalidation);
+                        handler.key_cache.invalidate(GroupId(envelope.shard), invalidation);
                         ReplyFrame::Ok(Bytes::new())
                     }
                     Err(_) => ReplyFrame::Internal,
                 },
-                KIND_BACKUP => match gate.backups.serve(&envelope.payload) {
+                KIND_BACKUP => match handler.backups.serve(&envelope.payload) {
                     Some(answer) => ReplyFrame::Ok(Bytes::from(answer)),
                     None => ReplyFrame::Internal,
                 },
                 // Sent as a call by a node that stops, which waits for the confirmation.
                 KIND_LOAD => {
-                    gate.post(from, envelope);
+                    handler.post(from, envelope);
                     ReplyFrame::Ok(Bytes::new())
                 }
                 _ => ReplyFrame::Unsupported { max_version: crate::remote::ENVELOPE_VERSION },

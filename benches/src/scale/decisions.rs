@@ -1,6 +1,6 @@
-//! Cost of a limit check with few tenants in the cluster, with many tenants but few in use, and with checks for many
-//! tenants. Two clusters run side by side and are measured in turn, because the speed of the host changes from one
-//! minute to the next by more than the expected differences.
+//! Measures the cost of a limit check in three setups (arms): a cluster with few tenants, one with many tenants of
+//! which few are in use, and one with many in use. Two clusters run side by side and are measured in turn, because the
+//! speed of the host changes from one minute to the next by more than the expected differences.
 
 mod arm;
 
@@ -24,11 +24,11 @@ use crate::table::{Table, line};
 
 use arm::Arm;
 
-/// Tenants of each kind that are created before all others.
+/// Number of tenants per kind of limit that are created before all others.
 const FEW: usize = 10;
-/// Contestants of each kind.
+/// Number of arms per kind of limit.
 const ARMS: usize = 3;
-/// Largest difference that counts as equal.
+/// Largest relative difference that counts as equal.
 const FLAT: f64 = 0.10;
 /// Time until unused quota batches are returned. Nodes look for them twice a second.
 const BATCHES_RETURNED_WITHIN: Duration = Duration::from_millis(1_800);
@@ -40,7 +40,7 @@ const WARM_WITHIN: Duration = Duration::from_secs(20);
 const QUIET: u64 = 20;
 const QUIET_WITHIN: Duration = Duration::from_secs(30);
 
-/// API keys of the first tenants, by kind.
+/// API keys of the first [`FEW`] tenants of each kind of limit.
 #[derive(Debug)]
 pub(super) struct Few {
     keys: Vec<(Limits, Vec<String>)>,
@@ -145,7 +145,7 @@ async fn measure(plan: &Plan, clusters: &[&Skep], arms: &mut [Arm]) -> Result<()
     Ok(())
 }
 
-/// Measures one window of each contestant, one after another.
+/// Measures each arm for one time window, one after another.
 async fn round(plan: &Plan, clusters: &[&Skep], arms: &mut [Arm]) -> Result<()> {
     let use_batches = arms.iter().any(|arm| arm.uses_batches);
     if use_batches {
@@ -153,7 +153,7 @@ async fn round(plan: &Plan, clusters: &[&Skep], arms: &mut [Arm]) -> Result<()> 
         minute_with(WARM_WITHIN + (LEAD_IN + plan.window()) * arms.len() as u32).await;
     }
     for arm in arms {
-        // Nodes drop unused keys from their caches while the other contestants are measured.
+        // Nodes drop unused keys from their caches while the other arms are measured.
         arm.warm_up(plan.window()).await?;
         let sample = arm.window(LEAD_IN, plan.window()).await?;
         arm.windows.push(sample);
@@ -194,13 +194,13 @@ async fn quiet(skep: &Skep) -> Result<()> {
     }
 }
 
-/// Ratios of rate and CPU time per operation to another contestant.
+/// Ratios of the rate and of the CPU time per operation between two arms.
 fn beside(ours: &Medians, other: &Medians) -> (f64, f64) {
     (ours.per_second / other.per_second, ours.cpu_ms_per_op / other.cpu_ms_per_op)
 }
 
-/// Median of these ratios over the rounds. Other load on the host affects windows of the same round alike, but not
-/// those of other minutes.
+/// Median over the rounds of the ratios between two arms. Windows of the same round are compared, because other load on
+/// the host affects them alike.
 fn in_turn(ours: &Arm, other: &Arm) -> (f64, f64) {
     let rounds = ours.windows.iter().zip(&other.windows);
     let ratios = rounds.map(|(ours, other)| beside(&one(ours), &one(other)));
@@ -212,6 +212,7 @@ fn one(window: &Sample) -> Medians {
     Medians::of(std::slice::from_ref(window))
 }
 
+/// Records whether the rate and the CPU time are at most [`FLAT`] worse.
 fn flat(claims: &mut Claims, what: &str, (rate, cpu): (f64, f64)) {
     let flat = rate >= 1.0 - FLAT && cpu <= 1.0 + FLAT;
     let seen = format!("{rate:.3}x the rate, {cpu:.3}x the CPU");

@@ -1,5 +1,5 @@
-//! The outermost HTTP layer. It gives each request an id and a trace, renders problems, adds the common headers,
-//! updates the metrics and writes the access line.
+//! The outermost HTTP layer. It gives each request an id and a trace, renders errors as problem+json, adds the common
+//! headers, updates the metrics and writes the access log.
 //!
 //! Invariant: every response has `X-Request-Id` and `traceparent`. Every response with a status of 400 or more is
 //! problem+json, even if the framework made it. Caches may store a response only if its handler says so.

@@ -137,7 +137,8 @@ pub fn document(mut openapi: OpenApi) -> OpenApi {
     openapi
 }
 
-/// `utoipa` writes out the items of a [`List`](protocol::api::List). Generated clients get their type from a reference.
+/// Replaces the item schema that `utoipa` inlines in each [`List`](protocol::api::List) by a reference, so that
+/// generated clients use the named type.
 fn refer_to_items(components: &mut Components) {
     let names: Vec<String> = components.schemas.keys().cloned().collect();
     for item in &names {
@@ -149,7 +150,7 @@ fn refer_to_items(components: &mut Components) {
     }
 }
 
-/// A body may be absent if no field is required, and it is not described if it has no fields.
+/// Marks a request body as optional if no field is required, and removes it if it has no fields.
 fn settle_body(operation: &mut Operation, components: &Components) {
     let Some(RefOr::T(body)) = &mut operation.request_body else { return };
     let Some(RefOr::T(content)) = body.content.get("application/json") else { return };
@@ -164,7 +165,7 @@ fn settle_body(operation: &mut Operation, components: &Components) {
     }
 }
 
-/// Describes which credentials an operation takes, and how an operator calls one of a tenant.
+/// Adds the credentials and the operator right that an operation needs, and `X-Tenant-Id` on the routes of tenants.
 fn guard(method: &Method, path: &str, operation: &mut Operation) {
     let tags = operation.tags.iter().flatten();
     let is_tagged = |wanted: &str| tags.clone().any(|tag| tag == wanted);

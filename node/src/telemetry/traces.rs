@@ -1,7 +1,7 @@
 //! Traces: the spans of sampled requests, sent to an OpenTelemetry collector by OTLP over HTTP.
 //!
-//! A thread of its own sends them in batches. If the collector is slow or away, spans are dropped and requests do not
-//! wait.
+//! A separate thread sends them in batches. If the collector is slow or unreachable, spans are dropped and requests do
+//! not wait.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -35,15 +35,16 @@ pub struct TracesGuard(SdkTracerProvider);
 
 impl Drop for TracesGuard {
     fn drop(&mut self) {
-        // The process ends; what the collector did not take in this time is lost.
+        // The process is ending, so spans that are still unsent after the timeout are lost.
         let _ = self.0.shutdown_with_timeout(SHUTDOWN_TIMEOUT);
     }
 }
 
-/// Begins to trace `sampled_per_mille` of a thousand requests, and those whose caller traces them.
+/// Starts tracing. A request follows its caller's sampling decision; without one, `sampled_per_mille` of 1,000 requests
+/// are traced.
 pub fn start(endpoint: &str, sampled_per_mille: u32) -> Result<TracesGuard, ExporterBuildError> {
     let url = format!("{}{PATH}", endpoint.trim_end_matches('/').trim_end_matches(PATH));
-    // The exporter makes a client for HTTPS without naming one. If there is one already, it stays.
+    // The exporter's HTTPS client needs a default crypto provider. An error means that one is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let exporter = opentelemetry_otlp::SpanExporter::builder()
         .with_http()
@@ -60,7 +61,7 @@ pub fn start(endpoint: &str, sampled_per_mille: u32) -> Result<TracesGuard, Expo
         .with_batch_exporter(exporter)
         .build();
     global::set_tracer_provider(provider.clone());
-    // A second start would be a second process.
+    // A process starts tracing only once, so the tracer is still unset.
     let _ = TRACER.set(provider.tracer(SCOPE));
     Ok(TracesGuard(provider))
 }

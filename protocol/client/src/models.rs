@@ -15,7 +15,7 @@ pub struct Model {
     pub versions: Vec<Version>,
     /// The active version; `None` until one is set.
     pub alias: Option<Alias>,
-    /// What a rollback activates again.
+    /// The alias that a rollback restores.
     pub previous: Option<Alias>,
     /// Number of changes, from 1.
     pub revision: u64,
@@ -57,7 +57,7 @@ pub struct Canary {
 const MODELS: &str = "/v1/models";
 /// Timeout for uploads and activations: an artefact is sent, tested and stored, and a version is loaded on
 /// every node.
-const PATIENCE: Duration = Duration::from_secs(300);
+const MODEL_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl Client {
     /// Lists all models except the built-in one, by name.
@@ -89,7 +89,7 @@ impl Client {
     ) -> Result<Answer<Version>, ClientError> {
         let call = Call::post(MODELS).segment(name).segment("versions");
         let call = call.query("sha256", Some(sha256)).body("application/x-tar", tar);
-        self.clone().with_timeout(PATIENCE).json(call.idempotency_key(idempotency_key)).await
+        self.clone().with_timeout(MODEL_TIMEOUT).json(call.idempotency_key(idempotency_key)).await
     }
 
     /// Activates a version after every node has loaded it.
@@ -100,7 +100,7 @@ impl Client {
         idempotency_key: &str,
     ) -> Result<Answer<Model>, ClientError> {
         let call = Call::put(MODELS).segment(name).segment("alias").json(&alias)?;
-        self.clone().with_timeout(PATIENCE).json(call.idempotency_key(idempotency_key)).await
+        self.clone().with_timeout(MODEL_TIMEOUT).json(call.idempotency_key(idempotency_key)).await
     }
 
     /// Activates the previous version again.
@@ -110,7 +110,7 @@ impl Client {
         idempotency_key: &str,
     ) -> Result<Answer<Model>, ClientError> {
         let call = Call::post(MODELS).segment(name).segment("rollback");
-        self.clone().with_timeout(PATIENCE).json(call.idempotency_key(idempotency_key)).await
+        self.clone().with_timeout(MODEL_TIMEOUT).json(call.idempotency_key(idempotency_key)).await
     }
 
     /// Removes a version that is not active.

@@ -19,7 +19,7 @@ use super::{HostError, NodeHost};
 use crate::checkpoint::{Checkpoint, CheckpointError};
 use crate::ticks::ticks;
 
-/// Interval at which a node checks whether the map assigns a retired replica to it.
+/// Interval at which a node checks whether the cluster map assigns a retired replica to it.
 const CHECK_INTERVAL: Duration = Duration::from_millis(600);
 /// Number of starts whose damaged files are kept.
 const DAMAGED_DIRS_MAX: usize = 3;

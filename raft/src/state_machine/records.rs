@@ -1,5 +1,6 @@
-//! Records of all tenants of a shard, and transactions. Invariants: a refused transaction changes no record; `entries`
-//! and `collections` describe exactly the rows of `records`.
+//! Stores the records (versioned values in named collections) of a shard's tenants, and applies transactions to them.
+//! Invariants: a refused transaction changes no record; `entries` and `collections` describe exactly the rows of
+//! `records`.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -163,6 +164,7 @@ fn entry_key(tenant: TenantId, id: &RecordId, entry: &IndexEntry) -> (TenantId, 
     (tenant, (id.collection.clone(), entry.clone(), id.key.clone()))
 }
 
+/// Applies all writes of a transaction, or none if a check or a limit refuses it.
 pub(super) fn transact(
     machine: &mut StateMachine,
     now: CommandTime,
@@ -179,7 +181,7 @@ pub(super) fn transact(
     if writes.iter().any(|write| matches!(write, Write::Send(_))) {
         machine.outbox.check_room(tenant)?;
     }
-    // The first step that changes something is the last one that can refuse.
+    // Admission is the last step that can refuse, so all writes come after it.
     let reply = admit(machine, now, tenant, admission, effects)?;
     machine.upgrade();
     let mut versions = Vec::new();
@@ -200,6 +202,7 @@ pub(super) fn transact(
     Ok(reply.unwrap_or(Reply::Transacted(versions)))
 }
 
+/// Charges the request to the tenant, or applies the job command of the transaction and returns its reply.
 fn admit(
     machine: &mut StateMachine,
     now: CommandTime,

@@ -1,4 +1,5 @@
-//! Operations on all tables of the state: checkpoints, and the list of blobs.
+//! Loads the state machine from a checkpoint, collects its changed rows for the next one, and lists the blobs that its
+//! rows refer to.
 
 use std::sync::Arc;
 
@@ -24,6 +25,7 @@ pub struct Scalars {
     time: Time,
     monotonic: MonotonicTime,
     owner: Option<Owner>,
+    /// The last row of limit counters that was checked for removal.
     swept: Option<limits::Row>,
     /// Number of rows in each table, to detect missing rows. Known when the rows are written.
     counts: Vec<u64>,
@@ -51,8 +53,8 @@ impl Scalars {
     }
 }
 
-/// Later tables stay empty until every node knows them. They are left out until then, so that earlier builds can read
-/// the checkpoint.
+/// Number of rows in each table. Tables that were added after the first release stay empty until every node supports
+/// them. They are left out until then, so that earlier builds can read the checkpoint.
 fn counts(totals: &Totals) -> Vec<u64> {
     let mut counts = vec![0; FIRST_TABLES];
     for (table, total) in totals.iter().filter(|&(table, _)| table < FIRST_DERIVED) {
@@ -125,7 +127,8 @@ impl StateMachine {
         taken
     }
 
-    /// Continues on the checkpoint that has the frozen rows.
+    /// Switches to the new checkpoint, which contains the frozen rows. Returns the replaced data for the caller to
+    /// drop.
     pub(crate) fn saved(&mut self, base: Arc<dyn Base>) -> Garbage {
         let rows = self.tables_mut().map(|(number, table)| table.saved(number, &base));
         Box::new((rows, self.base.replace(base)))

@@ -31,7 +31,7 @@ impl Tables {
         self.tenants.range((from, std::ops::Bound::Unbounded)).map(|(_, tenant)| tenant.as_ref())
     }
 
-    /// Tenants in falling order of id, before `before`.
+    /// Tenants in descending order of id, before `before`.
     pub fn before(&self, before: Option<TenantId>) -> impl Iterator<Item = &Tenant> {
         let to = before.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
         self.tenants
@@ -46,7 +46,7 @@ impl Tables {
         self.tenants.len()
     }
 
-    /// Whether there is none.
+    /// Whether the shard has no tenants.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.tenants.is_empty()
@@ -167,7 +167,8 @@ pub(super) fn apply(
 /// so that a long history does not stop the shard.
 pub(super) fn purge(machine: &mut StateMachine, tenant: TenantId) {
     let mut left = machine.deletions_max();
-    // Timers go first and with their index entries. If some remain, nothing is left for the loop.
+    // Timers are deleted first, together with their index entries. If some remain, `left` is 0 and the loop deletes no
+    // rows on disk.
     left -= machine.timers.cancel_all(tenant, left);
     for (_, table) in machine.tables_mut() {
         if table.is_paged() {
@@ -195,10 +196,10 @@ fn set_timers(machine: &mut StateMachine, tenant: &Tenant) {
     machine.timers.set(tenant.id, TimerId::Retention, retention);
 }
 
-pub(super) fn set_timers_where(machine: &mut StateMachine, is_meant: impl Fn(&Tenant) -> bool) {
+pub(super) fn set_timers_where(machine: &mut StateMachine, is_selected: impl Fn(&Tenant) -> bool) {
     let mut after = None;
     loop {
-        let next = machine.tenants.after(after).find(|tenant| is_meant(tenant)).cloned();
+        let next = machine.tenants.after(after).find(|tenant| is_selected(tenant)).cloned();
         let Some(tenant) = next else { return };
         set_timers(machine, &tenant);
         after = Some(tenant.id);

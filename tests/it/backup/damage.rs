@@ -13,13 +13,15 @@ use super::{back_up, folder, job_ends, options, submit};
 use crate::stage::same;
 
 /// A backup that is damaged and repaired again for each case.
-struct Victim {
+struct TestBackup {
+    /// Directory that contains the backups.
     to: PathBuf,
     id: String,
+    /// Data directory that a restore writes.
     data: PathBuf,
 }
 
-impl Victim {
+impl TestBackup {
     fn file(&self, name: &str) -> Result<PathBuf> {
         Ok(folder(&self.to, &self.id)?.join(name))
     }
@@ -64,8 +66,11 @@ async fn a_damaged_or_foreign_backup_is_refused_and_leaves_no_files() -> Result<
     drop(cluster);
     let shard = backup.groups.iter().find(|group| group.blobs > 0).context("no blobs")?;
     let home = tempfile::tempdir()?;
-    let victim =
-        Victim { to: to.path().to_owned(), id: backup.id.clone(), data: home.path().join("data") };
+    let victim = TestBackup {
+        to: to.path().to_owned(),
+        id: backup.id.clone(),
+        data: home.path().join("data"),
+    };
     let checked = check(&victim.to, Some(&victim.id)).await?;
     ensure!(checked.code == Some(0) && checked.stdout.contains(&victim.id), "{checked:?}");
     files_are_checked(&victim, &shard.shard, &other.id).await?;
@@ -74,7 +79,7 @@ async fn a_damaged_or_foreign_backup_is_refused_and_leaves_no_files() -> Result<
     restored(&victim.to, Some(&victim.id), &victim.data).await.map(drop)
 }
 
-async fn files_are_checked(victim: &Victim, shard: &str, other: &str) -> Result<()> {
+async fn files_are_checked(victim: &TestBackup, shard: &str, other: &str) -> Result<()> {
     let group = victim.file(&format!("group-{shard}"))?;
     let sound = fs::read(&group)?;
     // The unit tests change every byte of a file. This test uses the command, and changes a few.
@@ -105,7 +110,7 @@ async fn files_are_checked(victim: &Victim, shard: &str, other: &str) -> Result<
     victim.is_refused(&blob, None, "is missing").await
 }
 
-async fn manifests_are_checked(victim: &Victim, own: ClusterId) -> Result<()> {
+async fn manifests_are_checked(victim: &TestBackup, own: ClusterId) -> Result<()> {
     let manifest = victim.file("manifest.json")?;
     let sound = fs::read(&manifest)?;
     for at in (0..sound.len()).step_by(sound.len() / 12) {
@@ -130,7 +135,7 @@ async fn manifests_are_checked(victim: &Victim, own: ClusterId) -> Result<()> {
     Ok(())
 }
 
-async fn directories_are_checked(victim: &Victim) -> Result<()> {
+async fn directories_are_checked(victim: &TestBackup) -> Result<()> {
     fs::create_dir(&victim.data)?;
     fs::write(victim.data.join("something"), "of somebody")?;
     let ended = restore(&victim.to, Some(&victim.id), &victim.data).await?;

@@ -64,7 +64,7 @@ pub(super) async fn knock(
     let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Anybody));
+        .with_custom_certificate_verifier(Arc::new(AnyServerVerifier));
     let mut config = match shown {
         None => config.with_no_client_auth(),
         Some((cluster, node)) => {
@@ -91,9 +91,9 @@ pub(super) async fn knock(
 
 /// Accepts the certificate of any server.
 #[derive(Debug)]
-struct Anybody;
+struct AnyServerVerifier;
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AnyServerVerifier {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,

@@ -1,5 +1,5 @@
-//! The last steps of the demonstrations: every result once, every document billed once, all replicas equal, and
-//! all of this again after a restart of the whole cluster.
+//! The last steps of `skep demo`. They check that each document has one result and is billed once, that all replicas
+//! are equal, and that a restart of the whole cluster changes none of this.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ use crate::cli::output::Output;
 const RESTART_WITHIN: Duration = Duration::from_secs(60);
 const DIGESTS_WITHIN: Duration = Duration::from_secs(30);
 
-/// Data that a tenant can see, to compare it before and after.
+/// Data that a tenant can see, for comparison before and after a restart.
 #[derive(Debug, PartialEq)]
 struct VisibleState {
     usage: Usage,

@@ -1,4 +1,4 @@
-//! `skep job tasks|results|summary|document`: what became of the documents of a job.
+//! `skep job tasks|results|summary|document|report`: prints the tasks of a job and the results of its documents.
 
 use bytes::Bytes;
 use client::jobs::{Failure as Cause, ResultFilter};
@@ -92,7 +92,7 @@ pub(super) async fn print(wanted: Wanted, context: &Context) -> Result<(), Failu
     let complete = lines.meta.complete;
     let mut results = Results::default();
     while let Some(line) = lines.body.next_line().await? {
-        let of: Of = serde_json::from_slice(&line).unwrap_or_default();
+        let of: ResultId = serde_json::from_slice(&line).unwrap_or_default();
         print_results(results.push(&of.doc_id, line), context.output)?;
     }
     print_results(results.end(), context.output)?;
@@ -102,9 +102,9 @@ pub(super) async fn print(wanted: Wanted, context: &Context) -> Result<(), Failu
     Ok(())
 }
 
-/// The document of a result.
+/// The field of a result line that identifies its document.
 #[derive(Default, Deserialize)]
-struct Of {
+struct ResultId {
     doc_id: String,
 }
 
@@ -122,7 +122,8 @@ fn print_results(groups: Vec<Group<Bytes>>, output: Output) -> Result<(), Failur
     Ok(())
 }
 
-/// The record of the worst window, with the verdict on the whole document.
+/// Merges the results of a long document that was split into windows: the record of the window with the highest risk,
+/// with the verdict on the whole document.
 fn joined(id: String, windows: &[(u64, Bytes)]) -> Option<Map<String, Value>> {
     let finding = |(start, line): &(u64, Bytes)| Some((*start, serde_json::from_slice(line).ok()?));
     let finding = windows::join(id, windows.iter().map(finding).collect::<Option<_>>()?)?;

@@ -1,7 +1,7 @@
 //! Handles the part of a request body that no handler has read.
 //!
-//! The next request of a connection follows that part. A refusal is often ready before the body has arrived: then
-//! a small rest is read and dropped, and for a larger one the response closes the connection.
+//! On a connection, the next request comes after these bytes. An error response is often ready before the whole body
+//! has arrived. The server then reads and discards a small remainder; for a larger one it closes the connection.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::socket::Shared;
 
-/// Largest rest that is read; beyond it a new connection is cheaper.
+/// Largest remainder that is read; beyond it a new connection is cheaper.
 const REST_BYTES_MAX: u64 = 256 << 10;
 /// Longest time for which a response waits for the rest of its request.
 const REST_WITHIN: Duration = Duration::from_secs(1);
@@ -39,7 +39,7 @@ async fn read(mut rest: Incoming) -> bool {
     true
 }
 
-/// A request body. If it is dropped before its end, the rest goes to the connection.
+/// A request body that passes its unread remainder to the connection when it is dropped.
 pub(super) struct Tracked {
     body: Option<Incoming>,
     connection: Arc<Shared>,

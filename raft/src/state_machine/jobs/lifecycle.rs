@@ -6,7 +6,7 @@ use protocol::{CommandTime, Effect, JobId, Outcome, Refusal, Reply, TenantId};
 use super::{documents_waiting, find, has_ended, release, run};
 use crate::state_machine::StateMachine;
 
-/// Cancels a job. Later results are rejected, and what was reserved for documents without a result is released.
+/// Cancels a job and releases the reservation for its documents without a result. Later results are rejected.
 pub(super) fn cancel(
     machine: &mut StateMachine,
     now: CommandTime,
@@ -15,7 +15,7 @@ pub(super) fn cancel(
 ) -> Outcome {
     let job = &*find(machine, tenant, id)?;
     if job.status == Status::Cancelled {
-        return Ok(shown(job));
+        return Ok(job_reply(job));
     }
     if job.status.is_terminal() {
         return Err(Refusal::JobEnded(job.status));
@@ -24,15 +24,15 @@ pub(super) fn cancel(
     let job = machine.jobs.get_mut(tenant, id).ok_or(Refusal::NotFound)?;
     job.status = Status::Cancelled;
     job.updated_at = now.time;
-    forget_waits(job);
+    clear_backoffs(job);
     job.record_event();
-    let reply = shown(job);
+    let reply = job_reply(job);
     release(machine, tenant, id, documents);
     Ok(reply)
 }
 
 /// Drops the backoff of all tasks. Dead letters keep their causes.
-fn forget_waits(job: &mut Job) {
+fn clear_backoffs(job: &mut Job) {
     let tasks = &job.tasks;
     let is_dead = |number: u32| {
         tasks.get(number as usize).is_some_and(|task| task.state == TaskState::Failed)
@@ -54,7 +54,7 @@ pub(super) fn pause(
     job.status = Status::Paused;
     job.updated_at = now.time;
     job.record_event();
-    Ok(shown(job))
+    Ok(job_reply(job))
 }
 
 pub(super) fn resume(
@@ -74,7 +74,7 @@ pub(super) fn resume(
     job.updated_at = now.time;
     job.record_event();
     effects.push(Effect::Dispatch);
-    Ok(shown(job))
+    Ok(job_reply(job))
 }
 
 /// Ends a job whose deadline has passed. Tasks without a result become dead letters.
@@ -93,7 +93,7 @@ pub(super) fn expire(
     };
     let documents = documents_waiting(job);
     let job = machine.jobs.get_mut(tenant, id).ok_or(Refusal::NotFound)?;
-    forget_waits(job);
+    clear_backoffs(job);
     for task in job.tasks.iter_mut().filter(|task| !has_ended(task)) {
         task.state = TaskState::Failed;
         job.counts.failed += task.documents;
@@ -107,6 +107,6 @@ pub(super) fn expire(
     Ok(Reply::Completed { status, counts })
 }
 
-fn shown(job: &Job) -> Reply {
+fn job_reply(job: &Job) -> Reply {
     Reply::Job(Box::new(job.without_tasks()))
 }
