@@ -1,6 +1,8 @@
 //! Decides whether bytes are a web page or another file, and bounds the output.
 
-use std::io::Cursor;
+use std::io::{Cursor, Read as _};
+
+use flate2::read::MultiGzDecoder;
 
 use super::{Options, Page, decode_declared, of_html, of_text};
 use crate::{Format, Item, ReadError, html, text};
@@ -11,6 +13,10 @@ const CONTENT_MIB_MAX: u64 = 16;
 /// Extracts a page or a file. `media_type` is its `Content-Type`, or empty.
 pub fn extract(bytes: &[u8], media_type: &str, options: &Options) -> Result<Page, ReadError> {
     let media_type = media_type.to_ascii_lowercase();
+    // Object stores send a page compressed as it was stored, whatever the request accepts.
+    let is_gzip = media_type.starts_with("text/") && bytes.starts_with(b"\x1f\x8b");
+    let unpacked = is_gzip.then(|| unpack(bytes)).transpose()?;
+    let bytes = unpacked.as_deref().unwrap_or(bytes);
     // Servers call all kinds of files HTML.
     let is_file = text::formats::packed(bytes).is_some() || bytes.starts_with(b"%PDF-");
     let page = if is_file {
@@ -28,6 +34,15 @@ pub fn extract(bytes: &[u8], media_type: &str, options: &Options) -> Result<Page
         return Err(ReadError::too_large(CONTENT_MIB_MAX, "MiB of content"));
     }
     Ok(page)
+}
+
+fn unpack(gzip: &[u8]) -> Result<Vec<u8>, ReadError> {
+    let (mut bytes, bytes_max) = (Vec::new(), CONTENT_MIB_MAX << 20);
+    let read = MultiGzDecoder::new(gzip).take(bytes_max + 1).read_to_end(&mut bytes);
+    if read.map_err(|error| ReadError::damaged("gzip", error))? as u64 > bytes_max {
+        return Err(ReadError::too_large(CONTENT_MIB_MAX, "MiB"));
+    }
+    Ok(bytes)
 }
 
 fn file_text(bytes: &[u8]) -> Result<String, ReadError> {
