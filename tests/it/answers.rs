@@ -1,6 +1,7 @@
 //! Answers on three nodes: from sentences, from a language model, and through the facades.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use axum::body::Body;
@@ -10,7 +11,7 @@ use tests::raw::Request;
 use tests::{Cluster, Options};
 
 use crate::documents::{create, kill_owner, send};
-use crate::stage::{on_three_nodes, same};
+use crate::stage::{eventually, on_three_nodes, same, text};
 
 const ELM: &str = "🏠 Elm House\r\n\r\nThe rent of Elm House is 900 €. The deposit is due in May.";
 const OAK: &str = "The rent of Oak House is 700 €. The deposit is due in June.";
@@ -59,6 +60,58 @@ async fn answers_cite_exact_places_and_keep_their_context_through_a_failover() {
             .await?
             .body;
         same("turns", turns["data"].as_array().map(Vec::len), Some(5))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn apfa_takes_batches_filters_by_date_and_answers_in_the_background() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let get = async |target: &str| {
+            send(cluster, &format!("GET /apfa{target}"), Value::Null).await?.ok(200)
+        };
+        let twice = async |request: Request, name: &str, status: u16| {
+            let request =
+                request.bearer(&cluster.tenant()?.api_key).header("Idempotency-Key", name);
+            let first = request.send(&cluster.url(0)).await?.ok(status)?;
+            same(name, &request.send(&cluster.url(2)).await?.ok(status)?, &first)?;
+            anyhow::Ok(first)
+        };
+        let head = "--b\r\nContent-Disposition: form-data; name=\"files\"; filename=\"a.txt\"";
+        let form =
+            ["", OAK, ELM].map(|file| format!("{head}\r\n\r\n{file}\r\n")).concat() + "--b--\r\n";
+        let upload = Request::post("/apfa/documents/upload/batch")
+            .header("Content-Type", "multipart/form-data; boundary=b");
+        let files = twice(upload.body(form), "batch", 201).await?["upload_results"].take();
+        same("empty", &files[0]["validation_errors"], &json!(["/file: has no text"]))?;
+
+        let oak = get(&format!("/documents/{}", text(&files[1], "upload_id")?)).await?;
+        let day = text(&oak, "uploaded_at")?[..10].to_owned();
+        for (dates, wanted) in [
+            (format!("date_from={day}&date_to={day}"), &oak["id"]),
+            ("date_to=2020-01-01".to_owned(), &Value::Null),
+            ("date_from=2999-01-01T08:00:00".to_owned(), &Value::Null),
+        ] {
+            let found = get(&format!("/documents/search?query=oak&{dates}")).await?;
+            same(&dates, &found["results"][0]["document_id"], wanted)?;
+        }
+
+        let question = json!({"query": "What is the rent of Oak House?"}).to_string();
+        let started =
+            twice(Request::post("/apfa/generate-advice/async").json(question), "advice", 200)
+                .await?;
+        eventually("the advice", Duration::from_secs(30), async || {
+            let state = get(&text(&started, "status_url")?).await?;
+            same("source", &state["result"]["sources"][0]["document_id"], &oak["id"])
+        })
+        .await?;
+
+        let similar = format!("/documents/{}/similar", create(&cluster.clients()?, OAK).await?);
+        crate::search::serve(cluster, "encoder", crate::models::bundle("vector.tar")?).await?;
+        eventually("a similar document", Duration::from_secs(60), async || {
+            same("first", &get(&similar).await?["similar_documents"][0]["document_id"], &oak["id"])
+        })
+        .await
     })
     .await;
 }

@@ -66,7 +66,11 @@ async fn words_are_found_at_once_and_alike_after_kills_and_damage() {
     .await;
 }
 
-async fn serve(cluster: &Cluster, name: &str, (tar, digest): (Bytes, String)) -> Result<()> {
+pub(crate) async fn serve(
+    cluster: &Cluster,
+    name: &str,
+    (tar, digest): (Bytes, String),
+) -> Result<()> {
     let admin = cluster.admins()?;
     admin.create_model(name, &once()).await?;
     let version = admin.upload_model(name, tar, &digest, &once()).await?.body.version;

@@ -1,14 +1,17 @@
 //! The facade `/apfa` for clients of APFA: advice, documents, search and the status of the index.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
+use std::ops::RangeInclusive;
 use std::time::Instant;
 
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use protocol::api::search::PassageHit;
+use protocol::TenantId;
+use protocol::api::search::{CitedAnswer, PassageHit};
 use protocol::documents::Document;
-use protocol::documents::search::Tag;
+use protocol::documents::search::{Mode, Tag};
+use protocol::id::DocumentId;
 use serde_json::{Value, json};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -19,22 +22,31 @@ use super::auth::{Caller, Idempotency, JOBS_READ};
 use super::documents::{self, Named};
 use super::error::Problem;
 use super::json::{FromShape, Json, Object, request_schemas};
-use super::query::{Consistency, FromQuery, NoQuery, Parameters, Query};
+use super::query::{Consistency, FromQuery, NoQuery, Parameters, Query, time};
+use super::records::internal;
 use super::search::{PASSAGES_MAX, Search, indexes};
 
+mod background;
 mod upload;
 
 const QUERY_CHARS_MAX: usize = 500;
+/// The beginning of a document that similar ones are compared with.
+const SAMPLE_CHARS: usize = 1_000;
+const ALL_TIME_MS: RangeInclusive<u64> = 0..=u64::MAX;
 
 /// The routes of this facade.
 pub fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()
         .routes(routes!(advice))
+        .routes(routes!(background::start))
+        .routes(routes!(background::progress))
         .routes(routes!(upload::upload))
+        .routes(routes!(upload::batch))
         .routes(routes!(list))
         .routes(routes!(get))
         .routes(routes!(status))
         .routes(routes!(find))
+        .routes(routes!(similar))
         .routes(routes!(semantic))
         .routes(routes!(index_status))
 }
@@ -68,19 +80,22 @@ async fn advice(
     let (admitted, draft) =
         Box::pin(body.value.0.retrieve(&app, &caller, &idempotency, body.digests)).await?;
     let answer = Box::pin(draft.finish(|_| {})).await;
+    Ok(admitted.respond(StatusCode::OK, &advice_of(answer)))
+}
+
+fn advice_of(answer: CitedAnswer) -> Value {
     let sources = answer.citations.iter().map(|it| {
         json!({"document_id": it.document_id, "title": it.title, "excerpt": it.text, "relevance_score": it.score})
     });
     let time = answer.timings;
     // There are no agents, no cache of answers and no detection of bias, so their fields are empty.
-    let body = json!({
+    json!({
         "advice": answer.answer, "sources": sources.collect::<Value>(), "confidence_score": answer.confidence,
         "processing_time_ms": time.total_ms, "was_cached": false, "cache_hit_rate": 0, "agent_trace": [],
         "performance_metrics": {"total_latency_ms": time.total_ms, "rag_retrieval_ms": time.retrieval_ms,
             "llm_inference_ms": time.model_ms, "cache_lookup_ms": 0, "agent_coordination_ms": 0},
         "bias_detection_results": {},
-    });
-    Ok(admitted.respond(StatusCode::OK, &body))
+    })
 }
 
 #[derive(Debug)]
@@ -155,6 +170,7 @@ struct Wanted {
     offset: usize,
     limit: usize,
     least: f32,
+    created_ms: RangeInclusive<u64>,
 }
 
 impl FromQuery for Wanted {
@@ -163,12 +179,9 @@ impl FromQuery for Wanted {
             1..=QUERY_CHARS_MAX => Ok(text.to_owned()),
             _ => Err(format!("must have 1 to {QUERY_CHARS_MAX} characters")),
         });
-        let least = parameters.parsed("similarity_threshold", |text| {
-            text.parse()
-                .ok()
-                .filter(|least| (0.0..=1.0).contains(least))
-                .ok_or("must be a number from 0 to 1")
-        });
+        let least = parameters.parsed("similarity_threshold", threshold);
+        let from = parameters.parsed("date_from", |text| date_ms(text, "T00:00:00Z"));
+        let to = parameters.parsed("date_to", |text| date_ms(text, "T23:59:59.999Z"));
         let offset = parameters.integer("offset", 0..=PASSAGES_MAX as u64).unwrap_or(0) as usize;
         let limit = parameters.integer("limit", 1..=PASSAGES_MAX as u64).unwrap_or(10) as usize;
         let filter = ["document_type", "source"]
@@ -176,6 +189,8 @@ impl FromQuery for Wanted {
         for (name, about) in [
             ("query", "Words or a question"),
             ("similarity_threshold", "The lowest `relevance_score`; 0.5 if absent"),
+            ("date_from", "The earliest day or time of the upload"),
+            ("date_to", "The latest day or time of the upload"),
             ("offset", "Results that are left out"),
             ("limit", "10 if absent"),
             ("document_type", "A field of the metadata"),
@@ -189,8 +204,41 @@ impl FromQuery for Wanted {
             offset,
             limit,
             least: least.unwrap_or(0.5),
+            created_ms: from.unwrap_or(0)..=to.unwrap_or(u64::MAX),
         })
     }
+}
+
+fn threshold(text: &str) -> Result<f32, &'static str> {
+    let least = text.parse::<f32>().ok();
+    least.filter(|least| (0.0..=1.0).contains(least)).ok_or("must be a number from 0 to 1")
+}
+
+/// Reads a time or a day. Both are in UTC unless they have an offset.
+fn date_ms(text: &str, time_of_day: &str) -> Result<u64, &'static str> {
+    let at = ["", "Z", time_of_day].iter().find_map(|rest| time(&format!("{text}{rest}")).ok());
+    at.map(|at| at.0).ok_or("must be a day like 2027-01-31, or a time")
+}
+
+/// The hits in documents that were created in a period.
+async fn created_in(
+    app: &App,
+    tenant: TenantId,
+    mut hits: Vec<PassageHit>,
+    period_ms: RangeInclusive<u64>,
+) -> Result<Vec<PassageHit>, Problem> {
+    if period_ms == ALL_TIME_MS {
+        return Ok(hits);
+    }
+    let ids: BTreeSet<String> = hits.iter().map(|hit| hit.document_id.clone()).collect();
+    for id in ids {
+        let key = Document::record(DocumentId::parse(&id).map_err(internal)?).key;
+        let found = app.find::<Document>(tenant, key).await?;
+        if found.is_none_or(|(document, _)| !period_ms.contains(&document.created_at.0)) {
+            hits.retain(|hit| hit.document_id != id);
+        }
+    }
+    Ok(hits)
 }
 
 /// Each document once, with its best passage.
@@ -211,14 +259,55 @@ fn results(hits: &[PassageHit], least: f32) -> Vec<Value> {
 async fn find(
     State(app): State<App>,
     caller: Caller<JOBS_READ>,
-    Query(Wanted { search, offset, limit, least }): Query<Wanted>,
+    Query(Wanted { search, offset, limit, least, created_ms }): Query<Wanted>,
 ) -> Result<axum::Json<Value>, Problem> {
     let (query, began) = (search.question.clone(), Instant::now());
-    let all = results(&Box::pin(search.run(&app, caller.tenant)).await?.hits, least);
+    let hits = Box::pin(search.run(&app, caller.tenant)).await?.hits;
+    let all = results(&created_in(&app, caller.tenant, hits, created_ms).await?, least);
     let page: Vec<_> = all.iter().skip(offset).take(limit).collect();
     Ok(axum::Json(
         json!({"query": query, "results": page, "total_results": all.len(), "page": offset / limit + 1,
         "page_size": limit, "search_time_ms": began.elapsed().as_secs_f64() * 1e3}),
+    ))
+}
+
+#[derive(Debug)]
+struct Similar {
+    limit: usize,
+    least: f32,
+}
+
+impl FromQuery for Similar {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let limit = parameters.integer("limit", 1..=PASSAGES_MAX as u64).unwrap_or(10) as usize;
+        let least = parameters.parsed("similarity_threshold", threshold).unwrap_or(0.7);
+        parameters.about("limit", "10 if absent");
+        parameters.about("similarity_threshold", "The lowest cosine; 0.7 if absent");
+        Some(Self { limit, least })
+    }
+}
+
+/// APFA: documents with a similar meaning
+#[utoipa::path(get, path = "/apfa/documents/{id}/similar", tag = "facades", operation_id = "apfa_similar",
+    params(("id" = String, Path, description = "The document"), Query<Similar>),
+    responses((status = 200, description = "`similar_documents` and `total_results`", body = Value)))]
+async fn similar(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(Similar { limit, least }): Query<Similar>,
+) -> Result<axum::Json<Value>, Problem> {
+    let (document, _) = app.document(caller.tenant, path?.0.0, Consistency::Linearizable).await?;
+    let text = app.system.blobs.of(caller.tenant).text(document.text.blob).await?;
+    let (id, question) = (document.id.to_string(), text.chars().take(SAMPLE_CHARS).collect());
+    let search = Search { question, tags: Vec::new(), mode: Mode::Vector, limit: PASSAGES_MAX };
+    let mut hits = Box::pin(search.run(&app, caller.tenant)).await?.hits;
+    hits.retain(|hit| hit.document_id != id);
+    let mut found = results(&hits, least);
+    found.truncate(limit);
+    Ok(axum::Json(
+        json!({"document_id": id, "similar_documents": found, "total_results": found.len(),
+        "similarity_threshold": (f64::from(least) * 1e6).round() / 1e6}),
     ))
 }
 

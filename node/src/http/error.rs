@@ -188,6 +188,11 @@ impl Problem {
         self
     }
 
+    /// The detail, or else the title.
+    pub fn message(&self) -> &str {
+        self.more.detail.as_deref().unwrap_or_else(|| self.code.meaning().title)
+    }
+
     /// Changes the limit that a 429 reports.
     #[must_use]
     pub fn limit(mut self, change: impl FnOnce(&mut Limited)) -> Self {
@@ -300,7 +305,7 @@ impl Problem {
             kind: format!("/problems/{}", meaning.name),
             title: meaning.title.to_owned(),
             status: meaning.status.as_u16(),
-            detail: shorten(self.more.detail.as_deref().unwrap_or(meaning.title), DETAIL_CHARS_MAX),
+            detail: shorten(self.message(), DETAIL_CHARS_MAX),
             instance: shorten(instance, INSTANCE_CHARS_MAX),
             code: meaning.name.to_owned(),
             request_id: request_id.to_owned(),

@@ -9,13 +9,14 @@ use crate::openapi::Operation;
 
 /// Route that takes a tar file. Its parameters are in the query.
 const UPLOAD: &str = "/v1/models/{name}/versions";
-/// Route that takes a form.
+/// Beginning of the routes that take a form.
 const FORM: &str = "/apfa/documents/upload";
 /// Routes that read documents although their method is that of a write.
-const SEARCHES: [&str; 6] = [
+const SEARCHES: [&str; 7] = [
     "/v1/search",
     "/v1/answers",
     "/apfa/generate-advice",
+    "/apfa/generate-advice/async",
     "/apfa/documents/semantic-search",
     "/anno/v1/semantic/search",
     "/anno/v1/semantic/rag",
@@ -159,7 +160,8 @@ impl Route {
     pub(super) fn takes_a_body(&self) -> bool {
         let method = self.operation.method.as_str();
         ["POST", "PUT", "PATCH"].contains(&method)
-            && ![UPLOAD, FORM].contains(&self.operation.path.as_str())
+            && self.operation.path != UPLOAD
+            && !self.operation.path.starts_with(FORM)
     }
 
     /// Whether the route serves a page of the documentation. These are files without parameters.

@@ -1,22 +1,32 @@
-//! APFA's upload of a document as `multipart/form-data`.
+//! APFA's uploads of documents as `multipart/form-data`.
 
 use actors::parsers::{self, Content};
 use axum::extract::{Request, State};
-use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
+use bytes::Bytes;
 use formats::{Format, Options};
 use memchr::memmem;
-use protocol::Digest;
 use protocol::documents::{Change, NewDocument, TEXT_CHARS_MAX};
+use protocol::{Digest, TenantId};
 use serde_json::json;
 
 use crate::http::app::App;
 use crate::http::auth::{Caller, Idempotency, JOBS_WRITE};
 use crate::http::error::{Code, Problem};
+use crate::http::idempotency::IdempotentWrite;
 use crate::http::json::BodyDigests;
 use crate::http::query::NoQuery;
 use crate::http::{body, documents, uploads};
+
+const BATCH_FILES_MAX: usize = 20;
+
+/// A file of a form.
+struct Part {
+    name: String,
+    content: Bytes,
+}
 
 /// APFA: store the text of a file as a document
 #[utoipa::path(post, path = "/apfa/documents/upload", tag = "facades", operation_id = "apfa_upload",
@@ -30,40 +40,13 @@ pub(super) async fn upload(
     request: Request,
 ) -> Result<Response, Problem> {
     let (head, form) = request.into_parts();
-    let boundary = head.headers.get(CONTENT_TYPE).and_then(|value| boundary(value.to_str().ok()?));
-    let boundary = boundary.ok_or_else(|| {
-        Problem::new(Code::UnsupportedMediaType).detail("must be multipart/form-data")
-    })?;
+    let boundary = form_boundary(&head.headers)?;
     let form = body::read(&head.headers, form, body::DOCUMENTS_BODY_BYTES_MAX).await?;
-    let (name, file) = first_file(&form.bytes, boundary)
-        .ok_or_else(|| Problem::invalid("/file", "is required"))?;
-    let (title, bytes) = (documents::title_of(&name), file.len() as u64);
-    caller.check_size(1, bytes)?;
-    // A repeated request has another boundary.
-    let parsed = Some(Digest::keyed_blake3(&Digest::of(&name).0, file).0);
-    let write = caller.idempotent_write(
-        &idempotency,
-        BodyDigests { parsed, sha256: Digest::of(&form.bytes).0, bytes },
-    );
-
-    let options = Options {
-        format: Format::of_name(&name),
-        characters_max: Some(TEXT_CHARS_MAX),
-        ..Options::default()
-    };
-    let text = uploads::whole_text(
-        parsers::read(caller.tenant, Content::Memory(form.bytes.slice_ref(file)), options),
-        "/file",
-    )
-    .await?;
-    let metadata = Some(json!({"filename": title}));
-    let new = NewDocument {
-        id: documents::new_id(),
-        title: Some(title.clone()),
-        collection: None,
-        metadata,
-        text,
-    };
+    let parts = files(&form.bytes, boundary, 1);
+    let part = parts.first().ok_or_else(|| Problem::invalid("/file", "is required"))?;
+    let (write, _) = checked(&caller, &idempotency, &form.bytes, &parts)?;
+    let (title, bytes) = (documents::title_of(&part.name), part.content.len());
+    let new = part.document(caller.tenant, TEXT_CHARS_MAX).await?;
     let (written, changed) = app
         .change_documents(&caller, Change::Create(vec![new]), &write, StatusCode::CREATED)
         .await?;
@@ -72,16 +55,110 @@ pub(super) async fn upload(
     Ok(written.respond(StatusCode::CREATED, &body))
 }
 
+/// APFA: store the texts of several files; an unreadable one is rejected alone
+#[utoipa::path(post, path = "/apfa/documents/upload/batch", tag = "facades", operation_id = "apfa_upload_batch",
+    request_body(content = String, content_type = "multipart/form-data", description = "Up to 20 files"),
+    responses((status = 201, description = "`upload_results`; an `upload_id` names a document", body = Value)))]
+pub(super) async fn batch(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    request: Request,
+) -> Result<Response, Problem> {
+    let (head, form) = request.into_parts();
+    let boundary = form_boundary(&head.headers)?;
+    let form = body::read(&head.headers, form, body::DOCUMENTS_BODY_BYTES_MAX).await?;
+    let parts = files(&form.bytes, boundary, BATCH_FILES_MAX + 1);
+    if !(1..=BATCH_FILES_MAX).contains(&parts.len()) {
+        return Err(Problem::invalid("/files", format!("must be 1 to {BATCH_FILES_MAX} files")));
+    }
+    let (write, digest) = checked(&caller, &idempotency, &form.bytes, &parts)?;
+    // All texts travel in one blob, so together they have the limit of one.
+    let (mut all, mut results, mut room) = (Vec::new(), Vec::new(), TEXT_CHARS_MAX);
+    for part in &parts {
+        let (status, errors) = match part.document(caller.tenant, room).await {
+            Ok(new) => {
+                room = room.saturating_sub(new.text.chars().count());
+                all.push(new);
+                ("accepted", Vec::new())
+            }
+            Err(problem) if problem.code() == Code::Overloaded => return Err(problem),
+            Err(problem) => ("rejected", vec![problem.message().to_owned()]),
+        };
+        results.push(
+            json!({"filename": documents::title_of(&part.name), "upload_id": null, "status": status,
+            "file_size_bytes": part.content.len(), "validation_errors": errors}),
+        );
+    }
+    let count = all.len();
+    let (written, changed) =
+        app.change_documents(&caller, Change::Create(all), &write, StatusCode::CREATED).await?;
+    let accepted = results.iter_mut().filter(|result| result["status"] == "accepted");
+    for (result, document) in accepted.zip(&changed.documents) {
+        result["upload_id"] = json!(document.id);
+    }
+    let body = json!({"batch_upload_id": format!("batch_{digest}"), "total_files": parts.len(), "accepted_files": count,
+        "rejected_files": parts.len() - count, "completion_percentage": 100, "upload_results": results});
+    Ok(written.respond(StatusCode::CREATED, &body))
+}
+
+/// Checks the size of the files. Their hash identifies the write, because a repeated request has another boundary.
+fn checked(
+    caller: &Caller<JOBS_WRITE>,
+    idempotency: &Idempotency,
+    form: &[u8],
+    parts: &[Part],
+) -> Result<(IdempotentWrite, Digest), Problem> {
+    let bytes = parts.iter().map(|part| part.content.len() as u64).sum();
+    caller.check_size(parts.len(), bytes)?;
+    let each =
+        parts.iter().map(|part| Digest::keyed_blake3(&Digest::of(&part.name).0, &part.content));
+    let all =
+        each.reduce(|all, next| Digest::keyed_blake3(&all.0, next.0)).ok_or(Code::Internal)?;
+    let digests = BodyDigests { parsed: Some(all.0), sha256: Digest::of(form).0, bytes };
+    Ok((caller.idempotent_write(idempotency, digests), all))
+}
+
+impl Part {
+    async fn document(
+        &self,
+        tenant: TenantId,
+        characters_max: usize,
+    ) -> Result<NewDocument, Problem> {
+        let (format, title) = (Format::of_name(&self.name), documents::title_of(&self.name));
+        let options =
+            Options { format, characters_max: Some(characters_max), ..Options::default() };
+        let items = parsers::read(tenant, Content::Memory(self.content.clone()), options);
+        let text = uploads::whole_text(items, "/file").await?;
+        let metadata = Some(json!({"filename": title}));
+        Ok(NewDocument {
+            id: documents::new_id(),
+            title: Some(title),
+            collection: None,
+            metadata,
+            text,
+        })
+    }
+}
+
+fn form_boundary(headers: &HeaderMap) -> Result<&str, Problem> {
+    let found = headers.get(CONTENT_TYPE).and_then(|value| boundary(value.to_str().ok()?));
+    found.ok_or_else(|| {
+        Problem::new(Code::UnsupportedMediaType).detail("must be multipart/form-data")
+    })
+}
+
 fn boundary(media_type: &str) -> Option<&str> {
     let mut parts = media_type.split(';').map(str::trim);
     parts.next().filter(|kind| kind.eq_ignore_ascii_case("multipart/form-data"))?;
     Some(parts.find_map(|part| part.strip_prefix("boundary="))?.trim_matches('"'))
 }
 
-/// The name and the content of the first part that is a file.
-fn first_file<'a>(form: &'a [u8], boundary: &str) -> Option<(String, &'a [u8])> {
-    let mut start = 0;
-    memmem::find_iter(form, &format!("\r\n--{boundary}")).find_map(|end| {
+/// The first parts that are files.
+fn files(form: &Bytes, boundary: &str, most: usize) -> Vec<Part> {
+    let (mut start, delimiter) = (0, format!("\r\n--{boundary}"));
+    let parts = memmem::find_iter(form, &delimiter).filter_map(|end| {
         let part = &form[std::mem::replace(&mut start, end)..end];
         let (head, content) = part.split_at(memmem::find(part, b"\r\n\r\n")? + 4);
         let name = String::from_utf8_lossy(head)
@@ -90,6 +167,7 @@ fn first_file<'a>(form: &'a [u8], boundary: &str) -> Option<(String, &'a [u8])> 
             .split_once('"')?
             .0
             .to_owned();
-        Some((name, content))
-    })
+        Some(Part { name, content: form.slice_ref(content) })
+    });
+    parts.take(most).collect()
 }
