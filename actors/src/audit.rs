@@ -58,6 +58,7 @@ struct Inner {
     unknown_keys: Mutex<Vec<CallWithResponse>>,
 }
 
+/// Requests of one tenant whose audit records are not written yet.
 #[derive(Default)]
 struct Pending {
     calls: Vec<CallWithResponse>,

@@ -117,6 +117,7 @@ impl std::fmt::Debug for Inner {
     }
 }
 
+/// Asks the leader of the meta group to start a backup, or which backup is running.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 enum LeaderRequest {
     Start(BackupId),

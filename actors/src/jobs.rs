@@ -85,6 +85,7 @@ pub(crate) struct State {
     waits: WaitTimes,
 }
 
+/// The assignment of a task to a worker for one attempt.
 #[derive(Clone, Copy, Debug)]
 struct Lease {
     attempt: u32,

@@ -49,6 +49,7 @@ struct State {
     leases: BTreeMap<NodeInstance, Lease>,
 }
 
+/// The lease of one node, and the tenants whose keys that node may have cached.
 #[derive(Debug)]
 struct Lease {
     number: u64,

@@ -139,6 +139,7 @@ struct Core {
     ended: watch::Receiver<bool>,
 }
 
+/// The task that connects to one peer.
 struct Dialer {
     task: JoinHandle<()>,
     wake: Arc<Notify>,

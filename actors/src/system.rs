@@ -233,8 +233,10 @@ pub enum Change {
     Restart(Group, Owner),
 }
 
+/// The root actor. It supervises the actors of the shards that this node owns.
 struct NodeSupervisor;
 
+/// State of the [`NodeSupervisor`].
 struct Tree {
     me: ActorRef<BoundedMessage<Change>>,
     router: Router,
@@ -247,6 +249,7 @@ struct Tree {
     failures: BTreeMap<GroupId, u32>,
 }
 
+/// A shard that this node owns, and its actor.
 struct Shard {
     group: Group,
     owner: Owner,
@@ -338,7 +341,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Kills the actors of a shard instead of stopping them: what a handler is about to do belongs to the next owner.
+    /// Kills the actors of a shard instead of stopping them, because their pending work belongs to the next owner.
     fn lose(&mut self, group: GroupId) {
         self.router.close(group);
         self.workers.backlog().clear(group);

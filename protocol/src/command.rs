@@ -324,7 +324,7 @@ pub enum Refusal {
     Changed,
 }
 
-/// What a fixed maximum limits.
+/// The kind of item whose fixed maximum was exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LimitedItem {
     Documents,

@@ -102,7 +102,7 @@ impl DayUsage {
     }
 }
 
-/// What usage by day is divided by.
+/// The dimension by which daily usage is grouped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum By {
     Key,

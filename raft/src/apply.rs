@@ -52,7 +52,7 @@ pub(crate) struct SnapshotCounters {
     pub(crate) installed: AtomicU64,
     /// Snapshots that are being sent to peers now.
     pub(crate) sending: AtomicU64,
-    /// Those of them that a peer is installing.
+    /// Outgoing snapshots that a peer is installing.
     pub(crate) installing: AtomicU64,
     /// Parts of snapshots that peers have accepted.
     pub(crate) parts: AtomicU64,

@@ -26,6 +26,7 @@ const QUEUE_MAX: usize = 4096;
 /// A proposal without an outcome after this time is reported as unknown.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Queues the proposals of one group and commits them in batches.
 #[derive(Debug)]
 pub(crate) struct Proposer {
     group: GroupId,
@@ -48,6 +49,7 @@ struct Queue {
     served: bool,
 }
 
+/// A queued proposal, and the channel for its outcome.
 struct Waiting {
     epoch: Epoch,
     proposal: Encoded,

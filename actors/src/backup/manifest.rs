@@ -73,6 +73,7 @@ pub struct Blobs {
     pub sha256: Digest,
 }
 
+/// The manifest file: the JSON of the manifest, and its checksum.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Sealed<'a> {
@@ -81,6 +82,7 @@ struct Sealed<'a> {
     manifest: &'a RawValue,
 }
 
+/// Only the format number of a manifest, which can be read in any format.
 #[derive(Deserialize)]
 struct Versioned {
     format: u32,

@@ -40,6 +40,7 @@ struct State {
     is_damaged: bool,
 }
 
+/// Bookkeeping for one pack, a file that contains many blobs.
 #[derive(Debug, Default)]
 struct Pack {
     /// Number of blobs and their bytes with heads: all that were written, and those still in the index.

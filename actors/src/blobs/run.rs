@@ -54,6 +54,7 @@ struct Footer {
     packs: Vec<ListedPack>,
 }
 
+/// An open file of a sorted run.
 #[derive(Debug)]
 pub(super) struct Run {
     pub(super) path: PathBuf,

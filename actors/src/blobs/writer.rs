@@ -34,6 +34,7 @@ pub(super) struct Writer {
     thread: Option<JoinHandle<()>>,
 }
 
+/// A request to write one blob.
 #[derive(Debug)]
 struct Order {
     head: Head,
@@ -88,6 +89,7 @@ impl Drop for Writer {
     }
 }
 
+/// State of the writer thread, which appends blobs to the open pack file.
 struct Packer {
     dir: PathBuf,
     next: u32,

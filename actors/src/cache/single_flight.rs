@@ -25,6 +25,7 @@ struct State {
     newest: u64,
 }
 
+/// A computation in progress.
 #[derive(Debug)]
 struct Flight {
     number: u64,

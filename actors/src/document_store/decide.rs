@@ -47,7 +47,7 @@ pub(super) enum Failure {
 /// The result of a [`Change`]. It is stored under the Idempotency-Key of the request.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Changed {
-    /// Those that were created or updated.
+    /// The documents that were created or updated.
     pub documents: Vec<StoredDocument>,
     pub redlines: Vec<RedlineResult>,
 }

@@ -78,6 +78,7 @@ const SHORT_US: u64 = 50_000;
 /// An idle quota batch below this share of the owner's remaining quota is not worth returning.
 const BATCH_MIN_DIVISOR: u64 = 512;
 
+/// A cached refusal by a limit, and the time until which it applies.
 #[derive(Debug, Clone)]
 struct Exhausted {
     refusal: Refusal,

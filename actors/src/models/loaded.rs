@@ -39,6 +39,7 @@ pub struct Loaded {
     pace: DocumentTime,
 }
 
+/// Digests of the documents that crashed the model, with the reasons.
 #[derive(Debug, Default)]
 struct Poison {
     reasons: BTreeMap<Digest, String>,

@@ -99,8 +99,8 @@ impl Worker {
     }
 }
 
-/// Divides the contents into chunks of similar lengths, the shortest first: what runs together is padded to the
-/// longest.
+/// Divides the texts into chunks of similar lengths, the shortest first, because the texts of a chunk are padded to the
+/// longest one.
 fn cut(mut texts: Vec<String>, documents_max: usize) -> Vec<Vec<Placed>> {
     let mut order: Vec<usize> = (0..texts.len()).collect();
     order.sort_by_key(|&place| (texts[place].len(), place));

@@ -32,6 +32,7 @@ struct TaskPoller {
     responses: FuturesUnordered<BoxFuture<'static, (GroupId, OwnerResult)>>,
 }
 
+/// A request for tasks that the owner has not answered yet.
 #[derive(Clone, Copy)]
 struct OpenPoll {
     tasks: usize,

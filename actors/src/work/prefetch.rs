@@ -38,7 +38,8 @@ impl PrefetchTime {
     }
 }
 
-/// Of two concurrent updates one may be lost, which the next one corrects.
+/// Updates an estimate of a duration: it rises at once and falls gradually. A concurrent update may be lost; the next
+/// one corrects that.
 fn record(seen: &AtomicU64, took: Duration) {
     let took = took.min(MOST).as_micros() as u64;
     let before = seen.load(Ordering::Relaxed);

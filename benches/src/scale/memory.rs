@@ -26,6 +26,7 @@ pub(super) struct Memory {
     moments: Vec<Moment>,
 }
 
+/// One measurement of memory, taken after the step that `after` names.
 #[derive(Debug)]
 struct Moment {
     after: String,

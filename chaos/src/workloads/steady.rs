@@ -126,6 +126,7 @@ impl LoadStats {
     }
 }
 
+/// One client of the load.
 struct Asker {
     done: Done,
     nodes: watch::Receiver<Vec<String>>,

@@ -11,7 +11,7 @@ use super::terms::{LimitFlags, word};
 
 const PAGE: u32 = 1_000;
 const HEADER: [&str; 5] = ["TENANT", "NAME", "PLAN", "STATUS", "CREATED"];
-/// What a list can include: its name, the title of its column, and its figure.
+/// Optional columns of the list of tenants: name, title, and the function that reads the value.
 const FIGURES: [(&str, &str, Figure); 2] = [
     ("usage", "DOCUMENTS", |one| one.usage.as_ref().map(|usage| usage.documents_scanned)),
     ("queue", "WAITING", |one| one.queue.map(|queue| queue.documents_waiting)),

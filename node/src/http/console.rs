@@ -25,7 +25,7 @@ use utoipa_axum::routes;
 use super::error::Problem;
 use super::query::NoQuery;
 
-/// Nothing runs or loads that is not a file of this node, and no other page can frame the console.
+/// Content security policy: the console loads only files of this node, and no other page can frame it.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; \
                       img-src 'self' data:; connect-src 'self'; frame-ancestors 'none'; \
                       base-uri 'none'; form-action 'none'";
@@ -84,10 +84,11 @@ struct Console {
     files: BTreeMap<&'static str, File>,
 }
 
+/// A file of the console with its media type.
 struct File {
     media: &'static str,
     plain: Bytes,
-    /// None of what is compressed in itself.
+    /// `None` for file formats that are already compressed.
     gzip: Option<Bytes>,
 }
 
@@ -193,7 +194,7 @@ mod tests {
     use super::*;
 
     const BYTES_MAX: usize = 400 << 10;
-    /// What the first page of an operator loads: the largest one.
+    /// Files that an operator's first page loads. It is the largest first page.
     const FIRST: [&str; 11] = [
         "api.js",
         "app.js",

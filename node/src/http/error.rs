@@ -40,6 +40,7 @@ pub struct Problem {
     more: Box<More>,
 }
 
+/// The optional details of a problem.
 #[derive(Debug, Clone, Default)]
 struct More {
     detail: Option<String>,

@@ -24,10 +24,10 @@ use super::query::{NoQuery, Query, Read};
 
 /// The limits in force (draft-ietf-httpapi-ratelimit-headers-10, section 3).
 pub const RATELIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
-/// What is left of the limit that refuses first (section 4).
+/// Header with the remainder of the limit that will be reached first.
 pub const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
-/// The same in the form of GitHub and others: the limit, what is left of it, and when it is full again, in seconds
-/// since 1970.
+/// The rate limit headers in the style of GitHub: the limit, its remainder, and the time of its reset in seconds since
+/// 1970.
 const OLDER: [HeaderName; 3] = [
     HeaderName::from_static("x-ratelimit-limit"),
     HeaderName::from_static("x-ratelimit-remaining"),

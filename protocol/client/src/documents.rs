@@ -33,6 +33,7 @@ pub struct Redline {
     pub changes: Vec<Change>,
 }
 
+/// One replacement in the text of a document.
 #[derive(Debug, Clone, Serialize)]
 pub struct Change {
     #[serde(flatten)]

@@ -43,7 +43,7 @@ pub struct Finding {
     pub reasons: Vec<String>,
     #[serde(default)]
     pub action: String,
-    /// Of a quarantine: `model` or `rules`.
+    /// The detector that decided on the quarantine: `model` or `rules`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decided_by: Option<String>,
     #[serde(default)]

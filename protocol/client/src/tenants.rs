@@ -80,7 +80,7 @@ pub struct TenantFilter {
     pub sort: Option<String>,
     /// `asc`, the default, or `desc`.
     pub order: Option<String>,
-    /// What to read of each tenant as well: `usage`, `queue`.
+    /// Additional figures to return for each tenant: `usage`, `queue`.
     pub include: Vec<String>,
 }
 

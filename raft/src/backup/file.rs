@@ -184,6 +184,7 @@ pub struct StateReader {
     last: Bytes,
 }
 
+/// The part of the file that comes next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Magic,

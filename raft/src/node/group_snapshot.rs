@@ -51,6 +51,7 @@ pub struct GroupSnapshot {
     at: At,
 }
 
+/// Location of a snapshot: on this node or on a peer.
 #[derive(Debug)]
 enum At {
     Here(Arc<Reader>),

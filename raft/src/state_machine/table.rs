@@ -27,7 +27,7 @@ pub struct Change {
 
 /// The key of a row.
 pub(super) trait Key: Ord + Clone + Serialize + DeserializeOwned + Send + 'static {
-    /// The tenant with whom the row is deleted.
+    /// The tenant that owns the row. Deleting the tenant deletes the row.
     fn tenant(&self) -> Option<TenantId>;
 
     /// For a key of another tenant: the key at which the next rows of `tenant` would begin. If it is not greater than

@@ -42,6 +42,7 @@ pub(super) struct SegmentAllocator {
     closing: AtomicBool,
 }
 
+/// Holds the preallocated segment that the log uses next.
 #[derive(Debug)]
 struct Slot {
     spare: Option<Arc<Segment>>,

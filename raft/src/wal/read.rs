@@ -30,6 +30,7 @@ pub enum ReadError {
     Io { segment: u64, offset: u32, source: io::Error },
 }
 
+/// The place from which an entry is read.
 enum Source {
     Memory(u64, Bytes),
     Disk(EntryLocation, Option<Arc<Segment>>),

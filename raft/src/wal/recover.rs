@@ -83,6 +83,7 @@ struct Garbage {
     detail: &'static str,
 }
 
+/// State that recovery builds while it reads the segments.
 #[derive(Default)]
 struct Scan {
     dir: PathBuf,

@@ -34,6 +34,7 @@ pub(super) fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new().routes(routes!(get, delete))
 }
 
+/// The stored record of a conversation. `turns` has its questions and answers as JSON; it expires at `until`.
 #[derive(Debug, Serialize, Deserialize)]
 struct Conversation {
     name: RecordKey,

@@ -165,6 +165,7 @@ struct Progress {
     path: RefCell<Vec<Step>>,
 }
 
+/// One segment of the path to a JSON value.
 enum Step {
     Key(String),
     Index(usize),

@@ -17,6 +17,7 @@ pub(super) struct Framer {
     state: State,
 }
 
+/// The part of a request that the next byte belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     /// In a head; whole lines of this many bytes have been checked.
@@ -30,6 +31,7 @@ enum State {
     Lost,
 }
 
+/// Position within a body in chunked transfer encoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Chunk {
     Size { size: u64, digits: u32 },
@@ -44,7 +46,7 @@ enum Chunk {
     LastLf,
 }
 
-/// What the received bytes are.
+/// How the connection must handle the received bytes.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// This many of them belong to the current request and may be parsed.

@@ -42,6 +42,7 @@ impl std::fmt::Debug for Inner {
     }
 }
 
+/// The certificate in use.
 struct Current {
     server: Arc<ServerConfig>,
     digest: Digest,

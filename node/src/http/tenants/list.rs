@@ -34,7 +34,7 @@ pub(super) struct Wanted {
     include: Include,
 }
 
-/// What each tenant is shown with.
+/// Optional figures to include for each listed tenant.
 #[derive(Clone, Copy, Default)]
 struct Include {
     usage: bool,

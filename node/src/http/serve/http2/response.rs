@@ -46,9 +46,10 @@ impl Progress {
     }
 }
 
+/// A response body that is being sent.
 pub(super) struct Answer {
     body: Body,
-    /// What the body has given and the client has not taken.
+    /// Bytes that were read from `body` and are not sent yet.
     rest: Bytes,
     in_flight: InFlight,
     _place: Option<OwnedSemaphorePermit>,
