@@ -246,6 +246,7 @@ impl ClusterTransport {
     }
 }
 
+/// A message in flight, and its time limit.
 struct Sent {
     flight: InFlight,
     deadline: Duration,

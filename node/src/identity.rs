@@ -1,5 +1,4 @@
-//! `DIR/node.json`: the identity of this node. It is written as a whole or not at all, before anything depends on
-//! it.
+//! `DIR/node.json`: the identity of this node. It is written atomically, before anything depends on it.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
@@ -16,8 +15,8 @@ mod keys;
 
 pub use keys::{authority, node_key, save_authority, signing_secret};
 
-/// Most starts in a row that the cluster may not know. Above this, one of them is dropped, but never the first,
-/// which is the one that the cluster certainly knows.
+/// Maximum number of earlier start ids in the file. Above it, the second oldest is dropped: the oldest is the only one
+/// that the cluster has confirmed.
 const START_IDS_MAX: usize = 64;
 
 /// The identity of a node, which it keeps across restarts.
@@ -32,9 +31,9 @@ pub struct NodeFile {
     /// Random id of that start.
     #[serde(rename = "life")]
     start_id: String,
-    /// Ids of the starts before it, from the last one that the cluster certainly knows.
+    /// Ids of earlier starts, beginning with the last one that the cluster has confirmed.
     before: Vec<String>,
-    /// Second factor of the sessions between actors; hex.
+    /// Password of the actor sessions between nodes, which is checked in addition to certificates; hex.
     cookie: String,
     /// This node's replica of the meta group.
     meta_replica: u64,
@@ -141,7 +140,7 @@ impl NodeFile {
         Some(Identity { cluster, node, start, protocol: ProtocolRange::SUPPORTED })
     }
 
-    /// Second factor of the sessions between actors.
+    /// Password of the actor sessions between nodes.
     #[must_use]
     pub fn cookie(&self) -> Option<[u8; 32]> {
         Some(Digest::parse(&self.cookie).ok()?.0)
@@ -177,7 +176,7 @@ pub fn backup_id() -> BackupId {
     BackupId(uuid::Uuid::now_v7().as_u128())
 }
 
-/// Writes a private file as a whole or not at all.
+/// Atomically writes a file that only its owner can read.
 fn written_whole(data: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let new = path.with_extension("new");
     let mut file =

@@ -18,12 +18,14 @@ const SENDERS_MAX: usize = 1024;
 /// A baseline may rise by one part in this many, ten times the drift of a bad clock.
 const DRIFT_DIVISOR: i64 = 1000;
 
+/// Estimates the age of messages from one [`Baseline`] per peer.
 #[derive(Debug)]
 pub(super) struct Ages {
     started: Instant,
     baselines: Mutex<BTreeMap<u64, Baseline>>,
 }
 
+/// The difference between local receive time and a peer's send time that counts as an age of zero.
 #[derive(Clone, Copy, Debug)]
 struct Baseline {
     incarnation: u64,

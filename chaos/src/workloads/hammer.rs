@@ -182,14 +182,14 @@ impl LoadResult {
     /// belong to another window is not counted.
     pub(crate) fn most_in(&self, window: Duration) -> u64 {
         /// Largest assumed difference between shard time and the clock of this host.
-        const APART_US: u128 = 100_000;
+        const CLOCK_SKEW_US: u128 = 100_000;
         let since = self.began.and_then(|(_, wall)| wall.duration_since(UNIX_EPOCH).ok());
         let since = since.unwrap_or_default().as_micros();
         let mut windows = BTreeMap::<u128, u64>::new();
         for span in &self.admitted {
             let [begin, end] = [span.begin, span.end].map(|at| since + u128::from(at));
             let of = |at: u128| at / window.as_micros();
-            if of(begin - APART_US) == of(end + APART_US) {
+            if of(begin - CLOCK_SKEW_US) == of(end + CLOCK_SKEW_US) {
                 *windows.entry(of(begin)).or_default() += 1;
             }
         }

@@ -158,11 +158,12 @@ fn parse<T: FromShape>(
     let findings = ValidationErrors::default();
     let value = shape::read(tree, &findings);
     findings.conclude()?;
-    // A shape without a value has noted why; this is for one that did not.
+    // A reader that returns `None` normally records an error, which was returned above. This is the fallback.
     let value = value.ok_or_else(|| Problem::new(Code::Validation))?;
     Ok((value, BodyDigests { parsed, ..digests }))
 }
 
+/// The `Content-Type` of a request.
 enum Media {
     Json,
     Missing,

@@ -31,7 +31,7 @@ pub fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new().routes(routes!(export))
 }
 
-/// A collection that the API shows.
+/// A collection whose records the API returns. `show` converts a stored value to its response body.
 pub trait Resource: Collection {
     type Shown: Serialize;
 
@@ -203,7 +203,8 @@ impl App {
     }
 }
 
-/// The problem for a defect. The log has its place and not its cause, which may quote data of a tenant.
+/// An internal error for a bug. Logs the source location and the type of the cause, but not its text, which may quote
+/// data of a tenant.
 #[track_caller]
 pub(super) fn internal<E>(_: E) -> Problem {
     let (at, cause) = (std::panic::Location::caller(), std::any::type_name::<E>());

@@ -146,6 +146,7 @@ enum Stored {
     Detailed(Box<Full>, Box<JobDetails>),
 }
 
+/// Stored form of a lifecycle that has more than a priority.
 #[derive(Serialize, Deserialize)]
 struct Full {
     spec: JobSpec,

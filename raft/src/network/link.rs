@@ -49,7 +49,7 @@ impl Link {
         let (queue, frames) = mpsc::channel(QUEUE_MAX);
         let pending = Arc::new(Pending::default());
         let open = Arc::new(AtomicBool::new(true));
-        let ends = Ends { node, pending: Arc::clone(&pending), open: Arc::clone(&open) };
+        let ends = ReaderState { node, pending: Arc::clone(&pending), open: Arc::clone(&open) };
         let mut writer = tokio::spawn(write_all(output, frames));
         tokio::spawn(async move {
             tokio::select! {
@@ -124,13 +124,14 @@ impl Drop for Forget<'_> {
     }
 }
 
-struct Ends {
+/// The state that the reading task needs to deliver responses, and to fail pending requests when the link closes.
+struct ReaderState {
     node: NodeId,
     pending: Arc<Pending>,
     open: Arc<AtomicBool>,
 }
 
-impl Ends {
+impl ReaderState {
     fn fail_all(&self) {
         let node = self.node;
         self.open.store(false, Ordering::Release);
@@ -161,7 +162,7 @@ where
     let _ = output.shutdown().await;
 }
 
-async fn read_all<R: AsyncRead + Unpin>(input: R, ends: &Ends) {
+async fn read_all<R: AsyncRead + Unpin>(input: R, ends: &ReaderState) {
     let node = ends.node;
     let mut input = tokio::io::BufReader::with_capacity(64 * 1024, input);
     while let Ok(Some(frame)) = frame::read(&mut input, FRAME_BYTES_MAX).await {

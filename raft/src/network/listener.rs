@@ -96,7 +96,7 @@ impl Listener {
 
     /// Accepts connections until its runtime ends.
     pub async fn run(self) {
-        let crowd = Arc::new(PendingHandshakes::default());
+        let pending = Arc::new(PendingHandshakes::default());
         loop {
             let (stream, source) = match self.listener.accept().await {
                 Ok((stream, source)) => (stream, source.ip()),
@@ -108,20 +108,22 @@ impl Listener {
                     continue;
                 }
             };
-            let door = Arc::clone(&self.handler);
-            let gave_way = crowd.enter(source, |permit| {
+            let shared_handler = Arc::clone(&self.handler);
+            let evicted = pending.enter(source, |permit| {
                 let greeted = async move {
-                    let greeted = door.handshake(stream, source).await;
+                    let greeted = shared_handler.handshake(stream, source).await;
                     // A handshake that was evicted at the last moment ends as if it had been aborted.
                     if permit.finish()
                         && let Some((stream, peer, start)) = greeted
                     {
-                        tokio::spawn(async move { door.serve(stream, peer, start).await });
+                        tokio::spawn(
+                            async move { shared_handler.serve(stream, peer, start).await },
+                        );
                     }
                 };
                 tokio::spawn(greeted).abort_handle()
             });
-            if let Some(source) = gave_way {
+            if let Some(source) = evicted {
                 self.handler.trust.refusals().record(
                     source,
                     Reason::TooManyHandshakes,

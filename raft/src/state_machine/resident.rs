@@ -1,8 +1,9 @@
 //! A table in memory that records which rows changed since the last checkpoint. A checkpoint can read the table
 //! as it was at one moment, while commands continue to change it.
 //!
-//! Freezing takes the same time for a million rows as for one: it only marks the changed rows. If a command
-//! changes a marked row before the checkpoint has read it, the table first sets the old value aside.
+//! A checkpoint begins by freezing the table, which only marks the changed rows and so takes the same time for a
+//! million rows as for one. The checkpoint then takes (reads) the frozen rows. If a command changes a frozen row before
+//! that, the table first sets the old value aside.
 
 use std::borrow::Cow;
 use std::collections::btree_map::Entry;
@@ -30,6 +31,7 @@ struct DirtyRows<K> {
     changed: BTreeMap<K, bool>,
     /// Frozen rows that were neither taken nor set aside.
     frozen: BTreeMap<K, bool>,
+    /// Old values of frozen rows that a command changed before the checkpoint read them.
     aside: Vec<Change>,
     /// Frozen rows that were taken or set aside, until the checkpoint is on disk.
     taken: Vec<K>,
@@ -88,17 +90,17 @@ impl<K: Key, V: Value> Table<K, V> {
         }
     }
 
-    /// Changes the rows for which `is_meant` holds.
-    pub(super) fn change(&mut self, is_meant: impl Fn(&V) -> bool, change: impl Fn(&mut V)) {
-        let meant = self.rows.iter().filter(|(_, value)| is_meant(value));
-        let keys: Vec<K> = meant.map(|(key, _)| key.clone()).collect();
+    /// Changes the rows for which `is_selected` holds.
+    pub(super) fn change(&mut self, is_selected: impl Fn(&V) -> bool, change: impl Fn(&mut V)) {
+        let selected = self.rows.iter().filter(|(_, value)| is_selected(value));
+        let keys: Vec<K> = selected.map(|(key, _)| key.clone()).collect();
         for key in &keys {
             self.get_mut(key).map(&change);
         }
     }
 
-    pub(super) fn remove_where(&mut self, is_meant: impl Fn(&K) -> bool) {
-        let keys: Vec<K> = self.rows.keys().filter(|key| is_meant(key)).cloned().collect();
+    pub(super) fn remove_where(&mut self, is_selected: impl Fn(&K) -> bool) {
+        let keys: Vec<K> = self.rows.keys().filter(|key| is_selected(key)).cloned().collect();
         for key in &keys {
             self.remove(key);
         }

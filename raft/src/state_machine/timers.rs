@@ -86,7 +86,7 @@ pub(super) fn fire(
         Action::EndTrial => audit::append_trial_end(machine, index, tenant),
         Action::DeleteOldJobs { after } => jobs::delete_old(machine, tenant, after),
         Action::DropDeadLetter(id) => machine.outbox.forget(tenant, id),
-        // Its position is never due.
+        // The state machine never fires these timers: the owner's node polls them with `woken`.
         Action::Wake(_) => {}
         Action::Purge => tenants::purge(machine, tenant),
         Action::Transact(transaction) => {

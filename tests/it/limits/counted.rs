@@ -31,7 +31,7 @@ impl Metrics {
         Ok(Metrics(all))
     }
 
-    /// A counter appears in the metrics only after its first increment.
+    /// The value of a metric; 0 if it is missing, because a counter appears only after its first increment.
     fn of(&self, name: &str) -> u64 {
         self.0.get(name).map_or(0, |value| *value as u64)
     }

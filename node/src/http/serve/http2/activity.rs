@@ -8,10 +8,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::http::serve::Limits;
 
-/// Cancelled requests in excess of completed ones. A request that is cancelled at once costs its client nothing and
-/// the node the start of a handler.
+/// Limit on the number by which cancelled requests may exceed completed ones. It stops rapid reset attacks: cancelling
+/// costs the client nothing, but the node has already started a handler.
 const RESETS_MAX: u64 = 100;
 
+/// The request counts of one connection, with signals for a change and for too many cancellations.
 #[derive(Debug, Default)]
 pub(super) struct Activity {
     counts: Mutex<Counts>,
@@ -37,7 +38,7 @@ impl Activity {
                 (false, 0) => limits.head_time,
                 (false, _) => limits.idle_time,
             };
-            // A change that came in between has left a permit.
+            // `Notify` stores a permit, so a change since the counts were read still wakes this task.
             let changed = self.changed.notified();
             if open > 0 {
                 changed.await;
@@ -73,7 +74,7 @@ impl InFlight {
         Self { activity: Arc::clone(activity), completed: false }
     }
 
-    /// The client gets the whole response.
+    /// Marks the request as completed. Otherwise it counts as cancelled when it is dropped.
     pub(super) fn complete(&mut self) {
         self.completed = true;
     }
