@@ -77,11 +77,8 @@ async fn page(
     let (extractor, began) = (&worker.inner.extractor, Instant::now());
     let content = document.content.trim();
     let is_url = !content.contains(char::is_whitespace) && parse_url(content).is_ok();
-    let media_type = if content.starts_with('<') {
-        "text/html; charset=utf-8"
-    } else {
-        "text/plain; charset=utf-8"
-    };
+    let media_type =
+        if is_html(content) { "text/html; charset=utf-8" } else { "text/plain; charset=utf-8" };
     while began.elapsed() < BUSY_TIMEOUT {
         if !worker.change(task, |_| ()) {
             return Err(TaskError::Unwanted);
@@ -98,6 +95,23 @@ async fn page(
         tokio::time::sleep(BUSY_PAUSE).await;
     }
     Err(text(ExtractError::Busy))
+}
+
+/// Whether trimmed content is HTML. Markdown may also begin with a tag, but then it has a paragraph in Markdown syntax
+/// or ends with one without tags. The parser recognizes a whole page whatever this returns.
+fn is_html(content: &str) -> bool {
+    const MARKDOWN: [&str; 9] = ["# ", "## ", "### ", "```", "- ", "* ", "1. ", "![", "[!["];
+    if !content.starts_with('<') {
+        return false;
+    }
+    let content = content.replace('\r', "").to_ascii_lowercase();
+    // Code inside these elements may look like Markdown.
+    let code = ["<pre", "<script", "<style"].into_iter().filter_map(|tag| content.find(tag)).min();
+    let mut paragraphs = content[..code.unwrap_or(content.len())]
+        .split("\n\n")
+        .map(|part| part.trim_start_matches('\n'));
+    let has_markdown = paragraphs.any(|part| MARKDOWN.iter().any(|mark| part.starts_with(*mark)));
+    !has_markdown && content.rsplit_once("\n\n").is_none_or(|(_, last)| last.contains('<'))
 }
 
 pub(super) fn output(task: Assignment, documents: Vec<Document>, pages: Vec<PageResult>) -> Output {
@@ -131,4 +145,17 @@ pub(super) fn output(task: Assignment, documents: Vec<Document>, pages: Vec<Page
         }
     });
     Output { lines, counts, next: None }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_html;
+
+    #[test]
+    fn markdown_that_begins_with_a_tag_is_not_html() {
+        assert!(!is_html("<img src=logo.png>\r\n\r\n# Bees\r\n\r\nThey hum.<br>"));
+        assert!(!is_html("<!-- draft -->\n# Bees\n\nThey hum."));
+        assert!(is_html("<p>Bees\n\n<p>hum"));
+        assert!(is_html("<PRE>\n\n# a comment\n</PRE>"));
+    }
 }
