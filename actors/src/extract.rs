@@ -50,6 +50,8 @@ pub enum ExtractError {
     RobotsStatus(u16),
     #[error("the server answered {0}")]
     Status(u16),
+    #[error("the page redirects to another page of the crawl")]
+    Duplicate,
     #[error(transparent)]
     Unreadable(ReadError),
     /// The only error that does not depend on the page.
@@ -73,6 +75,7 @@ impl ExtractError {
             Self::Outbound(OutboundError::Rate) | Self::Busy => "busy",
             Self::Robots | Self::RobotsStatus(_) => "robots",
             Self::Status(_) => "status",
+            Self::Duplicate => "duplicate",
             Self::Unreadable(_) => "unreadable",
         }
     }

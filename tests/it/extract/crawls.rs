@@ -20,6 +20,7 @@ async fn crawls_keep_their_bounds_and_survive_their_worker_and_their_owner() -> 
     on_three_nodes(site.options().set("fetch.timeout_s=120"), async |cluster| {
         each_page_has_one_result_after_two_kills(cluster, &site).await?;
         rules_select_the_pages(&cluster.clients()?, &site).await?;
+        a_page_with_several_urls_is_returned_once(&cluster.clients()?, &site).await?;
         a_quota_ends_a_crawl(cluster, &site).await?;
         a_slow_site_holds_up_no_scan(cluster, &site).await?;
         cluster.digests().await.map(drop)
@@ -92,6 +93,14 @@ async fn rules_select_the_pages(client: &Client, site: &Site) -> Result<()> {
     same("pages", pages[1..].join(", "), format!("/1/, {failed}, /0/, /4/, /6/"))?;
     let retry = client.retry_job(&job, &new_idempotency_key()).await?.body.id;
     same("retried", &*ended(client, site, &retry, "completed").await?.join(", "), failed)
+}
+
+async fn a_page_with_several_urls_is_returned_once(client: &Client, site: &Site) -> Result<()> {
+    let url = site.url("/links?/to?/1/,/1/,/2/,/to?/2/,/to?/3/");
+    let crawl = NewCrawl { url, max_depth: Some(1), ..NewCrawl::default() };
+    let job = client.crawl(&crawl).await?.body.id;
+    let pages = ended(client, site, &job, "completed").await?[1..].join(", ");
+    same("pages", &*pages, "/to?/1/ duplicate, /1/, /2/, /to?/2/ duplicate, /to?/3/")
 }
 
 async fn a_quota_ends_a_crawl(cluster: &Cluster, site: &Site) -> Result<()> {

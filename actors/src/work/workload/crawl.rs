@@ -14,7 +14,7 @@ use url::Url;
 
 use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload, extract};
 use crate::documents;
-use crate::extract::{Options, robots};
+use crate::extract::{ExtractError, Options, robots};
 use crate::outbound::parse_url;
 use crate::work::text;
 
@@ -111,10 +111,10 @@ impl Workload for Crawl {
             let mut frontier = stored.unwrap_or_else(|| Frontier::new(rules[0].clone()));
             let options =
                 Options { format: frontier.rules.format, all_links: true, ..extract::OPTIONS };
-            let pages =
+            let mut pages =
                 extract::pages(worker, task, &documents, options, frontier.rules.concurrency)
                     .await?;
-            pages.iter().for_each(|page| frontier.advance(page.as_ref().ok()));
+            pages.iter_mut().for_each(|page| frontier.advance(page));
             Ok(Output { next: frontier.into_task(), ..extract::output(task, documents, pages) })
         })
     }
@@ -152,21 +152,28 @@ impl Frontier {
         Self { rules, origin: None, queue, found: 1, seen }
     }
 
-    /// Replaces the first page of the queue by its new links.
-    fn advance(&mut self, page: Option<&Extraction>) {
-        let (Some((_, depth)), Some(page)) = (self.queue.pop_front(), page) else { return };
+    /// Replaces the first page of the queue by its new links. If it redirects to a page that the crawl already has, its
+    /// result becomes an error, so that the content is returned and billed once.
+    fn advance(&mut self, result: &mut Result<Extraction, ExtractError>) {
+        let (Some((asked, depth)), Ok(page)) = (self.queue.pop_front(), result.as_ref()) else {
+            return;
+        };
+        let mut is_duplicate = false;
         if let Some(Ok(url)) = page.source.final_url.as_deref().map(parse_url) {
             self.origin.get_or_insert_with(|| url.origin().ascii_serialization());
-            self.seen.insert(url.into());
+            is_duplicate = asked != url.as_str() && !self.seen.insert(url.into());
         }
         for url in page.links.iter().filter_map(|link| parse_url(&link.url).ok()) {
             if depth >= self.rules.max_depth || self.found >= self.rules.max_pages {
-                return;
+                break;
             }
             if self.wants(&url) && self.seen.insert(url.to_string()) {
                 self.queue.push_back((url.into(), depth + 1));
                 self.found += 1;
             }
+        }
+        if is_duplicate {
+            *result = Err(ExtractError::Duplicate);
         }
     }
 
