@@ -1,6 +1,6 @@
 //! CSV and TSV: finds the separator and splits the rows.
 
-use std::io::Read;
+use std::io::{self, Read};
 
 use crate::error::ReadError;
 use crate::sink::{Options, Sink};
@@ -71,9 +71,60 @@ fn rows(content: impl Read, separator: u8) -> impl Iterator<Item = Result<Row, R
         .has_headers(false)
         .flexible(true)
         .delimiter(separator)
-        .from_reader(content);
+        .from_reader(Unpadded { content, separator, position: Position::MayQuote });
     reader.into_records().map(|record| match record {
         Ok(record) => Ok(record.iter().map(str::to_owned).collect()),
         Err(error) => Err(ReadError::damaged("CSV", error)),
     })
+}
+
+/// Drops the spaces after each separator, because `csv` sees a quote only in the first byte of a cell. Spaces after a
+/// tab stay: they are the indentation of a text.
+struct Unpadded<R> {
+    content: R,
+    separator: u8,
+    position: Position,
+}
+
+/// The place of the next byte in its cell.
+#[derive(Clone, Copy)]
+enum Position {
+    AfterSeparator,
+    /// At the start of a row, or after a quote that closes a cell or is the first of a pair.
+    MayQuote,
+    Quoted,
+    Unquoted,
+}
+
+impl<R> Unpadded<R> {
+    fn keeps(&mut self, byte: u8) -> bool {
+        self.position = match (self.position, byte) {
+            (Position::AfterSeparator, b' ') if self.separator != b'\t' => return false,
+            (Position::Quoted, b'"') => Position::MayQuote,
+            (Position::Quoted, _) | (Position::AfterSeparator | Position::MayQuote, b'"') => {
+                Position::Quoted
+            }
+            (_, b'\r' | b'\n') => Position::MayQuote,
+            _ if byte == self.separator => Position::AfterSeparator,
+            _ => Position::Unquoted,
+        };
+        true
+    }
+}
+
+impl<R: Read> Read for Unpadded<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let (length, mut kept) = (self.content.read(buffer)?, 0);
+            for at in 0..length {
+                let byte = buffer[at];
+                buffer[kept] = byte;
+                kept += usize::from(self.keeps(byte));
+            }
+            // Returning 0 after a piece that had only spaces would end the file.
+            if kept > 0 || length == 0 {
+                return Ok(kept);
+            }
+        }
+    }
 }

@@ -48,6 +48,14 @@ fn a_table_gives_the_same_texts_with_every_separator_and_line_end() {
 }
 
 #[test]
+fn spaces_after_a_separator_are_not_part_of_the_cell() {
+    let table = "id, text\n1, \"a, b\"\n2,  5\" nails\n3, \" \"\"c\"\", d\"\n";
+    check("a.csv", table, &["a, b", "5\" nails", " \"c\", d"]);
+    check("a.csv", format!("id,text\n1,{}a\n", " ".repeat(20_000)), &["a"]);
+    check("a.tsv", "id\ttext\n1\t  a\n", &["  a"]);
+}
+
+#[test]
 fn a_guess_is_said() {
     check(
         "a.csv",
