@@ -67,8 +67,8 @@ pub(super) async fn create(
     body: Json<Create>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let change = body.value.into_change(&app, &caller).await?;
-    write_one(&app, &caller, change, &write, StatusCode::CREATED).await
+    let (change, note) = body.value.into_change(&app, &caller).await?;
+    write_one(&app, &caller, change, &write, StatusCode::CREATED, note).await
 }
 
 #[derive(Debug)]
@@ -291,7 +291,8 @@ async fn update(
     write: &IdempotentWrite,
 ) -> Result<Response, Problem> {
     let if_version = app.required_version(caller.tenant, id, conditions).await?;
-    write_one(app, caller, Change::Update { id, if_version, update }, write, StatusCode::OK).await
+    let change = Change::Update { id, if_version, update };
+    write_one(app, caller, change, write, StatusCode::OK, None).await
 }
 
 async fn write_one(
@@ -300,10 +301,12 @@ async fn write_one(
     change: Change,
     write: &IdempotentWrite,
     status: StatusCode,
+    note: Option<String>,
 ) -> Result<Response, Problem> {
     let (written, changed) = app.change_documents(caller, change, write, status).await?;
-    let document = changed.documents.first().ok_or_else(|| internal(()))?;
-    Ok(tagged(written.respond(status, document), document.version))
+    let document = changed.documents.into_iter().next().ok_or_else(|| internal(()))?;
+    let document = StoredDocument { note, ..document };
+    Ok(tagged(written.respond(status, &document), document.version))
 }
 
 /// Waits for a place among the requests that compute at a time; 503 if that takes too long.

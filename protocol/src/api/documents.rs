@@ -24,6 +24,9 @@ pub struct StoredDocument {
     /// Only with `text=true`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
+    /// The guesses with which its file was read. Only in the response that creates it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
 }
 
 impl StoredDocument {
@@ -40,6 +43,7 @@ impl StoredDocument {
             created_at: document.created_at.to_string(),
             updated_at: document.updated_at.to_string(),
             text: None,
+            note: None,
         }
     }
 }

@@ -130,7 +130,7 @@ impl Part {
         let options =
             Options { format, characters_max: Some(characters_max), ..Options::default() };
         let items = parsers::read(tenant, Content::Memory(self.content.clone()), options);
-        let text = uploads::whole_text(items, "/file").await?;
+        let (text, _) = uploads::whole_text(items, "/file").await?;
         let metadata = Some(json!({"filename": title}));
         Ok(NewDocument {
             id: documents::new_id(),

@@ -37,23 +37,25 @@ impl FromShape for Create {
 }
 
 impl Create {
+    /// The change that stores the document, and the guesses with which its file was read.
     pub(in crate::http) async fn into_change(
         self,
         app: &App,
         caller: &Caller<JOBS_WRITE>,
-    ) -> Result<Change, Problem> {
+    ) -> Result<(Change, Option<String>), Problem> {
         let Self { fields: Update { mut title, metadata, text }, file_id, collection } = self;
-        let text = match (text, file_id) {
-            (Some(text), None) => text,
+        let (text, note) = match (text, file_id) {
+            (Some(text), None) => (text, None),
             (None, Some(id)) => {
                 let file = Box::pin(app.file_text(caller.tenant, &id)).await?;
                 title = title.or_else(|| file.name.as_deref().map(title_of));
-                file.text
+                (file.text, file.note)
             }
             _ => return Err(Problem::invalid("/text", "either text or file_id is required")),
         };
         caller.check_size(1, text.len() as u64)?;
-        Ok(Change::Create(vec![NewDocument { id: new_id(), title, collection, metadata, text }]))
+        let document = NewDocument { id: new_id(), title, collection, metadata, text };
+        Ok((Change::Create(vec![document]), note))
     }
 }
 

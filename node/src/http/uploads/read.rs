@@ -32,6 +32,8 @@ pub struct FileText {
     pub name: Option<String>,
     /// Rows are separated by blank lines.
     pub text: String,
+    /// The guesses with which the file was read.
+    pub note: Option<String>,
 }
 
 impl App {
@@ -39,7 +41,8 @@ impl App {
     pub async fn file_text(&self, tenant: TenantId, id: &str) -> Result<FileText, Problem> {
         let file = self.named_file(tenant, id).await?;
         let items = self.read_file(tenant, &file, Options::default()).await?;
-        Ok(FileText { name: file.name, text: whole_text(items, POINTER).await? })
+        let (text, note) = whole_text(items, POINTER).await?;
+        Ok(FileText { name: file.name, text, note })
     }
 
     /// The content as it was uploaded, and the format that its name stands for; 413 if it is larger.
@@ -105,16 +108,16 @@ pub fn unreadable(pointer: &str, error: &ReadError) -> Problem {
     Problem::invalid(pointer, error.to_string())
 }
 
-/// The documents of a file, joined by blank lines.
+/// The documents of a file, joined by blank lines, and the guesses with which it was read.
 pub async fn whole_text(
     mut items: Receiver<Result<Item, ReadError>>,
     pointer: &str,
-) -> Result<String, Problem> {
-    let (mut all, mut characters) = (String::new(), 0);
+) -> Result<(String, Option<String>), Problem> {
+    let (mut all, mut characters, mut notes) = (String::new(), 0, Vec::new());
     while let Some(item) = items.recv().await {
         match item.map_err(|error| unreadable(pointer, &error))? {
-            Item::Note(_)
-            | Item::Document(Document { error: Some(ReadError::EmptyField(_)), .. }) => {}
+            Item::Note(note) => notes.push(note),
+            Item::Document(Document { error: Some(ReadError::EmptyField(_)), .. }) => {}
             Item::Document(Document { error: Some(error), row, .. }) => {
                 return Err(Problem::invalid(
                     pointer,
@@ -134,5 +137,5 @@ pub async fn whole_text(
     if all.is_empty() {
         return Err(unreadable(pointer, &ReadError::Empty));
     }
-    Ok(all)
+    Ok((all, (!notes.is_empty()).then(|| notes.join("; "))))
 }

@@ -2284,6 +2284,8 @@ class StoredDocument:
     created_at: str
     id: str
     metadata: Any
+    note: str | None = None
+    """The guesses with which its file was read. Only in the response that creates it."""
     sha256: str
     """Of the text in UTF-8."""
     text: str | None = None

@@ -2187,6 +2187,8 @@ export interface StoredDocument {
   created_at: string;
   id: string;
   metadata: unknown;
+  /** The guesses with which its file was read. Only in the response that creates it. */
+  note?: string | null;
   /** Of the text in UTF-8. */
   sha256: string;
   /** Only with `text=true`. */
