@@ -67,6 +67,8 @@ impl Observation {
                 mistakes.push(BadField { pointer, detail });
             }
         }
+        // A time in the future would count as days of history and end the learning of the source.
+        observation.at = observation.at.min(now);
         if kind == Kind::Anomaly && observation.numbers.is_empty() && mistakes.is_empty() {
             mistakes.push(BadField { pointer: "/data".to_owned(), detail: "must have a number" });
         }

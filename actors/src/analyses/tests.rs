@@ -62,6 +62,14 @@ fn a_lasting_shift_is_reported_for_a_while_and_then_learned() {
 }
 
 #[test]
+fn a_time_in_the_future_does_not_end_the_learning() {
+    let mut source = source();
+    for data in [json!({"x": 1}), json!({"x": 1, "at": "2999-01-01T00:00:00Z"}), json!({"x": 1})] {
+        assert_eq!(observe(&mut source, Kind::Anomaly, 0, &data).verdict, "learning");
+    }
+}
+
+#[test]
 fn rules_name_attacks_and_learn_the_usual_ports() {
     let mut source = source();
     let mut check = |minute, data: Value| {
