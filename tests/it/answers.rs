@@ -116,6 +116,26 @@ async fn apfa_takes_batches_filters_by_date_and_answers_in_the_background() {
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_acknowledged_question_survives_its_node() {
+    on_three_nodes(Options::default(), async |cluster| {
+        create(&cluster.clients()?, OAK).await?;
+        let question = json!({"query": "What is the rent of Oak House?"});
+        let started = send(cluster, "POST /apfa/generate-advice/async", question).await?.ok(200)?;
+        // `send` uses this node.
+        cluster.kill(1).await?;
+        cluster.restart(1).await?;
+        let line = format!("GET /apfa{}", text(&started, "status_url")?);
+        eventually("the advice", Duration::from_secs(30), async || {
+            let state = send(cluster, &line, Value::Null).await?.ok(200)?;
+            let cited = &state["result"]["sources"][0]["excerpt"];
+            same("excerpt", cited, &json!("The rent of Oak House is 700 €."))
+        })
+        .await
+    })
+    .await;
+}
+
 async fn facades_store_find_and_answer(cluster: &Cluster) -> Result<()> {
     let form = "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"loans.html\"\r\n\r\n\
                 <p>A jumbo loan needs a score of 700.</p>\r\n--b--\r\n";

@@ -211,7 +211,8 @@ impl Draft {
         answer
     }
 
-    async fn extract(&self) -> CitedAnswer {
+    /// The answer that consists of sentences of the passages.
+    pub(super) async fn extract(&self) -> CitedAnswer {
         let Retrieved { hits, weights, encoder } = &self.found;
         let sources: Vec<_> = hits.iter().map(source).collect();
         let mut candidates = answer::candidates(&self.question, &self.subject, weights, &sources);

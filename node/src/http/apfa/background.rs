@@ -1,4 +1,5 @@
-//! APFA's asynchronous advice. The node that admits a question writes the answer, and a record shows it on all nodes.
+//! APFA's asynchronous advice: a client submits a question and polls for the answer. Invariant: an extractive answer is
+//! stored before the question is acknowledged, so the question survives the loss of its node.
 
 use std::time::Duration;
 
@@ -25,15 +26,18 @@ use crate::http::query::{Keyed, NoQuery, key};
 use crate::http::records::internal;
 
 const KEPT_MS: u64 = 86_400_000;
-/// A request that has no answer after this time has failed, for example with its node.
+/// Longest wait for the language model. After it, the extractive answer is the result.
 const ANSWER_WITHIN_MS: u64 = 300_000;
 
+/// The record of a question, with the best answer so far.
 #[derive(Serialize, Deserialize)]
 struct AdviceRequest {
     id: RecordKey,
     created_at: Time,
     updated_at: Time,
-    answer: Option<Blob>,
+    answer: Blob,
+    /// The answer is extractive, and the language model may still replace it.
+    awaits_model: bool,
 }
 
 impl Collection for AdviceRequest {
@@ -46,7 +50,7 @@ impl Collection for AdviceRequest {
     }
 
     fn blobs(&self) -> Vec<Blob> {
-        self.answer.into_iter().collect()
+        vec![self.answer]
     }
 
     fn timer(&self) -> Option<Timer> {
@@ -77,15 +81,24 @@ pub(super) async fn start(
         "estimated_duration_seconds": if app.language_model.is_some() { 15 } else { 1 }});
     if admitted.replayed.is_none() || app.find::<AdviceRequest>(tenant, id.clone()).await?.is_none()
     {
-        let now = clock::wall();
-        let request = AdviceRequest { id, created_at: now, updated_at: now, answer: None };
+        let (answer, pending) = if app.language_model.is_some() {
+            let extractive = Box::pin(draft.extract()).await;
+            (extractive, Some(draft))
+        } else {
+            (Box::pin(draft.finish(|_| {})).await, None)
+        };
+        let answer = app.system.blobs.of(tenant).put_json(&advice_of(answer)).await?;
+        let (now, awaits_model) = (clock::wall(), pending.is_some());
+        let request = AdviceRequest { id, created_at: now, updated_at: now, answer, awaits_model };
         request.store(&app, tenant).await?;
-        tokio::spawn(async move {
-            if let Err(problem) = Box::pin(request.finish(&app, tenant, draft)).await {
-                warn!(%tenant, code = ?problem.code(), "advice not stored");
-            }
-            drop(place);
-        });
+        if let Some(draft) = pending {
+            tokio::spawn(async move {
+                if let Err(problem) = Box::pin(request.finish(&app, tenant, draft)).await {
+                    warn!(%tenant, code = ?problem.code(), "advice of the model not stored");
+                }
+                drop(place);
+            });
+        }
     }
     Ok(admitted.respond(StatusCode::OK, &shown))
 }
@@ -103,27 +116,30 @@ pub(super) async fn progress(
     let found = app.find::<AdviceRequest>(caller.tenant, key(path)?).await?;
     let (request, _) = found.ok_or_else(Problem::not_found)?;
     let blobs = app.system.blobs.of(caller.tenant);
-    let (status, percent, result) = match request.answer {
-        Some(answer) => ("completed", 100, blobs.json::<Value>(answer).await?),
-        None if clock::wall().ms_since(request.created_at) > ANSWER_WITHIN_MS => {
-            ("failed", 0, Value::Null)
-        }
-        None => ("processing", 0, Value::Null),
+    let (status, percent, result) = if request.is_processing(clock::wall()) {
+        ("processing", 0, Value::Null)
+    } else {
+        ("completed", 100, blobs.json::<Value>(request.answer).await?)
     };
-    let error = (status == "failed").then_some("no answer was stored: ask again");
     Ok(axum::Json(json!({
         "request_id": request.id.as_str(), "processing_status": status, "progress_percentage": percent,
-        "current_processing_stage": status, "stage_specific_metadata": {}, "result": result, "error_message": error,
+        "current_processing_stage": status, "stage_specific_metadata": {}, "result": result, "error_message": null,
         "created_at": request.created_at.to_string(), "updated_at": request.updated_at.to_string(),
     })))
 }
 
 impl AdviceRequest {
+    fn is_processing(&self, now: Time) -> bool {
+        self.awaits_model && now.ms_since(self.created_at) <= ANSWER_WITHIN_MS
+    }
+
+    /// Replaces the extractive answer by that of the language model.
     async fn finish(mut self, app: &App, tenant: TenantId, draft: Draft) -> Result<(), Problem> {
         let within = Duration::from_millis(ANSWER_WITHIN_MS);
         let answer = tokio::time::timeout(within, Box::pin(draft.finish(|_| {}))).await;
         let advice = advice_of(answer.map_err(|_| Code::Deadline)?);
-        self.answer = Some(app.system.blobs.of(tenant).put_json(&advice).await?);
+        self.answer = app.system.blobs.of(tenant).put_json(&advice).await?;
+        self.awaits_model = false;
         self.updated_at = clock::wall();
         self.store(app, tenant).await
     }
@@ -133,5 +149,20 @@ impl AdviceRequest {
         let transaction = Box::new(Transaction { writes, ..Transaction::default() });
         let request = OwnerRequest::propose(Box::new(Command::Transact(tenant, transaction)));
         app.request(tenant, request).await?.written().map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_question_completes_if_the_model_never_answers() {
+        let (id, at) = (RecordKey::constant("a"), Time(0));
+        let answer = Blob::plain(protocol::Digest::of("{}"), 2);
+        let request =
+            AdviceRequest { id, created_at: at, updated_at: at, answer, awaits_model: true };
+        assert!(request.is_processing(at.plus_ms(ANSWER_WITHIN_MS)));
+        assert!(!request.is_processing(at.plus_ms(ANSWER_WITHIN_MS + 1)));
     }
 }
