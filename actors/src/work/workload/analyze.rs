@@ -1,5 +1,8 @@
-//! Jobs of the type `analyze`: each document is the JSON of one analysis. A task may run twice but must teach its
-//! sources once, so the transaction that stores them also stores a receipt with the results.
+//! Runs jobs of the type `analyze`, which look for anomalies and threats. Each document is one measurement or event of
+//! a source, such as a server. It is compared with the stored baselines of that [`Source`], and then updates them.
+//!
+//! Invariant: a task updates its sources once, even if it runs twice. The transaction that stores the sources also
+//! stores a [`Receipt`], and an attempt that finds the receipt returns the results of the first.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -20,15 +23,18 @@ use crate::analyses::{Kind, Observation, Source};
 use crate::work::text;
 use crate::{clock, documents};
 
-/// Sources of one task. They are written in one log entry.
+/// Most sources of one task, because all of them must fit into one log entry.
 const SOURCES_MAX: usize = 8;
-/// Repetitions after another writer has changed a source.
+/// Most tries to commit a task while other writers change its sources.
 const CONFLICTS_MAX: usize = 16;
 /// Longest wait for the preceding task, which may have failed or may wait for this worker.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Pause between two reads of the receipt of the preceding task.
 const ORDER_PAUSE: Duration = Duration::from_millis(25);
+/// Time for which a receipt is kept.
 const RECEIPT_MS: u64 = 7 * 86_400_000;
 
+/// The workload of the job type `analyze`.
 pub(super) struct Analyze;
 
 impl Workload for Analyze {
@@ -68,7 +74,7 @@ impl Workload for Analyze {
     }
 }
 
-/// Proves that a task has taught its sources.
+/// The record that marks a task as applied to its sources, with its results.
 #[derive(Serialize, Deserialize)]
 struct Receipt {
     key: RecordKey,
@@ -79,7 +85,7 @@ struct Receipt {
 impl Collection for Receipt {
     const NAME: &'static str = "analyzed_tasks";
     const IS_PERSONAL: bool = false;
-    /// The limits on jobs bound them.
+    /// Receipts need no limit of their own: the limits on jobs bound their number.
     const RECORDS_MAX: u64 = u64::MAX;
 
     fn key(&self) -> RecordKey {
@@ -98,6 +104,7 @@ impl Collection for Receipt {
 /// Sources by name, each with the version that was read.
 type Sources = BTreeMap<RecordKey, (Source, u64)>;
 
+/// A task that runs on this worker. `group` is the shard of its tenant.
 struct Run<'a> {
     worker: &'a Worker,
     task: Assignment,
@@ -105,6 +112,7 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
+    /// Waits until the previous task of the job has committed: baselines depend on the order of the measurements.
     async fn wait_for_preceding(&self) {
         let Some(preceding) = self.task.task.checked_sub(1) else { return };
         while !matches!(self.read::<Receipt>(self.receipt_key(preceding)).await, Ok(Some(_))) {
@@ -112,7 +120,7 @@ impl Run<'_> {
         }
     }
 
-    /// `None` after a conflict.
+    /// Analyses the documents and commits the sources. `None` if another writer changed a record in the meantime.
     async fn attempt(&self, documents: &[Document]) -> Result<Option<Output>, TaskError> {
         let (blobs, tenant) = (&self.worker.inner.blobs, self.task.tenant);
         let key = self.receipt_key(self.task.task);
@@ -138,7 +146,8 @@ impl Run<'_> {
         Ok(self.commit(&receipt, sources).await?.then_some(Output { lines, counts, next: None }))
     }
 
-    /// The inner error is that of the document alone.
+    /// Applies an observation to its source, which is read at its first use. An inner error fails only this document;
+    /// an outer error fails the attempt.
     async fn observe(
         &self,
         sources: &mut Sources,
@@ -158,7 +167,7 @@ impl Run<'_> {
         Ok(source.observe(observation).map_err(|error| error.to_string()))
     }
 
-    /// Returns `false` after a conflict.
+    /// Stores the receipt and the sources together. Returns `false` if one of them has changed since it was read.
     async fn commit(&self, receipt: &Receipt, sources: Sources) -> Result<bool, TaskError> {
         let mut transaction = Transaction::default();
         transaction.replace(receipt, 0).map_err(text)?;
@@ -178,6 +187,7 @@ impl Run<'_> {
         }
     }
 
+    /// A record and its version, from the shard's owner.
     async fn read<C: Collection>(&self, key: RecordKey) -> Result<Option<(C, u64)>, TaskError> {
         let request = OwnerRequest::Record(self.task.tenant, RecordId::of::<C>(key));
         let OwnerResponse::Record(record) = self.request(request).await? else { return Ok(None) };
@@ -193,6 +203,7 @@ impl Run<'_> {
     }
 }
 
+/// Reads the name of the source and the observation from the JSON of a document.
 fn parse(document: &Document) -> Result<(RecordKey, Observation), String> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
@@ -208,6 +219,7 @@ fn parse(document: &Document) -> Result<(RecordKey, Observation), String> {
     Ok((source, observation.map_err(|mistakes| mistakes[0].to_string())?))
 }
 
+/// The result of one document, as clients see it.
 fn line(document: &Document, attempt: u32, outcome: Result<Assessment, String>) -> Value {
     let (status, field, value) = match outcome {
         Ok(assessment) => ("done", "analysis", json!(assessment)),

@@ -1,7 +1,8 @@
-//! Jobs of the type `crawl`: the pages of a site, breadth first.
+//! Runs jobs of the type `crawl`, which follow the links of a site breadth first and extract each page.
 //!
-//! A crawl is a chain of tasks. The log entry with the result of one task adds the next, whose input carries the
-//! [`Frontier`]. So a crawl has no state on a worker, and the loss of a node repeats at most one task.
+//! Each task fetches a few pages. The log entry with its result adds the next task, whose input has the [`Frontier`]:
+//! the URLs that are still to be fetched, and those already seen. So a worker keeps no state of a crawl, and the loss
+//! of a node repeats at most one task.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -24,11 +25,12 @@ pub const PAGES_MAX: usize = 500;
 pub const PATTERNS_MAX: usize = 20;
 pub const PATTERN_CHARS_MAX: usize = 200;
 
-/// The start and the bounds of a crawl.
+/// The settings of a crawl: its first URL, its limits, and the paths that it may visit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Rules {
     pub url: String,
+    /// Most links between the first page and any other.
     pub max_depth: u8,
     pub max_pages: usize,
     /// Most pages that are fetched at a time.
@@ -55,13 +57,14 @@ impl Default for Rules {
 }
 
 impl Rules {
-    /// The one document that a crawl is submitted with.
+    /// These settings as JSON in a document, because the input of every job is a list of documents.
     #[must_use]
     pub fn document(&self) -> Document {
         // Cannot fail for texts and numbers.
         Document::new(self.url.clone(), serde_json::to_string(self).unwrap_or_default())
     }
 
+    /// Reads the settings from a document. `None` if they are malformed or exceed a limit.
     fn of(document: &Document) -> Option<Self> {
         let rules: Self = serde_json::from_str(&document.content).ok()?;
         let is_short = |list: &[String]| {
@@ -77,6 +80,7 @@ impl Rules {
     }
 }
 
+/// The workload of the job type `crawl`.
 pub(super) struct Crawl;
 
 impl Workload for Crawl {
@@ -120,8 +124,11 @@ impl Workload for Crawl {
     }
 }
 
-/// A line of the input of a task. The document is a crawl of one page, and the first line also has the frontier. A
-/// retry of failed pages copies only their documents, so it follows no links; a retry of a dead letter goes on.
+/// One page to fetch, as a line of a task's input. Its document has [`Rules`] with the depth 0. Only the first line has
+/// the frontier.
+///
+/// A retry of failed pages copies their documents without the frontier, so it follows no links. A retry of a dead
+/// letter keeps the whole input, so it continues the crawl.
 #[derive(Serialize, Deserialize)]
 struct Line {
     #[serde(flatten)]
@@ -129,17 +136,17 @@ struct Line {
     frontier: Option<Frontier>,
 }
 
-/// The state of a crawl between two tasks.
+/// The progress of a crawl, which each task passes to the next.
 #[derive(Serialize, Deserialize)]
 struct Frontier {
     rules: Rules,
-    /// The origin of the first page, after its redirects.
+    /// Scheme, host and port of the first page after its redirects. Links to other origins are ignored.
     origin: Option<String>,
-    /// Pages without a result, each with its depth.
+    /// URLs that are still to be fetched, each with its distance in links from the first page.
     queue: VecDeque<(String, u8)>,
     /// Number of pages that were ever queued.
     found: usize,
-    /// The URLs of these pages, and the targets of their redirects.
+    /// Every URL that was queued or was the target of a redirect.
     seen: BTreeSet<String>,
 }
 
@@ -177,6 +184,7 @@ impl Frontier {
         }
     }
 
+    /// Whether a link is within the origin and passes `include` and `exclude`.
     fn wants(&self, url: &Url) -> bool {
         let (Rules { include, exclude, .. }, target) = (&self.rules, robots::target(url));
         let is_in = |list: &[String]| list.iter().any(|pattern| robots::matches(pattern, &target));
@@ -185,7 +193,7 @@ impl Frontier {
             && !is_in(exclude)
     }
 
-    /// The input of the next task, and its number of documents.
+    /// The input of the next task, and its number of documents. `None` ends the crawl.
     fn into_task(self) -> Option<(Bytes, u32)> {
         let single = Rules { max_depth: 0, format: self.rules.format, ..Rules::default() };
         let line = |(url, _): &(String, u8)| Line {

@@ -1,4 +1,7 @@
-//! Runs the due steps of the shards that this node owns. It keeps no state: a new owner finds the same timers.
+//! The background loop that runs schedules and watches when their timers are due, for the shards that this node owns.
+//!
+//! A step is one call of [`Routine::step`] for one schedule or watch: it submits a job, for example, or fetches a page.
+//! Timers are replicated, so after a failover the loop on the new owner continues the work.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -18,15 +21,18 @@ use crate::http::records::internal;
 
 /// Longest time until a due timer is noticed.
 const INTERVAL: Duration = Duration::from_millis(400);
-/// Steps that end within this time make room in one round.
+/// Wait after a step ends, so that one search for due timers replaces several ended steps.
 const PAUSE: Duration = Duration::from_millis(20);
+/// Wait before a failed step may run again.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
-/// Due timers of a shard that one round looks at. One tenant has fewer, so it cannot hide the others.
+/// Most due timers that one search reads from a shard. This exceeds a tenant's limit of schedules or watches, so one
+/// tenant cannot fill the list.
 const DUE_MAX: usize = 4096;
 
+/// The running steps: for each Tokio task, the tenant and the record of its schedule or watch.
 type Running = HashMap<tokio::task::Id, (TenantId, RecordId)>;
 
-/// Runs until it is dropped.
+/// Starts a step for each due record of the kind `R`, until the future is dropped.
 pub(crate) async fn run<R: Routine>(app: App) {
     let (mut steps, mut running) = (JoinSet::new(), Running::new());
     let mut ticks = raft::ticks::ticks(INTERVAL);
@@ -48,7 +54,7 @@ pub(crate) async fn run<R: Routine>(app: App) {
     }
 }
 
-/// The records to start now. Tenants with fewer running steps come first.
+/// The due records that may start a step within the limits. Tenants with fewer running steps come first.
 fn due<R: Routine>(app: &App, running: &Running) -> Vec<(TenantId, RecordId)> {
     let (running, mut counts) = (BTreeSet::from_iter(running.values()), BTreeMap::new());
     for (tenant, _) in &running {
@@ -72,6 +78,7 @@ fn due<R: Routine>(app: &App, running: &Running) -> Vec<(TenantId, RecordId)> {
     found.into_iter().map(|(.., record)| record).take(4 * R::RUNNING_MAX - running.len()).collect()
 }
 
+/// Reads a record, and runs its step if it is still due.
 async fn wake<R: Routine>(app: App, tenant: TenantId, id: RecordId) {
     let step = async {
         // The transaction checks the version, so a stale read does no harm.
@@ -87,18 +94,20 @@ async fn wake<R: Routine>(app: App, tenant: TenantId, id: RecordId) {
     }
 }
 
-/// One step of a due record.
+/// The context of one step, through which the step commits its result.
 pub(crate) struct Step<'a> {
     pub(crate) app: &'a App,
     pub(crate) tenant: TenantId,
+    /// The time for which the timer was set.
     pub(crate) due: Time,
     pub(crate) now: Time,
+    /// The version of the record that the step read. The commit is refused if it has changed.
     version: u64,
 }
 
 impl Step<'_> {
-    /// Stores the record with the writes. Returns a refusal that waiting a moment does not mend; the others are errors,
-    /// after which the step runs again.
+    /// Stores the record and the writes in one transaction. A temporary refusal (conflict, rate or concurrency limit)
+    /// is an `Err`, after which the step runs again. The caller handles all other refusals, which are in the `Outcome`.
     pub(crate) async fn commit<R: Routine>(
         &self,
         record: &Recurring<R>,
@@ -127,7 +136,7 @@ impl Step<'_> {
         }
     }
 
-    /// Like [`Self::commit`], for a step that costs nothing.
+    /// Like [`Self::commit`], but free of charge, and every refusal is an `Err`.
     pub(crate) async fn store<R: Routine>(
         &self,
         record: &Recurring<R>,
@@ -137,7 +146,7 @@ impl Step<'_> {
     }
 }
 
-/// The text for the history about a refused admission.
+/// Explains a refusal to the tenant, in the history of the schedule or watch.
 pub(crate) fn reason(refusal: &Refusal) -> String {
     if *refusal == Refusal::NotFound {
         return "the API key is revoked; resume with another key".to_owned();
