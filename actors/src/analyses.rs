@@ -1,5 +1,6 @@
-//! Finds anomalies in numbers and threats in events. Invariant: a verdict depends only on the observation and on the
-//! record of its [`Source`], so tenants and sources cannot influence each other.
+//! Finds anomalies in numbers and threats in events. A source is the system that they come from, such as a server.
+//! Invariant: a verdict depends only on the observation and on the record of its [`Source`], so tenants and sources
+//! cannot influence each other.
 
 use std::collections::BTreeMap;
 
@@ -22,8 +23,9 @@ pub use threats::combined;
 
 /// From this score on, a verdict is a finding.
 pub const FINDING: f64 = 0.5;
-/// Numbers of one source. With more, its record could exceed the size of a record.
+/// Most named numbers, such as `cpu`, of one source. More could exceed the size limit of a record.
 pub const SERIES_MAX: usize = 20;
+/// A source is `learning` until it has this many samples, or they span [`LEARNING_MS`].
 const LEARNING_SAMPLES: u64 = 100;
 const LEARNING_MS: u64 = 3 * 86_400_000;
 

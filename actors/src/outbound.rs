@@ -114,6 +114,7 @@ trait Network: std::fmt::Debug + Send + Sync {
     fn connect(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<TcpStream>>;
 }
 
+/// The resolver and the sockets of the operating system.
 #[derive(Debug)]
 struct SystemNetwork;
 

@@ -12,6 +12,7 @@ use crate::text;
 const UNPACKED_MIB_MAX: u64 = 256;
 const DEPTH_MAX: usize = 512;
 
+/// An open ZIP archive whose entries are unpacked on demand.
 pub(crate) struct Archive<R> {
     zip: ZipArchive<R>,
     format: &'static str,

@@ -14,7 +14,7 @@ const COMMENTS: &str = "word/comments";
 const PARTS: [&str; 6] =
     [BODY, "word/footnotes", "word/endnotes", "word/header", "word/footer", COMMENTS];
 
-/// Hidden text follows the visible text, so that it does not tear a sentence apart.
+/// The text collected so far. Hidden text goes after the visible text, so that it does not split a sentence.
 #[derive(Default)]
 struct Texts {
     visible: String,

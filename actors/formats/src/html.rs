@@ -55,7 +55,7 @@ pub fn check_depth(html: &str) -> Result<(), ReadError> {
     Ok(())
 }
 
-/// Comments, code and attributes follow the text of the elements, so that they do not tear a sentence apart.
+/// The text collected so far. Comments, code and attributes go last, so that they do not split a sentence.
 #[derive(Default)]
 struct Texts {
     visible: String,

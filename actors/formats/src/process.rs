@@ -109,6 +109,7 @@ impl Parser {
     }
 }
 
+/// A running parser process and the connection to it.
 #[derive(Debug)]
 struct Process {
     child: Child,

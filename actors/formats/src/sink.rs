@@ -92,6 +92,7 @@ pub enum Item {
     Document(Document),
 }
 
+/// Numbers and checks the documents of a file, and passes them and the notes to the caller.
 pub(crate) struct Sink<'a> {
     pub(crate) options: &'a Options,
     each: &'a mut dyn FnMut(Item) -> io::Result<()>,

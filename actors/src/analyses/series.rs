@@ -1,5 +1,6 @@
-//! The baseline of one number. A value is compared with three bands: of all values, of its hour of the day, and of the
-//! smoothed level. The constants were chosen on the tuning half of `benches anomalies`.
+//! Learns the usual values of one number, such as `cpu`, and scores new ones. A band is a range of usual values. A
+//! value is compared with three bands: of all values, of its hour of the day, and of the level, which is a moving
+//! average. The constants were chosen on the tuning half of `benches anomalies`.
 
 use protocol::Time;
 use protocol::api::analyses::{Baseline, Indicator};
@@ -25,6 +26,7 @@ const SMOOTHING: f64 = 0.1;
 /// Samples of a band before it judges.
 const SAMPLES_MIN: u16 = 3;
 
+/// The baseline of one number of a source.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Series {
     history: History,

@@ -1,5 +1,5 @@
-//! Named rules for network and log events, and the little that they remember of a source. Every list has a limit and
-//! drops its least recently used entry.
+//! Finds threats in network and log events by named rules. The rules remember recent addresses, ports and countries of
+//! a source, in bounded lists that drop their least recently used entry.
 
 use std::net::IpAddr;
 

@@ -30,6 +30,7 @@ const VALIDATORS: [(&str, &str); 2] =
 
 type Key = (TenantId, Url);
 
+/// An HTTP client with caches of pages and of robots.txt files.
 #[derive(Debug)]
 pub(super) struct Fetcher {
     outbound: Outbound,
@@ -37,6 +38,7 @@ pub(super) struct Fetcher {
     robots: Cache<Key, (Arc<Robots>, Instant), BySize>,
 }
 
+/// A downloaded page.
 #[derive(Clone, Debug)]
 pub(super) struct Fetched {
     pub(super) url: Url,
@@ -123,6 +125,7 @@ impl Fetcher {
     }
 }
 
+/// Weighs the entries of a cache by their bytes.
 #[derive(Clone, Debug)]
 struct BySize;
 

@@ -1,4 +1,5 @@
-//! `/v1/analyses` and `/v1/sources`. One log entry stores an analysis, teaches its source and reports a finding.
+//! `/v1/analyses` and `/v1/sources`: checks measurements and events for anomalies and threats. One log entry stores an
+//! analysis, updates the baselines of its source and reports a finding.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
@@ -41,9 +42,9 @@ use super::records::{Resource, internal};
 const FIELDS_MAX: usize = 64;
 const KEPT_MS: u64 = 7 * 86_400_000;
 const TURN_TIMEOUT: Duration = Duration::from_secs(10);
-/// The requests of this node for one source take turns, because all but one would have to begin again.
+/// Locks that serialize the requests of this node for one source. Concurrent updates would conflict and be repeated.
 static TURNS: [Mutex<()>; 1024] = [const { Mutex::const_new(()) }; 1024];
-/// Random, so that a tenant cannot choose names that share a turn with those of another.
+/// Maps a source to its lock. It is random, so that a tenant cannot choose names that share another tenant's lock.
 static TURN_HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
 /// The routes of this file.

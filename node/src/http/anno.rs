@@ -29,9 +29,11 @@ pub fn routes() -> OpenApiRouter<App> {
     own.routes(routes!(status)).merge(jobs::routes())
 }
 
+/// The body that fetches one page, read as a batch of one.
 #[derive(Debug)]
 struct Fetch(Batch);
 
+/// The body that fetches several pages.
 #[derive(Debug)]
 struct Batch {
     urls: Vec<String>,

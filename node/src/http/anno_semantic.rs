@@ -33,6 +33,7 @@ pub fn routes() -> OpenApiRouter<App> {
 
 request_schemas!(Index = "AnnoIndex", Semantic = "AnnoSearch", Rag = "AnnoRag");
 
+/// The body with the documents to store or replace.
 #[derive(Debug)]
 struct Index(BTreeMap<DocumentId, NewDocument>);
 
@@ -72,6 +73,7 @@ impl FromShape for Semantic {
     }
 }
 
+/// A question, and the lowest score of a hit.
 #[derive(Debug)]
 struct Rag(Ask, f32);
 

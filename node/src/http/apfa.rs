@@ -53,6 +53,7 @@ pub fn routes() -> OpenApiRouter<App> {
 
 request_schemas!(Advice = "ApfaAdvice", Semantic = "ApfaSearch");
 
+/// The body with a question.
 #[derive(Debug)]
 struct Advice(Ask);
 
@@ -98,6 +99,7 @@ fn advice_of(answer: CitedAnswer) -> Value {
     })
 }
 
+/// Query of the list of documents.
 #[derive(Debug)]
 struct Listing {
     page: usize,
@@ -164,6 +166,7 @@ async fn status(
     get(app, caller, path, query).await
 }
 
+/// Query of the search for documents.
 #[derive(Debug)]
 struct Wanted {
     search: Search,
@@ -271,6 +274,7 @@ async fn find(
     ))
 }
 
+/// Query of the search for similar documents.
 #[derive(Debug)]
 struct Similar {
     limit: usize,

@@ -30,6 +30,7 @@ pub fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new().routes(routes!(extract))
 }
 
+/// The page or file that a request names.
 #[derive(Debug)]
 enum Input {
     Url(String),

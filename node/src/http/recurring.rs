@@ -1,6 +1,8 @@
-//! Work that starts by itself: the part that schedules and watches share. Each is a record with a wake timer and a
-//! short history. Invariant: a step takes effect in the transaction that replaces the version of the record from which
-//! it was computed, so it has one effect however many nodes compute it.
+//! Storage and handlers that schedules and watches share. Each is a record with a timer and a short history. When the
+//! timer is due, the node runs a step: it submits a job, for example, or fetches a page.
+//!
+//! Invariant: a step commits only if the record still has the version that the step read, so it takes effect once even
+//! if several nodes run it.
 
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -31,7 +33,7 @@ pub(super) use runner::{Step, reason};
 /// Entries of one history. A new one replaces the oldest.
 const HISTORY_MAX: u64 = 100;
 
-/// A kind of recurring work.
+/// A kind of recurring work: schedules or watches.
 pub(crate) trait Routine:
     Clone + Serialize + DeserializeOwned + Send + Sync + 'static
 {
@@ -163,7 +165,7 @@ impl<R: Routine> Recurring<R> {
         (self.is_paused, self.due) = (true, None);
     }
 
-    /// Also moves the work to the key of the caller, which replaces a revoked one.
+    /// Ends a pause. From now on the work counts for the caller's API key, which may replace a revoked one.
     pub(super) fn resume(&mut self, caller: &Caller<JOBS_WRITE>) {
         self.key = caller.key().map(|key| key.key).or(self.key);
         if std::mem::take(&mut self.is_paused) {
@@ -189,6 +191,7 @@ impl<R: Routine> Recurring<R> {
     }
 }
 
+/// The record of one entry in the history of a schedule or a watch.
 #[derive(Serialize, Deserialize)]
 struct Entry<R: Routine> {
     parent: RecordKey,

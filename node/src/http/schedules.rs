@@ -49,6 +49,7 @@ pub fn routes() -> OpenApiRouter<App> {
         .routes(routes!(trigger))
 }
 
+/// Body of `POST /v1/schedules`.
 struct Create {
     rhythm: Option<Rhythm>,
     time_zone: Option<Name>,

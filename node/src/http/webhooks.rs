@@ -82,6 +82,7 @@ impl Collection for LastId {
     }
 }
 
+/// Body of `POST /v1/webhooks`.
 struct Create {
     url: String,
     events: Vec<RecordKey>,

@@ -60,6 +60,7 @@ pub(super) fn is_block(name: &str) -> bool {
         | "th" | "tr" | "ul" | "blockquote" | "h1" | "h2" | "h3" | "h4" | "h5" | "h6" | "ol" | "pre")
 }
 
+/// Collects blocks during a walk over the elements of a page.
 #[derive(Default)]
 struct Writer {
     markdown: bool,

@@ -6,6 +6,7 @@ use protocol::jobs::Assignment;
 use super::split::Split;
 use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload};
 
+/// The workload of the job type `embed`.
 pub(super) struct Embed;
 
 impl Workload for Embed {

@@ -29,6 +29,7 @@ const BUSY_PAUSE: Duration = Duration::from_millis(200);
 
 type PageResult = Result<Extraction, ExtractError>;
 
+/// The workload of the job type `extract`.
 pub(super) struct Extract;
 
 impl Workload for Extract {
@@ -114,6 +115,7 @@ fn is_html(content: &str) -> bool {
     !has_markdown && content.rsplit_once("\n\n").is_none_or(|(_, last)| last.contains('<'))
 }
 
+/// Writes one result line for each document. A page that exceeds its share of the blob fails.
 pub(super) fn output(task: Assignment, documents: Vec<Document>, pages: Vec<PageResult>) -> Output {
     let mut counts = TaskResult::none(task.input);
     let source = ResultSource::named("extract@1", "dom_smoothie");

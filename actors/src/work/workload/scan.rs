@@ -6,6 +6,7 @@ use protocol::jobs::Assignment;
 use super::split::Split;
 use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload};
 
+/// The workload of the job type `scan`.
 pub(super) struct Scan;
 
 impl Workload for Scan {

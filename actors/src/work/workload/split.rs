@@ -1,5 +1,5 @@
-//! Gives the documents of a task to a model. A long text goes in windows and an unreadable file not at all, and each
-//! document gets one result.
+//! Turns the documents of a task into texts for a model, and its outputs into one result per document. A long text is
+//! split into overlapping parts, called windows. An unreadable file skips the model.
 
 use protocol::Digest;
 use protocol::jobs::{Assignment, TaskResult};
@@ -21,7 +21,7 @@ struct Long {
 }
 
 impl Split {
-    /// Also returns the texts for the model.
+    /// Separates the documents from the texts that go to the model.
     pub(super) fn of(documents: Vec<Document>) -> (Self, Vec<String>) {
         let mut all = Vec::with_capacity(documents.len());
         let split = documents.into_iter().map(|mut document| {

@@ -41,9 +41,11 @@ pub(super) fn routes() -> OpenApiRouter<App> {
         .routes(routes!(stream))
 }
 
+/// The body that starts a crawl.
 #[derive(Debug)]
 struct NewCrawl(Rules);
 
+/// The body that submits a job.
 #[derive(Debug)]
 struct NewJob(Submit);
 

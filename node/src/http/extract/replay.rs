@@ -18,6 +18,7 @@ use crate::http::query::Consistency;
 
 const KEPT_MS: u64 = 86_400_000;
 
+/// The record from which a repeated request gets its first result.
 #[derive(Serialize, Deserialize)]
 struct KeptPage {
     key: RecordKey,

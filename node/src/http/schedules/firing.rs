@@ -1,4 +1,5 @@
-//! The steps of a schedule. Invariant: every tick is counted once, as submitted or as missed.
+//! Submits the job of a schedule at each tick, which is a time that its timetable names. Invariant: every tick is
+//! counted once, as submitted or as missed.
 
 use protocol::api::schedules::{self as api, Recurrence, ScheduleRun};
 use protocol::jobs::{Blob, Command, JobProfile, JobSpec, TaskSpec};

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use croner::{CivilDate, CivilDateTime, CivilTime, CronDateTime, CronError, Resolution, Weekday};
 use jiff::{SignedDuration, Zoned, civil};
 
+/// A time with its zone, in the form that `croner` computes with.
 #[derive(Clone)]
 pub(super) struct LocalTime(pub(super) Zoned);
 

@@ -1,4 +1,4 @@
-//! The ticks of a schedule, and the rule for overdue ones.
+//! Computes the ticks of a schedule, which are the times at which its job is due, and decides which overdue ones run.
 
 use std::iter;
 
@@ -17,6 +17,7 @@ const CATCH_UP_MAX: usize = 100;
 const COUNTED_MAX: usize = 10_000;
 const CRON_BYTES_MAX: usize = 200;
 
+/// The settings that determine the ticks of a schedule.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Timetable {
     pub(super) rhythm: Rhythm,
@@ -24,6 +25,7 @@ pub(super) struct Timetable {
     pub(super) catch_up: CatchUp,
 }
 
+/// A cron expression, or an interval in seconds.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) enum Rhythm {
     Cron(String),

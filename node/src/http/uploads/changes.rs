@@ -22,9 +22,9 @@ const TRANSACTION_BYTES: usize = 256 << 10;
 /// Transactions that write files.
 #[derive(Clone, Debug, Default)]
 pub struct Changes {
-    /// Goes into the log entry of the request.
+    /// The transaction that goes into the log entry of the request.
     pub main: Transaction,
-    /// Get entries of their own.
+    /// The writes that do not fit into `main`. Each transaction gets a log entry of its own.
     pub others: Vec<Transaction>,
     pub contents: Contents,
     bytes: usize,

@@ -28,10 +28,10 @@ use crate::http::jobs::unstored;
 const PART_BYTES: u64 = 4 << 20;
 /// Parts of large files in memory at a time.
 static PARTS: Semaphore = Semaphore::const_new(3);
-/// Longest wait for the turn of a part.
+/// Longest wait for a permit of [`PARTS`].
 const PART_WAIT: Duration = Duration::from_secs(60);
 
-/// The places that uploads pass through.
+/// The directory for temporary files, and the bucket to which clients upload if one is configured.
 #[derive(Debug)]
 pub struct Uploads {
     pub(super) spool: PathBuf,
@@ -78,7 +78,8 @@ pub(super) fn unreachable_bucket(error: StoreError) -> Problem {
         .outcome(Outcome::NotApplied)
 }
 
-/// A part keeps its turn until the slowest replica has it, so that parts do not pile up behind that replica.
+/// A part of a file with its permit. The permit is held until the slowest replica has the part, so that parts do not
+/// pile up in memory.
 struct Part {
     bytes: Vec<u8>,
     _turn: SemaphorePermit<'static>,

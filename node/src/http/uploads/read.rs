@@ -23,7 +23,7 @@ const CHARACTERS_MAX: usize = 5_000_000;
 const POINTER: &str = "/file_id";
 /// Parts that are on their way from the blobs to a parser at a time.
 static PARTS: Semaphore = Semaphore::const_new(4);
-/// Longest wait for the turn of a part.
+/// Longest wait for a permit of [`PARTS`].
 const PART_WAIT: Duration = Duration::from_secs(20);
 
 /// A file as one text.

@@ -17,6 +17,7 @@ const BUFFER_BYTES: usize = 128 << 10;
 /// Disk space for the files that pass through at a time, in KiB.
 static ROOM_KIB: Semaphore = Semaphore::const_new(8 << 20);
 
+/// A buffer for one file that moves to disk when it grows large.
 pub(super) struct Spool<'a> {
     dir: &'a Path,
     buffer: Vec<u8>,

@@ -1,5 +1,6 @@
-//! The two steps of a check: its admission, then the fetch with its result. So a tenant over its limits fetches
-//! nothing, and a fetch that is repeated after a failover is not charged again.
+//! Checks a watched page for changes, in two commits: the first charges the check, and the second stores the result of
+//! the fetch. So a tenant over its limits fetches nothing, and a fetch that is repeated after a failover is charged
+//! once.
 
 use actors::extract::{ExtractError, Format, Options};
 use bytes::Bytes;
@@ -34,10 +35,12 @@ pub(crate) struct Watch {
     pub(super) progress: Progress,
 }
 
+/// The state that a watch keeps between its checks.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Progress {
     /// The text of the last reported change, so that small changes add up.
     text: Option<Blob>,
+    /// The current check is charged, and its fetch is still to be done.
     is_admitted: bool,
     checks: u64,
     checked_at: Option<Time>,

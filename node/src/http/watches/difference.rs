@@ -9,6 +9,7 @@ const TIMEOUT: Duration = Duration::from_millis(200);
 /// A diff is in the log, in a record and in every message about it.
 const DIFF_BYTES_MAX: usize = 4096;
 
+/// The size and the content of a change of a page.
 #[derive(Debug, PartialEq)]
 pub(super) struct Difference {
     /// Share of the words of both texts that are removed or added.
