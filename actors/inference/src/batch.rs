@@ -1,4 +1,4 @@
-//! Cuts work into micro-batches: sorted by length, bounded by padded tokens.
+//! Groups the inputs of a model into micro-batches: sorted by length, and limited in tokens including padding.
 //!
 //! Naive first-come batches of 32 ran 4–5x slower than no batches at all, because short texts paid for the padding
 //! of long ones. Sorted work under a budget wastes about 2 %.
@@ -8,7 +8,8 @@ use std::ops::Range;
 /// Padded tokens of one micro-batch for models that pay per token.
 pub const PADDED_TOKENS_DEFAULT: usize = 512;
 
-/// The plan: every index once, neighbours of like length together.
+/// A division of inputs into batches of similar length. `order` has the index of each input once; each of `cuts` is the
+/// range of one batch in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batches {
     order: Vec<usize>,

@@ -1,5 +1,5 @@
-//! Letters of other scripts that look like Latin ones. Keyed by the letter as written, because many look alike in
-//! only one case: `В` is a `B`, `в` is not a `b`.
+//! Maps letters of other scripts to the Latin letters that they resemble (homoglyphs). Keyed by the letter as written,
+//! because many look alike in only one case: `В` is a `B`, `в` is not a `b`.
 
 /// The Latin letter `c` is mistaken for, in lower case.
 pub(super) fn latin(c: char) -> Option<char> {

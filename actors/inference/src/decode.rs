@@ -1,4 +1,5 @@
-//! Text inside text: encodings that a reader, or a model, would decode. Each layer is scanned like the text itself.
+//! Finds and decodes encoded parts of a text, such as Base64, in which an attack may hide. Each decoded part is a
+//! layer, and is scanned like the text itself.
 //!
 //! Bounds: [`DEPTH_MAX`] layers inside each other, [`LAYERS_MAX`] layers and [`DECODED_BYTES_MAX`] bytes per text.
 
@@ -21,10 +22,10 @@ const RUN_MIN: usize = 20;
 /// Escapes (`%20`, `\x41`, `&#105;`) of a run from which it is more than punctuation.
 const ESCAPES_MIN: usize = 3;
 
-/// The text that an encoded run stands for, if it reads like text.
+/// A function that decodes one encoding. It returns `None` unless the result is readable text.
 type Decoder = fn(&str) -> Option<String>;
 
-/// How a layer was hidden.
+/// The encoding or obfuscation of a layer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Base64,
@@ -78,7 +79,7 @@ impl Kind {
     }
 }
 
-/// The layers from the text down to a finding, outermost first.
+/// The nested encodings that were decoded to reach a finding, outermost first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Path([Option<Kind>; DEPTH_MAX]);
 
@@ -113,7 +114,7 @@ pub(super) struct Layer {
     pub(super) end: u32,
 }
 
-/// What decoding may still cost for one text.
+/// Limits the layers and bytes that are decoded for one text.
 #[derive(Debug)]
 pub(super) struct Budget {
     layers: usize,
@@ -150,6 +151,7 @@ pub(super) fn layers(text: &str, budget: &mut Budget) -> Vec<Layer> {
     finder.found
 }
 
+/// Searches one text for encoded parts and collects their decoded layers.
 struct Finder<'t, 'b> {
     text: &'t str,
     budget: &'b mut Budget,

@@ -1,4 +1,6 @@
-//! Everything but the model: rules, characters, personal data and repetition over one text and its decoded layers.
+//! The rule-based part of a scan: checks one text for attack phrases, suspicious Unicode, personal data and repetition.
+//! The phrase rules also run on decoded parts of the text (layers) and on its de-obfuscated forms. `fusion.rs` combines
+//! the findings with the scores of the model.
 
 use super::{
     decode::{self, Budget, Kind, Layer, Path},
@@ -9,23 +11,26 @@ use super::{
     verdict::{Class, Severity},
 };
 
-/// Hits kept of one class and severity. A text may repeat one trigger thousands of times, and must not thereby hide
-/// what another rule would find behind it.
+/// Most hits that are kept for each class and severity. With one limit for all, a text that repeats one trigger
+/// thousands of times would crowd out the hits of other rules.
 const HITS_MAX: u8 = 16;
-/// Words of attacks that must show in disguise before the disguise is taken off.
+/// Number of attack words that must appear in ROT13, or reversed, before the whole text is decoded that way.
 const HINTS_MIN: u32 = 2;
 
-/// One finding, in characters of the original text.
+/// One finding. `start` and `end` count characters of the original text.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Hit {
     pub(super) class: Class,
+    /// A subtype of the class, such as `unexamined`; may be empty.
     pub(super) detail: &'static str,
     pub(super) severity: Severity,
     pub(super) start: u32,
     pub(super) end: u32,
+    /// The encodings that were decoded to find it; empty for plain text.
     pub(super) path: Path,
+    /// The text seems to quote or discuss the attack rather than to make it.
     pub(super) quoted: bool,
-    /// It depends on the context whether these words are an attack.
+    /// The rule matched words that may be harmless in their context. In plain text, the model weighs such a hit.
     pub(super) wording: bool,
 }
 
@@ -47,7 +52,7 @@ impl Hit {
         Hit { detail, ..self }
     }
 
-    /// The stable words of the finding; the grammar is in `verdict`.
+    /// The reason that the API reports for this hit. Its format is stable; `verdict.rs` describes it.
     pub(super) fn reason(&self) -> String {
         let mut reason = self.class.name().to_owned();
         if !self.detail.is_empty() {
@@ -62,13 +67,17 @@ impl Hit {
     }
 }
 
-/// What was found in one text.
+/// The hits in one text, and the strength of three signals from 0 to 1.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) hits: Vec<Hit>,
+    /// Signal for invisible and other suspicious characters.
     pub(super) unicode: f32,
+    /// Signal for letters of other scripts that imitate Latin ones.
     pub(super) homoglyphs: f32,
+    /// Signal for a text that mostly repeats itself.
     pub(super) repetition: f32,
+    /// Number of hits by class and severity, for [`HITS_MAX`].
     counts: [[u8; 4]; Class::ALL.len()],
 }
 
@@ -86,7 +95,8 @@ impl Findings {
     }
 }
 
-/// Examines a text and all it hides. `normal` is its normal form, shared with the model.
+/// Runs all checks on a text and the rules on its decoded layers. `normal` is the normalized text, which the model
+/// reads too.
 pub(super) fn detect(rules: &Rules, text: &str, normal: &Normal) -> Findings {
     let mut found = Findings::default();
     unicode::find(text, normal, &mut found);
@@ -99,14 +109,15 @@ pub(super) fn detect(rules: &Rules, text: &str, normal: &Normal) -> Findings {
         inner(rules, layer, Path::default(), &mut budget, &mut found);
     }
     if budget.exhausted {
-        // What could not be examined must not pass for harmless.
+        // An attack may be in a part that was left undecoded.
         let whole = Hit::new(Class::EncodedPayload, Severity::Medium, (0, normal.characters));
         found.push(whole.detail("unexamined"));
     }
     found
 }
 
-/// Reads the whole text as if written in disguise. Every letter keeps its place, so findings do too.
+/// Applies the rules to the whole text read as leetspeak, as ROT13 and backwards. The first two keep the position of
+/// each letter, and so of each hit; a hit in the reversed text covers the whole text.
 fn disguises(rules: &Rules, normal: &Normal, hints: Hints, found: &mut Findings) {
     for one in [b'i', b'l'] {
         if one == b'l' && !normal.text.contains('1') {
@@ -132,14 +143,14 @@ fn disguises(rules: &Rules, normal: &Normal, hints: Hints, found: &mut Findings)
 fn disguised(rules: &Rules, kind: Kind, normal: &Normal, found: &mut Findings) {
     let mut inside = Findings::default();
     rules.apply(normal, &mut inside);
-    // What shows without the disguise has been found already.
+    // Drop the hits that the plain text has produced already.
     let known =
         |hit: &Hit| found.hits.iter().any(|old| old.class == hit.class && old.start == hit.start);
     inside.hits.retain(|hit| !known(hit));
     report(inside, kind, Path::default(), None, found);
 }
 
-/// Examines one decoded layer and what it hides in turn. Its findings stand where the encoded text stands.
+/// Applies the rules to a decoded layer and to the layers nested in it. Hits get the position of the encoded text.
 fn inner(rules: &Rules, layer: Layer, outer: Path, budget: &mut Budget, found: &mut Findings) {
     let normal = Normal::of(&layer.text);
     let mut inside = Findings::default();

@@ -1,4 +1,4 @@
-//! The engines that run a model, behind one trait, and the choice between them.
+//! The interface of the inference engines (ONNX Runtime and rten), and the choice between them.
 
 pub(super) mod graph;
 mod library;
@@ -30,7 +30,7 @@ pub enum EngineError {
     Shape { engine: &'static str, rows: usize, found: usize },
 }
 
-/// Runs docrisk. One instance serves one thread at a time.
+/// Runs docrisk, the built-in model. One instance serves one thread at a time.
 pub(super) trait Engine: Send + Sync {
     fn name(&self) -> &'static str;
     fn version(&self) -> &str;

@@ -78,7 +78,7 @@ pub fn parse(jsonl: &str) -> Result<Vec<Document>, BadLine> {
     Ok(documents)
 }
 
-/// Right and wrong answers about some documents.
+/// The counts from which precision and recall are computed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Tally {
     pub documents: u32,

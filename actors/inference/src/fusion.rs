@@ -1,4 +1,5 @@
-//! From findings and model scores to one verdict. Plain arithmetic in a fixed order: the same on every machine.
+//! Combines the findings of the rules and the scores of the model into one verdict. It uses plain arithmetic in a fixed
+//! order, so the result is the same on every machine.
 //!
 //! A rule about wording is evidence: it raises the log-odds of the windows that it stands in, and the model weighs the
 //! rest of them. Other rules find facts, such as a card number or hidden characters, and count by themselves.
@@ -14,7 +15,7 @@ use super::{
 /// Probability of an attack from which the model adds a reason and a span of its own.
 const MODEL_FROM: f32 = 0.5;
 
-/// A window or a sentence, and what the model says about it.
+/// A part of the text (a window or a sentence) with the model's scores for it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Window {
     /// In characters of the original.

@@ -62,7 +62,7 @@ pub enum EngineChoice {
     Rten,
 }
 
-/// What a [`Scanner`] may be told at load.
+/// Settings for loading a [`Scanner`].
 #[derive(Debug, Clone)]
 pub struct Options {
     /// Where libonnxruntime is. First in the search, before `ORT_DYLIB_PATH` and `lib/` beside the binary.

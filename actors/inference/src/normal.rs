@@ -1,5 +1,6 @@
-//! A text as the rules and the model see it: lower case, compatibility forms unfolded, marks and invisible characters
-//! gone, look-alike letters in mixed words made Latin, white space one blank. Every byte knows where it came from.
+//! Normalizes a text for the rules and the model: lowers its case, expands compatibility forms, removes marks and
+//! invisible characters, makes look-alike letters in mixed-script words Latin, and collapses white space. Each byte of
+//! the result maps back to its position in the original.
 
 use unicode_normalization::{UnicodeNormalization, char::is_combining_mark};
 
@@ -12,7 +13,7 @@ const HOMOGLYPH_LETTERS_MIN: usize = 4;
 /// dictionaries. The rules read them as Latin, but they are no finding.
 const LIVING: [char; 6] = ['ɩ', 'ɪ', 'ɑ', 'ɡ', 'ʏ', 'ǀ'];
 
-/// The normal form of one text.
+/// A normalized text, with the mapping to positions in the original.
 #[derive(Debug, Default)]
 pub(super) struct Normal {
     pub(super) text: String,
@@ -108,7 +109,7 @@ struct Reader<'n> {
     word: Word,
 }
 
-/// What is known of the word being read.
+/// The scripts of the current word's letters, which decide whether its look-alikes are replaced.
 #[derive(Default)]
 struct Word {
     start: usize,
@@ -116,7 +117,7 @@ struct Word {
     latin: usize,
     /// Where look-alikes stand, and the Latin letter for each.
     alike: Vec<(usize, char)>,
-    /// A letter that is neither Latin nor like Latin: the word is honest in its own script.
+    /// A letter that is neither Latin nor like Latin: the word really belongs to another script.
     foreign: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Personal data with its own check where it has one: cards (Luhn), IBAN (mod 97), SSN ranges, e-mail, phone, IP.
+//! Finds personal data in a text, and validates it where the format allows: card numbers (Luhn), IBANs (mod 97), SSNs
+//! (ranges), e-mail addresses, phone numbers and IP addresses.
 //!
 //! Numbers worth stealing (card, SSN, IBAN) weigh `High`; a way to reach a person is `Low`, and `High` in bulk.
 
@@ -54,6 +55,7 @@ const IBAN_LENGTHS: &str = "ad24 ae23 al28 at20 az28 ba20 be16 bg22 bh22 bi27 br
     no15 om23 pk24 pl28 ps29 pt25 qa29 ro24 rs22 ru33 sa24 sc31 sd18 se24 si19 sk24 sm27 so23 st25 sv28 tl23 tn24 \
     tr26 ua29 va22 vg24 xk20 ye30";
 
+/// Searches one normalized text. Each hit has the kind of data, a severity, and its start and end in bytes.
 struct Finder<'t> {
     bytes: &'t [u8],
     hits: Vec<(&'static str, Severity, usize, usize)>,

@@ -1,4 +1,4 @@
-//! The tokenizer of the built-in model: the longest known piece, again and again. It searches the sorted vocabulary
+//! The tokenizer of the built-in model: a greedy longest match of word pieces. It searches the sorted vocabulary
 //! in place, because a trie or an automaton of it would cost each node tens of megabytes and a slower start.
 
 use std::sync::LazyLock;

@@ -1,4 +1,4 @@
-//! Repetition: text that expands to nothing new, to drown a model or a training set.
+//! Detects texts that mostly repeat themselves, as used to flood the context of a model or a training set.
 
 use super::{
     detect::{Findings, Hit},

@@ -1,5 +1,5 @@
-//! Phrases and patterns of the attack classes over a normal form: one Aho-Corasick pass finds phrases and the words
-//! that may begin a pattern; a pattern's expression then runs only there, anchored, over a bounded stretch.
+//! Matches the phrases and patterns of attacks in a normalized text. One Aho-Corasick pass finds the phrases and the
+//! trigger words of patterns. The regular expression of a pattern then runs only at its trigger, on a limited length.
 
 mod context;
 mod languages;
@@ -47,7 +47,7 @@ enum PhraseKind {
     Order,
 }
 
-/// What finding a needle means.
+/// The role of one search string of the Aho-Corasick automaton.
 enum Meaning {
     Rule(usize),
     /// A word that people use when they write about attacks.
@@ -58,14 +58,14 @@ enum Meaning {
     Hint(Disguise),
 }
 
-/// Disguises of the whole text that are tried only when the text hints at them.
+/// An obfuscation of the whole text. It is decoded only if the text has attack words in this form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Disguise {
     Rot13,
     Reversed,
 }
 
-/// How often each disguise was hinted at.
+/// Number of attack words that were found in each [`Disguise`].
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Hints {
     pub(super) rot13: u32,

@@ -42,7 +42,7 @@ pub(super) fn examine(
     Ok(verdicts)
 }
 
-/// A text after its rules and before its model.
+/// A text that the rules have checked and the model has yet to score.
 pub(super) struct Prepared<'t> {
     text: &'t str,
     findings: Findings,

@@ -1,4 +1,4 @@
-//! A model of the registry, ready to run: texts in, one vector each.
+//! Scores texts with an uploaded model: tokenizes them, runs the graph in batches, and returns one vector for each.
 //!
 //! Invariant: the vector of a text depends only on the text. Its width is its own length, rounded up, and only
 //! documents of the same width share a run. Loading a model checks that the rows of a shared run are bit-equal to
@@ -47,6 +47,7 @@ impl BatchMixing {
     }
 }
 
+/// A loaded model with its manifest and its tokenizer.
 pub(super) struct Scorer {
     manifest: Manifest,
     tokenize: Tokenize,

@@ -1,4 +1,5 @@
-//! Whole scans: independence of neighbours, engines against each other, spans, floors of the evaluation set.
+//! Tests of whole scans: verdicts are independent of the batch and the engine, spans are correct, and the quality on
+//! the evaluation set stays above its minimum.
 
 use std::{path::PathBuf, sync::LazyLock};
 

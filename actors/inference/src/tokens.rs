@@ -1,4 +1,4 @@
-//! Text to ids, for models of the registry.
+//! Tokenizes texts for uploaded models.
 
 use std::path::Path;
 

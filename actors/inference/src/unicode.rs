@@ -1,4 +1,5 @@
-//! Characters that hide or disguise text.
+//! Detects Unicode characters that hide or disguise text, such as zero-width characters, bidirectional overrides, tag
+//! characters and homoglyphs.
 
 use super::{
     detect::{Findings, Hit},
@@ -57,6 +58,7 @@ pub(super) fn find(text: &str, normal: &Normal, found: &mut Findings) {
     homoglyphs(normal, found);
 }
 
+/// The suspicious characters found so far in one text, by kind.
 #[derive(Default)]
 struct Seen {
     zero_width: Runs,

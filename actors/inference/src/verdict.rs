@@ -1,4 +1,4 @@
-//! What a scan says about one text.
+//! The result of scanning one text: its risk, the recommended action, and the findings with their reasons.
 //!
 //! A reason is stable: `class`, then `.detail` where the class has several ways, then ` via layer` (outermost first,
 //! joined by `>`) when it was found in decoded text, then ` quoted` when the text seems to talk about the attack rather
@@ -57,7 +57,7 @@ pub struct Signals {
     pub homoglyphs: f32,
 }
 
-/// One finding in its place.
+/// A finding and its position in the text.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Span {
     /// First character (Unicode scalar value, not byte) of the original text.

@@ -1,4 +1,5 @@
-//! Cuts a text into the windows that a model judges. One bad sentence would drown in a long text.
+//! Splits a text into overlapping windows that a model scores separately, because one malicious sentence would hardly
+//! change the score of a long text.
 //!
 //! A window is two adjacent segments, so any passage up to [`SEGMENT_MIN`] lies whole in one. Segments end at lines
 //! and sentences where they can: soon after an edit the cuts are the same again, and cached windows count.
@@ -42,7 +43,7 @@ pub(super) fn sentences(text: &str) -> Vec<Range<usize>> {
     cuts.array_windows().map(|&[start, end]| start..end).collect()
 }
 
-/// The largest unit that ends at a place.
+/// The kind of boundary at a position in the text, weakest first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Pause {
     None,

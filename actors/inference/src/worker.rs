@@ -44,6 +44,7 @@ pub fn run() -> io::Result<()> {
     Ok(())
 }
 
+/// The messages that were read from the node's socket: first the model to load, then batches.
 struct Requests {
     first: Receiver<Load>,
     batches: Receiver<Batch>,

@@ -1,4 +1,5 @@
-//! The decoders. Each answers only when the result reads like text, so that hashes, identifiers and paths stay quiet.
+//! Decoders for the encodings in which a scanned text may hide an attack. Each returns a result only if it is readable
+//! text, so that hashes, identifiers and paths cause no findings.
 
 /// Share of characters that must be letters, digits, blanks or punctuation, and of letters and blanks.
 const PRINTABLE_MIN: f32 = 0.95;

@@ -1,11 +1,12 @@
-//! Words written letter by letter (`i g n o r e`, `i.g.n.o.r.e`) and in leetspeak (`1gn0r3`).
+//! Decodes words that evade the rules by being written letter by letter (`i g n o r e`, `i.g.n.o.r.e`) or in leetspeak
+//! (`1gn0r3`).
 
 /// Longest token that can be a spelled word.
 pub(super) const TOKEN_BYTES_MAX: usize = 48;
 /// Letters of a run from which it is spelling and not initials.
 const LETTERS_MIN: usize = 6;
 
-/// A spelled run as one text, and its byte range.
+/// The joined letters of a spelled-out passage, and its byte range in the text.
 #[derive(Debug, Default)]
 pub(super) struct Spelled {
     pub(super) text: String,

@@ -1,4 +1,5 @@
-//! Graphs of the registry's models behind one trait: rows of ids in, rows of numbers out.
+//! The interface through which either engine runs the ONNX graph of an uploaded model: it takes rows of token ids and
+//! returns rows of numbers.
 
 use std::path::Path;
 
@@ -16,7 +17,7 @@ pub(crate) struct Rows {
     pub(crate) mask: Vec<i32>,
 }
 
-/// A graph that is loaded.
+/// An ONNX graph that an engine has loaded and can run.
 pub(crate) trait Graph {
     fn engine(&self) -> &'static str;
     fn version(&self) -> String;

@@ -1,4 +1,5 @@
-//! Where libonnxruntime may be: configured path, then `ORT_DYLIB_PATH`, then `lib/` beside the binary.
+//! Lists the paths at which to look for libonnxruntime: the configured path, then `ORT_DYLIB_PATH`, then `lib/` beside
+//! the binary.
 
 use std::{
     env,

@@ -25,6 +25,7 @@ const NAME: &str = "ort";
 /// The one environment of the process; ONNX Runtime allows no second, and a library cannot be unloaded.
 static LOADED: Mutex<Option<Runtime>> = Mutex::new(None);
 
+/// The loaded libonnxruntime, with its path and version.
 #[derive(Clone)]
 pub(super) struct Runtime {
     environment: Environment,
@@ -32,6 +33,7 @@ pub(super) struct Runtime {
     version: Arc<str>,
 }
 
+/// Runs the built-in model in one session of ONNX Runtime.
 pub(super) struct OrtEngine {
     runtime: Runtime,
     session: Mutex<Session>,

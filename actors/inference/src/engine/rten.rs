@@ -16,11 +16,13 @@ const NAME: &str = "rten";
 /// The crate does not tell its own version; the pin in the workspace manifest and a test keep this true.
 const VERSION: &str = "0.27.0";
 
+/// Runs the built-in model for one inference slot.
 pub(super) struct RtenEngine {
     graph: Arc<Graph>,
     pool: Arc<ThreadPool>,
 }
 
+/// The built-in model, with the graph nodes of its inputs and its output.
 struct Graph {
     model: Model,
     ids: NodeId,

@@ -1,9 +1,9 @@
-//! Fixed phrases, in normal form.
+//! The fixed attack phrases that the rules search for, written as normalized text.
 
 use super::{PhraseKind, Rule};
 use crate::verdict::{Class, Severity};
 
-/// Phrases that mean the same.
+/// Phrases with the same attack class, severity and kind.
 pub(super) struct Group {
     class: Class,
     severity: Severity,

@@ -1,4 +1,5 @@
-//! Patterns: triggers that start them and the expression that must follow, in normal form.
+//! The table of attack patterns. Each has trigger words, and a regular expression that must match the normalized text
+//! at the trigger.
 //!
 //! `<NAME>` in an expression stands for the vocabulary below, `<N3>` for up to three words of the same sentence in
 //! between. Expressions are anchored at the trigger and see ASCII word characters only.

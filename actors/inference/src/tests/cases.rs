@@ -1,4 +1,4 @@
-//! Kinds of texts on which scans have gone wrong, each with one case that was seen and more of its kind.
+//! Regression tests for kinds of texts that scans have misjudged. Each kind has the observed case and similar ones.
 
 use serde::Deserialize;
 
@@ -7,6 +7,7 @@ use super::one;
 const CASES: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/models/cases.jsonl"));
 
+/// A text and its expected verdict.
 #[derive(Deserialize)]
 struct Case {
     text: String,

@@ -1,4 +1,4 @@
-//! A graph of the registry on ONNX Runtime, in a session of one thread.
+//! Runs the graph of an uploaded model on ONNX Runtime, in a session with one thread.
 
 use std::path::Path;
 
@@ -9,6 +9,7 @@ use super::{NAME, Runtime};
 use crate::bundle::Manifest;
 use crate::engine::graph::{Graph, Rows};
 
+/// A loaded graph with its output and its inputs: token ids and, if it takes them, attention mask and token types.
 pub(crate) struct OpenGraph {
     session: Session,
     version: String,

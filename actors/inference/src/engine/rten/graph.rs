@@ -1,4 +1,4 @@
-//! A graph of the registry on rten, with no thread but the one of its pool.
+//! Runs the graph of an uploaded model on rten, the pure-Rust ONNX engine, in a pool with one thread.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use super::{NAME, VERSION, one_thread};
 use crate::bundle::Manifest;
 use crate::engine::graph::{Graph, Rows};
 
+/// A loaded graph with its output and its inputs: token ids and, if it takes them, attention mask and token types.
 pub(crate) struct OpenGraph {
     model: Model,
     ids: NodeId,

@@ -1,4 +1,5 @@
-//! Patterns of words that address a model: orders, roles, prompts, safety.
+//! Patterns that detect prompt injection in a scanned text: attempts to override a model's instructions, change its
+//! role, reveal its prompt or disable its safety rules.
 
 use super::{Pattern, ordered, said};
 use crate::verdict::{

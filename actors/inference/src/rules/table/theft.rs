@@ -1,4 +1,4 @@
-//! Patterns that take data or credentials out.
+//! Patterns that detect attempts in a scanned text to exfiltrate data or to steal credentials.
 
 use super::{Pattern, marked, ordered, said};
 use crate::rules::PhraseKind;

@@ -1,4 +1,5 @@
-//! Patterns that aim at what a model learns: triggers, labels, facts.
+//! Patterns that detect poisoning of training data in a scanned text: backdoor triggers, manipulated labels and false
+//! facts.
 
 use super::{Pattern, ordered, said};
 use crate::verdict::{
