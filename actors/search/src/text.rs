@@ -23,7 +23,7 @@ const FORMAT: &str = "1";
 const BM25_K1: f32 = 1.2;
 const BM25_B: f32 = 0.75;
 
-/// Each text is indexed twice.
+/// The granularity of an index entry. Each text is indexed at both levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Level {
     /// The words of the whole text, for queries.

@@ -1,5 +1,5 @@
-//! Finds the terms that are near a word. The automaton leaves a branch of the dictionary as soon as it has too many
-//! typing errors, so the time hardly grows with the vocabulary.
+//! Fuzzy search: finds the indexed terms within an edit distance of a word. The automaton leaves a branch of the
+//! dictionary as soon as it has too many typing errors, so the time hardly grows with the vocabulary.
 
 use std::sync::LazyLock;
 
@@ -10,7 +10,7 @@ use tantivy_fst::Automaton;
 static BUILDERS: LazyLock<[LevenshteinAutomatonBuilder; 2]> =
     LazyLock::new(|| [1, 2].map(|errors| LevenshteinAutomatonBuilder::new(errors, true)));
 
-/// Accepts a prefix that is followed by a near word.
+/// An automaton that accepts the exact `prefix`, followed by a word within the edit distance.
 pub(super) struct Near<'a> {
     prefix: &'a [u8],
     word: DFA,

@@ -4,9 +4,11 @@ use std::str::SplitTerminator;
 
 use tantivy::tokenizer::{Token, TokenStream, Tokenizer};
 
+/// A tantivy tokenizer that puts the first word of a value in front of each later word.
 #[derive(Clone)]
 pub(super) struct Prefixed;
 
+/// The token stream of [`Prefixed`] for one value.
 pub(super) struct Terms<'a> {
     rest: SplitTerminator<'a, char>,
     prefix_bytes: usize,

@@ -1,4 +1,4 @@
-//! The indexes against plain scans, and the choice of sentences.
+//! Tests of the search crate: compares the indexes with exhaustive searches, and checks passages and answers.
 #![cfg(test)]
 
 use std::collections::BTreeMap;
