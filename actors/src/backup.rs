@@ -124,6 +124,7 @@ enum LeaderRequest {
     Running,
 }
 
+/// The meta leader's reply to a [`LeaderRequest`].
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 enum LeaderResponse {
     /// The backup that is being made, if any.

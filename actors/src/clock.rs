@@ -76,6 +76,7 @@ pub struct ShardClock {
     state: Mutex<State>,
 }
 
+/// Shard time and monotonic shard time as of the reading `boot_us` of the machine's boot clock.
 #[derive(Debug)]
 struct State {
     shard_us: u64,

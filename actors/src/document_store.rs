@@ -32,6 +32,7 @@ const RESULT_INLINE_MAX: usize = 1024;
 /// Bytes of the texts that a node edits at a time.
 const TEXT_BYTES_AT_ONCE: usize = 64 << 20;
 
+/// One lock for each document that is being changed.
 type Locks = HashMap<(TenantId, DocumentId), Weak<tokio::sync::Mutex<()>>>;
 
 /// The writer of documents on this node. Clones share it.

@@ -61,6 +61,7 @@ pub(crate) fn start(
     OpenedEpochs(opened)
 }
 
+/// State of the task that sends events to the meta group.
 struct Reporter {
     host: Arc<NodeHost>,
     me: NodeInstance,

@@ -47,6 +47,7 @@ const POLL_TASKS_MAX: u32 = 64;
 /// Interval at which the coordinator reads the state while jobs are open.
 const INTERVAL: Duration = Duration::from_millis(100);
 
+/// Identifies a task: its tenant, its job and its number in the job.
 type Key = (TenantId, JobId, u32);
 
 /// Messages to the coordinator.
@@ -74,6 +75,7 @@ pub(crate) struct WaitingWorker {
 /// Coordinates the jobs of one shard that this node owns.
 pub(crate) struct JobCoordinatorActor;
 
+/// The coordinator's view of the leased and the queued tasks.
 pub(crate) struct State {
     me: ActorRef<BoundedMessage<Message>>,
     owned: Arc<OwnedShard>,

@@ -78,6 +78,7 @@ struct Inner {
     transport: OnceLock<Arc<dyn PeerTransport>>,
 }
 
+/// A loaded version and the time of its last use.
 struct HeldVersion {
     loaded: Arc<Loaded>,
     used: Instant,

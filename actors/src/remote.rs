@@ -128,6 +128,7 @@ pub struct ClusterTransport {
     core: Arc<Core>,
 }
 
+/// The state that all clones of a [`ClusterTransport`] share.
 struct Core {
     me: PeerId,
     dial: Dial,

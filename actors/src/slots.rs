@@ -206,6 +206,7 @@ impl Slots {
     }
 }
 
+/// The parent actor of all [`InferenceActor`]s.
 struct Supervisor;
 
 impl Actor for Supervisor {

@@ -1,4 +1,4 @@
-//! Texts that are longer than a document may be: their overlapping windows, and the one result of all windows.
+//! Splits a text that exceeds the size limit of a document into overlapping windows, and merges their results into one.
 
 use std::cmp::Reverse;
 use std::ops::Range;

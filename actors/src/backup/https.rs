@@ -149,6 +149,7 @@ impl HttpConnector for Given {
     }
 }
 
+/// Sends the requests of the S3 client through hyper.
 #[derive(Debug)]
 struct Https {
     client: Client<HttpsConnector<TcpConnector>, HttpRequestBody>,

@@ -64,6 +64,7 @@ async fn sweep(store: &Store, map: &ClusterMap, kept: &[BackupId]) -> Result<(),
     Ok(())
 }
 
+/// The blobs that the remaining backups refer to.
 type Needed = BTreeSet<(TenantId, Digest)>;
 
 /// The blobs of one group that the remaining backups reference.

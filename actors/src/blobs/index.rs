@@ -27,6 +27,7 @@ pub(super) struct Index {
     next_run: Mutex<u64>,
 }
 
+/// The contents of the [`Index`], behind its lock.
 #[derive(Debug, Default)]
 struct State {
     /// The blobs of the packs that no run lists.

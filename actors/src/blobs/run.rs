@@ -47,6 +47,7 @@ pub(super) struct ListedPack {
     pub(super) stamp: (u64, i64),
 }
 
+/// The end of a run's file. `fences_sum` is the checksum over the first 8 bytes of all blocks.
 #[derive(Debug, Serialize, Deserialize)]
 struct Footer {
     entries: usize,

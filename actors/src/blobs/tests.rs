@@ -1,3 +1,5 @@
+//! Tests of the blob store on disk: packs, restarts, damage, full disks and garbage collection.
+
 use std::path::Path;
 
 use bytes::Bytes;

@@ -37,6 +37,7 @@ pub(super) struct Disk {
     orders: mpsc::Sender<DiskRequest>,
 }
 
+/// A message to the thread of the disk cache.
 #[derive(Debug)]
 enum DiskRequest {
     Get(Vec<Key>, oneshot::Sender<Vec<Option<CachedResult>>>),
@@ -73,6 +74,7 @@ impl Disk {
     }
 }
 
+/// State of the thread that owns the sled databases.
 struct DiskWorker {
     dir: PathBuf,
     bytes: u64,

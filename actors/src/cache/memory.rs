@@ -87,6 +87,7 @@ impl CachedResult {
     }
 }
 
+/// Weighs a cache entry by its size in memory.
 #[derive(Clone, Debug)]
 struct Bytes;
 

@@ -34,7 +34,7 @@ struct Flight {
     ended: Option<watch::Sender<()>>,
 }
 
-/// Ways in which a request may use a key.
+/// Whether a request computes a result itself or waits for another request.
 #[derive(Debug)]
 pub(super) enum FlightRole {
     Compute(ComputeGuard),

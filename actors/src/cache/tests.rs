@@ -1,3 +1,5 @@
+//! Tests of the result cache on one node: separation of tenants, shared computations and failures.
+
 use futures::future::join;
 use inference::ModelIdentity;
 use protocol::jobs::NodeInstance;

@@ -18,6 +18,7 @@ use tokio::sync::{Mutex, RwLock};
 
 use super::IndexError;
 
+/// The search indexes of one tenant, and how far they have followed its records.
 #[derive(Debug)]
 pub(super) struct Corpus {
     pub(super) tenant: TenantId,
@@ -29,6 +30,7 @@ pub(super) struct Corpus {
     pub(super) may_lack_vectors: AtomicBool,
 }
 
+/// The text index, the vector indexes, and the mapping between their keys and the documents.
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) text: TextIndex,

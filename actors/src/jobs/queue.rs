@@ -22,6 +22,7 @@ const AGED: u32 = 8;
 /// Running tasks of a tenant that fetch pages. Without a limit, a slow site would fill all workers.
 const FETCHING_MAX: usize = 4;
 
+/// Identifies a job in the shard.
 type Name = (TenantId, JobId);
 
 /// Queued tasks of a shard, in scheduling order.

@@ -1,3 +1,5 @@
+//! Tests of the key cache: spending of quota batches, expiry of leases and windows, and invalidation.
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -20,6 +20,7 @@ pub(super) struct Uses {
     shards: Mutex<BTreeMap<GroupId, ShardUses>>,
 }
 
+/// The unreported key uses of one shard, and the time of its next report.
 #[derive(Debug, Default)]
 struct ShardUses {
     /// The minute of the last use. At most [`KEYS_MAX`].

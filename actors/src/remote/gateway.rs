@@ -83,6 +83,7 @@ impl Message for GatewayMessage {
     }
 }
 
+/// The actor that receives [`GatewayMessage`]s from peers.
 #[derive(Debug)]
 pub(super) struct NodeGateway;
 

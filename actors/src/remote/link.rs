@@ -46,6 +46,7 @@ pub(super) struct Route {
     pub(super) incarnation: u64,
 }
 
+/// A connection to a peer: its socket, its ractor session, and the limit of unanswered messages.
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) token: u64,

@@ -1,4 +1,4 @@
-//! All links of this node.
+//! Tracks the connections (links) of this node's actor transport, and derives from them which peers are up.
 //!
 //! Invariant: at most one link per peer is not closed, and a peer is `Up` exactly while its link is ready and has
 //! answered a probe.
@@ -20,6 +20,7 @@ use super::{PeerState, Refused};
 
 const LABEL: &str = "skep-link-";
 
+/// The table of links, and a channel that publishes the state of each peer.
 #[derive(Debug)]
 pub(super) struct Sessions {
     stamp: Stamp,
@@ -27,11 +28,16 @@ pub(super) struct Sessions {
     states: watch::Sender<BTreeMap<u64, PeerState>>,
 }
 
+/// The known peers and their links, behind the lock of [`Sessions`].
 #[derive(Debug, Default)]
 struct Table {
+    /// The lowest accepted incarnation of each peer, by node id.
     peers: BTreeMap<u64, u64>,
+    /// All open links, by token.
     links: BTreeMap<u64, Arc<Link>>,
+    /// The link of each peer that is up, by node id.
     up: BTreeMap<u64, Arc<Link>>,
+    /// The last token (serial number) that a link was given.
     tokens: u64,
     stopped: bool,
 }

@@ -12,6 +12,7 @@ pub const WINDOW_CALLS: usize = 256;
 /// Bytes that may wait for an answer from one peer.
 pub const WINDOW_BYTES: usize = 8 * 1024 * 1024;
 
+/// Flow control for one peer: permits for the number and for the bytes of unanswered messages.
 #[derive(Debug)]
 pub(super) struct Window {
     calls: Arc<Semaphore>,

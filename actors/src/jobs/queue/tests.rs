@@ -14,6 +14,7 @@ use super::*;
 
 const WORKER: NodeInstance = NodeInstance { node: NodeId(1), incarnation: 1 };
 
+/// Test fixture: a state machine and the queue that follows it.
 struct Bench {
     machine: StateMachine,
     queue: Queue,

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 const ME: PeerId = PeerId { node: 2, incarnation: 20 };
 
+/// Test fixture: a running gateway and its state.
 struct Bench {
     gateway: ActorRef<GatewayMessage>,
     gateway_state: Arc<GatewayState>,
