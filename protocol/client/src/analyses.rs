@@ -1,4 +1,4 @@
-//! Analyses of measurements and events, and their sources.
+//! Client calls for anomaly analyses of measurements and events, and for their sources.
 
 pub use protocol::api::analyses::{Analysis, AnalysisSource, Assessment, Baseline, Indicator};
 use protocol::api::records::DeletedRecord;

@@ -226,6 +226,7 @@ pub struct Digest {
     pub sha256: String,
 }
 
+/// Response of `POST /admin/v1/init`: the first operator key.
 #[derive(Deserialize)]
 struct AdminKey {
     api_key: String,

@@ -1,4 +1,4 @@
-//! The catalogue of a tenant's data sets.
+//! Client calls for the catalogue of a tenant's data sets.
 
 pub use protocol::api::datasets::Dataset;
 use protocol::api::records::DeletedRecord;

@@ -1,4 +1,4 @@
-//! Extraction of pages and files, and crawls.
+//! Client calls that extract the content of web pages and files, and that crawl sites.
 
 pub use protocol::api::extract::{Extraction, Format};
 use serde::Serialize;

@@ -1,4 +1,4 @@
-//! Signed manifests of approved batches.
+//! Client calls for MBOMs: signed manifests that record the approval of a batch of scanned documents.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -13,6 +13,7 @@ pub struct MbomKey {
     pub public_key: String,
 }
 
+/// Body of `POST /v1/mbom`.
 #[derive(Serialize)]
 struct Approval<'a, T> {
     approved_by: &'a str,

@@ -1,4 +1,4 @@
-//! Callbacks that have not been delivered.
+//! Client calls for the outbox: a tenant's callbacks that have not been delivered.
 
 pub use protocol::api::outbox::OutboxMessage;
 

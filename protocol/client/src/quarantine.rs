@@ -1,4 +1,4 @@
-//! The review of quarantined documents.
+//! Client calls to review the documents that a job has quarantined.
 
 pub use protocol::api::quarantine::{QuarantinedDocument, ReviewSummary, ReviewThreshold};
 use serde_json::json;

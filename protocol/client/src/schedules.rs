@@ -1,4 +1,4 @@
-//! Schedules of jobs.
+//! Client calls for schedules, which submit jobs at recurring times.
 
 use protocol::api::records::DeletedRecord;
 pub use protocol::api::schedules::{Recurrence, Schedule, ScheduleRun};

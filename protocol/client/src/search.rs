@@ -18,6 +18,7 @@ pub struct Search {
     pub limit: Option<usize>,
 }
 
+/// A question to answer from the tenant's documents: the body of `POST /v1/answers`.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Question {
     pub question: String,

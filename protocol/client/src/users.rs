@@ -1,4 +1,4 @@
-//! Users of a tenant and their access tokens.
+//! Client calls for the users of a tenant and their access tokens.
 
 use protocol::api::records::DeletedRecord;
 pub use protocol::api::users::{AccessToken, User, UserRole};

@@ -1,4 +1,4 @@
-//! Watches of pages.
+//! Client calls for watches, which fetch a web page regularly and report its changes.
 
 use protocol::api::records::DeletedRecord;
 pub use protocol::api::watches::{Watch, WatchEvent};

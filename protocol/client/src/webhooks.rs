@@ -1,4 +1,4 @@
-//! Webhooks and their deliveries.
+//! Client calls for webhooks and their deliveries.
 
 pub use protocol::api::webhooks::{DeletedWebhook, Webhook, WebhookDelivery};
 use serde::Serialize;
