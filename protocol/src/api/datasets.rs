@@ -1,4 +1,4 @@
-//! The catalogue of a tenant's data sets.
+//! JSON types of the HTTP API for the catalogue of a tenant's data sets.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

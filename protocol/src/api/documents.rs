@@ -1,4 +1,4 @@
-//! Documents, their versions, and redlines.
+//! JSON types of the HTTP API for documents, their versions, and redlines (replacements in their text).
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

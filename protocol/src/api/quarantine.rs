@@ -1,4 +1,4 @@
-//! The review of quarantined documents.
+//! JSON types of the HTTP API for the review of quarantined documents.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

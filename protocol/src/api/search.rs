@@ -1,4 +1,4 @@
-//! Results of searches, answers, and the state of indexes.
+//! JSON types of the HTTP API for search results, answers, and the state of indexes.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

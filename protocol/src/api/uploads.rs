@@ -1,4 +1,4 @@
-//! Uploaded files, and the asynchronous scans of the `SentinelDF` API.
+//! JSON types of the HTTP API for uploaded files, and for the asynchronous scans of the `SentinelDF` API.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Users of a tenant and their access tokens.
+//! JSON types of the HTTP API for the users of a tenant and their access tokens.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

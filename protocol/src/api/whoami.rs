@@ -1,4 +1,4 @@
-//! The caller in the HTTP API.
+//! The response of `/v1/whoami`: the identity and the rights of the caller.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,3 +1,5 @@
+//! Tests of the codec: released encodings match `golden.txt`, and damaged input is rejected without a panic.
+
 use proptest::prelude::*;
 
 use super::*;

@@ -125,7 +125,7 @@ impl Tag {
     }
 }
 
-/// The order of passages.
+/// How a search ranks passages: by words, by vectors, or by both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Mode {
     Hybrid,
@@ -188,6 +188,7 @@ pub struct Passages {
     pub encoder: Option<Encoder>,
 }
 
+/// A passage that a search has found: its document, its byte range and its scores.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PassageMatch {
     pub of: Match,

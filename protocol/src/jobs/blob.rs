@@ -22,8 +22,8 @@ impl Blob {
     }
 }
 
-/// A length needs only the lower half of its number. Cipher and key are in the upper half, so the references of earlier
-/// releases are read as not encrypted.
+/// The encoded form of a [`Blob`]. The lower half of `bytes` is the length. Cipher and key are in the upper half, so
+/// the references of earlier releases are read as not encrypted.
 #[derive(Serialize, Deserialize)]
 struct StoredBlob {
     digest: Digest,

@@ -1,3 +1,5 @@
+//! Tests that a restart of a node is told apart from a copy of it, and tests of the text form of join tokens.
+
 use super::*;
 
 fn registered(incarnation: u64, start_id: u128) -> Registration {

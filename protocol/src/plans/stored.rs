@@ -37,6 +37,7 @@ impl<T, L: Copy + Default + PartialEq> ExtendedOption<T, L> {
     }
 }
 
+/// The encoded layout of a tenant's overrides. `shadow` also carries the field that was added later.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Overrides {
     rate: Override,
@@ -99,6 +100,7 @@ impl From<Overrides> for super::Overrides {
     }
 }
 
+/// The encoded layout of limits. `max_backlog` also carries the field that was added later.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Limits {
     rate: Option<u64>,
