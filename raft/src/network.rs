@@ -150,8 +150,10 @@ enum Place {
     Candidate,
 }
 
+/// The connection to one peer for one [`Class`].
 type Slot = Arc<tokio::sync::Mutex<SlotState>>;
 
+/// The open connection, or the time and the error of the last failed attempt to connect.
 #[derive(Debug, Default)]
 struct SlotState {
     link: Option<Arc<Link>>,

@@ -138,6 +138,7 @@ impl ProposalQueue {
     }
 }
 
+/// The reply channels of the proposals in one log entry.
 type Callers = Vec<oneshot::Sender<Result<Applied, ProposeError>>>;
 
 /// Takes proposals of one epoch until the entry is full. The first proposal always fits.

@@ -209,6 +209,7 @@ impl Table {
     }
 }
 
+/// The log state of one Raft group, shared by its handles and the commit thread.
 #[derive(Debug)]
 struct Group {
     id: u32,

@@ -70,6 +70,7 @@ pub struct FileSummary {
     pub sha256: Digest,
 }
 
+/// The first frame of the file: its identity, the last applied log entry, and the state outside the tables.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Header {
     pub(super) label: BackupFileId,
@@ -122,6 +123,7 @@ impl StateWriter {
     }
 }
 
+/// Encodes the frames of a file, and keeps its running hash and length.
 #[derive(Debug, Default)]
 pub(super) struct FrameEncoder {
     hasher: Sha256,

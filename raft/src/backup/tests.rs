@@ -1,3 +1,5 @@
+//! Tests of the backup file of a group: round trips, rejection of damaged and foreign files, and restores.
+
 use std::collections::BTreeMap;
 
 use openraft::vote::leader_id_std::CommittedLeaderId;

@@ -23,6 +23,7 @@ type Bytes = &'static [u8];
 type Definition = TableDefinition<'static, Bytes, Bytes>;
 /// Name (table number and key) and value.
 type Found = Result<(AccessGuard<'static, Bytes>, AccessGuard<'static, Bytes>), StorageError>;
+/// A range of row names (table number and key).
 pub(super) type Names<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
 /// Rows by table number and key.

@@ -47,6 +47,7 @@ pub(crate) struct IncomingSnapshots {
     of: Mutex<BTreeMap<GroupId, Arc<Mutex<IncomingSnapshot>>>>,
 }
 
+/// The progress of an unfinished snapshot transfer.
 struct IncomingSnapshot {
     head: CheckpointHeader,
     file: StagingFile,

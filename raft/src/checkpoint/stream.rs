@@ -76,6 +76,7 @@ pub struct SnapshotSource {
     open: Arc<Mutex<Option<OpenReader>>>,
 }
 
+/// An open checkpoint that transfers reuse until a deadline.
 #[derive(Debug)]
 struct OpenReader {
     reader: Arc<Reader>,

@@ -1,3 +1,5 @@
+//! Tests of checkpoints: writing while commands are applied, damaged files, and transfers as snapshots.
+
 use openraft::vote::leader_id_std::CommittedLeaderId;
 use protocol::keys::{NewKey, Scopes};
 use protocol::owner::{Epoch, OpenEpoch};
@@ -39,6 +41,7 @@ impl MemoryFile {
     }
 }
 
+/// Test fixture: a state machine and the index of its last entry.
 struct World {
     machine: StateMachine,
     index: u64,

@@ -51,6 +51,7 @@ impl WriteThrottle {
     }
 }
 
+/// A storage backend for redb that syncs after [`UNSYNCED_MAX`] bytes.
 #[derive(Debug)]
 pub(super) struct ThrottledFile {
     file: FileBackend,

@@ -25,6 +25,7 @@ const REMOVAL_GRACE: Duration = Duration::from_millis(1_500);
 /// Members that are missing in the map, and since when.
 pub(super) type RemovalTimes = Arc<Mutex<BTreeMap<ReplicaId, Instant>>>;
 
+/// The inputs for choosing and making the next membership change of one group.
 pub(super) struct Step<S> {
     pub(super) host: Arc<NodeHost>,
     pub(super) health: Arc<S>,

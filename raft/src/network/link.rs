@@ -25,6 +25,7 @@ const QUEUE_KIB_MAX: usize = 2 * FRAME_BYTES_MAX / 1024;
 /// Time limit to write one batch, which is at most the whole queue; then the connection is closed.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The reply channels of unanswered requests, by request id.
 type Pending = Mutex<BTreeMap<u64, oneshot::Sender<Result<Bytes, CallError>>>>;
 
 /// An open connection.

@@ -1,3 +1,5 @@
+//! Tests of calls between nodes: large bodies, silent peers and reconnection.
+
 mod trust;
 
 use std::collections::BTreeMap;

@@ -90,6 +90,7 @@ impl GroupSnapshot {
 #[derive(Debug, Default)]
 pub(super) struct HeldSnapshots(Mutex<BTreeMap<GroupId, HeldSnapshot>>);
 
+/// A checkpoint that is kept open for a peer until a deadline.
 #[derive(Debug)]
 struct HeldSnapshot {
     reader: Arc<Reader>,

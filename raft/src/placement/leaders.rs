@@ -90,6 +90,7 @@ fn able(map: &ClusterMap, placement: &Placement) -> BTreeSet<NodeId> {
     placement.stable_replicas().map(|(_, node)| node).filter(takes).collect()
 }
 
+/// Leadership transfers that together improve the balance: each is a group and its new leader.
 type Chain = Vec<(GroupId, NodeId)>;
 
 /// The chain of transfers from the most loaded node to the least loaded node that it can reach.

@@ -33,6 +33,7 @@ pub struct Tables {
     pub(super) pages: Paged<(TenantId, u64), AuditPage>,
 }
 
+/// Consecutive records of one chain, stored as one row.
 type AuditPage = Vec<StoredRecord>;
 
 /// The end of a chain: number and hash of its last record.

@@ -30,6 +30,7 @@ pub const SLOT_TTL_MS: u64 = 120_000;
 /// Rows of counters that each command checks for removal.
 const SWEPT: usize = 2;
 
+/// The key of a set of counters: a tenant, or one of its API keys.
 pub(super) type Row = (TenantId, Option<KeyId>);
 
 /// Counters of tenants and API keys. A missing row equals unused limits.

@@ -27,7 +27,7 @@ pub struct Tables {
     pub(super) counts: Table<TenantId, Counts>,
 }
 
-/// Numbers of messages.
+/// Numbers of pending messages and of dead letters.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Counts {
     pub pending: u64,

@@ -28,6 +28,7 @@ pub(super) struct Submission {
     pub(super) done: Done,
 }
 
+/// State of the commit thread.
 pub(super) struct Committer {
     pub(super) tail: Tail,
     pub(super) usage: Usage,

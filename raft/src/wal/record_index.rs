@@ -77,6 +77,7 @@ pub(super) struct StateRecord {
     pub(super) location: RecordLocation,
 }
 
+/// The disk positions of one group's entries, by log index, and of its newest state records.
 #[derive(Debug, Default)]
 pub(super) struct RecordIndex {
     pub(super) entries: BTreeMap<u64, EntryLocation>,

@@ -19,6 +19,7 @@ use super::{
     trim,
 };
 
+/// Appends records to the current segment through a buffer, and starts the next segment when it is full.
 #[derive(Debug)]
 pub(super) struct Tail {
     pub(super) table: Arc<Table>,

@@ -21,6 +21,7 @@ pub(super) struct Recent {
     serial: u64,
 }
 
+/// The Raft state of one group in memory: vote, commit and purge positions, and the newest entries.
 #[derive(Debug, Default)]
 pub(super) struct View {
     pub(super) replica: Option<u64>,

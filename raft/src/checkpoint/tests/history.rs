@@ -1,4 +1,4 @@
-//! States with paged rows and derived tables.
+//! Tests of checkpoints whose rows stay on disk: the state and its derived indexes equal those of a replica in memory.
 
 use protocol::JobId;
 use protocol::idempotency::IdempotencyRecord;

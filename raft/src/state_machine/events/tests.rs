@@ -1,3 +1,5 @@
+//! Tests which cluster events the meta group records, and that it keeps only the newest.
+
 use protocol::nodes::{Command, Registration, Secrets, StartId, State};
 use protocol::owner::Epoch;
 use protocol::{ClusterId, CommandTime, Digest, Entry, Proposal, ReplicaId, Reply};

@@ -14,6 +14,7 @@ use super::{Tables, find};
 use crate::state_machine::limits::{self, Charge};
 use crate::state_machine::{StateMachine, timers};
 
+/// A job to be created, and the API key that pays for it.
 pub(super) struct Submission {
     pub(super) id: JobId,
     pub(super) lifecycle: JobLifecycle,

@@ -17,6 +17,7 @@ const ACME: TenantId = TenantId(1);
 const START: u64 = 1_795_219_200_000;
 const PAYER: BillingContext = BillingContext { key: Some(KeyId(1)), slot: None };
 
+/// Test fixture: a state machine to which a test applies commands.
 struct Script {
     machine: StateMachine,
     at: u64,

@@ -1,3 +1,5 @@
+//! Tests that rate limits and quotas hold over sequences of requests, lost quota batches and failovers.
+
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
@@ -155,6 +157,7 @@ impl World {
     }
 }
 
+/// One operation of a generated test sequence.
 #[derive(Debug, Clone)]
 enum Step {
     Later(u64),

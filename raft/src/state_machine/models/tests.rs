@@ -1,3 +1,5 @@
+//! Tests of the model registry: activation, rollback and removal of versions, conflicting changes, and limits.
+
 use protocol::Digest;
 use protocol::jobs::Blob;
 use protocol::models::{Artefact, Canary, Task};

@@ -1,3 +1,5 @@
+//! Tests of the cluster map: joins, restarts of nodes, and upgrades of the protocol version.
+
 use std::collections::BTreeMap;
 
 use protocol::versions::ProtocolRange;
@@ -22,6 +24,7 @@ fn registration((incarnation, start_id, _, pin): Who<'_>) -> Registration {
     }
 }
 
+/// A command of a test: issue a token, join with it, or register a restart.
 enum Step<'a> {
     Token(u8),
     Join(u8, Who<'a>),

@@ -1,4 +1,4 @@
-//! Both kinds of table against a plain map, on a real checkpoint file.
+//! Tests the paged and the in-memory table by comparing them with a plain map, on a real checkpoint file.
 
 use std::collections::BTreeMap;
 use std::ops::RangeBounds as _;
@@ -27,6 +27,7 @@ impl Value for Vec<u8> {
     }
 }
 
+/// One operation of a generated test sequence.
 #[derive(Debug, Clone)]
 enum Step {
     Set(Id, Vec<u8>),
@@ -62,6 +63,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
+/// Test fixture: both tables, their checkpoint file, and the map with the expected rows.
 #[derive(Default)]
 struct World {
     paged: Paged<Id, Vec<u8>>,

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::*;
 
+/// The record type of a collection for the tests, with an index and an expiry.
 #[derive(Serialize, Deserialize)]
 struct Note {
     key: RecordKey,

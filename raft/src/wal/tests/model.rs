@@ -12,6 +12,7 @@ use super::{
 
 const GROUPS: u32 = 3;
 
+/// One operation of a generated test sequence.
 #[derive(Debug, Clone)]
 enum Step {
     Append {
