@@ -58,7 +58,7 @@ pub struct Remarks {
     pub encoding: Option<String>,
 }
 
-/// Addresses.
+/// The settings `node.*`: the addresses of this node.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Node {
@@ -71,14 +71,14 @@ pub struct Node {
     pub weight: u32,
 }
 
-/// The cluster.
+/// The settings `cluster.*`: how long a node may be away before its replicas are replaced.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cluster {
     pub replace_after_s: u32,
 }
 
-/// Inference.
+/// The settings `inference.*`: how this node runs models.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Inference {
@@ -141,7 +141,7 @@ pub struct Uploads {
     pub parsed_location: Option<BackupLocation>,
 }
 
-/// Backups.
+/// The settings `backup.*`: where backups go, how often they are made, and how many are kept.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Backup {
@@ -170,7 +170,7 @@ pub struct Outbox {
     pub dead_after_s: u32,
 }
 
-/// Logs.
+/// The settings `log.*`, for the diagnostic log (not the Raft log).
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Log {
@@ -186,7 +186,7 @@ pub struct Traces {
     pub sampled_per_mille: u32,
 }
 
-/// The audit.
+/// The settings `audit.*`, for the audit records of API calls.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Audit {

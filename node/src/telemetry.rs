@@ -86,6 +86,7 @@ impl Drop for Guard {
     }
 }
 
+/// A message to the thread that writes the log file.
 enum Message {
     Line(Vec<u8>),
     Stop,
@@ -222,6 +223,7 @@ fn send(lines: &SyncSender<Message>, line: Vec<u8>) {
     }
 }
 
+/// The writer for `tracing`, which passes lines to the log thread.
 struct Sink(SyncSender<Message>);
 
 /// Collects the pieces of one line and sends it when the formatter is done.

@@ -32,6 +32,7 @@ pub(super) struct Log {
     state: State,
 }
 
+/// The result of opening the log: the log, or a description of its damage.
 enum State {
     Sound(Wal, Recovered),
     Damaged(String),

@@ -127,6 +127,7 @@ struct DevFile<'a> {
     nodes: Vec<DevNode<'a>>,
 }
 
+/// A node as `dev.json` lists it.
 #[derive(Serialize)]
 struct DevNode<'a> {
     id: &'a str,

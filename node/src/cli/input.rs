@@ -191,6 +191,7 @@ impl Files {
     }
 }
 
+/// The documents and the input errors that were collected so far.
 #[derive(Default)]
 struct Found {
     documents: Vec<Labelled>,

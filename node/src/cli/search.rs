@@ -1,4 +1,5 @@
-//! `skep search`, `skep ask` and `skep index`.
+//! `skep search`, `skep ask` and `skep index`: search a tenant's documents, answer questions from them, and manage
+//! their indexes.
 
 use client::search::{Question, Search};
 

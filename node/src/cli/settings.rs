@@ -15,7 +15,7 @@ pub struct Settings {
     set: Vec<Pairs>,
 }
 
-/// The setting of one flag, or those in all lines of the variable.
+/// Keys and values of settings: one from a flag, or one from each line of the flag's environment variable.
 #[derive(Debug, Clone)]
 struct Pairs(Vec<(String, String)>);
 

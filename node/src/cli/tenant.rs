@@ -17,6 +17,7 @@ const FIGURES: [(&str, &str, Figure); 2] = [
     ("queue", "WAITING", |one| one.queue.map(|queue| queue.documents_waiting)),
 ];
 
+/// Reads the number for an optional column of the tenant list.
 type Figure = fn(&ListedTenant) -> Option<u64>;
 
 #[derive(Debug, clap::Subcommand)]

@@ -1,3 +1,5 @@
+//! Tests that the flags of all commands and their environment variables are complete and free of collisions.
+
 use std::collections::BTreeMap;
 
 use clap::{Arg, CommandFactory as _};

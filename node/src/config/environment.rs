@@ -25,7 +25,7 @@ const NAMED_OTHERWISE: [(&str, &str); 1] = [("SKEP_ENGINE_DELAY_MS", "inference.
 /// Most letters by which a misspelt variable differs from a setting.
 const MISSPELT_MAX: usize = 2;
 
-/// The meaning of a variable.
+/// Whether an environment variable names a setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Meaning {
     /// The setting with this key.

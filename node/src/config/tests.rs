@@ -1,3 +1,5 @@
+//! Tests of loading settings: the precedence of sources, and the errors for invalid keys and values.
+
 use super::*;
 
 fn pairs(all: &[(&str, &str)]) -> Vec<(String, String)> {

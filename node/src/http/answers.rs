@@ -49,6 +49,7 @@ pub(super) struct Ask {
     pub(super) conversation: Option<RecordKey>,
 }
 
+/// Body of `POST /v1/answers`.
 #[derive(Debug)]
 struct Request {
     ask: Ask,

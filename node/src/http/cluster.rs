@@ -25,6 +25,7 @@ mod view;
 /// How long a node waits until its replica has reached the requested marker.
 const MARKER_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The shard id in the request path.
 type Named = Result<Segments<(GroupId,)>, Problem>;
 
 /// The routes of this file.

@@ -28,6 +28,7 @@ const STATUSES: [(&str, &str); 3] =
 const DESCRIPTION_CHARS_MAX: usize = 2_000;
 const JOBS_MAX: usize = 1_000;
 
+/// The key of the data set in the request path.
 type Named = Result<Segments<(RecordKey,)>, Problem>;
 
 /// The routes of this file.

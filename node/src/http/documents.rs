@@ -47,6 +47,7 @@ pub(super) const NUMBER_MAX: u64 = (1 << 53) - 1;
 /// Pages of records that one page of a list looks through for a title.
 const PAGES_SCANNED_MAX: usize = 10;
 
+/// The document id in the request path.
 pub(super) type Named = Result<Segments<(DocumentId,)>, Problem>;
 
 /// The routes of documents.
@@ -71,6 +72,7 @@ pub(super) async fn create(
     write_one(&app, &caller, change, &write, StatusCode::CREATED, note).await
 }
 
+/// Query of `GET /v1/documents`.
 #[derive(Debug)]
 struct Listing {
     collection: Option<RecordKey>,

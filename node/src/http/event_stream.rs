@@ -84,6 +84,7 @@ pub fn of(events: Body) -> Response {
     ([(CONTENT_TYPE, EVENT_STREAM), (X_ACCEL_BUFFERING, "no")], events).into_response()
 }
 
+/// State of one client's open stream.
 struct Reader<S> {
     source: S,
     place: StreamPermit,

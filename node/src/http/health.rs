@@ -114,6 +114,7 @@ pub struct Version {
     time: jiff::Timestamp,
 }
 
+/// Query of `/readyz`: whether to include the report of the node.
 struct Verbose(bool);
 
 impl FromQuery for Verbose {

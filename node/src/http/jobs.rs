@@ -45,6 +45,7 @@ const BLOBS_AT_ONCE: usize = 4;
 
 pub use poisoning::Reports;
 pub use summary::TaskTotals;
+/// The job id in the request path.
 type Named = Result<Segments<(JobId,)>, Problem>;
 
 /// The routes of this file.

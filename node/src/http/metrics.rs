@@ -143,6 +143,7 @@ fn method_label(method: &Method) -> &'static str {
     }
 }
 
+/// Creates metrics and adds them to the registry.
 struct MetricFactory(Registry);
 
 impl MetricFactory {

@@ -22,6 +22,7 @@ use super::query::{FromSegment, NoQuery, Segments};
 
 mod upload;
 
+/// The model name in the request path.
 type Named = Result<Segments<(Name,)>, Problem>;
 
 /// The routes of this file.

@@ -21,6 +21,7 @@ use super::json::{Empty, FromShape, Json, Object, request_schemas};
 use super::openapi::ProblemResponse;
 use super::query::{NoQuery, Segments};
 
+/// The node id in the request path.
 type Named = Result<Segments<(NodeId,)>, Problem>;
 
 /// The routes of this file.

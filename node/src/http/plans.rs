@@ -1,4 +1,4 @@
-//! `/v1/plans`, for operators.
+//! `/v1/plans`: operators manage plans, which set the limits, prices and features of tenants.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -21,6 +21,7 @@ use super::query::{NoQuery, Segments};
 use super::tenants::shape::PutPlan;
 use super::tenants::{check_limits, limits};
 
+/// The plan name in the request path.
 type Named = Result<Segments<(Name,)>, Problem>;
 
 /// The routes of this file.

@@ -1,9 +1,10 @@
-//! Strict query strings: [`Query<T>`] reads them, [`FromQuery`] describes the parameters of a route.
+//! Extractors for the URL of a request: [`Query<T>`] parses the query string strictly, [`Page`] has the pagination
+//! parameters, and [`Segments`] parses path variables. A route declares its parameters by implementing [`FromQuery`].
 //!
-//! Unknown, repeated and malformed parameters are 400 with the pointer `?name`, all at once. A GET route without
+//! Unknown, repeated and malformed parameters are listed in one 400 response, as `?name`. A GET route without
 //! parameters takes [`NoQuery`], so that misspelt parameters are reported there, too.
 //!
-//! The readers also describe themselves in the API document, like those of bodies: `params(Query<Page>)`.
+//! The same [`FromQuery`] code generates the parameters in `/openapi.json`: `params(Query<Page>)`.
 
 mod cursor;
 
@@ -32,7 +33,7 @@ const CURSOR_CHARS_MAX: usize = 512;
 
 /// A type that a query string can be read into.
 pub trait FromQuery: Sized {
-    /// Reads each parameter; those that are left over are mistakes.
+    /// Takes the parameters that the route knows. Any that remain are reported as unknown.
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self>;
 }
 
@@ -56,12 +57,12 @@ impl<S: Sync, T: FromQuery> FromRequestParts<S> for Query<T> {
         let mut parameters = Parameters::split(parts.uri.query().unwrap_or_default());
         let value = T::from_query(&mut parameters);
         parameters.finish()?;
-        // A query without a value has noted why; this is for one that did not.
+        // Fallback for a `from_query` that returned `None` without recording an error.
         value.map(Self).ok_or_else(|| Problem::malformed("the query is not valid"))
     }
 }
 
-/// Describes the parameters by running their reader without a query.
+/// Lists the parameters for the API document: runs `from_query` on an empty query and records its calls.
 impl<T: FromQuery> IntoParams for Query<T> {
     fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
         let mut parameters = Parameters { draft: Some(Vec::new()), ..Parameters::split("") };
@@ -97,12 +98,12 @@ impl<T: FromQuery> FromQuery for Read<T> {
     }
 }
 
-/// The parameters of a query string that have not been read yet.
+/// The unread parameters of a query string, and the validation errors so far.
 pub struct Parameters<'q> {
     pairs: Vec<(String, String)>,
     mistakes: Vec<InvalidField>,
     query: &'q str,
-    /// The description, if this is no request.
+    /// `Some` while the API document is generated: methods then record their parameter here and parse nothing.
     draft: Option<Vec<Parameter>>,
 }
 
@@ -133,7 +134,7 @@ impl<'q> Parameters<'q> {
         parameters
     }
 
-    /// Adds a parameter to the description; `false` if this is a request.
+    /// Records a parameter for the API document. Returns `false` while a real request is parsed.
     fn describe(&mut self, name: &str, schema: impl FnOnce() -> RefOr<Schema>) -> bool {
         let Some(draft) = &mut self.draft else { return false };
         let parameter = ParameterBuilder::new().name(name).parameter_in(ParameterIn::Query);
@@ -163,7 +164,7 @@ impl<'q> Parameters<'q> {
         Some(self.pairs.remove(at).1)
     }
 
-    /// A parameter that a parser accepts; the parser's error is the detail.
+    /// Parses an optional parameter. An error of `parse` becomes the message for the client.
     pub fn parsed<T: 'static, E: Display>(
         &mut self,
         name: &str,
@@ -216,7 +217,7 @@ impl<'q> Parameters<'q> {
         })
     }
 
-    /// One of a few words.
+    /// Reads a parameter that must be one of `words`, and returns the value paired with it.
     pub fn one_of<T: Copy + 'static>(&mut self, name: &str, words: &[(&str, T)]) -> Option<T> {
         if self.describe(name, || of_words(words).into()) {
             return None;
@@ -227,7 +228,7 @@ impl<'q> Parameters<'q> {
         })
     }
 
-    /// Some of a few words, separated by commas.
+    /// Like [`Self::one_of`], for a comma-separated list.
     pub fn some_of<T: Copy + 'static>(
         &mut self,
         name: &str,
@@ -253,7 +254,7 @@ impl<'q> Parameters<'q> {
         self.one_of(name, &[("true", true), ("", true), ("false", false)]).unwrap_or(false)
     }
 
-    /// Notes a mistake at a parameter.
+    /// Records a validation error for the 400 response.
     pub fn mistake(&mut self, name: &str, detail: impl Display) {
         if self.mistakes.len() < MISTAKES_MAX {
             let pointer = format!("?{name}");
@@ -383,7 +384,7 @@ impl FromQuery for Page {
     }
 }
 
-/// Reads a time in RFC 3339. A time before 1970 is the earliest.
+/// Reads a time in RFC 3339. A time before 1970 is clamped to the Unix epoch.
 pub fn time(text: &str) -> Result<Time, &'static str> {
     let at: jiff::Timestamp =
         text.parse().map_err(|_| "must be a time like 2027-01-31T12:00:00Z")?;

@@ -47,10 +47,13 @@ request_schemas!(
     Changes = "RedlineChanges"
 );
 
+/// Body with replacements in several documents, located by their offsets.
 #[derive(Debug)]
 struct Ranges(Vec<Redline>);
+/// Body with replacements in several documents, located by the text to replace.
 #[derive(Debug)]
 struct Targets(Vec<Redline>);
+/// Body with the replacements in one document.
 #[derive(Debug)]
 struct Changes(Vec<Asked>);
 
@@ -306,6 +309,7 @@ impl Call {
     }
 }
 
+/// Query of a search, paginated by offset and limit.
 #[derive(Debug)]
 struct Window {
     find: Find,

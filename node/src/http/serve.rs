@@ -164,6 +164,7 @@ fn is_of_one_connection(cause: &io::Error) -> bool {
     kinds.contains(&cause.kind())
 }
 
+/// The state that all connections of the listener share.
 #[derive(Clone)]
 struct Server {
     router: Router,

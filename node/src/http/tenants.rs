@@ -1,4 +1,4 @@
-//! `/v1/tenants`, for operators.
+//! `/v1/tenants`: operators create, read, change and delete tenants.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -32,6 +32,7 @@ pub mod shape;
 
 use shape::{Create, SetPlan, Update};
 
+/// The tenant id in the request path.
 type Named = Result<Segments<(TenantId,)>, Problem>;
 
 /// The routes of this file.

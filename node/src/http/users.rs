@@ -25,6 +25,7 @@ use super::records::Resource;
 const ONE: &str = "/v1/users/{name}";
 const TOKEN_TTL_S_MAX: u64 = 15 * 60;
 
+/// The user name in the request path.
 type Named = Result<Segments<(RecordKey,)>, Problem>;
 
 /// The routes of this file.

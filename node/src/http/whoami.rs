@@ -1,4 +1,4 @@
-//! `/v1/whoami`: the caller, with any valid key.
+//! `/v1/whoami`: returns the identity and the rights of the caller. It accepts any valid key.
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};

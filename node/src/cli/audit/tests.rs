@@ -1,3 +1,5 @@
+//! Tests that `skep audit verify` accepts an intact export and reports changed records and missing signatures.
+
 use protocol::audit::{ChainedRecord, RequestInfo};
 use protocol::{KeyId, Time};
 

@@ -1,4 +1,4 @@
-//! `skep cluster backup` and `backups`.
+//! `skep cluster backup` starts a backup of the cluster; `skep cluster backups` lists the backups.
 
 use std::time::{Duration, Instant};
 

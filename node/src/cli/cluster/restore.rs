@@ -1,4 +1,4 @@
-//! `skep cluster restore`.
+//! `skep cluster restore`: turns a backup into the data directory of the first node of a new cluster.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `skep demo tour`: all steps.
+//! `skep demo tour`: the full demonstration, which runs all steps on a temporary cluster.
 
 use super::progress::StepPrinter;
 use super::steps::Stage;

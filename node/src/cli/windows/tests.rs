@@ -1,3 +1,5 @@
+//! Tests of splitting long documents into windows and of merging their results.
+
 use actors::windows::OVERLAP;
 use serde_json::json;
 

@@ -28,6 +28,7 @@ const ONE: &str = "/v1/conversations/{name}";
 const TURNS_KEPT: usize = 10;
 const KEPT_MS: u64 = 30 * 24 * 3_600_000;
 
+/// The name of the conversation in the request path.
 type Named = Result<Segments<(RecordKey,)>, Problem>;
 
 pub(super) fn routes() -> OpenApiRouter<App> {

@@ -59,6 +59,7 @@ impl Create {
     }
 }
 
+/// Body of `PATCH /v1/documents/{id}`.
 #[derive(Debug)]
 pub(super) struct Patch(pub(super) Update);
 

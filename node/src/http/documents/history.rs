@@ -101,6 +101,7 @@ pub(in crate::http) async fn versions(
     Ok((Extension(rows.served), axum::Json(List::new(shown, next))).into_response())
 }
 
+/// Query of a diff: the two versions, and the unit of offsets.
 #[derive(Debug)]
 struct Compared {
     from: Option<u64>,
@@ -143,6 +144,7 @@ async fn diff(
     Ok((Extension(served), axum::Json(DocumentDiff { changes })).into_response())
 }
 
+/// Body of a restore: the number of the version to return to.
 #[derive(Debug)]
 struct Restore(u64);
 

@@ -27,6 +27,7 @@ pub(super) fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new().routes(routes!(redline))
 }
 
+/// The request: for each document its id, the expected version if any, and its replacements.
 #[derive(Debug)]
 struct Body {
     documents: Vec<(String, Option<u64>, Vec<Asked>)>,

@@ -1,4 +1,4 @@
-//! One document of a job with its result.
+//! The route that returns one document of a job with its result.
 
 use std::io;
 

@@ -125,6 +125,7 @@ pub(super) struct Tasks<'a> {
     next: Batch,
 }
 
+/// The documents that were collected for the next task.
 #[derive(Default)]
 struct Batch {
     documents: Vec<Document>,

@@ -1,4 +1,4 @@
-//! All results of a job of pages at once, for clients that cannot read a list in parts.
+//! Reads all results of a job over web pages into memory, for routes that return them without pagination.
 
 use protocol::TenantId;
 use protocol::api::jobs::Record;

@@ -34,6 +34,7 @@ const NOTE_CHARACTERS_MAX: usize = 500;
 /// Distance between two thresholds of the summary.
 const THRESHOLD_STEP: usize = 5;
 
+/// The ids of the job and the document in the request path.
 type NamedDocument = Result<Segments<(JobId, String)>, Problem>;
 
 /// A decision as it is stored.

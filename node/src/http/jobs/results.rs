@@ -150,6 +150,7 @@ async fn lines(
     Ok((length, parts.boxed()))
 }
 
+/// The chunks of a streamed response body.
 type Pieces = BoxStream<'static, Result<Bytes, BlobError>>;
 
 fn streamed(media: &'static str, length: usize, pieces: Pieces) -> Response {

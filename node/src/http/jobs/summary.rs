@@ -130,12 +130,14 @@ impl Totals {
     }
 }
 
+/// Identifies the blob with the results of a task.
 type Key = (TenantId, Digest);
 
 /// The totals of results that were read before. A blob never changes, so they stay valid.
 #[derive(Debug, Default)]
 pub struct TaskTotals(Mutex<Kept>);
 
+/// The cached totals, and the order in which they are evicted.
 #[derive(Debug, Default)]
 struct Kept {
     totals: BTreeMap<Key, Arc<Totals>>,

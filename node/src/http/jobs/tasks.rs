@@ -1,4 +1,4 @@
-//! The tasks of a job, and the nodes that run them.
+//! The route that lists the tasks of a job and the nodes that run them.
 
 use axum::extract::State;
 use axum::response::Response;

@@ -1,3 +1,5 @@
+//! Tests of reading JSON bodies: validation errors and their pointers, size limits, media types and slow clients.
+
 use axum::body::Body;
 use axum::http::Request;
 
@@ -20,7 +22,7 @@ impl Document {
     }
 }
 
-/// One of everything, as a request type of ours is written.
+/// A request type with a field of every kind.
 #[derive(Debug, PartialEq)]
 struct Example {
     name: String,

@@ -185,6 +185,7 @@ impl Progress {
     }
 }
 
+/// The serde visitor that builds a [`Value`].
 struct Seed<'p>(&'p Progress);
 
 impl<'de> DeserializeSeed<'de> for Seed<'_> {
@@ -273,6 +274,7 @@ impl<'de> Visitor<'de> for Seed<'_> {
     }
 }
 
+/// The serde visitor for the key of an object member.
 struct Key;
 
 impl<'de> DeserializeSeed<'de> for Key {

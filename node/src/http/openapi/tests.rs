@@ -1,3 +1,5 @@
+//! Tests that the API document is valid and complete, keeps its operation ids, and matches the SDKs.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{ErrorKind, Write as _};
 use std::process::Command;

@@ -1,3 +1,5 @@
+//! Tests of query strings: validation errors, page limits, and the binding of a cursor to its list.
+
 use super::*;
 
 struct Usage {

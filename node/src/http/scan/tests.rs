@@ -1,4 +1,4 @@
-//! Responses of scans, which are written without their types.
+//! Tests that scan responses, whose JSON is written directly, equal the serialization of their API types.
 
 use protocol::Name;
 

@@ -47,6 +47,7 @@ async fn list(
     Ok(axum::Json(List::new(status(&app, caller.tenant).await?, None)))
 }
 
+/// Body of a request to rebuild the vector index, with the name of the encoder if it chooses one.
 #[derive(Debug)]
 struct Rebuild(Option<Name>);
 

@@ -75,6 +75,7 @@ impl FromQuery for Find {
     }
 }
 
+/// Query of a search with its pagination parameters.
 #[derive(Debug)]
 struct Paged(Find, Page);
 

@@ -48,6 +48,8 @@ impl Shared {
 /// Makes the response to bytes that are no request, from the head of hyper's own response.
 pub(super) type Refuse = Arc<dyn Fn(Code, &[u8]) -> Vec<u8> + Send + Sync>;
 
+/// Wraps a client's connection for hyper: checks the framing of requests, enforces read timeouts, and serves the fast
+/// path.
 pub(super) struct Socket {
     stream: Stream,
     limits: Limits,
@@ -69,6 +71,7 @@ pub(super) struct Socket {
     stalled: bool,
 }
 
+/// Selects the read timeout: for the rest of a request head, or for the next request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Wait {
     Head,

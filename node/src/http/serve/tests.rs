@@ -16,6 +16,7 @@ use crate::http::health::{Check, Load, Status};
 use crate::http::json::{Empty, Json};
 use crate::http::metrics::Metrics;
 
+/// A stub of [`Status`] for a listener without a cluster.
 pub(super) struct Alone;
 
 impl Status for Alone {
@@ -47,6 +48,7 @@ fn broken() -> impl Stream<Item = io::Result<Bytes>> {
     part.chain(end)
 }
 
+/// A listener that a test has started.
 pub(super) struct Running {
     pub(super) address: SocketAddr,
     pub(super) shutdown: CancellationToken,

@@ -1,3 +1,5 @@
+//! Tests which problems are reported for a given view of the cluster.
+
 use serde_json::{Value, json};
 
 use super::*;

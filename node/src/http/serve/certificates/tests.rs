@@ -1,3 +1,5 @@
+//! Tests that a TLS certificate is loaded only with its own private key.
+
 use ::tests::certificates::Authority;
 
 use super::*;

@@ -21,7 +21,7 @@ tokio::task_local! {
     pub(super) static PROGRESS: Arc<Progress>;
 }
 
-/// How far the client takes a response.
+/// Tracks how long a response has waited for the client to read.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     /// Since when a part waits for the client.
