@@ -23,6 +23,7 @@ pub(crate) struct Plan {
     python: String,
 }
 
+/// A time series of the benchmark, with the periods that are labelled as anomalies.
 struct Series {
     file: PathBuf,
     points: Vec<(Time, f64)>,
@@ -32,6 +33,7 @@ struct Series {
 /// The scores of each series, and the CPU seconds for all.
 type Scored = (Vec<Vec<f64>>, f64);
 
+/// The half of the series on which quality is measured.
 #[derive(Clone, Copy)]
 enum Half {
     Tuning,

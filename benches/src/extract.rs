@@ -25,6 +25,7 @@ pub(crate) struct Plan {
     rounds: u8,
 }
 
+/// The output of a run of trafilatura.
 #[derive(Default, Deserialize)]
 struct Reference {
     version: String,
@@ -32,6 +33,7 @@ struct Reference {
     pages: Vec<Sample>,
 }
 
+/// A page, its expected text (`truth`), and the text that trafilatura extracted (`reference`).
 #[derive(Deserialize)]
 struct Sample {
     html: String,

@@ -41,7 +41,7 @@ impl Default for Plan {
     }
 }
 
-/// All contestants.
+/// The systems that are compared: bare Raft replicas, a whole skep cluster and, if available, etcd.
 struct Contest {
     replicas: Replicas,
     skep: Skep,

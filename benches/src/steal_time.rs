@@ -22,6 +22,7 @@ pub(crate) struct StealMonitor {
     known: Arc<Mutex<Known>>,
 }
 
+/// The observations of the monitoring threads so far.
 #[derive(Debug, Default)]
 struct Known {
     gaps: Gaps,

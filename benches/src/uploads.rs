@@ -73,6 +73,7 @@ async fn scan(client: &Client, upload: &Upload, mib: usize) -> Result<()> {
     }
 }
 
+/// Measures the memory of the nodes, and collects the rows of the report.
 struct Meter {
     pids: Vec<u32>,
     idle: Vec<u64>,

@@ -45,7 +45,7 @@ impl Default for Plan {
     }
 }
 
-/// Results of one cell, and its number of syncs.
+/// The measurement of one configuration, and its number of syncs.
 struct Cell {
     sample: Sample,
     syncs: u64,

@@ -1,4 +1,5 @@
-//! Jobs of short texts in many languages with both detectors, and the thorough one on bare onnxruntime.
+//! Benchmarks jobs of short texts in many languages with the built-in and the thorough detector, and the latter also on
+//! bare onnxruntime.
 
 use std::path::Path;
 

@@ -1,5 +1,6 @@
-//! Answers by words alone and with an encoder. Facts are planted in the paragraphs of a public set of questions. Half
-//! of its articles are left out, so that half of its own questions have no answer.
+//! Measures the quality of question answering, with full-text search alone and with a sentence encoder. Facts are
+//! planted in the paragraphs of a public set of questions. Half of its articles are left out, so that half of its own
+//! questions have no answer.
 
 use std::collections::HashMap;
 use std::path::PathBuf;

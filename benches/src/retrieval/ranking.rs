@@ -1,4 +1,5 @@
-//! nDCG@10 on the Cranfield collection. A document has the rank of its best passage.
+//! Measures the ranking of searches as nDCG@10 on the Cranfield collection. A document has the rank of its best
+//! passage.
 
 use std::collections::BTreeSet;
 
