@@ -93,6 +93,7 @@ pub(crate) fn may_stand(failure: &ClientError) -> bool {
 #[derive(Debug, Default)]
 pub(crate) struct RoundStats(Mutex<Round>);
 
+/// Counters of one round, the time of its fault, and how soon each shard acknowledged writes again.
 #[derive(Debug, Default)]
 struct Round {
     counts: Counts,

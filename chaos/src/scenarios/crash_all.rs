@@ -18,6 +18,7 @@ const NODES: usize = 3;
 const TIMEOUT: Duration = Duration::from_secs(30);
 const BEFORE: std::ops::Range<u64> = 60..300;
 
+/// Counts and recovery times over the whole scenario, for its final report.
 #[derive(Default)]
 struct RunSummary {
     rounds: u32,

@@ -27,6 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const BEFORE: std::ops::Range<u64> = 60..160;
 const AFTER: u64 = 60;
 
+/// Counts and recovery times over the whole scenario, for its final report.
 #[derive(Default)]
 struct RunSummary {
     rounds: u32,

@@ -27,6 +27,7 @@ const RESUMED_WITHIN: Duration = Duration::from_secs(10);
 /// Pause before a node that refused the stream is asked again.
 const PAUSE: Duration = Duration::from_millis(20);
 
+/// Counts and recovery times over the whole scenario, for its final report.
 #[derive(Default)]
 struct RunSummary {
     cuts: u32,

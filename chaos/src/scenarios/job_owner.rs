@@ -36,6 +36,7 @@ const EAGER: Retry = Retry {
     pause_max: Duration::from_millis(40),
 };
 
+/// Counts and recovery times over the whole scenario, for its final report.
 #[derive(Default)]
 struct RunSummary {
     rounds: u32,

@@ -35,6 +35,7 @@ const SETTLED_WITHIN: Duration = Duration::from_secs(60);
 const CONCURRENT_REQUESTS: usize = 50;
 const CROWDS: u32 = 20;
 
+/// Counts over all rounds, for the final report.
 #[derive(Default)]
 struct RunSummary {
     rounds: u32,
@@ -57,6 +58,7 @@ struct Asker {
     tally: ExpectedUsage,
 }
 
+/// The object that a request creates, with its name.
 #[derive(Debug, Clone)]
 enum WriteKind {
     Key(String),

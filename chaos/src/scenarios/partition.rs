@@ -26,6 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const BEFORE: u64 = 60;
 const AFTER: u64 = 200;
 
+/// Counts and recovery times over the whole scenario, for its final report.
 #[derive(Default)]
 struct RunSummary {
     rounds: u32,
