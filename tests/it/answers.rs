@@ -1,4 +1,5 @@
-//! Answers on three nodes: from sentences, from a language model, and through the facades.
+//! Tests of question answering on three nodes: with quoted sentences, with a language model, and through the
+//! compatibility routes.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

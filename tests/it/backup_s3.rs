@@ -122,6 +122,7 @@ impl Setting {
     }
 }
 
+/// Arguments of a restore from the bucket.
 #[derive(Clone, Copy)]
 struct Wanted<'a> {
     place: &'a str,
@@ -131,6 +132,7 @@ struct Wanted<'a> {
     trusts: bool,
 }
 
+/// Exit code and output of a command.
 #[derive(Debug)]
 struct Ended {
     code: Option<i32>,

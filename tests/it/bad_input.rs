@@ -67,6 +67,7 @@ pub(crate) struct Case {
     closes: bool,
 }
 
+/// The input of a case: a request, or raw bytes for the socket.
 enum Sent {
     Request(Request),
     Bytes(Vec<u8>),

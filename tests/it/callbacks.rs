@@ -41,6 +41,7 @@ struct Attempt {
     is_accepted: bool,
 }
 
+/// An HTTP server of the test that records the deliveries that it gets.
 struct Receiver {
     address: String,
     attempts: Arc<Mutex<Vec<Attempt>>>,

@@ -1,4 +1,4 @@
-//! The catalogue of data sets, and through it records, indexes and timers on three nodes.
+//! Tests the catalogue of data sets on three nodes. This also covers the records, indexes and timers that it uses.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Documents on three nodes: redlines, versions, the facade and the command line.
+//! Tests of stored documents on three nodes: redlines (text replacements), versions, `/redline` and the command line.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,4 +1,4 @@
-//! Search in jobs and audit records, on three nodes.
+//! Tests full-text search in jobs and audit records on three nodes, after changes and a failover.
 
 use std::time::Duration;
 

@@ -39,7 +39,7 @@ async fn limits_are_reported_and_enforced_alike_on_every_node_and_survive_its_lo
         headers::every_route_reports_the_remaining_quota(cluster).await.context("headers")?;
         headers::a_node_with_a_quota_batch_reports_the_same(cluster)
             .await
-            .context("headers of a slab")?;
+            .context("headers with a quota batch")?;
         headers::more_is_there_before_all_is(cluster).await.context("until there is more")?;
         refusals::a_bucket_admits_when_it_said(cluster).await.context("rates")?;
         refusals::periods_end_with_the_calendar(cluster).await.context("periods")?;

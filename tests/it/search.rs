@@ -1,4 +1,4 @@
-//! The text index and the vector index on three nodes.
+//! Tests full-text and vector search on three nodes, across kills, damage and a rebuild of the index.
 
 use std::time::Duration;
 

@@ -39,6 +39,7 @@ fn bad_numbers() -> Vec<Value> {
     ]
 }
 
+/// Collects the test cases with invalid fields.
 struct Fields<'k> {
     keys: &'k Keys,
     cases: Vec<Case>,

@@ -1,4 +1,4 @@
-//! A watch of a page that the test serves.
+//! Tests that a watch of a web page reports small changes as one signed diff, across a failover.
 
 use axum::response::Html;
 use client::watches::{NewWatch, Watch};

@@ -1,4 +1,4 @@
-//! The life of a webhook: ids, secrets, chosen events, the pause after lasting failures, and repeated deliveries.
+//! Tests of webhooks: ids, secrets, chosen events, the pause after lasting failures, and repeated deliveries.
 
 use client::all_pages;
 use client::analyses::NewAnalysis;

@@ -1,4 +1,4 @@
-//! Metrics of limits and of the key cache, summed over all nodes.
+//! Tests the metrics of limits and of the key cache, summed over all nodes.
 
 use std::collections::BTreeMap;
 
@@ -125,11 +125,11 @@ pub(super) async fn quota_batches_are_counted(cluster: &Cluster) -> Result<()> {
     ]
     .map(|name| after.since(&before, name));
     ensure!(misses >= 1 && hits >= 10, "{hits} hits, {misses} misses");
-    ensure!((10..=20).contains(&local), "{local} of 20 out of slabs");
-    soon("what is held in slabs", async || {
+    ensure!((10..=20).contains(&local), "{local} of 20 admitted from quota batches");
+    soon("outstanding quota in the metrics", async || {
         admitted(&check(cluster, &home, &json!({})).await?)?;
         let held = Metrics::read(cluster).await?.of(QUOTA_OUTSTANDING);
-        ensure!(held > 0, "nothing is held");
+        ensure!(held > 0, "no quota is outstanding");
         Ok(())
     })
     .await?;
@@ -137,6 +137,6 @@ pub(super) async fn quota_batches_are_counted(cluster: &Cluster) -> Result<()> {
     let before = Metrics::read(cluster).await?;
     call(cluster, 2, &home.key, "DELETE", "/v1/keys/1", None).await?.ok(200)?;
     let counted = Metrics::read(cluster).await?.since(&before, invalidations);
-    ensure!(counted >= 1, "no recall was timed");
+    ensure!(counted >= 1, "no invalidation was timed");
     Ok(())
 }
