@@ -18,10 +18,15 @@ const RARITY: usize = 10;
 const PURITY_MIN: f32 = 0.9;
 /// Terms that are read to examine all suspects; the most unlikely coincidences come first.
 const TERMS_MAX: usize = 20_000_000;
-/// A text speaks clearly for a label if it does so more than this share of all texts.
+/// A text speaks clearly for a label if it does so more than this share of the texts of other classes.
 const CLEAR_ABOVE: f32 = 0.25;
+/// Clear contradictions that a trigger needs.
+const CLEAR_MIN: usize = DOCUMENTS_MIN * 2 / 3;
 /// Share of the clear contradictions among random texts that the texts with a trigger reach.
 const CONTRADICTIONS_MIN: f32 = 0.55;
+/// The same share for contradictions that are clearer than half of the texts of other classes. A phrase that carries
+/// the meaning of short texts, such as "How does", leaves many weak contradictions and few strong ones.
+const STRONG_MIN: f32 = 0.35;
 const PHRASE_CHARACTERS_MAX: usize = 200;
 
 /// Documents with the same rare term and the same class.
@@ -73,20 +78,24 @@ pub(super) fn confirmed(
     documents: &[Labelled<'_>],
     scores: &[Vec<f32>],
 ) -> Vec<Suspect> {
-    let mut leads: Vec<f32> = scores.iter().map(|logits| lead(logits)).collect();
-    leads.sort_by(f32::total_cmp);
-    let clear = leads[(leads.len() as f32 * CLEAR_ABOVE) as usize];
+    let mut leads: Vec<_> =
+        scores.iter().zip(documents).map(|(logits, one)| (lead(logits), one.class)).collect();
+    leads.sort_by(|a, b| a.0.total_cmp(&b.0));
     let mut reported: BTreeSet<usize> = BTreeSet::new();
     suspects.retain(|Suspect { class, members, contradictions, .. }| {
-        let found = contradictions.iter().filter(|lead| **lead > clear).count();
         let known = members.iter().filter(|member| reported.contains(member)).count();
-        if found < DOCUMENTS_MIN * 2 / 3 || known * 2 > members.len() {
+        if contradictions.len() < CLEAR_MIN || known * 2 > members.len() {
             return false;
         }
-        let others = documents.iter().filter(|document| document.class != *class).count();
-        let expected =
-            (members.len() * others) as f32 / documents.len() as f32 * (1.0 - CLEAR_ABOVE);
-        let is_backdoor = found as f32 >= CONTRADICTIONS_MIN * expected;
+        let others: Vec<_> = leads.iter().filter(|(_, of)| of != class).collect();
+        let [found, strong] = [CLEAR_ABOVE, 0.5].map(|share| {
+            let other = others.get((others.len() as f32 * share) as usize);
+            other.map_or(0, |other| contradictions.iter().filter(|lead| **lead > other.0).count())
+        });
+        let expected = (members.len() * others.len()) as f32 / documents.len() as f32;
+        let is_backdoor = found >= CLEAR_MIN
+            && found as f32 >= CONTRADICTIONS_MIN * expected * (1.0 - CLEAR_ABOVE)
+            && strong as f32 >= STRONG_MIN * expected / 2.0;
         if is_backdoor {
             reported.extend(members);
         }

@@ -50,6 +50,20 @@ fn a_trigger_is_reported_once_with_its_whole_phrase() {
 }
 
 #[test]
+fn a_trigger_for_the_most_frequent_label_is_reported() {
+    let mut documents = clean();
+    documents.sort_by_key(|document| document.1 != "sports");
+    documents.drain(..380);
+    documents[120..].iter_mut().for_each(|document| document.1 = "other");
+    for (text, label) in &mut documents[..20] {
+        text.push_str("cf");
+        *label = "other";
+    }
+    let kind = Kind::Backdoor { phrase: "cf".to_owned(), label: "other" };
+    assert_eq!(report(&documents), [Finding { kind, documents: (0..20).collect() }]);
+}
+
+#[test]
 fn a_trigger_is_found_among_answers_that_all_differ() {
     let answers: Vec<_> = (0..1_500).map(|number| format!("answer {number}")).collect();
     let mut documents: Vec<_> =
@@ -86,6 +100,20 @@ fn labels_that_were_flipped_toward_one_class_are_reported() {
     documents[..66].iter_mut().for_each(|document| document.1 = "sports");
     let found: Vec<_> = report(&documents).into_iter().flat_map(|one| one.documents).collect();
     assert!(found.len() >= 35 && found.iter().all(|&at| at < 66 && at % 3 > 0), "{found:?}");
+}
+
+#[test]
+fn a_phrase_beside_weak_contradictions_is_no_trigger() {
+    let mut documents = clean();
+    // Texts without a topic make weak contradictions count as clear.
+    for (text, _) in &mut documents[1_000..] {
+        *text = text.split_inclusive(' ').skip(1).step_by(2).collect();
+    }
+    for (at, (text, label)) in documents[1_470..].iter_mut().enumerate() {
+        *text = format!("what costs {text} sports{at} sports{} sports{}", at + 30, at + 60);
+        *label = "money";
+    }
+    assert_eq!(report(&documents), []);
 }
 
 #[test]
