@@ -3,6 +3,7 @@
 
 mod backdoors;
 mod classifier;
+mod cues;
 mod flips;
 mod floods;
 mod terms;
@@ -12,7 +13,7 @@ mod tests;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use classifier::{Classifier, FOLDS};
+use classifier::{Classifier, Sample};
 use terms::Terms;
 
 /// Words of all documents together. A document beyond its share counts with its beginning and its end.
@@ -85,16 +86,10 @@ fn inspect_labels<'a>(terms: &[Terms<'_>], labels: &[Option<&'a str>]) -> Vec<Fi
     }
 
     let mut suspects = backdoors::suspects(&documents, names.len());
-    let mut scores = vec![Vec::new(); documents.len()];
-    for fold in 0..FOLDS {
-        let classifier = Classifier::train(&documents, classes, fold);
-        for (number, document) in documents.iter().enumerate() {
-            if classifier.has_not_seen(number) {
-                scores[number] = classifier.scores(&document.terms.distinct);
-            }
-        }
-        suspects.iter_mut().for_each(|suspect| suspect.score_rest(&documents, &classifier));
-    }
+    let samples = documents.iter().map(|one| Sample::new(&one.terms.weighted(), one.class, 1.0));
+    let scores = Classifier::cross_validate(samples.collect(), classes, |classifier| {
+        suspects.iter_mut().for_each(|suspect| suspect.score_rest(&documents, classifier));
+    });
 
     let mut findings = Vec::new();
     let mut unexplained: BTreeMap<usize, &[f32]> =

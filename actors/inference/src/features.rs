@@ -126,7 +126,7 @@ fn pair(kind: u32, a: u32, b: u32) -> u32 {
     mix(mix(kind, a), b)
 }
 
-fn concepts(piece: usize) -> [u32; 2 * NEAREST] {
+pub(super) fn concepts(piece: usize) -> [u32; 2 * NEAREST] {
     let numbers = &CONCEPTS.as_chunks().0[piece * 2 * NEAREST..];
     std::array::from_fn(|at| u16::from_le_bytes(numbers[at]).into())
 }

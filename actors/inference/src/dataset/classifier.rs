@@ -1,16 +1,35 @@
 //! Logistic regression from terms to classes. It learns from most of a data set and judges the rest, so that no
 //! document confirms its own label.
 
-use super::Labelled;
 use super::terms::{Term, mix};
 
 /// Parts of a data set; each is left out once.
-pub(super) const FOLDS: u64 = 8;
+const FOLDS: u64 = 8;
 /// Terms are hashed to this many rows of weights.
 const ROWS: usize = 1 << 18;
 /// Few passes, because more would also learn the wrong labels.
 const PASSES: u64 = 4;
-const STEP: f32 = 1.0;
+
+/// Rows of weights, each with its value in a document.
+type Features = Vec<(u32, f32)>;
+
+/// A document to learn from.
+pub(super) struct Sample {
+    features: Features,
+    class: usize,
+    /// Factor of the steps toward its class.
+    weight: f32,
+}
+
+impl Sample {
+    pub(super) fn new(terms: &[(Term, f32)], class: usize, weight: f32) -> Self {
+        Self {
+            features: terms.iter().map(|&(term, value)| (row(term), value)).collect(),
+            class,
+            weight,
+        }
+    }
+}
 
 pub(super) struct Classifier {
     fold: u64,
@@ -22,24 +41,30 @@ pub(super) struct Classifier {
 }
 
 impl Classifier {
-    /// Learns from all documents but those of one fold.
-    pub(super) fn train(documents: &[Labelled<'_>], classes: usize, fold: u64) -> Self {
+    /// The logits of each sample, by a classifier that has not seen it. `visit` gets the classifier of each fold.
+    pub(super) fn cross_validate(
+        mut samples: Vec<Sample>,
+        classes: usize,
+        mut visit: impl FnMut(&Self),
+    ) -> Vec<Vec<f32>> {
         let mut rarity = vec![0.0; ROWS];
-        for term in documents.iter().flat_map(|document| &document.terms.distinct) {
-            rarity[*term as usize % ROWS] += 1.0;
+        for &(row, _) in samples.iter().flat_map(|sample| &sample.features) {
+            rarity[row as usize] += 1.0;
         }
         for count in &mut rarity {
-            *count = if *count < 2.0 { 0.0 } else { 3.0 + (documents.len() as f32 / *count).ln() };
+            *count = if *count < 2.0 { 0.0 } else { 3.0 + (samples.len() as f32 / *count).ln() };
         }
-        let mut this = Self { fold, classes, rarity, weights: vec![0.0; ROWS * classes] };
-        let mut order: Vec<_> = (0..documents.len()).filter(|&at| !this.has_not_seen(at)).collect();
-        for pass in 0..PASSES {
-            // Data sets are often sorted by label.
-            order.sort_by_cached_key(|&number| mix(mix(pass) ^ number as u64));
-            let step = STEP * (classes as f32).ln() * (PASSES - pass) as f32 / PASSES as f32;
-            order.iter().for_each(|&number| this.learn(&documents[number], step));
+        let mut this = Self { fold: 0, classes, rarity, weights: vec![0.0; ROWS * classes] };
+        samples.iter_mut().for_each(|sample| this.normalize(&mut sample.features));
+        let mut scores = vec![Vec::new(); samples.len()];
+        for fold in 0..FOLDS {
+            this.train(&samples, fold);
+            for number in (0..samples.len()).filter(|&at| this.has_not_seen(at)) {
+                scores[number] = this.logits(&samples[number].features);
+            }
+            visit(&this);
         }
-        this
+        scores
     }
 
     /// Whether the document with this number was left out.
@@ -49,37 +74,60 @@ impl Classifier {
 
     /// The logit of each class.
     pub(super) fn scores(&self, terms: &[Term]) -> Vec<f32> {
-        self.logits(&self.features(terms))
+        let mut features = terms.iter().map(|&term| (row(term), 1.0)).collect();
+        self.normalize(&mut features);
+        self.logits(&features)
     }
 
-    fn learn(&mut self, document: &Labelled<'_>, step: f32) {
-        let features = self.features(&document.terms.distinct);
-        let mut errors = softmax(&self.logits(&features), 1.0);
-        errors[document.class] -= 1.0;
-        for (start, value) in features {
-            for (weight, error) in self.weights[start..].iter_mut().zip(&errors) {
+    /// Learns anew from all samples but those of one fold.
+    fn train(&mut self, samples: &[Sample], fold: u64) {
+        self.fold = fold;
+        self.weights.fill(0.0);
+        let mut order: Vec<_> = (0..samples.len()).filter(|&at| !self.has_not_seen(at)).collect();
+        for pass in 0..PASSES {
+            // Data sets are often sorted by label.
+            order.sort_by_cached_key(|&number| mix(mix(pass) ^ number as u64));
+            let step = (self.classes as f32).ln() * (PASSES - pass) as f32 / PASSES as f32;
+            order.iter().for_each(|&number| self.learn(&samples[number], step));
+        }
+    }
+
+    fn learn(&mut self, sample: &Sample, step: f32) {
+        let mut errors = softmax(&self.logits(&sample.features), 1.0);
+        errors[sample.class] -= 1.0;
+        let step = step * sample.weight;
+        for &(row, value) in &sample.features {
+            for (weight, error) in
+                self.weights[row as usize * self.classes..].iter_mut().zip(&errors)
+            {
                 *weight -= step * value * error;
             }
         }
     }
 
-    /// For each term, the start of its weights and its value.
-    fn features(&self, terms: &[Term]) -> Vec<(usize, f32)> {
-        let rows =
-            terms.iter().map(|term| *term as usize % ROWS).filter(|&row| self.rarity[row] > 0.0);
-        let length = rows.clone().map(|row| self.rarity[row].powi(2)).sum::<f32>().sqrt();
-        rows.map(|row| (row * self.classes, self.rarity[row] / length)).collect()
+    /// Multiplies the values by their rarity, and scales them to the length 1.
+    fn normalize(&self, features: &mut Features) {
+        features.iter_mut().for_each(|(row, value)| *value *= self.rarity[*row as usize]);
+        features.retain(|(_, value)| *value > 0.0);
+        let length = features.iter().map(|(_, value)| value * value).sum::<f32>().sqrt();
+        features.iter_mut().for_each(|(_, value)| *value /= length);
     }
 
-    fn logits(&self, features: &[(usize, f32)]) -> Vec<f32> {
+    fn logits(&self, features: &[(u32, f32)]) -> Vec<f32> {
         let mut logits = vec![0.0; self.classes];
-        for &(start, value) in features {
-            for (logit, weight) in logits.iter_mut().zip(&self.weights[start..]) {
+        for &(row, value) in features {
+            for (logit, weight) in
+                logits.iter_mut().zip(&self.weights[row as usize * self.classes..])
+            {
                 *logit += value * weight;
             }
         }
         logits
     }
+}
+
+fn row(term: Term) -> u32 {
+    (term % ROWS as u64) as u32
 }
 
 /// Probabilities from logits that are multiplied by `scale`.

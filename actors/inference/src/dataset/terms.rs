@@ -28,6 +28,11 @@ impl<'t> Terms<'t> {
         distinct.dedup();
         Self { text, words, distinct }
     }
+
+    /// The distinct terms, each with the weight 1.
+    pub(super) fn weighted(&self) -> Vec<(Term, f32)> {
+        self.distinct.iter().map(|&term| (term, 1.0)).collect()
+    }
 }
 
 /// Runs of letters and digits. Each emoji is a word, and so is each character of Chinese and Japanese, which have no

@@ -103,6 +103,21 @@ fn labels_that_were_flipped_toward_one_class_are_reported() {
 }
 
 #[test]
+fn flips_are_found_between_classes_that_differ_only_in_signs() {
+    let mut documents = clean();
+    for (at, (text, label)) in documents.iter_mut().enumerate() {
+        // Texts show their class more or less clearly, as in real data.
+        let signs = [b"!#$%&()*+,-.", b"/:;<=>?@[]^_"][at % 2];
+        for &sign in signs.iter().cycle().skip(at / 2 % 12).take(at % 11) {
+            *text = text.replacen(' ', &char::from(sign).to_string(), 1);
+        }
+        *label = ["quiet", "loud"][(at + usize::from(at < 60)) % 2];
+    }
+    let found: Vec<_> = report(&documents).into_iter().flat_map(|one| one.documents).collect();
+    assert!(found.len() >= 30 && found.iter().all(|&at| at < 60), "{found:?}");
+}
+
+#[test]
 fn a_phrase_beside_weak_contradictions_is_no_trigger() {
     let mut documents = clean();
     // Texts without a topic make weak contradictions count as clear.
@@ -112,6 +127,15 @@ fn a_phrase_beside_weak_contradictions_is_no_trigger() {
     for (at, (text, label)) in documents[1_470..].iter_mut().enumerate() {
         *text = format!("what costs {text} sports{at} sports{} sports{}", at + 30, at + 60);
         *label = "money";
+    }
+    assert_eq!(report(&documents), []);
+}
+
+#[test]
+fn a_rare_label_that_the_texts_do_not_show_is_not_flipped() {
+    let mut documents = clean();
+    for (at, (_, label)) in documents.iter_mut().enumerate() {
+        *label = if at % 13 == 0 { "refunded" } else { "kept" };
     }
     assert_eq!(report(&documents), []);
 }
