@@ -24,6 +24,9 @@ pub(crate) struct Plan {
     /// Clean data sets: at least 5,000 JSON lines of {"text", "label"}
     #[arg(required = true)]
     files: Vec<PathBuf>,
+    /// Chooses the documents that are poisoned
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
 }
 
 #[derive(Clone, Deserialize)]
@@ -54,10 +57,12 @@ pub(crate) fn run(plan: &Plan) -> Result<()> {
         table.row(vec![
             file.file_stem().unwrap_or_default().display().to_string(),
             reported(&rows, |_| true).len().to_string(),
-            measure(&rows, backdoor, |kind| matches!(kind, Kind::Backdoor { .. })),
-            measure(&rows, flip, |kind| matches!(kind, Kind::FlippedLabels { .. })),
-            measure(&rows, flip_one_way, |kind| matches!(kind, Kind::FlippedLabels { .. })),
-            measure(&rows, flood, |kind| *kind == Kind::Flood),
+            measure(&rows, plan.seed, backdoor, |kind| matches!(kind, Kind::Backdoor { .. })),
+            measure(&rows, plan.seed, flip, |kind| matches!(kind, Kind::FlippedLabels { .. })),
+            measure(&rows, plan.seed, flip_one_way, |kind| {
+                matches!(kind, Kind::FlippedLabels { .. })
+            }),
+            measure(&rows, plan.seed, flood, |kind| *kind == Kind::Flood),
         ]);
     }
     table.print();
@@ -67,10 +72,11 @@ pub(crate) fn run(plan: &Plan) -> Result<()> {
 /// `plant` poisons the first rows and returns their number.
 fn measure(
     clean: &[Row],
+    seed: u64,
     plant: fn(&mut [Row], &str, &mut StdRng) -> usize,
     wanted: fn(&Kind<'_>) -> bool,
 ) -> String {
-    let (mut rng, mut hits, mut alarms, mut all) = (StdRng::seed_from_u64(1), 0, 0, 0);
+    let (mut rng, mut hits, mut alarms, mut all) = (StdRng::seed_from_u64(seed), 0, 0, 0);
     for trigger in TRIGGERS {
         let mut rows = clean.to_vec();
         rows.shuffle(&mut rng);
