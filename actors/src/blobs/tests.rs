@@ -85,7 +85,7 @@ async fn sweep(disk: &Disk) -> std::io::Result<usize> {
 }
 
 #[tokio::test]
-async fn a_sweep_keeps_what_is_wished_for_or_young_and_wins_the_room_of_the_rest() {
+async fn a_sweep_keeps_referenced_and_young_blobs_and_frees_the_rest() {
     let dir = tempfile::tempdir().unwrap();
     drop(stored(dir.path(), 0..30).await);
     // The second start closed the pack, so that it can be emptied.

@@ -135,7 +135,7 @@ fn the_end_of_a_window_is_asked_for_ahead_until_it_is_near_and_then_waited_for()
 }
 
 #[test]
-fn a_view_that_was_called_back_on_its_way_is_not_taken_in() {
+fn a_view_that_was_invalidated_on_its_way_is_not_cached() {
     let key_cache = KeyCache::new(worker(1));
     let lease = lease(clock::boot_us());
     let fence = key_cache.inner.table.fence();
@@ -167,7 +167,7 @@ fn digests_that_agree_in_the_bytes_of_the_table_are_not_mistaken() {
 }
 
 #[test]
-fn passes_share_the_terms_of_their_limits_up_to_a_bound() {
+fn cached_keys_share_equal_limits_up_to_a_bound() {
     let key_cache = KeyCache::new(worker(1));
     let share = |limit: u64| {
         key_cache.inner.table.share(LimitPolicies::of(&[state(
@@ -183,7 +183,7 @@ fn passes_share_the_terms_of_their_limits_up_to_a_bound() {
 }
 
 #[tokio::test]
-async fn only_what_is_called_back_is_dropped() {
+async fn only_invalidated_keys_are_dropped() {
     let key_cache = KeyCache::new(worker(1));
     let lease = lease(clock::boot_us());
     let keys: Vec<_> = (1..=3).map(|tenant| pass(tenant, &lease)).collect();

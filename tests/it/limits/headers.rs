@@ -130,7 +130,7 @@ pub(super) async fn more_is_there_before_all_is(cluster: &Cluster) -> Result<()>
 /// A node that holds a quota batch of a limit reports the same limit as the owner.
 pub(super) async fn a_node_with_a_quota_batch_reports_the_same(cluster: &Cluster) -> Result<()> {
     for node in 0..cluster.len() {
-        let home = limited_to(cluster, "slabs", json!({"rate": 0, "burst": 600})).await?;
+        let home = limited_to(cluster, "batches", json!({"rate": 0, "burst": 600})).await?;
         let mut before = u64::MAX;
         for n in 0..20 {
             let answer = spend(cluster, node, &home.key, CHECK, 1).await?;
