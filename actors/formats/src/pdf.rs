@@ -1,12 +1,18 @@
 //! PDF: the text of the pages, without layout.
 
+use std::collections::BTreeSet;
+use std::io::{self, Read as _};
+
+use flate2::read::ZlibDecoder;
 use pdf_extract::{
-    Document, MediaBox, OutputDev, OutputError, PlainTextOutput, Transform, output_doc,
+    Document, MediaBox, Object, OutputDev, OutputError, PlainTextOutput, Transform, output_doc,
 };
 
 use crate::error::ReadError;
 
 const PAGES_MAX: usize = 5_000;
+/// The operators of a larger content stream would not fit into the memory of a parser.
+const CONTENT_MIB_MAX: u64 = 32;
 
 pub(crate) fn text(bytes: &[u8]) -> Result<String, ReadError> {
     let unread = |cause: &dyn std::fmt::Display| match memchr::memmem::find(bytes, b"/Encrypt") {
@@ -23,6 +29,7 @@ pub(crate) fn text(bytes: &[u8]) -> Result<String, ReadError> {
         1..=PAGES_MAX => {}
         _ => return Err(ReadError::too_large(PAGES_MAX as u64, "pages")),
     }
+    check_contents(&document)?;
     let mut text = String::new();
     let mut pages = Pages { text: PlainTextOutput::new(&mut text), has_turned: false };
     output_doc(&document, &mut pages).map_err(|error| unread(&error))?;
@@ -30,6 +37,26 @@ pub(crate) fn text(bytes: &[u8]) -> Result<String, ReadError> {
         "" => Err(ReadError::OnlyImages),
         text => Ok(text.to_owned()),
     }
+}
+
+/// Refuses pages and forms that unpack to too much. When memory runs out, the library silently drops their rest.
+fn check_contents(document: &Document) -> Result<(), ReadError> {
+    let of_pages: BTreeSet<_> =
+        document.page_iter().flat_map(|page| document.get_page_contents(page)).collect();
+    for (id, object) in &document.objects {
+        let Object::Stream(stream) = object else { continue };
+        let is_form =
+            stream.dict.get(b"Subtype").and_then(Object::as_name).is_ok_and(|name| name == b"Form");
+        if is_form || of_pages.contains(id) {
+            let mut unpacked =
+                ZlibDecoder::new(&stream.content[..]).take((CONTENT_MIB_MAX << 20) + 1);
+            // Streams that are damaged or have another filter are left to the library.
+            if io::copy(&mut unpacked, &mut io::sink()).is_ok() && unpacked.limit() == 0 {
+                return Err(ReadError::too_large(CONTENT_MIB_MAX, "MiB in a page"));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Begins each page on a new line. The library joins two pages whose texts end and begin at the same height.

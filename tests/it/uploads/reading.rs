@@ -5,7 +5,7 @@ use protocol::Digest;
 use serde_json::{Value, json};
 use tests::Cluster;
 
-use super::samples::{docx, epub, inflating_pdf, pdf, pdf_of, refused, xlsx};
+use super::samples::{docx, epub, pdf, pdf_of, refused, xlsx};
 use super::{BAD, GOOD, get, results, upload};
 use crate::stage::{call, same, text};
 
@@ -90,7 +90,7 @@ pub(super) async fn long_text(cluster: &Cluster) -> Result<()> {
 pub(super) async fn hostile_files(cluster: &Cluster) -> Result<()> {
     let mut hostile = refused();
     hostile.extend([
-        (inflating_pdf(2_048), "MiB of memory"),
+        (pdf_of(&b"q Q ".repeat(1_000_000), "", 1, ""), "MiB of memory"),
         (pdf_of(b"/X Do", "", 1, ""), "nested too deeply"),
         (pdf_of(b"BT /Missing 1 Tf (a) Tj ET", "", 1, ""), "the parser failed"),
         (pdf_of(&b"q Q ".repeat(20_000), "", 5_000, ""), "takes more than"),

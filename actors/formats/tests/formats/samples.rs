@@ -98,7 +98,7 @@ pub(crate) fn pdf_of(content: &[u8], filter: &str, pages: usize, trailer: &str) 
 }
 
 /// A PDF whose content unpacks to so many MiB of spaces.
-pub(crate) fn inflating_pdf(mib: usize) -> Vec<u8> {
+fn inflating_pdf(mib: usize) -> Vec<u8> {
     let mut block = Vec::with_capacity(1 << 16);
     let mut deflate = Compress::new(Compression::best(), false);
     deflate.compress_vec(&vec![b' '; 1 << 20], &mut block, FlushCompress::Full).expect("in memory");
@@ -122,6 +122,7 @@ pub(crate) fn refused() -> Vec<(Vec<u8>, &'static str)> {
         (pdf_of(b"", "", 1, "/Encrypt 4 0 R/ID[(a)(a)]"), "encrypted"),
         (pdf("page", 10_000), "5000 pages"),
         (inflating_pdf(1), "OCR"),
+        (inflating_pdf(2_048), "32 MiB in a page"),
         (pdf("cut", 1)[..200].to_vec(), "damaged PDF"),
         (docx(&"<w:r>".repeat(100_000)), "nested too deeply"),
         (format!("<html>{}", "<ul><li>".repeat(20_000)).into(), "nested too deeply"),
