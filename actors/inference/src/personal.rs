@@ -57,13 +57,14 @@ const IBAN_LENGTHS: &str = "ad24 ae23 al28 at20 az28 ba20 be16 bg22 bh22 bi27 br
 
 /// Searches one normalized text. Each hit has the kind of data, a severity, and its start and end in bytes.
 struct Finder<'t> {
+    normal: &'t Normal,
     bytes: &'t [u8],
     hits: Vec<(&'static str, Severity, usize, usize)>,
 }
 
 /// Adds the personal data of a normal form.
 pub(super) fn find(normal: &Normal, found: &mut Findings) {
-    let mut finder = Finder { bytes: normal.text.as_bytes(), hits: Vec::new() };
+    let mut finder = Finder { normal, bytes: normal.text.as_bytes(), hits: Vec::new() };
     finder.walk();
     // The walk stopped early, so repeated contacts may hide a list behind them.
     let is_cut = finder.hits.len() >= PLACES_MAX;
@@ -160,8 +161,33 @@ impl Finder<'_> {
         let kind = if glued { None } else { self.kind(start, end, &digits, groups) };
         if let Some((detail, severity)) = kind {
             self.hits.push((detail, severity, start, end));
+            return end;
         }
-        end.max(start + 1)
+        self.leading_number(start, end).unwrap_or(end).max(start + 1)
+    }
+
+    /// Looks for a card or an SSN that other digits follow, such as an expiry date or the next line of a list.
+    /// Returns the end of that number, or else the end of the first line if the run has several.
+    fn leading_number(&mut self, start: usize, end: usize) -> Option<usize> {
+        for blank in (start..end).filter(|&at| self.bytes[at] == b' ') {
+            let (text, ends_line) = (&self.bytes[start..blank], self.normal.starts_line(blank + 1));
+            let digits: Vec<_> =
+                text.iter().filter(|byte| byte.is_ascii_digit()).map(|byte| byte - b'0').collect();
+            // Groups in a row of numbers may pass the checks by chance, so they need a name.
+            if let Some((detail, Severity::High)) = self.kind(start, blank, &digits, 1)
+                && (ends_line
+                    || !text.contains(&b' ')
+                    || self.is_named(start, &CARD_NAMES)
+                    || self.is_named(start, &SSN_NAMES))
+            {
+                self.hits.push((detail, Severity::High, start, blank));
+                return Some(blank);
+            }
+            if ends_line {
+                return Some(blank);
+            }
+        }
+        None
     }
 
     /// Whether the byte may stand inside a number: one blank, dot or dash before a digit, brackets around a prefix.
@@ -338,6 +364,18 @@ mod tests {
             &["phone +49 30 1234 5678", "phone (212) 555-0147"],
         );
         check("from 203.0.113.24 at noon", &["ip 203.0.113.24"]);
+    }
+
+    #[test]
+    fn a_number_is_found_beside_other_numbers() {
+        check("2026\n219-09-9999\r\n219 09 9998\n1 Wages", &["ssn 219-09-9999", "ssn 219 09 9998"]);
+        check(
+            "4111111111111111 5555555555554444",
+            &["credit_card 4111111111111111", "credit_card 5555555555554444"],
+        );
+        check("Visa 4111 1111 1111 1111 12/27", &["credit_card 4111 1111 1111 1111"]);
+        check("4111 1111\n1111 1111", &["credit_card 4111 1111\n1111 1111"]);
+        check("counts 4111 1111 1111 1111 2048 4096", &[]);
     }
 
     #[test]
