@@ -1,5 +1,5 @@
-//! What shows the class of a text beside its terms: the concepts of its words, which relate words that are rare in a
-//! data set; its capitals, digits and signs; and its first words.
+//! Additional features, called cues, for the classifier that finds flipped labels: the concepts of a text's words,
+//! which relate words that are rare in a data set; its pattern of capitals, digits and signs; and its first words.
 
 use super::terms::{Term, Terms, mix, pair};
 use crate::features::concepts;
