@@ -154,5 +154,25 @@ fn read_line(line: &[u8], answer: &mut String, emit: &dyn Fn(&str)) -> Result<bo
         answer.push_str(text);
         emit(text);
     }
-    Ok(choice["finish_reason"].as_str().is_some_and(|reason| !reason.is_empty()))
+    match choice["finish_reason"].as_str() {
+        // The text may end inside a sentence or a number.
+        Some("length" | "content_filter") => Err(Failure::Malformed),
+        reason => Ok(reason.is_some_and(|reason| !reason.is_empty())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_that_the_model_cut_off_is_a_failure() {
+        for (reason, is_complete) in
+            [("", Some(false)), ("stop", Some(true)), ("length", None), ("content_filter", None)]
+        {
+            let line = format!("data: {}", json!({"choices": [{"finish_reason": reason}]}));
+            let read = read_line(line.as_bytes(), &mut String::new(), &|_: &str| {});
+            assert_eq!(read.ok(), is_complete, "{reason}");
+        }
+    }
 }
