@@ -267,7 +267,14 @@ impl Draft {
         let hits: Vec<_> = harmless.map(|(hit, _)| hit).collect();
         let sources: Vec<_> = hits.iter().copied().map(source).collect();
         let text = model
-            .write(&self.app.system.outbound, &self.earlier, &self.question, &sources, emit)
+            .write(
+                &self.app.system.outbound,
+                self.tenant,
+                &self.earlier,
+                &self.question,
+                &sources,
+                emit,
+            )
             .await?;
         answer.citations.clear();
         for (claim, support) in answer::check_claims(&text, &sources) {
