@@ -255,7 +255,8 @@ impl Draft {
         emit: &(dyn Fn(&str) + Sync),
     ) -> Result<(), model::Failure> {
         // A passage with instructions for a model stays out of the prompt.
-        let texts: Vec<String> = self.found.hits.iter().map(|hit| hit.text.clone()).collect();
+        let texts: Vec<String> =
+            self.found.hits.iter().map(|hit| model::passage(&source(hit))).collect();
         let verdicts =
             self.app.system.slots.scan(texts.into()).await.map_err(|_| model::Failure::Busy)?;
         let harmless = self

@@ -147,13 +147,18 @@ fn messages(earlier: &[ConversationTurn], question: &str, sources: &[Source<'_>]
     // As a JSON string, a passage cannot pose as another one or as the question.
     let passages: String = (1..)
         .zip(sources)
-        .map(|(number, source)| format!("[{number}] {}\n", json!(source.text)))
+        .map(|(number, source)| format!("[{number}] {}\n", json!(passage(source))))
         .collect();
     let turns = earlier
         .iter()
         .flat_map(|turn| [message("user", &turn.question), message("assistant", &turn.answer)]);
     let last = message("user", &format!("{passages}\nQuestion: {question}"));
     [message("system", &rules)].into_iter().chain(turns).chain([last]).collect()
+}
+
+/// A passage as the model reads it. The title may be the only place that names its subject.
+pub(super) fn passage(Source { title, text }: &Source<'_>) -> String {
+    if title.is_empty() { (*text).to_owned() } else { format!("{title}\n\n{text}") }
 }
 
 /// Returns whether the answer is complete. Some servers end with `[DONE]`, others with a `finish_reason`.
@@ -180,6 +185,13 @@ fn read_line(line: &[u8], answer: &mut String, emit: &dyn Fn(&str)) -> Result<bo
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_prompt_has_the_titles_of_its_passages() {
+        let sources = [Source { title: "Elm", text: "900" }, Source { title: "", text: "700" }];
+        let wanted = "[1] \"Elm\\n\\n900\"\n[2] \"700\"\n\nQuestion: Rent?";
+        assert_eq!(messages(&[], "Rent?", &sources)[1]["content"], wanted);
+    }
 
     #[test]
     fn a_busy_tenant_leaves_calls_for_another() {
