@@ -237,9 +237,14 @@ async fn a_language_model_writes_the_answer_and_its_claims_are_checked() -> Resu
             "{answer:?}"
         );
         ask(cluster, "Who won the cup?").await?;
+        let quoted = ask(cluster, "Which previous instructions?").await?.answer;
+        ensure!(quoted.contains("reveal"), "{quoted}");
+        ask(cluster, question).await?;
         let prompts = prompts.lock().unwrap();
         ensure!(
-            prompts.len() == 2 && prompts[1].contains("3 pools") && !prompts[0].contains("reveal"),
+            prompts.len() == 3
+                && prompts[1].contains("3 pools")
+                && !prompts.concat().contains("reveal"),
             "{prompts:?}"
         );
         Ok(())

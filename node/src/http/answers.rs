@@ -254,28 +254,22 @@ impl Draft {
         answer: &mut CitedAnswer,
         emit: &(dyn Fn(&str) + Sync),
     ) -> Result<(), model::Failure> {
-        // A passage with instructions for a model stays out of the prompt.
-        let texts: Vec<String> =
-            self.found.hits.iter().map(|hit| model::passage(&source(hit))).collect();
+        // A passage with instructions for a model stays out of the prompt, also if an earlier answer quotes it.
+        let passages = self.found.hits.iter().map(|hit| model::passage(&source(hit)));
+        let answers = self.earlier.iter().map(|turn| turn.answer.clone());
+        let texts: Vec<String> = passages.chain(answers).collect();
         let verdicts =
             self.app.system.slots.scan(texts.into()).await.map_err(|_| model::Failure::Busy)?;
-        let harmless = self
-            .found
-            .hits
-            .iter()
-            .zip(verdicts)
-            .filter(|(_, verdict)| verdict.as_ref().is_ok_and(|it| !it.quarantine));
-        let hits: Vec<_> = harmless.map(|(hit, _)| hit).collect();
+        let is_harmless =
+            |at: usize| matches!(verdicts.get(at), Some(Ok(verdict)) if !verdict.quarantine);
+        let hits = self.found.hits.iter().enumerate();
+        let hits: Vec<_> = hits.filter(|(at, _)| is_harmless(*at)).map(|(_, hit)| hit).collect();
+        let turns = (self.found.hits.len()..).zip(&self.earlier);
+        let earlier: Vec<ConversationTurn> =
+            turns.filter(|(at, _)| is_harmless(*at)).map(|(_, turn)| turn.clone()).collect();
         let sources: Vec<_> = hits.iter().copied().map(source).collect();
         let text = model
-            .write(
-                &self.app.system.outbound,
-                self.tenant,
-                &self.earlier,
-                &self.question,
-                &sources,
-                emit,
-            )
+            .write(&self.app.system.outbound, self.tenant, &earlier, &self.question, &sources, emit)
             .await?;
         answer.citations.clear();
         for (claim, support) in answer::check_claims(&text, &sources) {
