@@ -52,6 +52,8 @@ pub enum ExtractError {
     Status(u16),
     #[error("the page redirects to another page of the crawl")]
     Duplicate,
+    #[error("the page redirects to another origin or to an excluded path")]
+    Excluded,
     #[error(transparent)]
     Unreadable(ReadError),
     /// The only error that does not depend on the page.
@@ -76,6 +78,7 @@ impl ExtractError {
             Self::Robots | Self::RobotsStatus(_) => "robots",
             Self::Status(_) => "status",
             Self::Duplicate => "duplicate",
+            Self::Excluded => "excluded",
             Self::Unreadable(_) => "unreadable",
         }
     }

@@ -21,6 +21,7 @@ async fn crawls_keep_their_bounds_and_survive_their_worker_and_their_owner() -> 
         each_page_has_one_result_after_two_kills(cluster, &site).await?;
         rules_select_the_pages(&cluster.clients()?, &site).await?;
         a_page_with_several_urls_is_returned_once(&cluster.clients()?, &site).await?;
+        a_redirect_to_an_excluded_path_fails(&cluster.clients()?, &site).await?;
         a_quota_ends_a_crawl(cluster, &site).await?;
         a_slow_site_holds_up_no_scan(cluster, &site).await?;
         cluster.digests().await.map(drop)
@@ -101,6 +102,14 @@ async fn a_page_with_several_urls_is_returned_once(client: &Client, site: &Site)
     let job = client.crawl(&crawl).await?.body.id;
     let pages = ended(client, site, &job, "completed").await?[1..].join(", ");
     same("pages", &*pages, "/to?/1/ duplicate, /1/, /2/, /to?/2/ duplicate, /to?/3/")
+}
+
+async fn a_redirect_to_an_excluded_path_fails(client: &Client, site: &Site) -> Result<()> {
+    let (url, exclude) = (site.url("/links?/to?/1/,/to?/2/"), vec!["/2".to_owned()]);
+    let crawl = NewCrawl { url, exclude, max_depth: Some(1), ..NewCrawl::default() };
+    let job = client.crawl(&crawl).await?.body.id;
+    let pages = ended(client, site, &job, "completed").await?[1..].join(", ");
+    same("pages", &*pages, "/to?/1/, /to?/2/ excluded")
 }
 
 async fn a_quota_ends_a_crawl(cluster: &Cluster, site: &Site) -> Result<()> {

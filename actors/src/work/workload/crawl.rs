@@ -160,7 +160,8 @@ impl Frontier {
     }
 
     /// Replaces the first page of the queue by its new links. If it redirects to a page that the crawl already has, its
-    /// result becomes an error, so that the content is returned and billed once.
+    /// result becomes an error, so that the content is returned and billed once. So does that of a link that redirects
+    /// to another origin or to an excluded path.
     fn advance(&mut self, result: &mut Result<Extraction, ExtractError>) {
         let (Some((asked, depth)), Ok(page)) = (self.queue.pop_front(), result.as_ref()) else {
             return;
@@ -168,6 +169,10 @@ impl Frontier {
         let mut is_duplicate = false;
         if let Some(Ok(url)) = page.source.final_url.as_deref().map(parse_url) {
             self.origin.get_or_insert_with(|| url.origin().ascii_serialization());
+            if depth > 0 && self.excludes(&url) {
+                *result = Err(ExtractError::Excluded);
+                return;
+            }
             is_duplicate = asked != url.as_str() && !self.seen.insert(url.into());
         }
         for url in page.links.iter().filter_map(|link| parse_url(&link.url).ok()) {
@@ -186,11 +191,12 @@ impl Frontier {
 
     /// Whether a link is within the origin and passes `include` and `exclude`.
     fn wants(&self, url: &Url) -> bool {
-        let (Rules { include, exclude, .. }, target) = (&self.rules, robots::target(url));
-        let is_in = |list: &[String]| list.iter().any(|pattern| robots::matches(pattern, &target));
-        self.origin == Some(url.origin().ascii_serialization())
-            && (include.is_empty() || is_in(include))
-            && !is_in(exclude)
+        (self.rules.include.is_empty() || is_in(&self.rules.include, url)) && !self.excludes(url)
+    }
+
+    /// Whether a URL has another origin or matches `exclude`.
+    fn excludes(&self, url: &Url) -> bool {
+        self.origin != Some(url.origin().ascii_serialization()) || is_in(&self.rules.exclude, url)
     }
 
     /// The input of the next task, and its number of documents. `None` ends the crawl.
@@ -205,4 +211,9 @@ impl Frontier {
         lines.first_mut()?.frontier = Some(self);
         Some((documents::lines(&lines), lines.len() as u32))
     }
+}
+
+fn is_in(patterns: &[String], url: &Url) -> bool {
+    let target = robots::target(url);
+    patterns.iter().any(|pattern| robots::matches(pattern, &target))
 }
