@@ -171,7 +171,7 @@ async fn facades_store_find_and_answer(cluster: &Cluster) -> Result<()> {
         ("GET /apfa/admin/index/status", Value::Null, "/indexes/0/documents", &json!(4)),
         (
             "POST /anno/v1/semantic/search",
-            json!({"query": "bee"}),
+            json!({"query": "bee", "sessionId": "chat"}),
             "/results/0/content",
             &json!("Bees make honey."),
         ),

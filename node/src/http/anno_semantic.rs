@@ -63,6 +63,16 @@ struct Semantic(Search, f32);
 
 impl FromShape for Semantic {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        object.optional("sessionId", |id| {
+            id.about("As in Anno, a search does not use it").text(1..=200)
+        });
+        Self::read(object)
+    }
+}
+
+impl Semantic {
+    /// Reads the fields that a search and a question have in common.
+    fn read(object: &mut Object<'_, '_>) -> Option<Self> {
         let limit = object.optional("k", |k| k.integer(1..=20)).unwrap_or(5);
         let least = object.optional("minScore", |score| score.number(-1.0..=1.0)).unwrap_or(-1.0);
         let tags = Tag::all(
@@ -82,7 +92,7 @@ impl FromShape for Rag {
         let conversation = object.optional("sessionId", conversation);
         object.optional("skipCache", |flag| flag.about("Answers are never cached").boolean());
         object.unsupported("summaryLevels", "answers have one length");
-        Semantic::from_shape(object)
+        Semantic::read(object)
             .map(|Semantic(search, least)| Self(Ask { search, conversation }, least))
     }
 }
