@@ -161,13 +161,37 @@ fn files(form: &Bytes, boundary: &str, most: usize) -> Vec<Part> {
     let parts = memmem::find_iter(form, &delimiter).filter_map(|end| {
         let part = &form[std::mem::replace(&mut start, end)..end];
         let (head, content) = part.split_at(memmem::find(part, b"\r\n\r\n")? + 4);
-        let name = String::from_utf8_lossy(head)
-            .split_once("filename=\"")?
-            .1
-            .split_once('"')?
-            .0
-            .to_owned();
+        let name = file_name(&String::from_utf8_lossy(head))?;
         Some(Part { name, content: form.slice_ref(content) })
     });
     parts.take(most).collect()
+}
+
+/// The parameter `filename` in the head of a part. Some clients, such as .NET, send it without quotes.
+fn file_name(head: &str) -> Option<String> {
+    const PARAMETER: &str = "filename=";
+    let value = &head[head.to_ascii_lowercase().find(PARAMETER)? + PARAMETER.len()..];
+    let name = match value.strip_prefix('"') {
+        Some(quoted) => quoted.split_once('"')?.0,
+        None => value.split([';', '\r']).next()?.trim(),
+    };
+    Some(name.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::file_name;
+
+    #[test]
+    fn a_file_name_is_read_with_and_without_quotes() {
+        for (parameters, name) in [
+            ("name=\"file\"; filename=\"a; b.txt\"", Some("a; b.txt")),
+            ("name=file; filename=a.txt; filename*=utf-8''a.txt", Some("a.txt")),
+            ("name=file; FileName=ä.txt", Some("ä.txt")),
+            ("name=\"filename\"", None),
+        ] {
+            let head = format!("Content-Disposition: form-data; {parameters}\r\n\r\n");
+            assert_eq!(file_name(&head).as_deref(), name, "{parameters}");
+        }
+    }
 }
