@@ -116,6 +116,12 @@ async fn fetches_end_at_a_limit(cluster: &Cluster, site: &Site) -> Result<()> {
         }
         ensure!(site.requests(path) <= 4, "{name}: {} fetches", site.requests(path));
     }
+    let key = account(cluster, "unreadable", json!({"overrides": {"per_day": 2}})).await?.key;
+    let body = json!({"html": "%PDF-1.4 x"});
+    for status in [422, 422, 429] {
+        let response = call(cluster, 0, &key, "POST", EXTRACT, Some(&body)).await?;
+        same("unreadable", response.status, status)?;
+    }
     Ok(())
 }
 

@@ -108,16 +108,15 @@ async fn extract(
             }
         }
         Input::Html(html) => {
-            let page = extractor.bytes(tenant, html.into(), "text/html; charset=utf-8", options);
-            page.await.map_err(problem_at("/html"))?
+            let page =
+                extractor.bytes(tenant, html.into(), "text/html; charset=utf-8", options).await;
+            Box::pin(count_failure(&app, &caller, page, "/html")).await?
         }
         Input::File(id) => {
             let (file, named) = app.file_bytes(tenant, &id, INPUT_BYTES_MAX).await?;
             let media_type = if named == Some(formats::Format::Html) { "text/html" } else { "" };
-            extractor
-                .bytes(tenant, file, media_type, options)
-                .await
-                .map_err(problem_at("/file_id"))?
+            let page = extractor.bytes(tenant, file, media_type, options).await;
+            Box::pin(count_failure(&app, &caller, page, "/file_id")).await?
         }
     };
     let written = charge(&app, &caller, &write, &[&page], is_fetched).await?;
@@ -135,10 +134,20 @@ async fn fetch(
 ) -> Result<Extraction, Problem> {
     caller.check_exhausted(app, 1)?;
     let page = app.system.extractor.url(caller.tenant, url, options).await;
+    count_failure(app, caller, page, "/url").await
+}
+
+/// Counts a page that has failed as a request, because it took a fetch or the time of a parser.
+async fn count_failure(
+    app: &App,
+    caller: &Caller<SCAN>,
+    page: Result<Extraction, ExtractError>,
+    pointer: &'static str,
+) -> Result<Extraction, Problem> {
     if page.as_ref().is_err_and(|error| *error != ExtractError::Busy) {
         count_request(app, caller).await?;
     }
-    page.map_err(problem_at("/url"))
+    page.map_err(problem_at(pointer))
 }
 
 /// Refuses a request before its work if this node knows that the limits would refuse it afterwards.
@@ -175,7 +184,7 @@ pub(super) async fn charge(
     written
 }
 
-/// Counts a fetch that is not charged. After a refusal this node knows the limit, and refuses before it fetches.
+/// Counts work that is not charged. After a refusal this node knows the limit, and refuses before it fetches.
 async fn count_request(app: &App, caller: &Caller<SCAN>) -> Result<(), Problem> {
     let Some(key) = caller.key() else { return Ok(()) };
     let outcome = Box::pin(app.system.key_cache.spend_at_owner(key, 1, None)).await;
