@@ -55,12 +55,13 @@ async fn answers_cite_exact_places_and_keep_their_context_through_a_failover() {
             ask(cluster, "When is its deposit due?").await?.citations.remove(0).text.as_str(),
             "The deposit is due in May.",
         )?;
+        futures::future::try_join_all(["Who?"; 4].map(|question| ask(cluster, question))).await?;
         let turns = cluster
             .clients()?
             .json::<Value>(client::Call::get("/v1/conversations/chat"))
             .await?
             .body;
-        same("turns", turns["data"].as_array().map(Vec::len), Some(5))
+        same("turns", turns["data"].as_array().map(Vec::len), Some(9))
     })
     .await;
 }

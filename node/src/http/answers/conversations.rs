@@ -7,10 +7,10 @@ use protocol::api::List;
 use protocol::api::records::DeletedRecord;
 use protocol::api::search::ConversationTurn;
 use protocol::jobs::Blob;
-use protocol::peer::OwnerRequest;
+use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::records::timers::Timer;
 use protocol::records::{Collection, RecordId, RecordKey};
-use protocol::{Command, TenantId, Time};
+use protocol::{Command, Refusal, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -21,11 +21,13 @@ use crate::http::conditions::Conditions;
 use crate::http::error::Problem;
 use crate::http::json::BodyDigests;
 use crate::http::openapi::ProblemResponse;
-use crate::http::optimistic::replacing;
+use crate::http::optimistic::{contended, replacing};
 use crate::http::query::{NoQuery, Segments};
 
 const ONE: &str = "/v1/conversations/{name}";
 const TURNS_KEPT: usize = 10;
+/// Attempts to store a turn while other questions of the conversation store theirs.
+const ATTEMPTS_MAX: usize = 10;
 const KEPT_MS: u64 = 30 * 24 * 3_600_000;
 
 /// The name of the conversation in the request path.
@@ -79,18 +81,26 @@ pub(super) async fn append(
     name: &RecordKey,
     turn: ConversationTurn,
 ) -> Result<(), Problem> {
-    let (mut turns, version) = read(app, tenant, name).await?;
-    turns.push(turn);
-    let turns = app
-        .system
-        .blobs
-        .of(tenant)
-        .put_json(&&turns[turns.len().saturating_sub(TURNS_KEPT)..])
-        .await?;
-    let until = actors::clock::wall().plus_ms(KEPT_MS);
-    let transaction = replacing(&Conversation { name: name.clone(), turns, until }, version)?;
-    let request = OwnerRequest::propose(Box::new(Command::Transact(tenant, Box::new(transaction))));
-    app.request(tenant, request).await?.written().map(drop)
+    for _ in 0..ATTEMPTS_MAX {
+        let (mut turns, version) = read(app, tenant, name).await?;
+        turns.push(turn.clone());
+        let turns = app
+            .system
+            .blobs
+            .of(tenant)
+            .put_json(&&turns[turns.len().saturating_sub(TURNS_KEPT)..])
+            .await?;
+        let until = actors::clock::wall().plus_ms(KEPT_MS);
+        let transaction = replacing(&Conversation { name: name.clone(), turns, until }, version)?;
+        let request =
+            OwnerRequest::propose(Box::new(Command::Transact(tenant, Box::new(transaction))));
+        let routed = app.request(tenant, request).await?;
+        if !matches!(&routed.response, OwnerResponse::Applied(applied) if applied.outcome == Err(Refusal::Changed))
+        {
+            return routed.written().map(drop);
+        }
+    }
+    Err(contended())
 }
 
 /// The last ten turns of a conversation
