@@ -119,10 +119,20 @@ impl Tag {
         let mut texts: Vec<_> = collection.iter().map(|name| format!("in {name}")).collect();
         for (name, value) in metadata.and_then(Value::as_object).into_iter().flatten() {
             let items = value.as_array().map_or_else(|| std::slice::from_ref(value), Vec::as_slice);
-            texts.extend(items.iter().map(|item| serde_json::json!([name, item]).to_string()));
+            texts.extend(
+                items.iter().map(|item| serde_json::json!([name, normal(item)]).to_string()),
+            );
         }
         texts.iter().map(|text| Self(Digest::blake3(text).prefix())).collect()
     }
+}
+
+/// Gives `1.0` the form of `1`, because the JSON writers of clients differ in that.
+fn normal(item: &Value) -> Value {
+    // Up to here, a float holds every integer.
+    const EXACT_MAX: f64 = 9e15;
+    let whole = item.as_f64().filter(|number| number.fract() == 0.0 && number.abs() < EXACT_MAX);
+    whole.map_or_else(|| item.clone(), |number| Value::from(number as i64))
 }
 
 /// How a search ranks passages: by words, by vectors, or by both.
@@ -197,4 +207,19 @@ pub struct PassageMatch {
     pub bytes: Range<usize>,
     pub text_score: Option<f32>,
     pub vector_score: Option<f32>,
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn equal_numbers_have_the_same_tag() {
+        let tags = |value: Value| Tag::all(None, Some(&json!({"stars": value})));
+        assert_eq!(tags(json!(4.0)), tags(json!(4)));
+        assert_ne!(tags(json!(4.5)), tags(json!(4)));
+        assert_ne!(tags(json!(u64::MAX)), tags(json!(u64::MAX - 1)));
+    }
 }
