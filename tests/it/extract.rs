@@ -79,6 +79,7 @@ async fn refusals_name_their_reason_and_cost_nothing(cluster: &Cluster, site: &S
         (site.url(&format!("/to?{}", private.url("/0/"))), "private_address"),
         (site.url("/secret"), "robots"),
         (site.url("/to?/secret"), "robots"),
+        (site.url("/secret").replace("127.0.0.1", "localhost"), "robots"),
         (site.url(&("/to?".repeat(6) + "/0/")), "redirects"),
         (site.url("/missing"), "status"),
         (site.url("/large"), "too_large"),
@@ -99,7 +100,7 @@ async fn refusals_name_their_reason_and_cost_nothing(cluster: &Cluster, site: &S
         post(cluster, EXTRACT, body).await?.problem(422, "validation")?;
     }
     let requests = [private.requests("/"), site.requests("/secret"), site.requests("/robots.txt")];
-    same("requests", requests, [0, 0, 1])?;
+    same("requests", requests, [0, 0, 2])?;
     same("usage", get(cluster, "/v1/usage").await?, usage)
 }
 

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::TenantId;
+use protocol::api::extract::PageSource;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use tokio::time::{Instant, timeout};
 use url::Url;
 
-use super::ExtractError;
 use super::robots::Robots;
+use super::{ExtractError, Format, Options};
 use crate::outbound::{Outbound, OutboundError, REDIRECTS_MAX, Request, parse_url};
 
 const PAGES_BYTES_MAX: u64 = 32 << 20;
@@ -114,7 +115,7 @@ impl Fetcher {
         let read = async {
             let response = self.outbound.send(&Request::get(key.1.as_str())).await;
             let robots = match response.map(|response| (response.status, response.body)) {
-                Ok((200..300, file)) => Robots::parse(&file),
+                Ok((200..300, file)) => Robots::parse(&unpacked(tenant, file).await?),
                 Ok((status @ (429 | 500..), _)) => return Err(ExtractError::RobotsStatus(status)),
                 Ok(_) | Err(OutboundError::Redirects) => Robots::default(),
                 Err(error) => return Err(error.into()),
@@ -123,6 +124,16 @@ impl Fetcher {
         };
         Ok(self.robots.get_or_insert_async(&key, Box::pin(read)).await?.0)
     }
+}
+
+/// Object stores send a file in gzip if it was stored so. A parser process unpacks it, within its limits.
+async fn unpacked(tenant: TenantId, file: Bytes) -> Result<Bytes, ExtractError> {
+    if !file.starts_with(b"\x1f\x8b") {
+        return Ok(file);
+    }
+    let options = Options { format: Format::Text, ..Options::default() };
+    let text = super::parse(tenant, file, "text/plain".to_owned(), PageSource::default(), options);
+    Ok(Bytes::from(Box::pin(text).await?.content.unwrap_or_default()))
 }
 
 /// Weighs the entries of a cache by their bytes.

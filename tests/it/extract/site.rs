@@ -13,6 +13,11 @@ use tokio::sync::watch;
 pub(super) const PROSE: &str =
     "Bees keep their brood warm through the winter, and it costs them honey.";
 const DATE: &str = "Thu, 01 Jan 2026 00:00:00 GMT";
+/// The robots.txt in gzip, as the site sends it under the name `localhost`.
+const PACKED_ROBOTS: &[u8] = b"\
+    \x1f\x8b\x08\x00\x00\x00\x00\x00\x02\x03\x0b\x2d\x4e\x2d\xd2\x4d\x4c\x4f\xcd\x2b\xb1\x52\
+    \xd0\xe2\x72\xc9\x2c\x4e\xcc\xc9\xc9\x2f\xb7\x52\xd0\x2f\x4e\x4d\x2e\x4a\x2d\x01\x00\x40\
+    \xc6\xbb\xa8\x1f\x00\x00\x00";
 
 pub(super) struct Site {
     address: String,
@@ -62,6 +67,9 @@ async fn answer(State(site): State<Arc<Site>>, uri: Uri, headers: HeaderMap) -> 
     let has = |name: &str, value: &str| headers.get(name).is_some_and(|sent| sent == value);
     let plain = Html(page("Menu"));
     match path {
+        "/robots.txt" if has("host", &site.address.replace("127.0.0.1", "localhost")) => {
+            PACKED_ROBOTS.into_response()
+        }
         "/robots.txt" => "User-agent: *\nDisallow: /secret".into_response(),
         "/tagged" if has("if-none-match", "\"1\"") => StatusCode::NOT_MODIFIED.into_response(),
         "/tagged" => ([("etag", "\"1\"")], plain).into_response(),
