@@ -128,6 +128,7 @@ async fn documents_follow_the_contract() {
         versions_are_conditional_private_and_deleted(cluster).await.context("versions")?;
         large_requests_are_repeatable(cluster).await.context("large requests")?;
         the_facade_reports_what_it_skips(cluster).await.context("facade")?;
+        metadata_is_kept_or_refused(cluster).await.context("metadata")?;
         commands_import_and_find(cluster).await.context("commands")
     })
     .await;
@@ -312,6 +313,17 @@ async fn the_facade_reports_what_it_skips(cluster: &Cluster) -> Result<()> {
     same("ids", send(cluster, "GET /redline/documents", Value::Null).await?.ok(200)?, json!([id]))?;
     at("DELETE", &id, Value::Null).await?.ok(200)?;
     at("GET", &id, Value::Null).await?.problem(404, "not_found").map(drop)
+}
+
+async fn metadata_is_kept_or_refused(cluster: &Cluster) -> Result<()> {
+    let nested = |levels: usize| (0..levels).fold(json!(1), |inner, _| json!({"a": inner}));
+    let post = async |metadata: Value| {
+        send(cluster, "POST /v1/documents", json!({"text": "", "metadata": metadata})).await
+    };
+    for metadata in [nested(125), json!({"a": [{"$serde_json::private::RawValue": "x"}]})] {
+        post(metadata).await?.problem(422, "validation")?;
+    }
+    same("deep metadata", &post(nested(100)).await?.ok(201)?["metadata"], &nested(100))
 }
 
 async fn commands_import_and_find(cluster: &Cluster) -> Result<()> {

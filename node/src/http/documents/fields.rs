@@ -14,6 +14,10 @@ use crate::http::json::{FromShape, Item, Object, request_schemas};
 /// One log entry must hold the records of 100 documents.
 const TITLE_CHARS_MAX: usize = 200;
 const METADATA_BYTES_MAX: usize = 16 << 10;
+/// Messages and responses put metadata into further levels, and `serde_json` reads 127.
+const METADATA_LEVELS_MAX: usize = 100;
+/// `serde_json` reads an object with such a key as another value, or fails.
+const RESERVED_KEY_PREFIX: &str = "$serde_json::private::";
 
 request_schemas!(Create = "CreateDocument", Patch = "UpdateDocument", NewText = "DocumentText");
 
@@ -107,6 +111,23 @@ pub(in crate::http) fn metadata(object: &mut Object<'_, '_>, name: &str) -> Opti
     let value = object.optional(name, |value| value.about("An object of at most 16 KiB").json())?;
     if !value.is_object() || value.to_string().len() > METADATA_BYTES_MAX {
         object.mistake(name, format!("must be an object of at most {METADATA_BYTES_MAX} bytes"));
+    } else if !is_readable(&value, METADATA_LEVELS_MAX) {
+        let detail = format!(
+            "must have at most {METADATA_LEVELS_MAX} levels, and no key that begins with {RESERVED_KEY_PREFIX}"
+        );
+        object.mistake(name, detail);
     }
     Some(value)
+}
+
+/// Whether a stored value is the same when it is read again.
+fn is_readable(value: &Value, levels: usize) -> bool {
+    let is_inside = |inner: &Value| levels > 0 && is_readable(inner, levels - 1);
+    match value {
+        Value::Object(fields) => fields
+            .iter()
+            .all(|(key, inner)| !key.starts_with(RESERVED_KEY_PREFIX) && is_inside(inner)),
+        Value::Array(items) => items.iter().all(is_inside),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => true,
+    }
 }
