@@ -323,6 +323,8 @@ async fn metadata_is_kept_or_refused(cluster: &Cluster) -> Result<()> {
     for metadata in [nested(125), json!({"a": [{"$serde_json::private::RawValue": "x"}]})] {
         post(metadata).await?.problem(422, "validation")?;
     }
+    let stored = post(json!({"price": 912_778.641_907_905_5})).await?.text();
+    ensure!(stored.contains("912778.6419079055"), "{stored}");
     same("deep metadata", &post(nested(100)).await?.ok(201)?["metadata"], &nested(100))
 }
 
