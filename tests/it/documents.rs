@@ -30,6 +30,15 @@ pub(crate) async fn send(cluster: &Cluster, line: &str, body: Value) -> Result<R
     .await
 }
 
+/// Like [`send`], with an Idempotency-Key.
+async fn send_once(cluster: &Cluster, key: &str, line: &str, body: Value) -> Result<Response> {
+    let (method, target) = line.split_once(' ').context("no request line")?;
+    let request = Request::new(method, target).bearer(&cluster.tenant()?.api_key);
+    let request = request.header("Idempotency-Key", key).json(body.to_string());
+    let response = request.send(&cluster.url(1)).await?;
+    Ok(response)
+}
+
 pub(crate) async fn create(client: &Client, text: &str) -> Result<String> {
     Ok(client.create_document(&NewDocument::of(text)).await?.body.id)
 }
@@ -129,6 +138,7 @@ async fn documents_follow_the_contract() {
         large_requests_are_repeatable(cluster).await.context("large requests")?;
         the_facade_reports_what_it_skips(cluster).await.context("facade")?;
         metadata_is_kept_or_refused(cluster).await.context("metadata")?;
+        a_restore_is_replayed_after_a_deletion(cluster).await.context("restore")?;
         commands_import_and_find(cluster).await.context("commands")
     })
     .await;
@@ -326,6 +336,20 @@ async fn metadata_is_kept_or_refused(cluster: &Cluster) -> Result<()> {
     let stored = post(json!({"price": 912_778.641_907_905_5})).await?.text();
     ensure!(stored.contains("912778.6419079055"), "{stored}");
     same("deep metadata", &post(nested(100)).await?.ok(201)?["metadata"], &nested(100))
+}
+
+async fn a_restore_is_replayed_after_a_deletion(cluster: &Cluster) -> Result<()> {
+    let client = cluster.clients()?;
+    let id = create(&client, "first").await?;
+    let line = format!("POST /v1/documents/{id}/restore");
+    let restore = async |key: &str, version: u64| {
+        send_once(cluster, key, &line, json!({"version": version})).await
+    };
+    let first = restore("restore", 1).await?.ok(200)?;
+    restore("restore", 9).await?.problem(422, "idempotency_mismatch")?;
+    client.delete_document(&id, None).await?;
+    restore("too late", 1).await?.problem(404, "not_found")?;
+    same("repeated", restore("restore", 1).await?.ok(200)?, first)
 }
 
 async fn commands_import_and_find(cluster: &Cluster) -> Result<()> {

@@ -68,7 +68,10 @@ pub(super) async fn create(
     body: Json<Create>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let (change, note) = body.value.into_change(&app, &caller).await?;
+    let (change, note) = match body.value.into_change(&app, &caller).await {
+        Ok(found) => found,
+        Err(problem) => (replay_only(problem, &write)?, None),
+    };
     write_one(&app, &caller, change, &write, StatusCode::CREATED, note).await
 }
 
@@ -295,6 +298,15 @@ async fn update(
     let if_version = app.required_version(caller.tenant, id, conditions).await?;
     let change = Change::Update { id, if_version, update };
     write_one(app, caller, change, write, StatusCode::OK, None).await
+}
+
+/// The change for a request whose file or version is missing. It names no existing document, so a repeated request
+/// gets its first response and every other one 404.
+fn replay_only(problem: Problem, write: &IdempotentWrite) -> Result<Change, Problem> {
+    if problem.code() != Code::NotFound || write.key.is_none() {
+        return Err(problem);
+    }
+    Ok(Change::Update { id: new_id(), if_version: None, update: Update::default() })
 }
 
 async fn write_one(

@@ -3,10 +3,11 @@
 use actors::document_store::edit;
 use axum::Extension;
 use axum::extract::State;
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use protocol::api::List;
 use protocol::api::documents::{DocumentDiff, DocumentVersion, StoredDocument};
-use protocol::documents::{Document, Splice, Unit, Update, Version, WHOLE_TEXT_EVERY};
+use protocol::documents::{Change, Document, Splice, Unit, Update, Version, WHOLE_TEXT_EVERY};
 use protocol::{TenantId, Time};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -171,15 +172,18 @@ async fn restore(
     body: Json<Restore>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let (document, _) = app.document(caller.tenant, path?.0.0, Consistency::Linearizable).await?;
-    let (text, _) = text_at(&app, caller.tenant, &document, body.value.0).await?;
-    super::update(
-        &app,
-        &caller,
-        document.id,
-        Update { text: Some(text), ..Update::default() },
-        &conditions,
-        &write,
-    )
-    .await
+    let (tenant, id, version) = (caller.tenant, path?.0.0, body.value.0);
+    let earlier = match app.document(tenant, id, Consistency::Linearizable).await {
+        Ok((document, _)) => Box::pin(text_at(&app, tenant, &document, version)).await,
+        Err(problem) => Err(problem),
+    };
+    let change = match earlier {
+        Ok((text, _)) => Change::Update {
+            id,
+            if_version: app.required_version(tenant, id, &conditions).await?,
+            update: Update { text: Some(text), ..Update::default() },
+        },
+        Err(problem) => super::replay_only(problem, &write)?,
+    };
+    super::write_one(&app, &caller, change, &write, StatusCode::OK, None).await
 }
