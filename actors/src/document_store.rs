@@ -87,7 +87,7 @@ impl DocumentStore {
         let (now, author) = (owned.clock.now(), &request_info.actor);
         let decider =
             Decider { group: &owned.group, tenant, blobs, memory: &self.memory, author, now };
-        let Decision { checks, mut writes, changed, current_version } =
+        let Decision { checks, mut writes, changed, current_version, is_unfit } =
             decider.decide(change).await?;
 
         let mut result = blobs.pack(&changed, RESULT_INLINE_MAX).await?;
@@ -105,7 +105,7 @@ impl DocumentStore {
         if let OwnerResponse::Applied(applied) | OwnerResponse::Counted(applied, _) = &mut response
         {
             match (&mut applied.outcome, &applied.replayed) {
-                (Err(Refusal::Changed), _) => return Err(busy.into()),
+                (Err(Refusal::Changed), _) if !is_unfit => return Err(busy.into()),
                 // The state machine knows the version of the record, and clients that of the document.
                 (Err(Refusal::VersionMismatch { now, .. }), _) => *now = current_version,
                 (Ok(_), Some(Some(first))) => result = codec::decode(first)?,

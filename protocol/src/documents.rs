@@ -173,6 +173,9 @@ pub enum Change {
         documents: Vec<Redline>,
         unit: Unit,
         base: Base,
+        /// Older nodes neither send nor read it.
+        #[serde(default)]
+        on_refusal: OnRefusal,
     },
 }
 
@@ -244,6 +247,16 @@ pub enum Base {
     Original,
     /// The result of the replacement before it.
     Previous,
+}
+
+/// The outcome of a request if the redline of a document is refused.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OnRefusal {
+    /// The request succeeds, and its result has the reason.
+    #[default]
+    Report,
+    /// The request has one document, and fails with it.
+    Fail,
 }
 
 /// Most readers of JSON cannot hold a number of 128 bits.

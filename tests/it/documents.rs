@@ -139,6 +139,7 @@ async fn documents_follow_the_contract() {
         the_facade_reports_what_it_skips(cluster).await.context("facade")?;
         metadata_is_kept_or_refused(cluster).await.context("metadata")?;
         a_restore_is_replayed_after_a_deletion(cluster).await.context("restore")?;
+        a_refused_change_of_the_facade_is_no_success(cluster).await.context("facade refusals")?;
         commands_import_and_find(cluster).await.context("commands")
     })
     .await;
@@ -350,6 +351,24 @@ async fn a_restore_is_replayed_after_a_deletion(cluster: &Cluster) -> Result<()>
     client.delete_document(&id, None).await?;
     restore("too late", 1).await?.problem(404, "not_found")?;
     same("repeated", restore("restore", 1).await?.ok(200)?, first)
+}
+
+async fn a_refused_change_of_the_facade_is_no_success(cluster: &Cluster) -> Result<()> {
+    let client = cluster.clients()?;
+    let id = create(&client, "one").await?;
+    let line = format!("PATCH /redline/documents/{id}");
+    let change = async |key: &str, target: &str| {
+        let body = json!({"changes": [{"target": {"text": target}, "replacement": "two"}]});
+        send_once(cluster, key, &line, body).await
+    };
+    change("corrected", "six").await?.problem(400, "malformed")?;
+    let first = change("corrected", "one").await?.ok(200)?;
+    same("repeated", change("corrected", "one").await?.ok(200)?, first)?;
+    client.delete_document(&id, None).await?;
+    change("deleted", "two").await?.problem(404, "not_found")?;
+    let audit = format!("GET /v1/audit?path=/redline/documents/{id}&status=200");
+    let audit = send(cluster, &audit, Value::Null).await?.ok(200)?;
+    same("successes in the audit", audit["data"].as_array().map(Vec::len), Some(2))
 }
 
 async fn commands_import_and_find(cluster: &Cluster) -> Result<()> {

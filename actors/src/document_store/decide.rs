@@ -6,8 +6,8 @@ use protocol::api::documents::{RedlineResult, StoredDocument};
 use protocol::codec::CodecError;
 use protocol::documents::search::Vectors;
 use protocol::documents::{
-    Base, Change, Document, NewDocument, Place, Redline, Splice, Text, Unit, Update, VERSIONS_KEPT,
-    Version, WHOLE_TEXT_EVERY,
+    Base, Change, Document, NewDocument, OnRefusal, Place, Redline, Splice, Text, Unit, Update,
+    VERSIONS_KEPT, Version, WHOLE_TEXT_EVERY,
 };
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
@@ -60,6 +60,30 @@ pub(super) struct Decision {
     pub(super) changed: Changed,
     /// The version of the document, for the message of a failed `If-Match`.
     pub(super) current_version: u64,
+    /// A replacement does not fit the text, and a [`Check::Unchanged`] fails on purpose.
+    pub(super) is_unfit: bool,
+}
+
+impl Decision {
+    /// Adds a check that fails if the only redline is refused. For a replacement that does not fit, it is the one
+    /// check whose failure the log neither audits nor remembers, because the state machine has no refusal for it.
+    fn fail_if_refused(&mut self) {
+        let (Some(result), Some((record, _))) =
+            (self.changed.redlines.first(), self.checks.first())
+        else {
+            return;
+        };
+        let check = match result.reason.as_deref() {
+            None => return,
+            Some("not_found") => Check::Exists,
+            Some("version_conflict") => Check::Version(0),
+            Some(_) => Check::Unchanged(0),
+        };
+        let record = record.clone();
+        self.current_version = result.version.unwrap_or(0);
+        self.is_unfit = check == Check::Unchanged(0);
+        self.checks.push((record, check));
+    }
 }
 
 /// The context of one change.
@@ -103,7 +127,7 @@ impl Decider<'_> {
                     decision.writes = all.map(Write::Delete).collect();
                 }
             }
-            Change::Redline { documents, unit, base } => {
+            Change::Redline { documents, unit, base, on_refusal } => {
                 let found = self.read_all(&documents, &mut decision)?;
                 let edits = documents
                     .into_iter()
@@ -112,6 +136,9 @@ impl Decider<'_> {
                 for (result, writes) in try_join_all(edits).await? {
                     decision.changed.redlines.push(result);
                     decision.writes.extend(writes);
+                }
+                if on_refusal == OnRefusal::Fail {
+                    decision.fail_if_refused();
                 }
             }
         }

@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::api::List;
 use protocol::api::documents::{DocumentVersion, RedlineResult, StoredDocument};
-use protocol::documents::{Base, Change, Place, Redline, Unit};
+use protocol::documents::{Base, Change, OnRefusal, Place, Redline, Unit};
 use protocol::id::DocumentId;
 use serde_json::{Value, json};
 use utoipa_axum::router::OpenApiRouter;
@@ -259,7 +259,7 @@ struct Call {
 
 impl Call {
     async fn many(&self, documents: Vec<Redline>) -> Result<Response, Problem> {
-        let (written, results) = self.commit(documents).await?;
+        let (written, results) = self.commit(documents, OnRefusal::Report).await?;
         let (mut done, mut skipped) = (Vec::new(), Vec::new());
         for RedlineResult { id, version, reason, .. } in results {
             match reason.as_deref() {
@@ -281,8 +281,9 @@ impl Call {
     ) -> Result<Response, Problem> {
         let id = path?.0.0;
         let if_version = self.app.required_version(self.caller.tenant, id, conditions).await?;
-        let (written, mut results) =
-            self.commit(vec![Redline { id: id.to_string(), if_version, changes }]).await?;
+        let only = Redline { id: id.to_string(), if_version, changes };
+        let (written, mut results) = self.commit(vec![only], OnRefusal::Fail).await?;
+        // An owner of an older build reports a refusal in the result.
         let Some(RedlineResult { id, version: Some(version), reason, .. }) = results.pop() else {
             return Err(Problem::not_found());
         };
@@ -299,10 +300,12 @@ impl Call {
     async fn commit(
         &self,
         documents: Vec<Redline>,
+        on_refusal: OnRefusal,
     ) -> Result<(CommittedWrite, Vec<RedlineResult>), Problem> {
         self.caller.check_size(documents.len(), self.body.bytes)?;
         let write = self.caller.idempotent_write(&self.idempotency, self.body);
-        let change = Change::Redline { documents, unit: Unit::Char, base: Base::Previous };
+        let change =
+            Change::Redline { documents, unit: Unit::Char, base: Base::Previous, on_refusal };
         let (written, changed) =
             self.app.change_documents(&self.caller, change, &write, StatusCode::OK).await?;
         Ok((written, changed.redlines))

@@ -4,7 +4,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::api::documents::RedlineResults;
-use protocol::documents::{Base, Change, Place, Redline, TEXT_CHARS_MAX, Unit};
+use protocol::documents::{Base, Change, OnRefusal, Place, Redline, TEXT_CHARS_MAX, Unit};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -133,7 +133,12 @@ async fn redline(
         }
         documents.push(Redline { id, if_version, changes: placed(changes, &pointer)? });
     }
-    let change = Change::Redline { documents, unit: body.value.unit, base: Base::Original };
+    let change = Change::Redline {
+        documents,
+        unit: body.value.unit,
+        base: Base::Original,
+        on_refusal: OnRefusal::Report,
+    };
     let (written, changed) = app.change_documents(&caller, change, &write, StatusCode::OK).await?;
     Ok(written.respond(StatusCode::OK, &RedlineResults { documents: changed.redlines }))
 }

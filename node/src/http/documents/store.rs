@@ -119,7 +119,7 @@ impl App {
         let mut result = Payload::Inline(Vec::new());
         let response = response.and_then(|response| proposal_of(response, &mut result));
         self.release_claim(claim, &response).await;
-        let written = response?.written()?;
+        let written = response?.written().map_err(|problem| explained(problem, &result))?;
         let changed = blobs
             .unpack(&result)
             .await
@@ -141,6 +141,16 @@ impl App {
         let values =
             page.records.iter().map(|(_, record)| record.value()).collect::<Result<_, _>>();
         Ok(Values { values: values.map_err(internal)?, has_more: page.has_more, served })
+    }
+}
+
+/// Replaces the conflict of a failed redline with the reason that the owner has found.
+fn explained(problem: Problem, result: &Payload) -> Problem {
+    let (Code::Conflict, Payload::Inline(json)) = (problem.code(), result) else { return problem };
+    let changed = serde_json::from_slice::<Changed>(json).unwrap_or_default();
+    match changed.redlines.into_iter().find_map(|redline| redline.reason) {
+        Some(reason) => Problem::malformed(format!("the document is unchanged: {reason}")),
+        None => problem,
     }
 }
 
