@@ -365,7 +365,7 @@ async fn find(
     let hits = find
         .run(app, caller.tenant, within, (0, 0), offset + limit)
         .await?
-        .hits
+        .complete(offset + limit)?
         .into_iter()
         .skip(offset);
     let results = hits.map(|hit| json!({"document_id": hit.document_id, "context": hit.context, "position": hit.start}));

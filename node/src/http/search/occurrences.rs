@@ -54,9 +54,22 @@ pub(in crate::http) struct Find {
 /// A page of hits.
 #[derive(Debug, Default)]
 pub(in crate::http) struct Found {
-    pub(in crate::http) hits: Vec<Occurrence>,
+    hits: Vec<Occurrence>,
     next: Option<Position>,
     served: Option<Served>,
+}
+
+impl Found {
+    /// The hits for a client without cursors, which takes a short page for the last one; 413 if it is not.
+    pub(in crate::http) fn complete(self, limit: usize) -> Result<Vec<Occurrence>, Problem> {
+        if self.next.is_none() || self.hits.len() >= limit {
+            return Ok(self.hits);
+        }
+        let detail = format!(
+            "the hits are in more than {READ_BYTES_MAX} bytes of text: use /v1/documents/search"
+        );
+        Err(Problem::too_large(READ_BYTES_MAX, READ_BYTES_MAX + 1).detail(detail))
+    }
 }
 
 impl FromQuery for Find {
@@ -242,5 +255,17 @@ impl Find {
             });
         }
         hits
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_page_is_complete_only_at_the_end_of_the_hits() {
+        let page = |next| Found { next, ..Found::default() };
+        assert!(page(None).complete(10).is_ok());
+        assert!(page(Some((14, 0))).complete(10).is_err());
     }
 }
