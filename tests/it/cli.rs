@@ -318,6 +318,8 @@ async fn jobs(shell: &Shell<'_>, admin: &Shell<'_>) -> Result<()> {
         (&*format!("job cancel {waiting}"), 0, "\"cancelled\""),
         ("job list --status cancelled", 0, &*waiting),
         ("job list --status completed", 0, &*done),
+        ("job list --query completed --limit 1000", 0, &*done),
+        ("job list --query *", 1, "must have a word"),
         (&*format!("job results {done}"), 0, "\"doc_id\":\"bad\""),
         (&*format!("job cancel {done}"), 5, "completed"),
         ("job status job_nobody", 4, "404"),

@@ -383,6 +383,7 @@ async fn commands_import_and_find(cluster: &Cluster) -> Result<()> {
         (&["search", "a dog", "--collection", "rules"], "Dogs stay outside."),
         (&["ask", "When does the café open?"], "The café opens at nine."),
         (&["index", "status"], "active"),
+        (&["audit", "list", "--query", "PUT docments~1 412", "--limit", "1"], "412"),
     ] {
         let mut command = tokio::process::Command::new(tests::binary()?);
         command

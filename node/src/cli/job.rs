@@ -78,6 +78,9 @@ pub(super) struct List {
     /// Part of the job's name, in any case
     #[arg(long, env = "SKEP_NAME")]
     name: Option<String>,
+    /// Words, "phrases", prefix* and fuzzy~1 in any field
+    #[arg(long, env = "SKEP_QUERY", value_name = "TEXT")]
+    query: Option<String>,
     /// queued, running, paused, completed, failed, cancelled; several are separated by commas
     #[arg(long, env = "SKEP_STATUS", value_name = "STATUS", value_delimiter = ',')]
     status: Vec<String>,
@@ -245,8 +248,8 @@ async fn find(
 }
 
 async fn list(args: List, context: &Context) -> Result<(), Failure> {
-    let List { name, status, priority, among: Among { since, until, error }, limit } = args;
-    let filter = JobFilter { statuses: status, priority, since, until, error };
+    let List { name, query, status, priority, among: Among { since, until, error }, limit } = args;
+    let filter = JobFilter { statuses: status, priority, since, until, error, query };
     let jobs = find(&context.client()?, name.as_deref(), &filter, limit).await?;
     print_all(&jobs, context.output)
 }
@@ -254,7 +257,7 @@ async fn list(args: List, context: &Context) -> Result<(), Failure> {
 async fn redrive(args: Redrive, context: &Context) -> Result<(), Failure> {
     let Redrive { among: Among { since, until, error }, limit } = args;
     let statuses = vec!["failed".to_owned()];
-    let filter = JobFilter { statuses, priority: None, since, until, error };
+    let filter = JobFilter { statuses, priority: None, since, until, error, query: None };
     let client = context.client()?;
     let mut count = 0;
     for job in find(&client, None, &filter, limit).await? {

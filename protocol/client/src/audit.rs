@@ -45,6 +45,8 @@ pub struct RecordFilter {
     pub since: Option<String>,
     /// Written before this time, in RFC 3339.
     pub until: Option<String>,
+    /// Words, `"phrases"`, `prefix*` and `fuzzy~1` in any field.
+    pub query: Option<String>,
     /// `asc`, which is oldest first and the default, or `desc`.
     pub order: Option<String>,
 }
@@ -98,6 +100,7 @@ fn page(call: Call, filter: &RecordFilter, limit: Option<u32>, cursor: Option<&s
         .query("status", filter.status.as_ref())
         .query("since", filter.since.as_ref())
         .query("until", filter.until.as_ref())
+        .query("q", filter.query.as_ref())
         .query("order", filter.order.as_ref())
         .query("limit", limit)
         .query("cursor", cursor)

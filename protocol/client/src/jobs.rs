@@ -74,6 +74,8 @@ pub struct JobFilter {
     pub until: Option<String>,
     /// Text that the failure of the job contains, ignoring case.
     pub error: Option<String>,
+    /// Words, `"phrases"`, `prefix*` and `fuzzy~1` in any field.
+    pub query: Option<String>,
 }
 
 /// Why a job or one of its tasks failed.
@@ -226,7 +228,7 @@ impl Client {
     ) -> Result<Answer<List<Job>>, ClientError> {
         let statuses = Some(filter.statuses.join(",")).filter(|statuses| !statuses.is_empty());
         let call = Call::get(JOBS).query("limit", limit).query("cursor", cursor);
-        let call = call.query("name", name);
+        let call = call.query("name", name).query("q", filter.query.as_ref());
         let call = call.query("status", statuses).query("priority", filter.priority.as_ref());
         let call = call.query("since", filter.since.as_ref()).query("until", filter.until.as_ref());
         self.json(call.query("error", filter.error.as_ref())).await

@@ -26,6 +26,9 @@ pub(in crate::cli) struct Args {
     /// Written before this time
     #[arg(long, env = "SKEP_UNTIL", value_name = "TIME")]
     until: Option<String>,
+    /// Words, "phrases", prefix* and fuzzy~1 in any field
+    #[arg(long, env = "SKEP_QUERY", value_name = "TEXT")]
+    query: Option<String>,
     /// asc or desc
     #[arg(long, env = "SKEP_ORDER", default_value = "desc")]
     order: String,
@@ -38,8 +41,8 @@ pub(in crate::cli) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    let Args { key_id: key, path, status, since, until, order, limit, cluster } = args;
-    let filter = RecordFilter { key, path, status, since, until, order: Some(order) };
+    let Args { key_id: key, path, status, since, until, query, order, limit, cluster } = args;
+    let filter = RecordFilter { key, path, status, since, until, query, order: Some(order) };
     let client = context.client()?;
     let (mut records, mut cursor) = (Vec::new(), None::<String>);
     while records.len() < limit {
