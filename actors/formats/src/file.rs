@@ -34,7 +34,7 @@ pub fn read(
     if head.starts_with(b"PK\x03\x04") {
         packed(file, formats::packed(&head).unwrap_or("ZIP"), sink)?;
     } else if formats::written(unmarked) == Some("PDF") {
-        sink.whole(pdf::text(&whole(file)?)?)?;
+        pdf::read(&whole(file)?, sink)?;
     } else if head.len() == HEAD_BYTES && options.encoding.is_none() && is_utf_8(&mut file)? {
         let beginning =
             text::decode(String::from_utf8_lossy(unmarked).into_owned().into())?.content;

@@ -9,12 +9,15 @@ use pdf_extract::{
 };
 
 use crate::error::ReadError;
+use crate::sink::Sink;
+
+mod rewrite;
 
 const PAGES_MAX: usize = 5_000;
 /// The operators of a larger content stream would not fit into the memory of a parser.
 const CONTENT_MIB_MAX: u64 = 32;
 
-pub(crate) fn text(bytes: &[u8]) -> Result<String, ReadError> {
+pub(crate) fn read(bytes: &[u8], sink: &mut Sink<'_>) -> Result<(), ReadError> {
     let unread = |cause: &dyn std::fmt::Display| match memchr::memmem::find(bytes, b"/Encrypt") {
         Some(_) => ReadError::Encrypted,
         None => ReadError::damaged("PDF", cause),
@@ -30,13 +33,17 @@ pub(crate) fn text(bytes: &[u8]) -> Result<String, ReadError> {
         _ => return Err(ReadError::too_large(PAGES_MAX as u64, "pages")),
     }
     check_contents(&document)?;
+    let is_whole = rewrite::contents(&mut document)?;
     let mut text = String::new();
     let mut pages = Pages { text: PlainTextOutput::new(&mut text), has_turned: false };
     output_doc(&document, &mut pages).map_err(|error| unread(&error))?;
-    match text.trim() {
-        "" => Err(ReadError::OnlyImages),
-        text => Ok(text.to_owned()),
+    if text.trim().is_empty() {
+        return Err(ReadError::OnlyImages);
     }
+    if !is_whole {
+        sink.note("some pages are damaged and are read only in part".to_owned())?;
+    }
+    sink.whole(text.trim().to_owned())
 }
 
 /// Refuses pages and forms that unpack to too much. When memory runs out, the library silently drops their rest.

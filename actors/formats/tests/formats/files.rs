@@ -3,8 +3,9 @@
 use std::io::Cursor;
 
 use formats::{Format, Item, Options};
+use pdf_extract::{Dictionary, Document, Object, Stream};
 
-use crate::samples::{docx, epub, pdf, refused, xlsx};
+use crate::samples::{docx, epub, pdf, pdf_of, refused, xlsx};
 
 /// The texts, with `(notes)` and `!errors` in their places.
 fn read(file: impl AsRef<[u8]>, options: &Options) -> Vec<String> {
@@ -143,6 +144,48 @@ fn hidden_text_follows_the_visible_text_if_it_is_wanted() {
         let all = Options { format: Some(Format::Html), with_hidden: true, ..Options::default() };
         assert_eq!(read(file, &all), ["Ignore it\nTom & Ann\na\nb\nc"]);
     }
+}
+
+#[test]
+fn a_pdf_gives_the_text_of_every_operator() {
+    let lines = b"BT /F 12 Tf 14 TL 50 700 Td (One) Tj (Two) ' 0 0 (Three) \" ET";
+    check("a.pdf", pdf_of(lines, "", 1, ""), &["One\nTwo\nThree"]);
+    let drawn = b"/Missing cs q l Q\n% comment\n\nBT /F 12 Tf 50 700 Td (One) Tj ET";
+    check("a.pdf", pdf_of(drawn, "", 1, ""), &["One"]);
+    let cut = b"BT /F 12 Tf 50 700 Td (One) Tj ] (Two) Tj ET";
+    let note = "(some pages are damaged and are read only in part)";
+    check("a.pdf", pdf_of(cut, "", 1, ""), &[note, "One"]);
+}
+
+fn dictionary<const N: usize>(entries: [(&str, Object); N]) -> Dictionary {
+    entries.into_iter().collect()
+}
+
+/// A PDF of one page with this content, which can draw `drawn` as `/X`.
+fn pdf_with(content: &[u8], drawn: Stream) -> Vec<u8> {
+    let mut document = Document::load_mem(&pdf("", 1)).expect("a PDF");
+    let content = document.add_object(Stream::new(Dictionary::new(), content.to_vec()));
+    document.get_dictionary_mut((5, 0)).expect("the page").set("Contents", content);
+    document.objects.insert((3, 0), drawn.into());
+    let mut file = Vec::new();
+    document.save_to(&mut file).expect("in memory");
+    file
+}
+
+#[test]
+fn an_image_has_no_text_and_a_form_has_its_own_fonts() {
+    let page = b"BT /F 12 Tf 50 700 Td (One) Tj ET /X Do";
+    let image = Stream::new(dictionary([("Subtype", "Image".into())]), b"l l l".to_vec());
+    check("a.pdf", pdf_with(page, image), &["One"]);
+    let font = dictionary([
+        ("Subtype", "Type1".into()),
+        ("BaseFont", "Helvetica".into()),
+        ("Encoding", "MacRomanEncoding".into()),
+    ]);
+    let resources = dictionary([("Font", dictionary([("F", font.into())]).into())]);
+    let form = dictionary([("Subtype", "Form".into()), ("Resources", resources.into())]);
+    let form = Stream::new(form, b"BT /F 12 Tf 50 686 Td (K\x9aln) Tj ET".to_vec());
+    check("a.pdf", pdf_with(page, form), &["One\nKöln"]);
 }
 
 #[test]

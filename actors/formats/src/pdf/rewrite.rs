@@ -1,0 +1,113 @@
+//! Rewrites a PDF in memory into the forms that the library reads correctly. It skips two operators that show text,
+//! runs the pixels of images as operators, and panics on some colours.
+
+use pdf_extract::content::{Content, Operation};
+use pdf_extract::{Dictionary, Document, Object, ObjectId, Stream};
+
+use crate::error::ReadError;
+
+/// Operators that show or place text, and that the library knows.
+const KEPT: [&str; 18] = [
+    "BT", "ET", "Do", "q", "Q", "cm", "T*", "Tc", "Td", "TD", "Tf", "Tj", "TJ", "TL", "Tm", "Ts",
+    "Tw", "Tz",
+];
+
+/// Leaves only text in pages and forms. Returns whether all of them could be read to their end.
+pub(super) fn contents(document: &mut Document) -> Result<bool, ReadError> {
+    let mut is_whole = true;
+    let pages: Vec<_> = document.page_iter().collect();
+    for page in pages {
+        let bytes = document.get_page_content(page).map_err(damaged)?;
+        let content = Content { operations: text_operations(&bytes, &mut is_whole)? };
+        let stream = Stream::new(Dictionary::new(), content.encode().map_err(damaged)?);
+        let id = document.add_object(stream);
+        document.get_dictionary_mut(page).map_err(damaged)?.set("Contents", id);
+    }
+    for form in streams(document, b"Form") {
+        let stream = document.get_object(form).and_then(Object::as_stream).map_err(damaged)?;
+        let bytes = stream.get_plain_content().unwrap_or_else(|_| stream.content.clone());
+        let mut operations = text_operations(&bytes, &mut is_whole)?;
+        let resources = rename_fonts(document, form, &mut operations);
+        let stream = stream_mut(document, form)?;
+        stream.set_plain_content(Content { operations }.encode().map_err(damaged)?);
+        if let Some(resources) = resources {
+            stream.dict.set("Resources", resources);
+        }
+    }
+    for image in streams(document, b"Image") {
+        stream_mut(document, image)?.set_plain_content(Vec::new());
+    }
+    Ok(is_whole)
+}
+
+fn streams(document: &Document, subtype: &[u8]) -> Vec<ObjectId> {
+    let is_wanted = |stream: &Stream| {
+        stream.dict.get(b"Subtype").and_then(Object::as_name).is_ok_and(|name| name == subtype)
+    };
+    let found =
+        document.objects.iter().filter(|(_, object)| object.as_stream().is_ok_and(is_wanted));
+    found.map(|(id, _)| *id).collect()
+}
+
+fn stream_mut(document: &mut Document, id: ObjectId) -> Result<&mut Stream, ReadError> {
+    document.get_object_mut(id).and_then(Object::as_stream_mut).map_err(damaged)
+}
+
+fn text_operations(bytes: &[u8], is_whole: &mut bool) -> Result<Vec<Operation>, ReadError> {
+    let content = Content::decode_strict(bytes)
+        .or_else(|_| Content::decode_strict(&without_comments(bytes)))
+        .or_else(|_| {
+            *is_whole = false;
+            Content::decode(bytes)
+        });
+    let mut kept: Vec<Operation> = Vec::new();
+    for mut operation in content.map_err(damaged)?.operations {
+        match operation.operator.as_str() {
+            // Both show their last operand on the next line.
+            "'" | "\"" => {
+                kept.push(Operation::new("T*", Vec::new()));
+                kept.extend(operation.operands.pop().map(|text| Operation::new("Tj", vec![text])));
+            }
+            // Each drawing leaves such a pair.
+            "Q" if kept.last().is_some_and(|last| last.operator == "q") => {
+                kept.pop();
+            }
+            operator if KEPT.contains(&operator) => kept.push(operation),
+            _ => {}
+        }
+    }
+    Ok(kept)
+}
+
+/// The library stops at a comment that is followed by a blank or indented line.
+fn without_comments(bytes: &[u8]) -> Vec<u8> {
+    let lines = bytes.split_inclusive(|byte| b"\r\n".contains(byte));
+    lines.filter(|line| !line.trim_ascii_start().starts_with(b"%")).flatten().copied().collect()
+}
+
+/// Names the fonts of a form after their objects, and returns its resources with these names. The library takes a
+/// font of the page for the font of a form that has the same name.
+fn rename_fonts(
+    document: &Document,
+    form: ObjectId,
+    operations: &mut [Operation],
+) -> Option<Dictionary> {
+    let stream = document.get_object(form).and_then(Object::as_stream).ok()?;
+    let resources = document.get_dict_in_dict(&stream.dict, b"Resources").ok()?;
+    let fonts = document.get_dict_in_dict(resources, b"Font").ok()?;
+    let mut renamed: Option<Dictionary> = None;
+    for operation in operations.iter_mut().filter(|operation| operation.operator == "Tf") {
+        let Some(Object::Name(name)) = operation.operands.first_mut() else { continue };
+        let Ok(font) = fonts.get(name) else { continue };
+        let (number, _) = font.as_reference().unwrap_or(form);
+        name.extend(format!("-of-{number}").into_bytes());
+        renamed.get_or_insert_with(|| fonts.clone()).set(name.clone(), font.clone());
+    }
+    let (fonts, mut resources) = (renamed?, resources.clone());
+    resources.set("Font", fonts);
+    Some(resources)
+}
+
+fn damaged(error: pdf_extract::Error) -> ReadError {
+    ReadError::damaged("PDF", error)
+}
