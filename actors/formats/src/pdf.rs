@@ -33,6 +33,7 @@ pub(crate) fn read(bytes: &[u8], sink: &mut Sink<'_>) -> Result<(), ReadError> {
         _ => return Err(ReadError::too_large(PAGES_MAX as u64, "pages")),
     }
     check_contents(&document)?;
+    rewrite::widths(&mut document);
     let is_whole = rewrite::contents(&mut document)?;
     let mut text = String::new();
     let mut pages = Pages { text: PlainTextOutput::new(&mut text), has_turned: false };

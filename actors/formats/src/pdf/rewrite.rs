@@ -108,6 +108,47 @@ fn rename_fonts(
     Some(resources)
 }
 
+/// Lists the width of each character of the composite fonts. The library ignores a width that is given for a range,
+/// and then sees spaces between the letters of a word.
+pub(super) fn widths(document: &mut Document) {
+    let listed: Vec<_> = document
+        .objects
+        .iter()
+        .filter_map(|(id, object)| Some((*id, listed_widths(document, object.as_dict().ok()?)?)))
+        .collect();
+    for (id, widths) in listed {
+        if let Ok(font) = document.get_dictionary_mut(id) {
+            font.set("W", widths);
+        }
+    }
+}
+
+fn listed_widths(document: &Document, font: &Dictionary) -> Option<Vec<Object>> {
+    if !font.has(b"CIDSystemInfo") {
+        return None;
+    }
+    let usual = font.get(b"DW").and_then(Object::as_float).unwrap_or(1000.0);
+    let mut rest = font.get_deref(b"W", document).and_then(Object::as_array).ok()?.as_slice();
+    let mut listed = Vec::new();
+    loop {
+        rest = match rest {
+            [Object::Integer(first), Object::Integer(last), width, after @ ..] => {
+                let count = u16::try_from(last.checked_sub(*first)?).ok()?;
+                if width.as_float().ok()? != usual {
+                    let widths = vec![width.clone(); usize::from(count) + 1];
+                    listed.extend([Object::Integer(*first), Object::Array(widths)]);
+                }
+                after
+            }
+            [first, widths, after @ ..] => {
+                listed.extend([first.clone(), widths.clone()]);
+                after
+            }
+            _ => return Some(listed),
+        };
+    }
+}
+
 fn damaged(error: pdf_extract::Error) -> ReadError {
     ReadError::damaged("PDF", error)
 }

@@ -163,7 +163,10 @@ fn dictionary<const N: usize>(entries: [(&str, Object); N]) -> Dictionary {
 
 /// A PDF of one page with this content, which can draw `drawn` as `/X`.
 fn pdf_with(content: &[u8], drawn: Stream) -> Vec<u8> {
-    let mut document = Document::load_mem(&pdf("", 1)).expect("a PDF");
+    saved_with(Document::load_mem(&pdf("", 1)).expect("a PDF"), content, drawn)
+}
+
+fn saved_with(mut document: Document, content: &[u8], drawn: Stream) -> Vec<u8> {
     let content = document.add_object(Stream::new(Dictionary::new(), content.to_vec()));
     document.get_dictionary_mut((5, 0)).expect("the page").set("Contents", content);
     document.objects.insert((3, 0), drawn.into());
@@ -186,6 +189,30 @@ fn an_image_has_no_text_and_a_form_has_its_own_fonts() {
     let form = dictionary([("Subtype", "Form".into()), ("Resources", resources.into())]);
     let form = Stream::new(form, b"BT /F 12 Tf 50 686 Td (K\x9aln) Tj ET".to_vec());
     check("a.pdf", pdf_with(page, form), &["One\nKöln"]);
+}
+
+#[test]
+fn characters_that_share_a_width_stay_one_word() {
+    let mut document = Document::load_mem(&pdf("", 1)).unwrap();
+    let digits = document.add_object(dictionary([
+        ("CIDSystemInfo", Dictionary::new().into()),
+        ("FontDescriptor", Dictionary::new().into()),
+        ("DW", Object::Integer(0)),
+        ("W", Vec::from([1, 2, 500].map(Object::Integer)).into()),
+    ]));
+    let map = b"2 beginbfchar\n<0001> <0034>\n<0002> <0032>\nendbfchar\n";
+    let map = document.add_object(Stream::new(Dictionary::new(), map.to_vec()));
+    let font = dictionary([
+        ("Subtype", "Type0".into()),
+        ("BaseFont", "Digits".into()),
+        ("Encoding", "Identity-H".into()),
+        ("DescendantFonts", vec![Object::Reference(digits)].into()),
+        ("ToUnicode", map.into()),
+    ]);
+    let resources = dictionary([("Font", dictionary([("F", font.into())]).into())]);
+    let form = dictionary([("Subtype", "Form".into()), ("Resources", resources.into())]);
+    let form = Stream::new(form, b"BT /F 12 Tf 50 700 Td <0001> Tj 6 0 Td <0002> Tj ET".to_vec());
+    check("a.pdf", saved_with(document, b"/X Do", form), &["42"]);
 }
 
 #[test]
