@@ -95,7 +95,7 @@ impl OutputDev for Pages<'_> {
         text: &str,
     ) -> Written {
         let text = if std::mem::take(&mut self.has_turned) { &format!("\n{text}") } else { text };
-        self.text.output_character(at, width, spacing, size, text)
+        self.text.output_character(&upright(at), width, spacing, size, text)
     }
 
     fn end_page(&mut self) -> Written {
@@ -113,4 +113,14 @@ impl OutputDev for Pages<'_> {
     fn end_line(&mut self) -> Written {
         self.text.end_line()
     }
+}
+
+/// The position of a character on a page that is turned so that its line runs to the right. The library finds spaces
+/// and line ends only in such lines.
+fn upright(at: &Transform) -> Transform {
+    let scale = at.m11.hypot(at.m12);
+    let (cos, sin) = (at.m11 / scale, at.m12 / scale);
+    let height = (at.m22 * cos - at.m21 * sin).abs();
+    let (x, y) = (at.m31 * cos + at.m32 * sin, at.m32 * cos - at.m31 * sin);
+    Transform::row_major(scale, 0.0, 0.0, height, x, y)
 }

@@ -216,6 +216,15 @@ fn characters_that_share_a_width_stay_one_word() {
 }
 
 #[test]
+fn a_turned_page_keeps_its_spaces_and_line_ends() {
+    for turn in ["0 1 -1 0 612 0", "-1 0 0 -1 612 792", "0 -1 1 0 0 792"] {
+        let page =
+            format!("{turn} cm BT /F 12 Tf 50 500 Td (a) Tj 0 -14 Td (b) Tj 30 0 Td (c) Tj ET");
+        check("a.pdf", pdf_of(page.as_bytes(), "", 1, ""), &["a\nb c"]);
+    }
+}
+
+#[test]
 fn an_unreadable_file_names_the_cause() {
     for (file, cause) in refused() {
         let last = read(file, &Options::default()).pop().unwrap();
