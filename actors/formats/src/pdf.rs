@@ -36,10 +36,19 @@ pub(crate) fn read(bytes: &[u8], sink: &mut Sink<'_>) -> Result<(), ReadError> {
     rewrite::widths(&mut document);
     let is_whole = rewrite::contents(&mut document)?;
     let mut text = String::new();
-    let mut pages = Pages { text: PlainTextOutput::new(&mut text), has_turned: false };
+    let mut pages = Pages {
+        text: PlainTextOutput::new(&mut text),
+        has_turned: false,
+        without_text: Vec::new(),
+        number: 0,
+    };
     output_doc(&document, &mut pages).map_err(|error| unread(&error))?;
+    let without_text = pages.without_text;
     if text.trim().is_empty() {
         return Err(ReadError::OnlyImages);
+    }
+    if !without_text.is_empty() {
+        sink.note(format!("pages without text, which may need OCR: {without_text:?}"))?;
     }
     if !is_whole {
         sink.note("some pages are damaged and are read only in part".to_owned())?;
@@ -71,6 +80,9 @@ fn check_contents(document: &Document) -> Result<(), ReadError> {
 struct Pages<'a> {
     text: PlainTextOutput<&'a mut String>,
     has_turned: bool,
+    /// Numbers of the pages that have shown no character so far.
+    without_text: Vec<u32>,
+    number: u32,
 }
 
 type Written = Result<(), OutputError>;
@@ -82,7 +94,8 @@ impl OutputDev for Pages<'_> {
         media: &MediaBox,
         art: Option<(f64, f64, f64, f64)>,
     ) -> Written {
-        self.has_turned = true;
+        (self.has_turned, self.number) = (true, number);
+        self.without_text.push(number);
         self.text.begin_page(number, media, art)
     }
 
@@ -94,6 +107,9 @@ impl OutputDev for Pages<'_> {
         size: f64,
         text: &str,
     ) -> Written {
+        if !text.trim().is_empty() && self.without_text.last() == Some(&self.number) {
+            self.without_text.pop();
+        }
         let text = if std::mem::take(&mut self.has_turned) { &format!("\n{text}") } else { text };
         self.text.output_character(&upright(at), width, spacing, size, text)
     }

@@ -225,6 +225,15 @@ fn a_turned_page_keeps_its_spaces_and_line_ends() {
 }
 
 #[test]
+fn pages_without_text_are_named() {
+    let mut document = Document::load_mem(&pdf("", 2)).unwrap();
+    document.get_dictionary_mut((6, 0)).unwrap().remove(b"Contents");
+    let nothing = Stream::new(Dictionary::new(), Vec::new());
+    let file = saved_with(document, b"BT /F 12 Tf 50 700 Td (Cover) Tj ET", nothing);
+    check("a.pdf", file, &["(pages without text, which may need OCR: [2])", "Cover"]);
+}
+
+#[test]
 fn an_unreadable_file_names_the_cause() {
     for (file, cause) in refused() {
         let last = read(file, &Options::default()).pop().unwrap();
