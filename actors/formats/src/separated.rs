@@ -25,7 +25,11 @@ pub(crate) fn has_header(head: &str, options: &Options) -> bool {
 }
 
 pub(crate) fn read(content: impl Read, head: &str, sink: &mut Sink<'_>) -> Result<(), ReadError> {
-    let rows = rows(content.chain(END.as_bytes()), separator(head, sink.options));
+    let separator = separator(head, sink.options);
+    if has_plain_quotes(head, separator) {
+        sink.note("quotes are read as a part of the text".to_owned())?;
+    }
+    let rows = rows(content.chain(END.as_bytes()), head, separator);
     let rows = rows.filter_map(|row| match row.as_deref() {
         Ok([cell]) if *cell == END[1..] || cell == "\u{1a}" => None,
         Ok([.., cell]) if cell.ends_with(END) => {
@@ -63,14 +67,33 @@ fn named(rows: &[Row], options: &Options) -> Option<usize> {
 }
 
 fn sample(head: &str, separator: u8) -> Vec<Row> {
-    rows(head.as_bytes(), separator).take(SAMPLE_ROWS).map_while(Result::ok).collect()
+    rows(head.as_bytes(), head, separator).take(SAMPLE_ROWS).map_while(Result::ok).collect()
 }
 
-fn rows(content: impl Read, separator: u8) -> impl Iterator<Item = Result<Row, ReadError>> {
+/// Many programs write TSV without quoting. It shows where more text follows a quote that would close a cell.
+fn has_plain_quotes(head: &str, separator: u8) -> bool {
+    let mut cells = Unpadded { content: (), separator, position: Position::MayQuote };
+    let mut has_closed = false;
+    let is_stray = |byte: u8| {
+        let was_quoted = matches!(cells.position, Position::Quoted);
+        cells.keeps(byte);
+        let goes_on = has_closed && byte != b' ' && matches!(cells.position, Position::Unquoted);
+        has_closed = was_quoted && byte == b'"' || has_closed && byte == b' ';
+        goes_on
+    };
+    separator == b'\t' && head.bytes().any(is_stray)
+}
+
+fn rows(
+    content: impl Read,
+    head: &str,
+    separator: u8,
+) -> impl Iterator<Item = Result<Row, ReadError>> {
     let reader = csv::ReaderBuilder::new()
         .has_headers(false)
         .flexible(true)
         .delimiter(separator)
+        .quoting(!has_plain_quotes(head, separator))
         .from_reader(Unpadded { content, separator, position: Position::MayQuote });
     reader.into_records().map(|record| match record {
         Ok(record) => Ok(record.iter().map(str::to_owned).collect()),

@@ -234,6 +234,14 @@ fn pages_without_text_are_named() {
 }
 
 #[test]
+fn quotes_are_text_in_a_tsv_that_was_written_without_quoting() {
+    let table = "id\ttext\n1\t\"Never again\n2\t\"Great\" it is\n3\tlast\n";
+    let note = "(quotes are read as a part of the text)";
+    check("a.tsv", table, &[note, "\"Never again", "\"Great\" it is", "last"]);
+    check("a.tsv", "id\ttext\n1\t\"a\n\"\"b\"\" c\"\n2\t\"\"\"d\"\"\"\n", &["a\n\"b\" c", "\"d\""]);
+}
+
+#[test]
 fn an_unreadable_file_names_the_cause() {
     for (file, cause) in refused() {
         let last = read(file, &Options::default()).pop().unwrap();
