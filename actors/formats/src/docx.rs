@@ -51,6 +51,12 @@ impl Texts {
                     ("r", "tab") => self.push("\t"),
                     ("r", "br" | "cr") => self.push("\n"),
                     ("r", "noBreakHyphen") => self.push("-"),
+                    // Word writes an emoji as its number, and as text only in the fallback.
+                    (_, "symEx") => {
+                        let number = attribute(element, "w16se:char")
+                            .and_then(|hex| u32::from_str_radix(&hex, 16).ok());
+                        self.push(&String::from_iter(number.and_then(char::from_u32)));
+                    }
                     (_, "docPr") => {
                         self.hidden.extend(attribute(element, "descr").map(|text| text + "\n"))
                     }

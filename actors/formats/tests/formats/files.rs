@@ -242,6 +242,13 @@ fn quotes_are_text_in_a_tsv_that_was_written_without_quoting() {
 }
 
 #[test]
+fn an_emoji_of_word_is_read_in_its_place() {
+    let runs = r#"<w:r><w:t>a</w:t><mc:AlternateContent><mc:Choice><w16se:symEx w16se:char="1F60A"/></mc:Choice>
+        <mc:Fallback><w:t>😊</w:t></mc:Fallback></mc:AlternateContent><w:t>b</w:t></w:r>"#;
+    check("a.docx", docx(runs), &["a😊b"]);
+}
+
+#[test]
 fn an_unreadable_file_names_the_cause() {
     for (file, cause) in refused() {
         let last = read(file, &Options::default()).pop().unwrap();
