@@ -6,7 +6,7 @@ use std::io::{self, Read as _};
 use std::path::Path;
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use unicode_general_category::{GeneralCategory, get_general_category};
 
 pub(crate) mod formats;
@@ -204,5 +204,11 @@ fn legacy(bytes: &[u8]) -> Result<Text, TextError> {
     let encoding = detector.guess(None, Utf8Detection::Deny);
     let content = encoding.decode_without_bom_handling_and_without_replacement(bytes);
     let content = content.ok_or(TextError::Binary)?;
+    // A letter that is in no word is more likely a sign, such as the pound before a price.
+    let mut words = content.split(|next: char| !next.is_alphabetic());
+    if encoding.is_single_byte() && words.all(|word| word.is_ascii() || word.chars().count() == 1) {
+        let (western, _) = WINDOWS_1252.decode_without_bom_handling(bytes);
+        return sound(western.into_owned(), Some(WINDOWS_1252.name()));
+    }
     sound(content.into_owned(), Some(encoding.name()))
 }

@@ -54,6 +54,7 @@ fn older_encodings_are_guessed_or_taken_as_the_caller_says() {
         (WINDOWS_1252, "The café is open."),
         (WINDOWS_1252, "Señor Muñoz llegará mañana."),
         (WINDOWS_1252, "Müller"),
+        (WINDOWS_1252, "It’s £5 and £10 per item."),
     ] {
         let bytes = encoding.encode(text).0.into_owned();
         assert_eq!(decode_as(encoding, &bytes).unwrap().content, text);
