@@ -9,6 +9,8 @@ const DEPTH_MAX: usize = 512;
 const VOID: &str = "area base br col embed frame hr img input link meta param source track wbr";
 /// Elements whose end tag may be left out.
 const SELF_ENDING: &str = "a dd dt li option p rp rt tbody td th thead tr";
+/// Elements whose content is not markup.
+const RAW_TEXT: &str = "iframe noembed noframes noscript script style textarea title xmp";
 /// Elements that begin and end a line. Other elements may be inside a word.
 const BLOCKS: &str = "address article aside blockquote br button caption dd details div dt figcaption footer form \
     h1 h2 h3 h4 h5 h6 header hr li main nav option p pre section summary td textarea th title tr";
@@ -80,9 +82,8 @@ fn with_end_tags(html: &str) -> String {
             .rsplit_once('<')
             .and_then(|(_, tag)| tag.strip_suffix("/>"))
             .filter(|tag| !tag.contains('>'));
-        if let Some(name @ ("title" | "script" | "style")) =
-            tag.and_then(|tag| tag.split_whitespace().next())
-        {
+        let name = tag.and_then(|tag| tag.split_whitespace().next());
+        if let Some(name) = name.filter(|name| is_among(RAW_TEXT, name)) {
             closed.extend(["</", name, ">"]);
         }
     }

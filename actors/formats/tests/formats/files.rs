@@ -249,6 +249,15 @@ fn an_emoji_of_word_is_read_in_its_place() {
 }
 
 #[test]
+fn an_empty_element_of_xhtml_ends_at_once() {
+    check(
+        "a.epub",
+        epub("<iframe src=\"x\"/><b>One</b>", "<textarea/><b>Two</b>"),
+        &["One\n\nTwo"],
+    );
+}
+
+#[test]
 fn an_unreadable_file_names_the_cause() {
     for (file, cause) in refused() {
         let last = read(file, &Options::default()).pop().unwrap();
