@@ -24,7 +24,7 @@ use super::query::NoQuery;
 const TEXT_MAX: usize = 400;
 const REASONS_MAX: usize = 256;
 /// Fields of results that a manifest leaves out. They are accepted, so that a client can send what it got.
-const LEFT_OUT: [&str; 9] = [
+const LEFT_OUT: [&str; 10] = [
     "action",
     "decided_by",
     "signals",
@@ -34,6 +34,7 @@ const LEFT_OUT: [&str; 9] = [
     "cached",
     "status",
     "attempt",
+    "note",
 ];
 
 /// The routes of this file.

@@ -50,6 +50,7 @@ pub(super) async fn every_format(cluster: &Cluster) -> Result<()> {
         "a.txt": true, "a.html": true, "a.xlsx#1": true, "a.docx": true, "a.epub": true, "a.pdf": true});
     same("verdicts and bill", (verdicts.collect::<Result<Value>>()?, billed), (wanted, 10))?;
     same("note", &*text(&results[0], "note")?, "the text is taken from the column \"review\"")?;
+    cluster.clients()?.create_mbom("QA", None, &results[..2], "noted").await?;
     let table = upload(&cluster.clients()?, &files[..1]).await?;
     let body = json!({"file_id": table.upload_urls[0].file_id});
     let document = crate::documents::send(cluster, "POST /v1/documents", body).await?.ok(201)?;

@@ -121,6 +121,8 @@ class ApprovedResult(TypedDict):
     engine: NotRequired[Any]
     """Not part of the manifest"""
     model: NotRequired[str]
+    note: NotRequired[Any]
+    """Not part of the manifest"""
     quarantine: bool
     reasons: NotRequired[Sequence[str]]
     risk: int

@@ -90,6 +90,8 @@ export interface ApprovedResult {
   /** Not part of the manifest */
   engine?: unknown;
   model?: string;
+  /** Not part of the manifest */
+  note?: unknown;
   quarantine: boolean;
   reasons?: string[];
   risk: number;
