@@ -7,8 +7,10 @@ use quick_xml::events::Event;
 
 use crate::archive::{Archive, attribute};
 use crate::error::ReadError;
+use crate::{epub, html};
 
 pub(crate) const BODY: &str = "word/document";
+const LINKS: &str = "word/_rels/document.xml.rels";
 const COMMENTS: &str = "word/comments";
 /// Beginnings of the names of entries with text, in the order in which they are read.
 const PARTS: [&str; 6] =
@@ -33,11 +35,26 @@ pub(crate) fn text(
             archive.walk(name, |event| texts.take(&event))?;
         }
     }
+    for name in inserted(archive)? {
+        let content = archive.text(&name)?;
+        texts.visible.push_str(&html::text(&content, with_hidden)?);
+        texts.visible.push('\n');
+    }
     if with_hidden {
         texts.visible.push_str(&texts.hidden);
     }
     texts.visible.truncate(texts.visible.trim_end().len());
     Ok(texts.visible)
+}
+
+/// The entries that Word inserts when it opens the file. Converters put a whole page of HTML there.
+fn inserted(archive: &mut Archive<impl Read + Seek>) -> Result<Vec<String>, ReadError> {
+    if !archive.names().iter().any(|name| name == LINKS) {
+        return Ok(Vec::new());
+    }
+    let links = epub::elements(archive, LINKS, "Relationship", ["Type", "Target"])?;
+    let chunks = links.iter().filter(|[kind, _]| kind.ends_with("/aFChunk"));
+    Ok(chunks.filter_map(|[_, target]| epub::resolve(BODY, target)).collect())
 }
 
 impl Texts {

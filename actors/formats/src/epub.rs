@@ -41,7 +41,7 @@ pub(crate) fn text(
 }
 
 /// Some attributes of all elements with a name.
-fn elements<const N: usize>(
+pub(crate) fn elements<const N: usize>(
     archive: &mut Archive<impl Read + Seek>,
     entry: &str,
     name: &str,
@@ -59,7 +59,7 @@ fn elements<const N: usize>(
 }
 
 /// The name of the entry that a link in the entry `base` refers to.
-fn resolve(base: &str, link: &str) -> Option<String> {
+pub(crate) fn resolve(base: &str, link: &str) -> Option<String> {
     let path =
         Url::from_file_path(format!("/{base}")).ok()?.join(link).ok()?.to_file_path().ok()?;
     Some(path.to_str()?.trim_start_matches('/').to_owned())

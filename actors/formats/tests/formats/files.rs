@@ -5,7 +5,7 @@ use std::io::Cursor;
 use formats::{Format, Item, Options};
 use pdf_extract::{Dictionary, Document, Object, Stream};
 
-use crate::samples::{docx, epub, pdf, pdf_of, refused, xlsx};
+use crate::samples::{docx, epub, pdf, pdf_of, refused, xlsx, zip};
 
 /// The texts, with `(notes)` and `!errors` in their places.
 fn read(file: impl AsRef<[u8]>, options: &Options) -> Vec<String> {
@@ -255,6 +255,18 @@ fn an_empty_element_of_xhtml_ends_at_once() {
         epub("<iframe src=\"x\"/><b>One</b>", "<textarea/><b>Two</b>"),
         &["One\n\nTwo"],
     );
+}
+
+#[test]
+fn html_that_is_inserted_into_a_docx_is_read() {
+    let links =
+        r#"<Relationships><Relationship Type="a/aFChunk" Target="b.html"/></Relationships>"#;
+    let file = zip(&[
+        ("word/document.xml", "<w:p><w:r><w:t>One</w:t></w:r></w:p>"),
+        ("word/_rels/document.xml.rels", links),
+        ("word/b.html", "<p>Two</p>"),
+    ]);
+    check("a.docx", file, &["One\nTwo"]);
 }
 
 #[test]
