@@ -52,6 +52,7 @@ mod tenants_list;
 mod tls;
 mod traces;
 mod trust;
+mod unique_jobs;
 mod uploads;
 mod usage;
 mod users;

@@ -147,6 +147,9 @@ pub(super) struct Submit {
     /// Earliest start, such as 2027-01-31T12:00:00Z
     #[arg(long, env = "SKEP_RUN_AT", value_name = "TIME")]
     run_at: Option<String>,
+    /// Submit nothing and exit with 5 while a job with this key is unfinished
+    #[arg(long, env = "SKEP_UNIQUE_KEY", value_name = "KEY")]
+    unique_key: Option<String>,
     /// Attempts of each task before it becomes a dead letter
     #[arg(long, env = "SKEP_MAX_ATTEMPTS", value_name = "N")]
     max_attempts: Option<u32>,
@@ -322,7 +325,7 @@ async fn submit(args: Submit, context: &Context) -> Result<(), Failure> {
     };
     let key = key(args.idempotency_key);
     (details.name, details.depth, details.labels) = (args.name, args.depth, labels);
-    details.callback_url = args.callback_url;
+    (details.callback_url, details.unique_key) = (args.callback_url, args.unique_key);
     let submitted = client.submit_job_with(&job, &details, &key).await?;
     context.output.detail(&format!("{:?}", submitted.meta));
     if args.wait.wait {

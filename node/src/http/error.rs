@@ -47,6 +47,7 @@ struct More {
     outcome: Option<Outcome>,
     mistakes: Vec<InvalidField>,
     reason: Option<&'static str>,
+    job_id: Option<String>,
     size: Option<(u64, u64)>,
     /// The limit that is smaller than the request.
     policy: Option<String>,
@@ -189,6 +190,12 @@ impl Problem {
         self
     }
 
+    /// Names the unfinished job that has the `unique_key` of a submission.
+    pub fn job_id(mut self, id: String) -> Self {
+        self.more.job_id = Some(id);
+        self
+    }
+
     /// The detail, or else the title.
     pub fn message(&self) -> &str {
         self.more.detail.as_deref().unwrap_or_else(|| self.code.meaning().title)
@@ -314,6 +321,7 @@ impl Problem {
             outcome: self.more.outcome,
             errors: self.more.mistakes.iter().take(MISTAKES_MAX).map(shorten_mistake).collect(),
             reason: self.more.reason.map(str::to_owned),
+            job_id: self.more.job_id.clone(),
             policy: policy.map(|policy| shorten(policy, POINTER_CHARS_MAX)),
             limit: limit.map(|limit| limit.limit).or(size_limit),
             got: size.map(|(_, got)| got),

@@ -34,6 +34,7 @@ mod sentinel;
 pub mod submission;
 mod summary;
 mod tasks;
+mod unique;
 
 const LIST: &str = "/v1/jobs";
 /// Longest text in a filter, in characters.

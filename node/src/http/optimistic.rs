@@ -7,20 +7,20 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::api::records::Versioned;
 use protocol::peer::OwnerResponse;
-use protocol::records::{Admission, Collection, RecordId, RecordKey, Transaction};
+use protocol::records::{Admission, Check, Collection, RecordId, RecordKey, Transaction};
 use protocol::versions::ProtocolRange;
 use protocol::{Command, Refusal, Reply, TenantId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::app::{App, CommittedWrite};
+use super::app::{App, CommittedWrite, RoutedResponse};
 use super::auth::Caller;
 use super::error::{Code, Outcome, Problem};
 use super::idempotency::IdempotentWrite;
 use super::query::Consistency;
 use super::records::{Resource, internal};
 
-const ATTEMPTS_MAX: u64 = 40;
+pub(super) const ATTEMPTS_MAX: u64 = 40;
 
 impl App {
     /// The value of a record and its version.
@@ -79,9 +79,7 @@ impl App {
             let mut json = serde_json::to_string(&value).map_err(internal)?;
             let command = Command::Transact(caller.tenant, Box::new(transaction));
             let routed = self.propose(caller.tenant, command, write, Some(&json), status).await?;
-            if matches!(&routed.response, OwnerResponse::Applied(applied) | OwnerResponse::Counted(applied, _)
-                if applied.outcome == Err(Refusal::Changed))
-            {
+            if routed.is_changed() {
                 tokio::time::sleep(Duration::from_millis(rand::random_range(0..=4 * attempt)))
                     .await;
                 continue;
@@ -94,6 +92,37 @@ impl App {
             return Ok((written, serde_json::from_str(&json).map_err(internal)?));
         }
         Err(contended())
+    }
+
+    /// For a submission that a read has refused with 404 or 409: the first response under its Idempotency-Key, because
+    /// the state may have been another then. Otherwise the problem.
+    pub async fn replay_or(
+        &self,
+        problem: Problem,
+        tenant: TenantId,
+        write: &IdempotentWrite,
+    ) -> Result<CommittedWrite, Problem> {
+        let is_of_state = matches!(problem.code(), Code::NotFound | Code::Conflict);
+        if write.key.is_none() || !is_of_state {
+            return Err(problem);
+        }
+        self.check_protocol(ProtocolRange::WORKLOADS)?;
+        // No record has this version, and the refusal is neither stored under the key nor audited.
+        let name = RecordKey::constant("replay");
+        let id = RecordId { collection: name.clone(), key: name };
+        let checks = vec![(id, Check::Unchanged(u64::MAX))];
+        let command =
+            Command::Transact(tenant, Box::new(Transaction { checks, ..Transaction::default() }));
+        let routed = self.propose(tenant, command, write, None, StatusCode::ACCEPTED).await?;
+        if routed.is_changed() { Err(problem) } else { routed.written() }
+    }
+}
+
+impl RoutedResponse {
+    /// Whether a transaction was refused because a record has changed since it was read.
+    pub fn is_changed(&self) -> bool {
+        matches!(&self.response, OwnerResponse::Applied(applied) | OwnerResponse::Counted(applied, _)
+            if applied.outcome == Err(Refusal::Changed))
     }
 }
 

@@ -102,6 +102,9 @@ async fn create(
     if job.spec.run_at.is_some() {
         return Err(Problem::invalid("/job/run_at", "cannot be given in a schedule"));
     }
+    if job.unique_key.is_some() {
+        return Err(Problem::invalid("/job/unique_key", "cannot be given in a schedule"));
+    }
     caller.check_size(0, body.digests.bytes)?;
     let tenant = app.request(caller.tenant, OwnerRequest::Tenant(caller.tenant)).await?.known()?;
     let OwnerResponse::Tenant(tenant, _) = tenant else { return Err(internal(())) };

@@ -72,4 +72,7 @@ pub struct Problem {
     /// Milliseconds after which the request is admitted if no other client uses the limit (429, 503).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after_ms: Option<u64>,
+    /// The unfinished job that has the `unique_key` of the submission (409).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job_id: Option<String>,
 }

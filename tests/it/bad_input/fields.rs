@@ -306,6 +306,8 @@ fn jobs(fields: &mut Fields<'_>) {
         ("inputs", json!(["file_1"])),
         ("deadline_s", json!(0)),
         ("deadline_s", json!(400 * 86_400)),
+        ("unique_key", json!("")),
+        ("unique_key", json!(7)),
         ("run_at", json!("tomorrow")),
         ("run_at", json!("2999-01-01T00:00:00Z")),
         ("callback_url", json!("no URL")),

@@ -21,6 +21,7 @@ use protocol::versions::ProtocolRange;
 use protocol::{JobId, Name, Reply, TenantId, Time};
 
 use super::inputs::{Inputs, ReadFiles, Tasks};
+use super::unique::UniqueKey;
 use super::{BLOBS_AT_ONCE, LABEL_CHARACTERS_MAX, LIST, priorities, unstored};
 use crate::http::app::{App, CommittedWrite};
 use crate::http::auth::{Caller, Idempotency, JOBS_WRITE};
@@ -28,6 +29,7 @@ use crate::http::error::{Code, Limited, Problem};
 use crate::http::idempotency::IdempotentWrite;
 use crate::http::json::{FromShape, Item, Json, Object, request_schemas};
 use crate::http::models;
+use crate::http::openapi::ProblemResponse;
 use crate::http::query::{NoQuery, time};
 use crate::http::scan::{self, Depth};
 use crate::http::uploads::Changes;
@@ -41,6 +43,7 @@ pub struct Submit {
     pub profile: JobProfile,
     pub documents: Vec<Document>,
     pub spec: JobSpec,
+    pub unique_key: Option<UniqueKey>,
     pub(super) inputs: Option<Inputs>,
     model: Option<Name>,
     depth: Option<Depth>,
@@ -81,6 +84,7 @@ impl FromShape for Submit {
             None => {}
         }
         let callback_url = callback_url(object);
+        let unique_key = object.optional("unique_key", UniqueKey::read);
         let (kind, price_percent) = (kind?, workload::of(kind?).price_percent());
         let profile = JobProfile { kind, price_percent, name, callback_url };
         let spec = JobSpec {
@@ -90,7 +94,7 @@ impl FromShape for Submit {
             attempts_max: attempts_max.unwrap_or(TASK_ATTEMPTS_MAX),
             model: None,
         };
-        Some(Self { profile, documents, inputs, spec, model, depth })
+        Some(Self { profile, documents, inputs, spec, unique_key, model, depth })
     }
 }
 
@@ -155,7 +159,7 @@ fn ahead(text: &str) -> Result<Time, &'static str> {
 #[utoipa::path(post, path = LIST, tag = "jobs",
     operation_id = "jobs_submit",
     responses((status = 202, description = "Accepted; it survives the loss of any node",
-        body = api::Submitted)))]
+        body = api::Submitted), (status = 409, response = ProblemResponse)))]
 pub(super) async fn submit(
     State(app): State<App>,
     caller: Caller<JOBS_WRITE>,
@@ -167,6 +171,13 @@ pub(super) async fn submit(
     let documents = body.value.documents.len();
     caller.check_size(documents, body.digests.bytes)?;
     let checked = body.value.checked(&app, &caller).await?;
+    // The commit checks this again. Here it saves storing the documents of a duplicate.
+    if let Some(key) = &checked.unique_key
+        && let Err(problem) = Box::pin(key.check_free(&app, caller.tenant)).await
+    {
+        let first = Box::pin(app.replay_or(problem, caller.tenant, &write)).await?;
+        return submitted(&app, caller.tenant, first);
+    }
     if write.key.is_none() {
         caller.check_exhausted(&app, documents)?;
     }
@@ -183,6 +194,7 @@ impl Submit {
         Self {
             profile,
             documents,
+            unique_key: None,
             inputs: None,
             spec: JobSpec::default(),
             model: None,
@@ -221,17 +233,17 @@ impl Submit {
     }
 
     async fn store<const S: u8>(self, app: &App, caller: &Caller<S>) -> Result<Prepared, Problem> {
-        let Self { profile, documents, inputs, spec, .. } = self;
+        let Self { profile, documents, inputs, spec, unique_key, .. } = self;
         let Some(inputs) = inputs else {
             let tasks = store(app, caller, documents, &spec, profile.kind).await?;
-            return Ok(Prepared { profile, spec, tasks, files: ReadFiles::default() });
+            return Ok(Prepared { profile, spec, tasks, unique_key, files: ReadFiles::default() });
         };
         let size =
             |documents| task_size(app, &spec, documents).min(profile.kind.task_documents_max());
         let of_plan = caller.key().and_then(|key| key.tenant.limits().max_documents);
         let tasks = Tasks::new(app, caller.tenant, of_plan, &size);
         let (tasks, files) = inputs.store(tasks, profile.kind).await?;
-        Ok(Prepared { profile, spec, tasks, files })
+        Ok(Prepared { profile, spec, tasks, unique_key, files })
     }
 }
 
@@ -241,6 +253,7 @@ pub struct Prepared {
     pub profile: JobProfile,
     pub spec: JobSpec,
     pub tasks: Vec<TaskSpec>,
+    unique_key: Option<UniqueKey>,
     pub(super) files: ReadFiles,
 }
 
@@ -269,8 +282,12 @@ impl Prepared {
         let (billing, _held) = caller.billing(app);
         let ReadFiles { completed, changes: Changes { main, others, contents, .. }, .. } =
             std::mem::take(&mut self.files);
+        let unique_key = self.unique_key.take();
         let (tenant, command) = (caller.tenant, self.command(app, id, billing));
-        let written = if main.writes.is_empty() {
+        let written = if let Some(key) = unique_key {
+            let main = Transaction { admission: Admission::Job(command), ..main };
+            Box::pin(key.commit(app, tenant, id, (main, &contents), write)).await
+        } else if main.writes.is_empty() {
             let command = protocol::Command::Job(tenant, command);
             app.propose(tenant, command, write, None, StatusCode::ACCEPTED).await?.written()
         } else {

@@ -108,7 +108,7 @@ impl Contents {
     }
 
     /// Accepts writes that kept the content, such as the completion by another job. Returns whether there were any.
-    async fn renew_checks(
+    pub async fn renew_checks(
         &self,
         app: &App,
         tenant: TenantId,

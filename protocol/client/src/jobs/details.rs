@@ -118,6 +118,9 @@ pub struct JobDetails {
     pub inputs: Vec<String>,
     /// The column or field of these files that has the text.
     pub column: Option<String>,
+    /// While a job with this key is unfinished, the submission fails with 409, and `job_id` in the body of the
+    /// problem names that job.
+    pub unique_key: Option<String>,
 }
 
 /// Response to a submission with details.
@@ -159,6 +162,9 @@ impl Client {
         }
         if let Some(name) = &details.name {
             body["name"] = json!(name);
+        }
+        if let Some(key) = &details.unique_key {
+            body["unique_key"] = json!(key);
         }
         if let Some(depth) = details.depth {
             body["options"]["depth"] = json!(depth);
