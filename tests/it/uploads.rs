@@ -28,6 +28,7 @@ async fn files_are_uploaded_read_and_reviewed() {
         let parts = [
             urls_are_bound(cluster).await.context("URLs"),
             an_acknowledged_put_survives_a_completion(cluster).await.context("races"),
+            a_submission_is_replayed_without_its_file(cluster).await.context("replays"),
             reading::every_format(cluster).await.context("formats"),
             reading::long_text(cluster).await.context("a long text"),
             reading::hostile_files(cluster).await.context("hostile files"),
@@ -194,6 +195,28 @@ async fn an_acknowledged_put_survives_a_completion(cluster: &Cluster) -> Result<
         let wanted = Digest::of(if put.is_ok() { second } else { GOOD }).to_string();
         let stored = call(cluster, 0, &key, "GET", &file, None).await?.ok(200)?;
         same("content", &stored["sha256"], &json!(wanted))?;
+    }
+    Ok(())
+}
+
+async fn a_submission_is_replayed_without_its_file(cluster: &Cluster) -> Result<()> {
+    let key = account(cluster, "repeating", json!({})).await?.key;
+    let client = cluster.clients_of(&key)?;
+    for (target, field) in [("/v1/jobs", "id"), ("/v1/scan/async", "job_id")] {
+        let upload = upload(&client, &[("a.txt", GOOD.into())]).await?;
+        let file = &upload.upload_urls[0].file_id;
+        let body = match field {
+            "id" => json!({"type": "scan", "inputs": [file]}),
+            _ => json!({"job_id": upload.job_id, "file_ids": [file]}),
+        };
+        let post = async |once: &str| {
+            let request = Request::post(target).bearer(&key).header("Idempotency-Key", once);
+            request.json(body.to_string()).send(&cluster.url(1)).await
+        };
+        let first = post(field).await?.ok(202)?;
+        client.delete_file(file).await?;
+        post("too late").await?.problem(404, "not_found")?;
+        same(target, &post(field).await?.ok(202)?[field], &first[field])?;
     }
     Ok(())
 }

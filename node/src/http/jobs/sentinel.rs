@@ -10,13 +10,13 @@ use protocol::jobs::{Blob, Job, JobType, Status};
 use protocol::peer::OwnerRequest;
 use protocol::records::timers::Timer;
 use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Write};
-use protocol::{JobId, Reply, Time};
+use protocol::{JobId, Reply, TenantId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::inputs::Inputs;
 use super::submission::{Submit, callback_secret, callback_url};
 use super::{Named, job_of, kept_until, priorities, records, results, unread};
-use crate::http::app::App;
+use crate::http::app::{App, CommittedWrite};
 use crate::http::auth::{Caller, Idempotency, JOBS_READ, JOBS_WRITE};
 use crate::http::error::{Code, Problem};
 use crate::http::json::{FromShape, Json, Object, request_schemas};
@@ -101,7 +101,13 @@ pub(super) async fn scan(
     }
     inputs.upload = Some(id);
     submit.inputs = Some(inputs);
-    let mut prepared = submit.prepare(&app, &caller).await?;
+    let mut prepared = match submit.prepare(&app, &caller).await {
+        Ok(prepared) => prepared,
+        Err(problem) => {
+            let first = Box::pin(app.replay_or(problem, caller.tenant, &write)).await?;
+            return accepted(&app, caller.tenant, job_id, first);
+        }
+    };
     let ends = prepared.files.ends.clone();
     if ends.last() != Some(&(ends.len() as u32)) {
         let files = JobFiles {
@@ -112,13 +118,22 @@ pub(super) async fn scan(
         prepared.files.changes.main.writes.push(Write::put(&files).map_err(unread)?);
     }
     let written = prepared.propose(&app, &caller, id, &write).await?;
+    accepted(&app, caller.tenant, job_id, written)
+}
+
+fn accepted(
+    app: &App,
+    tenant: TenantId,
+    job_id: String,
+    written: CommittedWrite,
+) -> Result<Response, Problem> {
     let Reply::Job(job) = &written.reply else { return Err(Code::Internal.into()) };
     let per_s: f64 = app.system.workers.loads().values().map(WorkerLoad::documents_per_s).sum();
     let body = api::AsyncScan {
         status: status_name(job.status).to_owned(),
         estimated_time_seconds: (f64::from(job.counts.total) / per_s.max(1.0)).ceil() as u64,
         status_url: STATUS.replace("{id}", &job_id),
-        callback_secret: callback_secret(&app, caller.tenant, job)?,
+        callback_secret: callback_secret(app, tenant, job)?,
         job_id,
     };
     Ok(written.respond(StatusCode::ACCEPTED, &body))

@@ -175,15 +175,27 @@ pub(super) async fn submit(
     if let Some(key) = &checked.unique_key
         && let Err(problem) = Box::pin(key.check_free(&app, caller.tenant)).await
     {
-        let first = Box::pin(app.replay_or(problem, caller.tenant, &write)).await?;
-        return submitted(&app, caller.tenant, first);
+        return replayed(&app, caller.tenant, &write, problem).await;
     }
     if write.key.is_none() {
         caller.check_exhausted(&app, documents)?;
     }
-    let prepared = checked.store(&app, &caller).await?;
+    let prepared = match checked.store(&app, &caller).await {
+        Ok(prepared) => prepared,
+        Err(problem) => return replayed(&app, caller.tenant, &write, problem).await,
+    };
     let id = JobId(uuid::Uuid::now_v7().as_u128());
     submitted(&app, caller.tenant, prepared.propose(&app, &caller, id, &write).await?)
+}
+
+/// The first response to a repeated submission, or else the problem.
+async fn replayed(
+    app: &App,
+    tenant: TenantId,
+    write: &IdempotentWrite,
+    problem: Problem,
+) -> Result<Response, Problem> {
+    submitted(app, tenant, Box::pin(app.replay_or(problem, tenant, write)).await?)
 }
 
 impl Submit {
