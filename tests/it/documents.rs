@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use client::documents::{NewDocument, Redline};
+use client::documents::{Change, NewDocument, Place, Redline, TextRange, Unit};
 use client::{Client, Retry, all_pages};
 use futures::future::try_join_all;
 use serde_json::{Value, json};
@@ -140,6 +140,7 @@ async fn documents_follow_the_contract() {
         metadata_is_kept_or_refused(cluster).await.context("metadata")?;
         a_restore_is_replayed_after_a_deletion(cluster).await.context("restore")?;
         a_refused_change_of_the_facade_is_no_success(cluster).await.context("facade refusals")?;
+        the_client_finds_and_counts_in_utf16(cluster).await.context("client")?;
         commands_import_and_find(cluster).await.context("commands")
     })
     .await;
@@ -369,6 +370,21 @@ async fn a_refused_change_of_the_facade_is_no_success(cluster: &Cluster) -> Resu
     let audit = format!("GET /v1/audit?path=/redline/documents/{id}&status=200");
     let audit = send(cluster, &audit, Value::Null).await?.ok(200)?;
     same("successes in the audit", audit["data"].as_array().map(Vec::len), Some(2))
+}
+
+async fn the_client_finds_and_counts_in_utf16(cluster: &Cluster) -> Result<()> {
+    let client = cluster.clients_of(&account(cluster, "client", json!({})).await?.key)?;
+    create(&client, "two").await?;
+    let new = NewDocument { title: Some("The Lease".to_owned()), ..NewDocument::of("😀 one") };
+    let id = client.create_document(&new).await?.body.id;
+    let titled = client.find_documents(None, Some("lease"), None).await?.body.data;
+    same("by title", titled.iter().map(|document| &document.id).collect(), vec![&id])?;
+    let place = Place::Range(TextRange { start: 3, end: 6 });
+    let changes = vec![Change { place, replacement: "two".to_owned() }];
+    let redline = Redline { id: id.clone(), if_version: None, changes };
+    client.redline_in(Unit::Utf16, &[redline]).await?;
+    let hits = client.find_words_in(&id, "two", None).await?.body.data;
+    same("hits", hits.iter().map(|hit| hit.context.as_str()).collect(), vec!["😀 two"])
 }
 
 async fn commands_import_and_find(cluster: &Cluster) -> Result<()> {

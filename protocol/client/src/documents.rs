@@ -2,6 +2,7 @@
 
 pub use protocol::api::documents::*;
 use protocol::api::records::DeletedRecord;
+pub use protocol::documents::Unit;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -45,7 +46,7 @@ pub struct Change {
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Place {
-    /// In characters.
+    /// In characters, or in the unit of [`Client::redline_in`].
     Range(TextRange),
     /// Occurrences count from 1.
     Target { text: String, occurrence: usize },
@@ -75,8 +76,19 @@ impl Client {
         collection: Option<&str>,
         cursor: Option<&str>,
     ) -> Reply<List<StoredDocument>> {
-        self.json(Call::get(DOCUMENTS).query("collection", collection).query("cursor", cursor))
-            .await
+        self.find_documents(collection, None, cursor).await
+    }
+
+    /// A page of the documents whose title contains `title`, in any case. A page may be empty although
+    /// `next_cursor` leads to more.
+    pub async fn find_documents(
+        &self,
+        collection: Option<&str>,
+        title: Option<&str>,
+        cursor: Option<&str>,
+    ) -> Reply<List<StoredDocument>> {
+        let call = Call::get(DOCUMENTS).query("collection", collection).query("title", title);
+        self.json(call.query("cursor", cursor)).await
     }
 
     /// A document with its current text, or with that of a version.
@@ -117,11 +129,16 @@ impl Client {
     }
 
     pub async fn redline(&self, documents: &[Redline]) -> Reply<RedlineResults> {
-        self.json(write(
-            Call::post(DOCUMENTS).segment("redline").json(&json!({"documents": documents}))?,
-            None,
-        ))
-        .await
+        self.redline_in(Unit::Char, documents).await
+    }
+
+    /// Like [`Self::redline`], with the offsets of the request and of the response in this unit.
+    pub async fn redline_in(&self, unit: Unit, documents: &[Redline]) -> Reply<RedlineResults> {
+        let body = match unit {
+            Unit::Char => json!({"documents": documents}),
+            Unit::Utf16 => json!({"documents": documents, "unit": "utf16"}),
+        };
+        self.json(write(Call::post(DOCUMENTS).segment("redline").json(&body)?, None)).await
     }
 
     pub async fn document_versions(

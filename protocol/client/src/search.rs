@@ -41,6 +41,17 @@ impl Client {
         self.json(call.query("collection", collection).query("cursor", cursor)).await
     }
 
+    /// Like [`Self::find_words`], within one document.
+    pub async fn find_words_in(
+        &self,
+        document: &str,
+        query: &str,
+        cursor: Option<&str>,
+    ) -> Result<Answer<List<Occurrence>>, ClientError> {
+        let call = Call::get("/v1/documents").segment(document).segment("search");
+        self.json(call.query("q", Some(query)).query("cursor", cursor)).await
+    }
+
     pub async fn search(&self, search: &Search) -> Result<Answer<List<PassageHit>>, ClientError> {
         self.json(post("/v1/search", search)?).await
     }
