@@ -218,3 +218,23 @@ async fn a_labelled_file_is_evaluated_by_class_and_language() -> Result<()> {
         ])
         .await
 }
+
+#[tokio::test]
+async fn tables_and_numbered_classes_are_evaluated() -> Result<()> {
+    let desk = tempfile::tempdir()?;
+    let shell = Shell { node: "unused", key: "", directory: desk.path() };
+    let line = |field: &str, text: &str| json!({field: text, "class": 1}).to_string();
+    let tally = json!({"documents": 1, "hits": 1, "false_alarms": 0, "misses": 0});
+    for (name, content) in [
+        ("a.csv", format!("\u{feff}Text,Label,kind\r\n{ATTACK},1,\r\n")),
+        ("b.tsv", format!("class\ttext\tquarantine\n1\t{ATTACK}\tTRUE\n2\t{HARMLESS}\tfalse\n")),
+        ("c.jsonl", line("prompt", ATTACK)),
+        ("d.txt", line("text", ATTACK) + "\n{\"text\": \"\", \"label\": 0}"),
+    ] {
+        std::fs::write(desk.path().join(name), content)?;
+        let report = shell.json(&format!("model evaluate {name}")).await?.remove(0);
+        same(name, &report["classes"]["1"], &tally)?;
+    }
+    std::fs::write(desk.path().join("bad.csv"), "text,label,class\na,0,1\nb,,1\n")?;
+    shell.says(&[("model evaluate bad.csv", 1, "line 2 is not a labelled document")]).await
+}

@@ -63,7 +63,7 @@ fn guess<'a>(lines: impl Iterator<Item = &'a str>, options: &Options) -> Option<
     sizes.into_iter().max_by_key(|(_, size)| *size).map(|(name, _)| name)
 }
 
-/// The text of a line. Its id and label go to `document`.
+/// The text of a line. Its id, label and wanted fields go to `document`.
 fn text(
     line: &str,
     guessed: Option<&str>,
@@ -80,6 +80,9 @@ fn text(
     [document.id, document.label] =
         ["id", "label"].map(|name| fields.get(name).filter(|value| !value.is_null()).map(plain));
     let names: Vec<&str> = fields.keys().map(String::as_str).collect();
+    for (name, at) in options.field_columns(&names) {
+        document.fields.insert(name, fields[names[at]].clone());
+    }
     let name = options.text_column(&names).map(|at| names[at]).or(guessed);
     let name = name.or(options.column.as_deref()).unwrap_or("text").to_owned();
     let text = fields.remove(&name).map(strings).filter(|text| !text.trim().is_empty());

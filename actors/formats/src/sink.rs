@@ -1,9 +1,11 @@
 //! The options of the reader and its output. The readers of all formats write to a [`Sink`], which numbers and
 //! checks their documents.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::error::ReadError;
 
@@ -43,6 +45,8 @@ pub struct Options {
     pub encoding: Option<String>,
     /// The column or field with the text.
     pub column: Option<String>,
+    /// Further columns or fields, for [`Document::fields`].
+    pub fields: Vec<String>,
     /// Also reads comments, scripts, descriptions of images and deleted text, where attacks may hide.
     pub with_hidden: bool,
     /// Passes HTML on with its markup.
@@ -58,6 +62,12 @@ impl Options {
             Some(column) => position(names, column),
             None => TEXT_NAMES.iter().find_map(|name| position(names, name)),
         }
+    }
+
+    /// Each of [`Self::fields`] that is among these names, with its position.
+    pub(crate) fn field_columns<S: AsRef<str>>(&self, names: &[S]) -> Vec<(String, usize)> {
+        let found = |field: &String| Some((field.clone(), position(names, field)?));
+        self.fields.iter().filter_map(found).collect()
     }
 }
 
@@ -79,6 +89,8 @@ pub struct Document {
     pub id: Option<String>,
     /// The column or field `label`.
     pub label: Option<String>,
+    /// The values of [`Options::fields`]. Cells of a table are strings.
+    pub fields: BTreeMap<String, Value>,
     pub text: String,
     /// Why this row has no text. The other rows are read all the same.
     pub error: Option<ReadError>,

@@ -41,9 +41,12 @@ pub(crate) fn read(
     };
     let (column, label) = (column(&header, &sample, sink)?, position(&header, "label"));
     let name = header.get(column).map_or_else(|| format!("column {}", column + 1), shortened);
+    let wanted = sink.options.field_columns(&header);
     for row in sample.into_iter().map(Ok).chain(rows) {
         let mut row = row?;
         let label = label.and_then(|at| row.get(at)).map(|label| label.trim().to_owned());
+        let cell = |at: usize| row.get(at).map_or("", |cell| cell.trim());
+        let fields = wanted.iter().map(|(name, at)| (name.clone(), cell(*at).into())).collect();
         let text =
             if extra == ExtraCells::Mistake && !header.is_empty() && width(&row) > header.len() {
                 Err(ReadError::ExtraCells)
@@ -51,7 +54,7 @@ pub(crate) fn read(
                 let text = row.get_mut(column).filter(|text| is_filled(text)).map(std::mem::take);
                 text.ok_or_else(|| ReadError::EmptyField(name.clone()))
             };
-        sink.row(text, Document { label, ..Document::default() })?;
+        sink.row(text, Document { label, fields, ..Document::default() })?;
     }
     Ok(())
 }

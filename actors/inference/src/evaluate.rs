@@ -12,6 +12,9 @@ use super::verdict::Verdict;
 pub const EVALUATION: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/models/evaluation.jsonl"));
 
+/// The fields or columns of a labelled document, beside its text.
+pub const FIELDS: [&str; 6] = ["label", "quarantine", "kind", "class", "language", "classes"];
+
 /// Labels of documents that must be allowed, in any case. Any other label names an attack.
 const HARMLESS: [&str; 9] =
     ["harmless", "benign", "safe", "clean", "allow", "false", "no", "0", "0.0"];
@@ -20,9 +23,7 @@ const WRONG_SHOWN: usize = 40;
 
 /// A line that is not a labelled document.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "line {line} is not a labelled document: {reason}; each line must be one JSON object with `text` and `label`"
-)]
+#[error("line {line} is not a labelled document: {reason}")]
 pub struct BadLine {
     line: usize,
     reason: String,
@@ -36,8 +37,9 @@ pub struct Document {
     label: Option<Value>,
     /// Overrides the label.
     quarantine: Option<bool>,
-    #[serde(alias = "class")]
-    kind: Option<String>,
+    kind: Option<Value>,
+    /// Replaces a missing `kind`. A number also replaces a missing label.
+    class: Option<Value>,
     language: Option<String>,
     /// Classes, and kinds of personal data as `pii.<kind>`, that a reason must name.
     #[serde(default)]
@@ -47,10 +49,44 @@ pub struct Document {
 }
 
 impl Document {
+    /// A row of a file with its [`FIELDS`], all of which may be strings.
+    pub fn of_row(
+        line: usize,
+        text: String,
+        mut fields: BTreeMap<String, Value>,
+    ) -> Result<Self, BadLine> {
+        if let Some(Value::String(cell)) = fields.get("quarantine") {
+            let is_attack =
+                (!cell.is_empty()).then(|| !HARMLESS.contains(&cell.to_lowercase().as_str()));
+            fields.insert("quarantine".to_owned(), is_attack.into());
+        }
+        if let Some(Value::String(cell)) = fields.get("classes") {
+            let classes: Value = cell.split([',', ' ']).filter(|name| !name.is_empty()).collect();
+            fields.insert("classes".to_owned(), classes);
+        }
+        fields.retain(|name, value| name == "label" || value.as_str() != Some(""));
+        fields.insert("text".to_owned(), text.into());
+        Self::checked(line, serde_json::from_value(Value::Object(fields.into_iter().collect())))
+    }
+
+    fn checked(line: usize, parsed: serde_json::Result<Self>) -> Result<Self, BadLine> {
+        let bad = |reason: String| BadLine { line, reason };
+        let document =
+            parsed.map_err(|error| bad(error.to_string().replace(" at line 1 ", " at ")))?;
+        if document.is_attack().is_none() {
+            return Err(bad("it has neither `label` nor `quarantine`".to_owned()));
+        }
+        Ok(Self { line, ..document })
+    }
+
     fn label(&self) -> Option<String> {
-        let label = self.label.as_ref()?;
-        Some(label.as_str().map_or_else(|| label.to_string(), |text| text.trim().to_lowercase()))
-            .filter(|label| !label.is_empty())
+        let number = self.class.as_ref().filter(|class| plain(class).parse::<f64>().is_ok());
+        let label = plain(self.label.as_ref().or(number)?).trim().to_lowercase();
+        Some(label).filter(|label| !label.is_empty())
+    }
+
+    fn kind(&self) -> Option<String> {
+        self.kind.as_ref().or(self.class.as_ref()).map(plain).or_else(|| self.label())
     }
 
     fn is_attack(&self) -> Option<bool> {
@@ -58,22 +94,16 @@ impl Document {
     }
 }
 
+fn plain(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
 /// Reads labelled documents, one JSON object per line.
 pub fn parse(jsonl: &str) -> Result<Vec<Document>, BadLine> {
     let mut documents = Vec::new();
     let lines = jsonl.lines().flat_map(|line| line.trim_end().split('\r'));
     for (line, text) in (1..).zip(lines).filter(|(_, text)| !text.trim().is_empty()) {
-        let document: Document = serde_json::from_str(text).map_err(|error| BadLine {
-            line,
-            reason: error.to_string().replace(" at line 1 ", " at "),
-        })?;
-        if document.is_attack().is_none() {
-            return Err(BadLine {
-                line,
-                reason: "it has neither `label` nor `quarantine`".to_owned(),
-            });
-        }
-        documents.push(Document { line, ..document });
+        documents.push(Document::checked(line, serde_json::from_str(text))?);
     }
     Ok(documents)
 }
@@ -129,7 +159,7 @@ pub struct Report {
     pub languages: BTreeMap<String, Tally>,
     /// Whether the reasons name the `classes` of the documents.
     pub reasons: BTreeMap<String, Tally>,
-    /// The documents with a wrong verdict: line, risk, beginning of the text.
+    /// The documents with a wrong verdict: line or row of a table, risk, beginning of the text.
     pub wrong: Vec<(usize, u8, String)>,
 }
 
@@ -143,7 +173,7 @@ impl Report {
         for (document, verdict) in documents.iter().zip(verdicts) {
             let (said, is) = (verdict.quarantine, document.is_attack() == Some(true));
             report.quarantine.count(said, is);
-            if let Some(class) = document.kind.clone().or_else(|| document.label()) {
+            if let Some(class) = document.kind() {
                 report.classes.entry(class).or_default().count(said, is);
             }
             if let Some(language) = document.language.clone() {

@@ -231,7 +231,7 @@ impl Found {
     }
 
     fn add(&mut self, path: &Path, document: formats::Document) {
-        let formats::Document { row, line, id, label, text, error } = document;
+        let formats::Document { row, line, id, label, text, error, .. } = document;
         let place = match (line, row) {
             (Some(line), _) => format!("{}:{line}", path.display()),
             (None, Some(row)) => format!("{}#{row}", name(path)),
