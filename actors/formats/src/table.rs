@@ -73,8 +73,9 @@ fn header(rows: &[Row], options: &Options) -> Option<usize> {
         })
     };
     let named = Some(first_wide).into_iter().chain(0..rows.len()).find(is_header);
-    let has_names =
-        |at: &usize| rows.get(*at).is_some_and(|row| row.iter().all(|cell| is_name(cell)));
+    let has_names = |at: &usize| {
+        rows.get(*at).is_some_and(|row| row.iter().all(|cell| is_name(cell) && !is_time(cell)))
+    };
     // A row with gaps above a full row of names has the headings of groups of columns.
     let gaps =
         |at: usize| rows[at].iter().take(usual).skip(1).filter(|cell| !is_filled(cell)).count();
@@ -119,6 +120,13 @@ pub(crate) fn is_name(cell: &str) -> bool {
     let is_sentence =
         words > NAME_WORDS_MAX || words > 2 && cell.ends_with(['.', '!']) || cell.ends_with('。');
     !is_sentence && cell.parse::<f64>().is_err()
+}
+
+/// Whether a cell looks like a date, a time or a duration of ISO 8601.
+fn is_time(cell: &str) -> bool {
+    let cell = cell.trim();
+    cell.len() >= "00:00:00".len()
+        && cell.chars().all(|next| next.is_ascii_digit() || "-:.PTHMS".contains(next))
 }
 
 /// The most frequent number, the larger of equally frequent ones, and how often it occurs.

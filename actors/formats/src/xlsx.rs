@@ -2,6 +2,7 @@
 //! rectangle of a sheet take gigabytes.
 
 use std::io::{Read, Seek};
+use std::ops::Range;
 
 use calamine::{Data, Reader as _, SheetType, Xlsx, XlsxError};
 
@@ -11,6 +12,8 @@ use crate::table::{self, Row};
 
 /// Columns of a sheet in Excel.
 const COLUMNS_MAX: usize = 16_384;
+/// Serial numbers of the days that Excel shows as dates, up to the year 9999.
+const DAYS: Range<f64> = 0.0..2_958_466.0;
 
 pub(crate) fn read(file: impl Read + Seek, sink: &mut Sink<'_>) -> Result<(), ReadError> {
     let mut book = Xlsx::new(file).map_err(damaged)?;
@@ -23,7 +26,7 @@ pub(crate) fn read(file: impl Read + Seek, sink: &mut Sink<'_>) -> Result<(), Re
     for name in names {
         let mut reader = book.worksheet_cells_reader(&name).map_err(damaged)?;
         let cells = std::iter::from_fn(|| reader.next_cell().transpose()).fuse().map(|cell| {
-            cell.map(|cell| (cell.get_position(), Data::from(cell.get_value().clone()).to_string()))
+            cell.map(|cell| (cell.get_position(), text(&Data::from(cell.get_value().clone()))))
         });
         match table::read(rows(cells), table::ExtraCells::Remarks, sink) {
             Err(error @ ReadError::NoColumn { .. }) => {
@@ -34,6 +37,31 @@ pub(crate) fn read(file: impl Read + Seek, sink: &mut Sink<'_>) -> Result<(), Re
         }
     }
     missing.filter(|_| sink.is_empty()).map_or(Ok(()), Err)
+}
+
+/// The text of a cell. Dates, times and durations are written as in ISO 8601.
+fn text(value: &Data) -> String {
+    let Data::DateTime(serial) = value else { return value.to_string() };
+    let days = serial.as_f64();
+    if !DAYS.contains(&days) {
+        return value.to_string();
+    }
+    if serial.is_duration() {
+        let ms = (days * 86_400_000.0).round() as u64;
+        let seconds = (ms % 60_000) as f64 / 1000.0;
+        return format!("PT{}H{}M{seconds}S", ms / 3_600_000, ms / 60_000 % 60);
+    }
+    let (year, month, day, hour, minute, second, ms) = serial.to_ymd_hms_milli();
+    let fraction = if ms == 0 { String::new() } else { format!(".{ms:03}") };
+    let date = format!("{year}-{month:02}-{day:02}");
+    let time = format!("{hour:02}:{minute:02}:{second:02}{fraction}");
+    if days < 1.0 {
+        time
+    } else if time == "00:00:00" {
+        date
+    } else {
+        format!("{date}T{time}")
+    }
 }
 
 fn rows(

@@ -5,7 +5,7 @@ use std::io::Cursor;
 use formats::{Format, Item, Options};
 use pdf_extract::{Dictionary, Document, Object, Stream};
 
-use crate::samples::{docx, epub, pdf, pdf_of, refused, xlsx, zip};
+use crate::samples::{docx, epub, pdf, pdf_of, refused, xlsx, xlsx_of, zip};
 
 /// The texts, with `(notes)` and `!errors` in their places.
 fn read(file: impl AsRef<[u8]>, options: &Options) -> Vec<String> {
@@ -274,5 +274,21 @@ fn an_unreadable_file_names_the_cause() {
     for (file, cause) in refused() {
         let last = read(file, &Options::default()).pop().unwrap();
         assert!(last.starts_with('!') && last.contains(cause), "{cause}: {last}");
+    }
+}
+
+#[test]
+fn dates_and_times_of_a_workbook_are_iso_8601_and_no_header() {
+    let note = "(no header is found, the text is taken from column 1)";
+    for (style, serial, wanted) in [
+        (1, 45_292.0, "2024-01-01"),
+        (1, 45_292.75, "2024-01-01T18:00:00"),
+        (1, 0.5, "12:00:00"),
+        (2, 1.5, "PT36H0M0S"),
+        (1, -1.0, "-1"),
+        (0, 45_292.0, "45292"),
+    ] {
+        let row = format!(r#"<row><c r="A1" s="{style}"><v>{serial}</v></c></row>"#);
+        check("a.xlsx", xlsx_of(&row), &[note, wanted]);
     }
 }

@@ -27,7 +27,12 @@ pub(crate) fn xlsx(cells: &[(&str, &str)]) -> Vec<u8> {
     let cell = |(at, text): &(&str, &str)| {
         format!(r#"<row><c r="{at}" t="inlineStr"><is><t>{text}</t></is></c></row>"#)
     };
-    let cells: String = cells.iter().map(cell).collect();
+    xlsx_of(&cells.iter().map(cell).collect::<String>())
+}
+
+/// A workbook whose sheet has this XML. Style 1 is a date with a time, style 2 a duration.
+pub(crate) fn xlsx_of(cells: &str) -> Vec<u8> {
+    let styles = r#"<styleSheet><cellXfs><xf numFmtId="0"/><xf numFmtId="22"/><xf numFmtId="46"/></cellXfs></styleSheet>"#;
     let space = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
     let link = |kind, to| {
         format!(
@@ -40,6 +45,7 @@ pub(crate) fn xlsx(cells: &[(&str, &str)]) -> Vec<u8> {
     zip(&[
         ("_rels/.rels", &link("officeDocument", "xl/workbook.xml")),
         ("xl/workbook.xml", &book),
+        ("xl/styles.xml", styles),
         ("xl/_rels/workbook.xml.rels", &link("worksheet", "worksheets/sheet1.xml")),
         (
             "xl/worksheets/sheet1.xml",
