@@ -8,7 +8,7 @@ use memchr::memmem;
 use crate::archive::Archive;
 use crate::error::ReadError;
 use crate::sink::{Format, Item, Options, Sink};
-use crate::text::{self, TextError, formats};
+use crate::text::{self, Text, TextError, formats};
 use crate::{docx, epub, html, json_lines, pdf, separated, xlsx};
 
 /// The beginning of a file, by which its format and its separator are guessed.
@@ -104,12 +104,24 @@ fn decoded(bytes: Vec<u8>, sink: &mut Sink<'_>) -> Result<String, ReadError> {
         .and_then(|name| Encoding::for_label(name.as_bytes()))
     {
         Some(encoding) => text::decode_as(encoding, &bytes)?,
-        None => text::decode(bytes)?,
+        None => declared(&bytes, sink.options.format).map_or_else(|| text::decode(bytes), Ok)?,
     };
     if let Some(encoding) = text.encoding {
         sink.note(format!("read as {encoding}"))?;
     }
     Ok(text.content)
+}
+
+/// Decodes a page as it declares, if its bytes fit. A declaration that is readable as ASCII cannot be in UTF-16.
+fn declared(bytes: &[u8], format: Option<Format>) -> Option<Text> {
+    let is_page = || html::is_page(&String::from_utf8_lossy(&bytes[..bytes.len().min(HEAD_BYTES)]));
+    if !format.map_or_else(is_page, |format| format == Format::Html) {
+        return None;
+    }
+    let encoding = html::declared_encoding(bytes).filter(|found| found.is_ascii_compatible())?;
+    let mut text = text::decode_as(encoding, bytes).ok()?;
+    text.encoding.get_or_insert_with(|| encoding.name().to_owned());
+    Some(text)
 }
 
 /// Reads valid UTF-8 that begins with `head`.

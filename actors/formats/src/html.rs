@@ -1,11 +1,14 @@
 //! HTML: all text of a page, also that of navigation and of elements that a style hides.
 
 use dom_query::{Document, NodeData, NodeRef};
+use encoding_rs::Encoding;
 
 use crate::error::ReadError;
 
 /// The time of the parser grows with the square of the depth. Browsers stop at this depth, too.
 const DEPTH_MAX: usize = 512;
+/// Bytes at the start of a page in which its encoding is looked for.
+const HEAD_BYTES: usize = 4_096;
 const VOID: &str = "area base br col embed frame hr img input link meta param source track wbr";
 /// Elements whose end tag may be left out.
 const SELF_ENDING: &str = "a dd dt li option p rp rt tbody td th thead tr";
@@ -26,6 +29,22 @@ fn is_among(names: &str, name: &str) -> bool {
 pub(crate) fn is_page(head: &str) -> bool {
     let begin = head.trim_start().chars().take(400).collect::<String>().to_ascii_lowercase();
     begin.starts_with('<') && (begin.contains("<!doctype html") || begin.contains("<html"))
+}
+
+/// The encoding that the head of a page names. `None` for UTF-8, because a page that was saved as UTF-8 often keeps
+/// the declaration of its first encoding.
+pub(crate) fn declared_encoding(bytes: &[u8]) -> Option<&'static Encoding> {
+    if str::from_utf8(bytes).is_ok() {
+        return None;
+    }
+    charset(&String::from_utf8_lossy(&bytes[..bytes.len().min(HEAD_BYTES)]))
+}
+
+/// The encoding after the first `charset=`.
+pub(crate) fn charset(text: &str) -> Option<&'static Encoding> {
+    let text = text.to_ascii_lowercase();
+    let name = text.split_once("charset=")?.1.trim_start_matches(['"', '\'']);
+    Encoding::for_label(name.split(['"', '\'', ';', ' ', '/', '>']).next()?.as_bytes())
 }
 
 /// Refuses endless nesting before it costs time. The depth is an estimate; the limits of the process cover the rest.

@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 
 use dom_query::{Document, NodeRef};
 use dom_smoothie::{Config, Readability};
-use encoding_rs::Encoding;
 use serde::{Deserialize, Serialize};
 use url::Url;
+
+use crate::html;
 
 mod blocks;
 mod confidence;
@@ -27,8 +28,6 @@ const LINKS_MAX: usize = 2_000;
 const URL_BYTES_MAX: usize = 2_048;
 /// Longest title, byline, date or text of a link.
 const LABEL_CHARS_MAX: usize = 300;
-/// Bytes at the start of a page in which its encoding is looked for.
-const HEAD_BYTES: usize = 4_096;
 /// Readability adds the banners around a shorter article to it. Its default is 500.
 const ARTICLE_CHARS_MIN: usize = 200;
 /// Parts of a page that are never its main content.
@@ -114,17 +113,7 @@ pub fn of_text(text: &str, options: &Options) -> Page {
 /// Decodes a page that declares its encoding in its media type or its head. A byte order mark overrides both.
 #[must_use]
 pub fn decode_declared<'a>(bytes: &'a [u8], media_type: &str) -> Option<Cow<'a, str>> {
-    let declared = |text: &str| {
-        let text = text.to_ascii_lowercase();
-        let name = text.split_once("charset=")?.1.trim_start_matches(['"', '\'']);
-        Encoding::for_label(name.split(['"', '\'', ';', ' ', '/', '>']).next()?.as_bytes())
-    };
-    // A page that was saved as UTF-8 often keeps the declaration of its first encoding.
-    let in_head = || match std::str::from_utf8(bytes) {
-        Ok(_) => None,
-        Err(_) => declared(&String::from_utf8_lossy(&bytes[..bytes.len().min(HEAD_BYTES)])),
-    };
-    Some(declared(media_type).or_else(in_head)?.decode(bytes).0)
+    Some(html::charset(media_type).or_else(|| html::declared_encoding(bytes))?.decode(bytes).0)
 }
 
 impl Page {

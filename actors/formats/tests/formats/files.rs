@@ -292,3 +292,18 @@ fn dates_and_times_of_a_workbook_are_iso_8601_and_no_header() {
         check("a.xlsx", xlsx_of(&row), &[note, wanted]);
     }
 }
+
+#[test]
+fn a_page_is_decoded_as_it_declares_unless_that_cannot_be_true() {
+    let page = |charset: &str, text: &[u8]| {
+        [format!("<html><meta charset={charset}><p>").as_bytes(), text].concat()
+    };
+    let price = page("iso-8859-15", b"5 \xa4");
+    check("a.html", &price, &["(read as ISO-8859-15)", "5 €"]);
+    check("", &price, &["(read as ISO-8859-15)", "(read as HTML)", "5 €"]);
+    check("a.html", page("iso-8859-15", "5 €".as_bytes()), &["5 €"]);
+    for charset in ["utf-8", "utf-16"] {
+        let file = page(charset, b"Gr\xfc\xdfe aus K\xf6ln");
+        check("a.html", file, &["(read as windows-1252)", "Grüße aus Köln"]);
+    }
+}
