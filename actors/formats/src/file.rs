@@ -33,7 +33,7 @@ pub fn read(
     let unmarked = head.strip_prefix(UTF_8_MARK).unwrap_or(&head);
     if head.starts_with(b"PK\x03\x04") {
         packed(file, formats::packed(&head).unwrap_or("ZIP"), sink)?;
-    } else if formats::written(unmarked) == Some("PDF") {
+    } else if formats::written(unmarked) == Some("PDF") || pdf::is_pdf(&head, &mut file)? {
         pdf::read(&whole(file)?, sink)?;
     } else if head.len() == HEAD_BYTES && options.encoding.is_none() && is_utf_8(&mut file)? {
         let beginning =

@@ -1,9 +1,10 @@
 //! PDF: the text of the pages, without layout.
 
 use std::collections::BTreeSet;
-use std::io::{self, Read as _};
+use std::io::{self, Read, Seek, SeekFrom};
 
 use flate2::read::ZlibDecoder;
+use memchr::memmem;
 use pdf_extract::{
     Document, MediaBox, Object, OutputDev, OutputError, PlainTextOutput, Transform, output_doc,
 };
@@ -16,9 +17,29 @@ mod rewrite;
 const PAGES_MAX: usize = 5_000;
 /// The operators of a larger content stream would not fit into the memory of a parser.
 const CONTENT_MIB_MAX: u64 = 32;
+/// Viewers look for the header in so many bytes at the start of a file, and for `%%EOF` in as many at its end.
+const EDGE_BYTES: usize = 1_024;
+
+/// Whether a file is a PDF, also with other bytes before its header. A text may mention the header, so it must end
+/// its line, and the file must end as a PDF does.
+pub(crate) fn is_pdf(head: &[u8], mut file: impl Read + Seek) -> io::Result<bool> {
+    let Some(at) = header(head) else { return Ok(false) };
+    if !matches!(head[at + "%PDF-".len()..], [b'1' | b'2', b'.', _, b'\r' | b'\n', ..]) {
+        return Ok(false);
+    }
+    let (length, mut tail) = (file.seek(SeekFrom::End(0))?, Vec::new());
+    file.seek(SeekFrom::Start(length.saturating_sub(EDGE_BYTES as u64)))?;
+    file.read_to_end(&mut tail)?;
+    tail.retain(u8::is_ascii_graphic);
+    Ok(tail.ends_with(b"%%EOF") && memmem::find(&tail, b"startxref").is_some())
+}
+
+fn header(bytes: &[u8]) -> Option<usize> {
+    memmem::find(&bytes[..bytes.len().min(EDGE_BYTES)], b"%PDF-")
+}
 
 pub(crate) fn read(bytes: &[u8], sink: &mut Sink<'_>) -> Result<(), ReadError> {
-    let unread = |cause: &dyn std::fmt::Display| match memchr::memmem::find(bytes, b"/Encrypt") {
+    let unread = |cause: &dyn std::fmt::Display| match memmem::find(bytes, b"/Encrypt") {
         Some(_) => ReadError::Encrypted,
         None => ReadError::damaged("PDF", cause),
     };
@@ -52,6 +73,11 @@ pub(crate) fn read(bytes: &[u8], sink: &mut Sink<'_>) -> Result<(), ReadError> {
     }
     if !is_whole {
         sink.note("some pages are damaged and are read only in part".to_owned())?;
+    }
+    // A program that takes the file for text reads this first.
+    let before = String::from_utf8_lossy(&bytes[..header(bytes).unwrap_or(0)]);
+    if sink.options.with_hidden && before.contains(char::is_alphanumeric) {
+        text = format!("{}\n{before}", text.trim_end());
     }
     sink.whole(text.trim().to_owned())
 }

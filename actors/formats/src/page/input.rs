@@ -5,7 +5,7 @@ use std::io::{Cursor, Read as _};
 use flate2::read::MultiGzDecoder;
 
 use super::{Options, Page, decode_declared, of_html, of_text};
-use crate::{Format, Item, ReadError, html, text};
+use crate::{Format, Item, ReadError, html, pdf, text};
 
 /// Largest content. The node holds it in memory, and the limits of the parser process do not apply there.
 const CONTENT_MIB_MAX: u64 = 16;
@@ -18,7 +18,7 @@ pub fn extract(bytes: &[u8], media_type: &str, options: &Options) -> Result<Page
     let unpacked = is_gzip.then(|| unpack(bytes)).transpose()?;
     let bytes = unpacked.as_deref().unwrap_or(bytes);
     // Servers call all kinds of files HTML.
-    let is_file = text::formats::packed(bytes).is_some() || bytes.starts_with(b"%PDF-");
+    let is_file = text::formats::packed(bytes).is_some() || pdf::is_pdf(bytes, Cursor::new(bytes))?;
     let page = if is_file {
         of_text(&file_text(bytes)?, options)
     } else {

@@ -307,3 +307,16 @@ fn a_page_is_decoded_as_it_declares_unless_that_cannot_be_true() {
         check("a.html", file, &["(read as windows-1252)", "Grüße aus Köln"]);
     }
 }
+
+#[test]
+fn a_pdf_may_have_bytes_before_its_header() {
+    let file = [b"Warning\r\n".to_vec(), pdf("Good day", 1)].concat();
+    check("a.pdf", &file, &["Good day"]);
+    let all = Options { with_hidden: true, ..Options::default() };
+    assert_eq!(read(&file, &all), ["Good day\nWarning"]);
+    let page = formats::page::extract(&file, "", &formats::page::Options::default());
+    assert_eq!(page.unwrap().content, "Good day");
+    for text in ["It has %PDF-1.4 and startxref before %%EOF", "It begins:\n%PDF-1.4\nand so on"] {
+        check("a.txt", text, &[text]);
+    }
+}
