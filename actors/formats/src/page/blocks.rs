@@ -163,12 +163,16 @@ impl Writer {
 
     fn table(&mut self, table: NodeRef<'_>) {
         self.end_block();
-        let mut rows = Vec::new();
+        let (mut rows, mut covered) = (Vec::new(), Vec::new());
         for node in table.descendants_it() {
             if node.has_name("caption") {
                 self.node(node);
             } else if node.has_name("tr") {
-                rows.push(self.cells(node));
+                // A cell spans only rows of its own group, such as the head.
+                if node.prev_element_sibling().is_none() {
+                    covered.clear();
+                }
+                rows.push(self.cells(node, &mut covered));
             }
         }
         rows.retain(|row| row.iter().any(|cell| !cell.is_empty()));
@@ -182,13 +186,27 @@ impl Writer {
         self.push(Kind::Table, &rows.iter().map(line).collect::<Vec<_>>().join("\n"));
     }
 
-    fn cells(&self, row: NodeRef<'_>) -> Vec<String> {
+    /// `covered` has for each column the number of rows that a cell above still spans.
+    fn cells(&self, row: NodeRef<'_>, covered: &mut Vec<usize>) -> Vec<String> {
         let mut cells = Vec::new();
         for cell in row.element_children() {
+            let first = cells.len()
+                + covered.iter().skip(cells.len()).take_while(|rows| **rows > 0).count();
+            cells.resize(first, String::new());
             let text = join(&of(cell, self.markdown)).replace("\n\n", " ").replace('\n', " ");
             cells.push(if self.markdown { text.replace('|', "\\|") } else { text });
-            let span: usize = cell.attr("colspan").and_then(|span| span.parse().ok()).unwrap_or(1);
-            cells.resize(cells.len() + span.clamp(1, SPAN_MAX) - 1, String::new());
+            let span = |name: &str| {
+                cell.attr(name).and_then(|span| span.parse::<usize>().ok()).unwrap_or(1)
+            };
+            let (end, rows) = (first + span("colspan").clamp(1, SPAN_MAX), span("rowspan"));
+            cells.resize(end, String::new());
+            if rows != 1 {
+                covered.resize(covered.len().max(end), 0);
+                covered[first..end].fill(if rows == 0 { usize::MAX } else { rows });
+            }
+        }
+        for rows in covered {
+            *rows = rows.saturating_sub(1);
         }
         cells
     }

@@ -93,7 +93,8 @@ fn is_leaf(name: &str) -> bool {
 #[rustfmt::skip]
 fn is_used(attribute: &str) -> bool {
     matches!(attribute, "aria-hidden" | "aria-modal" | "class" | "colspan" | "content" | "datetime" | "hidden" | "href"
-        | "id" | "itemprop" | "lang" | "name" | "property" | "rel" | "role" | "src" | "start" | "style" | "type")
+        | "id" | "itemprop" | "lang" | "name" | "property" | "rel" | "role" | "rowspan" | "src" | "start" | "style"
+        | "type")
         || (attribute.bytes().any(|byte| byte.is_ascii_uppercase()) && is_used(&attribute.to_ascii_lowercase()))
 }
 

@@ -24,6 +24,11 @@ fn each_kind_of_block_becomes_markdown_and_plain_text() {
         ("<p># &lt;b> [a](b) 1 < 2</p>", r"\# \<b> [a]\(b) 1 \< 2", "# <b> [a](b) 1 < 2"),
         ("<ol start=9><li>a<ul><li>b</ul><li>c</ol>", "9. a\n   - b\n10. c", "a\nb\nc"),
         ("<pre><span class=comment># a</span></pre>", "```\n# a\n```", "# a"),
+        (
+            "<table><thead><tr><th rowspan=9>a<th>b<tbody><tr><td rowspan=2>r<td>s<tr><td>t<tr><td>u<td>v</table>",
+            "| a | b |\n| --- | --- |\n| r | s |\n|  | t |\n| u | v |",
+            "a\tb\nr\ts\n\tt\nu\tv",
+        ),
         ("<blockquote>a<br>b</blockquote>", "> a\n> b", "a\nb"),
         (
             "<pre><code class=language-sh>a\n  ```</code></pre>",
