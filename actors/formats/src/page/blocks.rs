@@ -93,6 +93,7 @@ impl Writer {
                 let quote = if code.is_empty() { "" } else { "`" };
                 self.text.extend([quote, &code, quote]);
             }
+            "sup" if is_exponent(node) => self.text.extend(["^", &node.text()]),
             name if is_invisible(name) => {}
             name if is_block(name) => self.block(node, self.kind, ""),
             _ => node.children_it(false).for_each(|child| self.node(child)),
@@ -235,6 +236,14 @@ fn is_data_table(table: NodeRef<'_>) -> bool {
         |node: NodeRef<'_>| ["table", "pre", "h1", "h2"].iter().any(|name| node.has_name(name));
     let has_columns = |node: NodeRef<'_>| node.has_name("tr") && node.element_children().len() > 1;
     !table.descendants_it().any(is_layout) && table.descendants_it().any(has_columns)
+}
+
+/// Whether a superscript has only digits. A link is the mark of a footnote.
+pub(super) fn is_exponent(sup: NodeRef<'_>) -> bool {
+    let text = sup.text();
+    !text.is_empty()
+        && text.bytes().all(|byte| byte.is_ascii_digit())
+        && !sup.descendants_it().chain(sup.ancestors_it(None)).any(|node| node.has_name("a"))
 }
 
 fn language_of(node: NodeRef<'_>) -> Option<String> {

@@ -32,6 +32,9 @@ fn write(node: NodeRef<'_>, text: &mut String) {
     let is_container = matches!(&*name, "div" | "figure" | "footer" | "header");
     let gap = if blocks::is_block(&name) || &*name == "br" { " " } else { "" };
     text.push_str(gap);
+    if &*name == "sup" && blocks::is_exponent(node) {
+        text.push('^');
+    }
     let is_short = is_container && node.normalized_char_count() < CONTAINER_CHARS_MIN;
     if !is_short && !blocks::is_invisible(&name) {
         node.children_it(false).for_each(|child| write(child, text));

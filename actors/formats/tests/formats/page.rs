@@ -29,6 +29,11 @@ fn each_kind_of_block_becomes_markdown_and_plain_text() {
             "| a | b |\n| --- | --- |\n| r | s |\n|  | t |\n| u | v |",
             "a\tb\nr\ts\n\tt\nu\tv",
         ),
+        (
+            "<p>10<sup>6</sup> 1<sup>st</sup> a<sup><a href=/n>1</a></sup> b<a href=/n><sup>2</sup></a></p>",
+            "10^6 1st a1 b2",
+            "10^6 1st a1 b2",
+        ),
         ("<blockquote>a<br>b</blockquote>", "> a\n> b", "a\nb"),
         (
             "<pre><code class=language-sh>a\n  ```</code></pre>",
@@ -67,6 +72,12 @@ fn a_page_has_its_metadata_and_links() {
     let texts: Vec<_> = of_html(&html, &crawl).links.into_iter().map(|link| link.1).collect();
     assert_eq!(texts, ["Home", "this"]);
     assert_eq!(of_html(&(html + "<meta name=ROBOTS content=NOFOLLOW>"), &crawl).links, []);
+}
+
+#[test]
+fn an_exponent_keeps_the_confidence() {
+    let options = Options { confidence: true, ..Options::default() };
+    assert_eq!(of_html(&article("<p>10<sup>6</sup> bees</p>"), &options).confidence, Some(1.0));
 }
 
 #[test]
