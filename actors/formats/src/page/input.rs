@@ -14,7 +14,9 @@ const CONTENT_MIB_MAX: u64 = 16;
 pub fn extract(bytes: &[u8], media_type: &str, options: &Options) -> Result<Page, ReadError> {
     let media_type = media_type.to_ascii_lowercase();
     // Object stores send a page compressed as it was stored, whatever the request accepts.
-    let is_gzip = media_type.starts_with("text/") && bytes.starts_with(b"\x1f\x8b");
+    let may_be_page = media_type.is_empty()
+        || ["text/", "html", "json"].iter().any(|part| media_type.contains(part));
+    let is_gzip = may_be_page && bytes.starts_with(b"\x1f\x8b");
     let unpacked = is_gzip.then(|| unpack(bytes)).transpose()?;
     let bytes = unpacked.as_deref().unwrap_or(bytes);
     // Servers call all kinds of files HTML.

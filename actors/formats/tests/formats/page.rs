@@ -141,11 +141,16 @@ fn token_counts_are_exact_for_words_of_any_length_before_any_character() {
 
 #[test]
 fn a_compressed_page_is_unpacked_up_to_a_limit() {
-    let read = |html: &str| {
+    let read = |html: &str, media_type: &str| {
         let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         std::io::Write::write_all(&mut gzip, html.as_bytes()).unwrap();
-        formats::page::extract(&gzip.finish().unwrap(), "text/html", &Options::default())
+        formats::page::extract(&gzip.finish().unwrap(), media_type, &Options::default())
     };
-    assert!(read(&article("")).unwrap().content.contains(PROSE));
-    assert!(read(&" ".repeat(17 << 20)).unwrap_err().to_string().contains("too large"));
+    for media_type in ["text/html", "application/xhtml+xml", "application/json", ""] {
+        assert!(read(&article(""), media_type).unwrap().content.contains(PROSE), "{media_type}");
+    }
+    assert!(read(&article(""), "application/gzip").is_err());
+    assert!(
+        read(&" ".repeat(17 << 20), "text/html").unwrap_err().to_string().contains("too large")
+    );
 }
