@@ -123,7 +123,11 @@ impl Extractor {
             not_modified: page.not_modified,
             ..PageSource::default()
         };
-        parse(tenant, page.body, media_type, source, options).await
+        let mut extraction = parse(tenant, page.body, media_type, source, options).await?;
+        if options.all_links && page.is_nofollow {
+            extraction.links.clear();
+        }
+        Ok(extraction)
     }
 
     /// Extracts a page or a file. With an empty media type, the format is recognized by the content.

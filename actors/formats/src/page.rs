@@ -116,6 +116,26 @@ pub fn decode_declared<'a>(bytes: &'a [u8], media_type: &str) -> Option<Cow<'a, 
     Some(html::charset(media_type).or_else(|| html::declared_encoding(bytes))?.decode(bytes).0)
 }
 
+/// Whether the directives of `X-Robots-Tag` or `<meta name=robots>` forbid following links. Those after the name of
+/// another crawler, as in `otherbot: none`, do not count.
+#[must_use]
+pub fn forbids_links(directives: &str) -> bool {
+    let mut applies = true;
+    for part in directives.to_ascii_lowercase().split(',') {
+        let (name, words) = part.split_once(':').unwrap_or(("", part));
+        match name.trim() {
+            "" => {}
+            // A directive with a value, or the rest of its date.
+            name if name.starts_with("max-") || name.contains(['_', ' ']) => continue,
+            name => applies = matches!(name, "skep" | "*"),
+        }
+        if applies && words.split_whitespace().any(|word| matches!(word, "nofollow" | "none")) {
+            return true;
+        }
+    }
+    false
+}
+
 impl Page {
     fn with_content(mut self, original: &str, mut blocks: Vec<Block>, options: &Options) -> Self {
         let most = options.blocks_max.unwrap_or(usize::MAX);
@@ -164,7 +184,15 @@ fn base_url(document: &Document, options: &Options) -> Option<Url> {
 }
 
 fn links_to_follow(document: &Document, base: Option<&Url>) -> Vec<(String, String)> {
-    if document.select_single("meta[name=robots i][content*=nofollow i]").exists() {
+    let forbids =
+        |content: &str| content.to_ascii_lowercase().contains("nofollow") || forbids_links(content);
+    let robots = document.select("meta[name=robots i]");
+    if robots
+        .nodes()
+        .iter()
+        .filter_map(|meta| meta.attr("content"))
+        .any(|content| forbids(&content))
+    {
         return Vec::new();
     }
     links(document.select("a[href]:not([rel~=nofollow])").nodes(), base)

@@ -46,6 +46,8 @@ pub(super) struct Fetched {
     pub(super) body: Bytes,
     pub(super) content_type: Option<String>,
     pub(super) not_modified: bool,
+    /// Whether `X-Robots-Tag` forbids a crawl to follow its links.
+    pub(super) is_nofollow: bool,
     conditions: Vec<(&'static str, String)>,
 }
 
@@ -93,11 +95,13 @@ impl Fetcher {
             (value.len() <= HEADER_BYTES_MAX).then(|| value.to_owned())
         };
         let conditions = VALIDATORS.iter().filter_map(|&(name, sent)| Some((sent, header(name)?)));
+        let mut robots = headers.get_all("x-robots-tag").iter().filter_map(|tag| tag.to_str().ok());
         let page = Fetched {
             url: key.1.clone(),
             body,
             content_type: header("content-type"),
             not_modified: false,
+            is_nofollow: robots.any(formats::page::forbids_links),
             conditions: conditions.collect(),
         };
         let is_forbidden = header("cache-control").is_some_and(|value| value.contains("no-store"));

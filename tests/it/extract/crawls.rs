@@ -22,6 +22,7 @@ async fn crawls_keep_their_bounds_and_survive_their_worker_and_their_owner() -> 
         rules_select_the_pages(&cluster.clients()?, &site).await?;
         a_page_with_several_urls_is_returned_once(&cluster.clients()?, &site).await?;
         a_redirect_to_an_excluded_path_fails(&cluster.clients()?, &site).await?;
+        a_header_forbids_the_links_of_a_page(&cluster.clients()?, &site).await?;
         a_quota_ends_a_crawl(cluster, &site).await?;
         a_slow_site_holds_up_no_scan(cluster, &site).await?;
         cluster.digests().await.map(drop)
@@ -102,6 +103,12 @@ async fn a_page_with_several_urls_is_returned_once(client: &Client, site: &Site)
     let job = client.crawl(&crawl).await?.body.id;
     let pages = ended(client, site, &job, "completed").await?[1..].join(", ");
     same("pages", &*pages, "/to?/1/ duplicate, /1/, /2/, /to?/2/ duplicate, /to?/3/")
+}
+
+async fn a_header_forbids_the_links_of_a_page(client: &Client, site: &Site) -> Result<()> {
+    let crawl = NewCrawl { url: site.url("/nofollow"), ..NewCrawl::default() };
+    let job = client.crawl(&crawl).await?.body.id;
+    same("pages", &*ended(client, site, &job, "completed").await?.join(", "), "/nofollow")
 }
 
 async fn a_redirect_to_an_excluded_path_fails(client: &Client, site: &Site) -> Result<()> {

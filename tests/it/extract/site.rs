@@ -79,6 +79,10 @@ async fn answer(State(site): State<Arc<Site>>, uri: Uri, headers: HeaderMap) -> 
         "/to" => Redirect::temporary(query).into_response(),
         "/large" => "a ".repeat(1 << 20).into_response(),
         "/image" => Html(&b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR"[..]).into_response(),
+        "/nofollow" => {
+            ([("x-robots-tag", "noindex, nofollow")], Html(page("<a href=/1/>link</a>")))
+                .into_response()
+        }
         "/links" => {
             let links = query.split(',').map(|url| format!("<a href={url}>link</a>"));
             Html(page(&links.collect::<String>())).into_response()

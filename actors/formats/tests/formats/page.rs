@@ -1,6 +1,6 @@
 //! Extraction of web pages.
 
-use formats::page::{Options, count_tokens, decode_declared, of_html, of_text};
+use formats::page::{Options, count_tokens, decode_declared, forbids_links, of_html, of_text};
 
 const PROSE: &str = "Bees keep the brood warm through the winter, and they do so by shivering, which burns the honey \
     that the colony has gathered in the summer, so a keeper leaves them enough of it to last until the spring.";
@@ -153,4 +153,20 @@ fn a_compressed_page_is_unpacked_up_to_a_limit() {
     assert!(
         read(&" ".repeat(17 << 20), "text/html").unwrap_err().to_string().contains("too large")
     );
+}
+
+#[test]
+fn directives_for_all_robots_forbid_links() {
+    let crawl = Options { all_links: true, ..Options::default() };
+    for (directives, forbids) in [
+        ("None", true),
+        ("max-snippet: 5, nofollow", true),
+        ("otherbot: noindex, skep: none", true),
+        ("noindex, max-image-preview:none", false),
+        ("otherbot: noindex, none", false),
+    ] {
+        assert_eq!(forbids_links(directives), forbids, "{directives}");
+        let html = format!("<meta name=robots content='{directives}'><a href=/a>link</a>");
+        assert_eq!(of_html(&html, &crawl).links.is_empty(), forbids, "{directives}");
+    }
 }
