@@ -195,14 +195,14 @@ fn links_to_follow(document: &Document, base: Option<&Url>) -> Vec<(String, Stri
     {
         return Vec::new();
     }
-    links(document.select("a[href]:not([rel~=nofollow])").nodes(), base)
+    links(document.select("a[href]:not([rel~=nofollow]), meta[http-equiv=refresh i]").nodes(), base)
 }
 
 /// The links to web pages, each once and without its fragment.
 fn links(anchors: &[NodeRef<'_>], base: Option<&Url>) -> Vec<(String, String)> {
     let mut seen = BTreeSet::new();
     let links = anchors.iter().filter_map(|anchor| {
-        let href = anchor.attr("href")?;
+        let href = anchor.attr("href").or_else(|| refresh_target(anchor).map(Into::into))?;
         let href = href.trim().split('#').next().filter(|href| !href.is_empty())?;
         let url = match Url::options().base_url(base).parse(href) {
             Ok(url) if matches!(url.scheme(), "http" | "https") => String::from(url),
@@ -213,4 +213,12 @@ fn links(anchors: &[NodeRef<'_>], base: Option<&Url>) -> Vec<(String, String)> {
         is_new.then(|| (url, label(&anchor.text()).unwrap_or_default()))
     });
     links.take(LINKS_MAX).collect()
+}
+
+/// The URL in the content of a `<meta http-equiv=refresh>`, such as `0; url='/a'`.
+fn refresh_target(meta: &NodeRef<'_>) -> Option<String> {
+    let content = meta.attr("content")?;
+    let (_, target) = content.split_once([';', ','])?;
+    let named = target.split_once('=').filter(|(name, _)| name.trim().eq_ignore_ascii_case("url"));
+    Some(named.map_or(target, |(_, url)| url).trim().trim_matches(['"', '\'']).to_owned())
 }

@@ -94,7 +94,7 @@ fn is_leaf(name: &str) -> bool {
 fn is_used(attribute: &str) -> bool {
     matches!(attribute, "aria-hidden" | "aria-modal" | "class" | "colspan" | "content" | "datetime" | "hidden" | "href"
         | "id" | "itemprop" | "lang" | "name" | "property" | "rel" | "role" | "rowspan" | "src" | "start" | "style"
-        | "type")
+        | "http-equiv" | "type")
         || (attribute.bytes().any(|byte| byte.is_ascii_uppercase()) && is_used(&attribute.to_ascii_lowercase()))
 }
 

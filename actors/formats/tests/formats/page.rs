@@ -170,3 +170,14 @@ fn directives_for_all_robots_forbid_links() {
         assert_eq!(of_html(&html, &crawl).links.is_empty(), forbids, "{directives}");
     }
 }
+
+#[test]
+fn the_target_of_a_refresh_is_a_link_of_a_crawl() {
+    let crawl = Options { all_links: true, ..Options::default() };
+    for (content, wanted) in
+        [("0; URL='/a?b=c'", Some("/a?b=c")), ("0,/a?b=c", Some("/a?b=c")), ("30", None)]
+    {
+        let page = of_html(&format!(r#"<meta http-equiv=Refresh content="{content}">"#), &crawl);
+        assert_eq!(page.links.first().map(|link| link.0.as_str()), wanted, "{content}");
+    }
+}
