@@ -109,24 +109,13 @@ impl LanguageModel {
         if status != 200 {
             return Err(Failure::Status(status));
         }
-        // A chunk may end inside a character, so only whole lines are decoded.
-        let (mut line, mut answer) = (Vec::new(), String::new());
+        let mut completion = Completion::default();
         while let Some(chunk) = chunks.next().await {
-            for part in chunk.map_err(unreachable)?.split_inclusive(|&byte| byte == b'\n') {
-                line.extend(part);
-                if line.len() > LINE_BYTES_MAX || answer.len() > ANSWER_BYTES_MAX {
-                    return Err(Failure::Malformed);
-                }
-                if part.ends_with(b"\n")
-                    && read_line(&std::mem::take(&mut line), &mut answer, emit)?
-                {
-                    return Some(answer)
-                        .filter(|answer| !answer.trim().is_empty())
-                        .ok_or(Failure::Malformed);
-                }
+            if completion.read(&chunk.map_err(unreachable)?, emit)? {
+                return completion.into_answer();
             }
         }
-        Err(Failure::Malformed)
+        completion.end(emit)
     }
 
     /// A place among the calls of the tenant, and one among those of the node.
@@ -161,24 +150,86 @@ pub(super) fn passage(Source { title, text }: &Source<'_>) -> String {
     if title.is_empty() { (*text).to_owned() } else { format!("{title}\n\n{text}") }
 }
 
-/// Returns whether the answer is complete. Some servers end with `[DONE]`, others with a `finish_reason`.
-fn read_line(line: &[u8], answer: &mut String, emit: &dyn Fn(&str)) -> Result<bool, Failure> {
-    let data = match line.strip_prefix(b"data:").map(<[u8]>::trim_ascii) {
-        None | Some(b"") => return Ok(false),
-        Some(b"[DONE]") => return Ok(true),
-        Some(data) => {
-            serde_json::from_slice::<Value>(data).ok().filter(|data| data["error"].is_null())
+/// The response of the model so far: a stream of events, or one JSON object from a server that ignores `stream`.
+#[derive(Default)]
+struct Completion {
+    /// The unfinished line or object. A chunk may end inside a character, so only whole ones are decoded.
+    line: Vec<u8>,
+    answer: String,
+}
+
+impl Completion {
+    /// Returns whether the answer is complete.
+    fn read(&mut self, chunk: &[u8], emit: &dyn Fn(&str)) -> Result<bool, Failure> {
+        for part in chunk.split_inclusive(|&byte| byte == b'\n') {
+            self.line.extend(part);
+            if self.line.len() > LINE_BYTES_MAX {
+                return Err(Failure::Malformed);
+            }
+            if part.ends_with(b"\n") && !self.is_object() && self.read_line(emit)? {
+                return Ok(true);
+            }
         }
-    };
-    let choice = &data.ok_or(Failure::Malformed)?["choices"][0];
-    if let Some(text) = choice["delta"]["content"].as_str().filter(|text| !text.is_empty()) {
-        answer.push_str(text);
-        emit(text);
+        Ok(false)
     }
-    match choice["finish_reason"].as_str() {
-        // The text may end inside a sentence or a number.
-        Some("length" | "content_filter") => Err(Failure::Malformed),
-        reason => Ok(reason.is_some_and(|reason| !reason.is_empty())),
+
+    /// Reads the rest of a response that has ended.
+    fn end(mut self, emit: &dyn Fn(&str)) -> Result<String, Failure> {
+        if self.is_object() {
+            let object = std::mem::take(&mut self.line);
+            self.read_choice(&object, "message", emit)?;
+        } else if !self.read_line(emit)? {
+            return Err(Failure::Malformed);
+        }
+        self.into_answer()
+    }
+
+    fn into_answer(self) -> Result<String, Failure> {
+        Some(self.answer).filter(|answer| !answer.trim().is_empty()).ok_or(Failure::Malformed)
+    }
+
+    fn is_object(&self) -> bool {
+        self.line.trim_ascii_start().starts_with(b"{")
+    }
+
+    /// Returns whether the answer is complete. Some servers end with `[DONE]`, others with a `finish_reason`.
+    fn read_line(&mut self, emit: &dyn Fn(&str)) -> Result<bool, Failure> {
+        let line = std::mem::take(&mut self.line);
+        match line.strip_prefix(b"data:").map(<[u8]>::trim_ascii) {
+            None | Some(b"") => Ok(false),
+            Some(b"[DONE]") => Ok(true),
+            Some(data) => self.read_choice(data, "delta", emit),
+        }
+    }
+
+    fn read_choice(
+        &mut self,
+        data: &[u8],
+        field: &str,
+        emit: &dyn Fn(&str),
+    ) -> Result<bool, Failure> {
+        let data =
+            serde_json::from_slice::<Value>(data).ok().filter(|data| data["error"].is_null());
+        let choice = &data.ok_or(Failure::Malformed)?["choices"][0];
+        if let Some(text) = choice[field]["content"].as_str() {
+            self.push(text, emit)?;
+        }
+        match choice["finish_reason"].as_str() {
+            // The text may end inside a sentence or a number.
+            Some("length" | "content_filter") => Err(Failure::Malformed),
+            reason => Ok(reason.is_some_and(|reason| !reason.is_empty())),
+        }
+    }
+
+    fn push(&mut self, text: &str, emit: &dyn Fn(&str)) -> Result<(), Failure> {
+        if self.answer.len() + text.len() > ANSWER_BYTES_MAX {
+            return Err(Failure::Malformed);
+        }
+        if !text.is_empty() {
+            self.answer.push_str(text);
+            emit(text);
+        }
+        Ok(())
     }
 }
 
@@ -214,8 +265,38 @@ mod tests {
             [("", Some(false)), ("stop", Some(true)), ("length", None), ("content_filter", None)]
         {
             let line = format!("data: {}", json!({"choices": [{"finish_reason": reason}]}));
-            let read = read_line(line.as_bytes(), &mut String::new(), &|_: &str| {});
+            let read = Completion::default().read((line + "\n").as_bytes(), &|_: &str| {});
             assert_eq!(read.ok(), is_complete, "{reason}");
+        }
+    }
+
+    /// The answer in a response that arrives byte by byte. It must equal the emitted text.
+    fn answer_of(response: &str) -> Option<String> {
+        let (mut completion, emitted) =
+            (Completion::default(), std::cell::RefCell::new(String::new()));
+        let emit = |text: &str| emitted.borrow_mut().push_str(text);
+        for byte in response.bytes() {
+            assert!(!completion.read(&[byte], &emit).ok()?);
+        }
+        let answer = completion.end(&emit).ok()?;
+        assert_eq!(answer, emitted.take());
+        Some(answer)
+    }
+
+    fn delta(text: &str) -> String {
+        format!("data: {}\n\n", json!({"choices": [{"delta": {"content": text}}]}))
+    }
+
+    #[test]
+    fn a_response_may_lack_its_last_line_end_or_be_one_object() {
+        assert_eq!(answer_of(&(delta("900 €") + "data: [DONE]")).unwrap(), "900 €");
+        assert_eq!(answer_of(&delta("900 €")), None);
+        for (reason, wanted) in
+            [(Some("stop"), Some("900")), (None, Some("900")), (Some("length"), None)]
+        {
+            let object =
+                json!({"choices": [{"message": {"content": "900"}, "finish_reason": reason}]});
+            assert_eq!(answer_of(&format!("{object:#}\n")).as_deref(), wanted);
         }
     }
 }
