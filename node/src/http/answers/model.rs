@@ -17,6 +17,9 @@ use crate::config;
 
 const ANSWER_BYTES_MAX: usize = 16 << 10;
 const LINE_BYTES_MAX: usize = 256 << 10;
+/// The tags around the reasoning that some models write before their answer.
+const THINK: &str = "<think>";
+const THINK_END: &str = "</think>";
 const KEY_FILE_BYTES_MAX: u64 = 16 << 10;
 /// Answers that a node waits for at a time: of all tenants, and of one.
 const CALLS_MAX: usize = 64;
@@ -155,6 +158,8 @@ pub(super) fn passage(Source { title, text }: &Source<'_>) -> String {
 struct Completion {
     /// The unfinished line or object. A chunk may end inside a character, so only whole ones are decoded.
     line: Vec<u8>,
+    /// Text before the answer that is, or may become, a block of reasoning.
+    held: String,
     answer: String,
 }
 
@@ -212,6 +217,7 @@ impl Completion {
             serde_json::from_slice::<Value>(data).ok().filter(|data| data["error"].is_null());
         let choice = &data.ok_or(Failure::Malformed)?["choices"][0];
         if let Some(text) = choice[field]["content"].as_str() {
+            let text = if self.answer.is_empty() { &self.after_reasoning(text) } else { text };
             self.push(text, emit)?;
         }
         match choice["finish_reason"].as_str() {
@@ -219,6 +225,26 @@ impl Completion {
             Some("length" | "content_filter") => Err(Failure::Malformed),
             reason => Ok(reason.is_some_and(|reason| !reason.is_empty())),
         }
+    }
+
+    /// The beginning of the answer, or an empty text until it is known. A tag may arrive in pieces.
+    fn after_reasoning(&mut self, text: &str) -> String {
+        let held = std::mem::take(&mut self.held) + text;
+        let mut rest = held.trim_start();
+        while let Some(reasoning) = rest.strip_prefix(THINK) {
+            let Some((_, after)) = reasoning.split_once(THINK_END) else {
+                let tail =
+                    reasoning.floor_char_boundary(reasoning.len().saturating_sub(THINK_END.len()));
+                self.held.extend([THINK, &reasoning[tail..]]);
+                return String::new();
+            };
+            rest = after.trim_start();
+        }
+        if THINK.starts_with(rest) {
+            self.held.push_str(rest);
+            return String::new();
+        }
+        rest.to_owned()
     }
 
     fn push(&mut self, text: &str, emit: &dyn Fn(&str)) -> Result<(), Failure> {
@@ -297,6 +323,20 @@ mod tests {
             let object =
                 json!({"choices": [{"message": {"content": "900"}, "finish_reason": reason}]});
             assert_eq!(answer_of(&format!("{object:#}\n")).as_deref(), wanted);
+        }
+    }
+
+    #[test]
+    fn reasoning_before_the_answer_is_left_out() {
+        for (text, wanted) in [
+            ("\n<think>Is it 700 € or more?</think>\n\n900 €", Some("900 €")),
+            ("<three> or <think>a</think>", Some("<three> or <think>a</think>")),
+            ("<think>It never ends", None),
+        ] {
+            let pieces: String = text.chars().map(|next| delta(&next.to_string())).collect();
+            for events in [pieces, delta(text)] {
+                assert_eq!(answer_of(&(events + "data: [DONE]")).as_deref(), wanted);
+            }
         }
     }
 }
