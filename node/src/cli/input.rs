@@ -1,6 +1,7 @@
 //! Input of commands from files, folders and stdin: documents, and other text. Invariant: all documents are read and
 //! checked before a command sends the first.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -151,15 +152,20 @@ fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
 impl Files {
     /// Reads the text that a reader of the files sees.
     pub(super) fn read(&self, output: Output) -> Result<Vec<Labelled>, Failure> {
-        self.read_with(&Options::default(), output)
+        Ok(self.read_with(&Options::default(), output)?.documents)
     }
 
     /// Also reads comments, scripts and deleted text.
-    pub(super) fn read_for_scan(&self, output: Output) -> Result<Vec<Labelled>, Failure> {
+    pub(super) fn read_with_hidden(&self, output: Output) -> Result<Found, Failure> {
         self.read_with(&Options { with_hidden: true, ..Options::default() }, output)
     }
 
-    fn read_with(&self, options: &Options, output: Output) -> Result<Vec<Labelled>, Failure> {
+    /// Reads the documents of a job that scans. Their ids must differ.
+    pub(super) fn read_for_scan(&self, output: Output) -> Result<Vec<Labelled>, Failure> {
+        self.read_with_hidden(output)?.distinct()
+    }
+
+    fn read_with(&self, options: &Options, output: Output) -> Result<Found, Failure> {
         let (mut parser, mut found) = (Parser::default(), Found::default());
         for path in self.paths.expand()? {
             let format = self.read_as.or_else(|| self.ndjson.then_some(Format::JsonLines));
@@ -173,33 +179,58 @@ impl Files {
             };
             found.read(&mut parser, &path, options, output)?;
         }
-        let Found { documents, mut mistakes, has_unread_file } = found;
+        let mut mistakes = std::mem::take(&mut found.mistakes);
         if self.skip_unreadable {
             mistakes.drain(..).for_each(|mistake| output.note(&format!("left out: {mistake}")));
         }
         // The other documents are not sent either: a file without a verdict looks clean.
         if !mistakes.is_empty() {
-            let more = mistakes.drain(MISTAKES_SHOWN.min(mistakes.len())..).count();
-            mistakes.extend((more > 0).then(|| format!("and {more} more")));
-            let exit = if has_unread_file { Exit::NotText } else { Exit::Failed };
-            return Err(Failure::new(exit, mistakes.join("; ")).with_hint(HINT));
+            let exit = if found.has_unread_file { Exit::NotText } else { Exit::Failed };
+            return Err(Failure::new(exit, listed(mistakes)).with_hint(HINT));
         }
-        if documents.is_empty() {
+        if found.documents.is_empty() {
             return Err(Failure::new(Exit::Usage, "the input has no text"));
         }
-        Ok(documents)
+        Ok(found)
     }
+}
+
+fn listed(mut mistakes: Vec<String>) -> String {
+    let more = mistakes.drain(MISTAKES_SHOWN.min(mistakes.len())..).count();
+    mistakes.extend((more > 0).then(|| format!("and {more} more")));
+    mistakes.join("; ")
 }
 
 /// The documents and the input errors that were collected so far.
 #[derive(Default)]
-struct Found {
-    documents: Vec<Labelled>,
+pub(super) struct Found {
+    pub(super) documents: Vec<Labelled>,
+    /// The file and the line or row of each document.
+    places: Vec<String>,
     mistakes: Vec<String>,
     has_unread_file: bool,
 }
 
 impl Found {
+    /// The documents, or the places of those with the same id.
+    fn distinct(self) -> Result<Vec<Labelled>, Failure> {
+        let (mut first_places, mut mistakes) = (BTreeMap::new(), Vec::new());
+        for ((Document { id, content, .. }, _), place) in self.documents.iter().zip(&self.places) {
+            // The windows of a long text have its length in their ids.
+            let length = (windows::units(content) > 1).then(|| content.trim_end().chars().count());
+            if let Some(first) = first_places.get(&(id, length)) {
+                mistakes.push(format!("{place}: the id {id:?} is also at {first}"));
+            } else {
+                first_places.insert((id, length), place);
+            }
+        }
+        if !mistakes.is_empty() {
+            let hint = "nothing was sent: the ids of a job must differ";
+            return Err(Failure::failed(listed(mistakes)).with_hint(hint));
+        }
+        Ok(self.documents)
+    }
+
     fn read(
         &mut self,
         parser: &mut Parser,
@@ -240,6 +271,7 @@ impl Found {
         if let Some(error) = error {
             return self.mistakes.push(format!("{place}: {error}"));
         }
+        self.places.push(place.clone());
         let room = if windows::units(&text) > 1 { WINDOW_CHARACTERS } else { 0 };
         let id =
             short_id(id.filter(|id| !id.is_empty()).unwrap_or(place), ID_CHARACTERS_MAX - room);

@@ -34,7 +34,8 @@ pub(super) struct Args {
 pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let documents: Vec<_> = args
         .files
-        .read_for_scan(context.output)?
+        .read_with_hidden(context.output)?
+        .documents
         .into_iter()
         .map(|(document, _)| document)
         .collect();

@@ -21,9 +21,16 @@ pub(super) async fn read_files(cluster: &Cluster) -> Result<()> {
     std::fs::write(directory.path().join("folder/a.csv"), format!("text;answer\n{GOOD};{BAD}\n"))?;
     let line = |number| format!("{}\n", json!({"text": if number == 1_201 { "" } else { GOOD }}));
     std::fs::write(directory.path().join("a.jsonl"), (1..=1_500).map(line).collect::<String>())?;
+    std::fs::write(directory.path().join("b.jsonl"), json!({"id": 7, "text": GOOD}).to_string())?;
+    std::fs::write(
+        directory.path().join("c.jsonl"),
+        format!("\n{}", json!({"id": 7, "text": BAD})),
+    )?;
     let rows = [
+        ("job submit b.jsonl c.jsonl", 1, "c.jsonl:2: the id \"7\" is also at b.jsonl:1"),
         ("scan a.jsonl", 1, "a.jsonl:1201: has no text"),
         ("usage", 0, "\"documents_scanned\":0"),
+        ("scan b.jsonl c.jsonl", 0, "\"quarantine\":true"),
         ("scan folder", 1, "--recursive"),
         ("scan --recursive folder", 0, "/letter.docx\""),
         ("scan -r --fail-on-quarantine folder", 1, "1 of 2 documents"),
