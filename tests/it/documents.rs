@@ -304,6 +304,9 @@ async fn the_facade_reports_what_it_skips(cluster: &Cluster) -> Result<()> {
         &at("PATCH", "redline/range", far).await?.ok(200)?["skipped"][0]["reason"],
         &json!("processing_error"),
     )?;
+    let negative = json!({"document_id": id, "range": {"start": -1, "end": 2}, "replacement": ""});
+    let batch = at("PATCH", "redline/range", json!({"documents": [negative]})).await?.ok(200)?;
+    same("negative", &batch["skipped"][0]["detail"], &json!("out_of_range"))?;
     at(
         "PATCH",
         &id,

@@ -16,9 +16,9 @@ use super::app::{App, CommittedWrite};
 use super::auth::{Caller, Idempotency, JOBS_READ, JOBS_WRITE};
 use super::conditions::{Conditions, differs, tagged};
 use super::documents::redline::{self as native, Asked, DOCUMENTS_MAX};
-use super::documents::{self, Create, Named, NewText, Parts};
+use super::documents::{self, Create, NUMBER_MAX, Named, NewText, Parts};
 use super::error::{Code, Problem};
-use super::json::{BodyDigests, FromShape, Json, Object, request_schemas};
+use super::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use super::query::{
     Consistency, FromQuery, NoQuery, PAGE_LIMIT_MAX, Page, Parameters, Query, Read,
 };
@@ -61,7 +61,7 @@ impl FromShape for Ranges {
     const BODY_BYTES_MAX: usize = native::BODY_BYTES_MAX;
 
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
-        batch(object, |object| object.required("range", native::range)).map(Self)
+        batch(object, |object| object.required("range", signed_range)).map(Self)
     }
 }
 
@@ -87,6 +87,18 @@ impl FromShape for Changes {
             .required("changes", |all| all.list(1..=DOCUMENTS_MAX, |one| one.object(change)))
             .map(Self)
     }
+}
+
+/// Reads a range of a batch. A negative offset becomes one beyond every text, so that only its document is skipped.
+fn signed_range(item: Item<'_, '_>) -> Option<Place> {
+    const MAX: i64 = NUMBER_MAX as i64;
+    item.named("RedlineSignedRange").object(|object| {
+        let [start, end] = ["start", "end"].map(|name| {
+            let offset = object.required(name, |at| at.integer(-MAX..=MAX))?;
+            Some(usize::try_from(offset).unwrap_or(NUMBER_MAX as usize))
+        });
+        Some(Place::Range(start?..end?))
+    })
 }
 
 /// Reads one change for each item, and joins those of the same document.

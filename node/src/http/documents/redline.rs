@@ -76,7 +76,7 @@ pub(in crate::http) fn place(object: &mut Object<'_, '_>) -> Option<Place> {
     object.optional("range", range).xor(by_text)
 }
 
-pub(in crate::http) fn range(item: Item<'_, '_>) -> Option<Place> {
+fn range(item: Item<'_, '_>) -> Option<Place> {
     item.named("RedlineRange").object(|object| {
         let [start, end] = ["start", "end"]
             .map(|name| object.required(name, |at| at.integer(0..=NUMBER_MAX as usize)));
