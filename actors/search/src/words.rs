@@ -9,6 +9,9 @@ use std::sync::LazyLock;
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
 
+/// Only so much of a word is compared, because tantivy drops terms of 64 KiB.
+const WORD_BYTES_MAX: usize = 4_096;
+
 /// English words that say nothing about the subject of a text.
 static STOP_WORDS: LazyLock<HashSet<&str>> = LazyLock::new(|| {
     "a about also am an and any are as at be been being but by can could did do does for from had has have he her \
@@ -27,26 +30,33 @@ pub fn words(text: &str) -> impl Iterator<Item = Range<usize>> {
         let is_joined = !stands_alone(first);
         let goes_on = |&(_, next): &(usize, char)| {
             is_joined && next.is_alphanumeric() && !stands_alone(next)
-                || !next.is_ascii() && is_combining_mark(next)
+                || !next.is_ascii() && is_mark(next)
         };
         while rest.next_if(goes_on).is_some() {}
         Some(start..rest.peek().map_or(text.len(), |&(end, _)| end))
     })
 }
 
+/// Whether a character belongs to the one before it: a combining mark, a soft hyphen, or a voicing mark of half-width
+/// katakana.
+fn is_mark(letter: char) -> bool {
+    is_combining_mark(letter) || matches!(letter, '\u{AD}' | '\u{FF9E}' | '\u{FF9F}')
+}
+
 /// Thai, Lao, Japanese and Chinese have no spaces. Each character counts as a word, so their words are phrases.
 fn stands_alone(letter: char) -> bool {
     is_emoji(letter)
-        || matches!(u32::from(letter), 0xE00..=0xEFF | 0x3040..=0x9FFF | 0x20000..=0x3FFFF)
+        || matches!(u32::from(letter), 0xE00..=0xEFF | 0x3040..=0x9FFF | 0xFF66..=0xFF9D | 0x20000..=0x3FFFF)
 }
 
 fn is_emoji(letter: char) -> bool {
-    matches!(u32::from(letter), 0x2600..=0x27BF | 0x1F300..=0x1FAFF)
+    matches!(u32::from(letter), 0x2600..=0x27BF | 0x2B00..=0x2BFF | 0x1F300..=0x1FAFF)
 }
 
 /// A word in lower case and NFKC, without spaces.
 #[must_use]
 pub fn fold(word: &str) -> Cow<'_, str> {
+    let word = &word[..word.floor_char_boundary(WORD_BYTES_MAX)];
     if word.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit()) {
         return word.into();
     }
@@ -56,7 +66,7 @@ pub fn fold(word: &str) -> Cow<'_, str> {
     // The way through upper case unites "ß" with "ss", and the two forms of sigma. U+307 is the dot of "İ".
     let upper = word.nfkc().flat_map(char::to_lowercase).flat_map(char::to_uppercase);
     let lower = upper.flat_map(char::to_lowercase);
-    lower.filter(|letter| !matches!(letter, ' ' | '\u{307}' | '\u{FE0F}')).collect()
+    lower.filter(|letter| !matches!(letter, ' ' | '\u{AD}' | '\u{307}' | '\u{FE0F}')).collect()
 }
 
 /// The English stems of the words of a text, without stop words.
