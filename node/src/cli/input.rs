@@ -155,6 +155,11 @@ impl Files {
         Ok(self.read_with(&Options::default(), output)?.documents)
     }
 
+    /// Reads the documents of a job. Their ids must differ.
+    pub(super) fn read_distinct(&self, output: Output) -> Result<Vec<Labelled>, Failure> {
+        self.read_with(&Options::default(), output)?.distinct()
+    }
+
     /// Also reads comments, scripts and deleted text.
     pub(super) fn read_with_hidden(&self, output: Output) -> Result<Found, Failure> {
         self.read_with(&Options { with_hidden: true, ..Options::default() }, output)

@@ -306,7 +306,7 @@ async fn submit(args: Submit, context: &Context) -> Result<(), Failure> {
     } else if args.kind == "scan" {
         args.files.read_for_scan(context.output)?
     } else {
-        args.files.read(context.output)?
+        args.files.read_distinct(context.output)?
     };
     for (document, label) in read {
         documents.extend(windows::cut(document));
