@@ -1677,6 +1677,8 @@ class Problem:
     """Size of the request, as far as it was read (413), or what it would use of the limit (402)."""
     instance: str
     """Path of the request."""
+    job_id: str | None = None
+    """The unfinished job that has the `unique_key` of the submission (409)."""
     limit: int | None = None
     """Value of the limit (402, 413, 429)."""
     outcome: Outcome | None = None
@@ -2170,6 +2172,8 @@ class ScheduledJob(TypedDict):
     run_at: NotRequired[str]
     """Earliest start, within a year"""
     type: Literal["scan", "embed", "analyze", "extract", "crawl"]
+    unique_key: NotRequired[str]
+    """While a job with this key is unfinished, a submission gets 409 with its `job_id`"""
 
 
 class SearchPassages(TypedDict):
@@ -2332,6 +2336,8 @@ class SubmitJob(TypedDict):
     run_at: NotRequired[str]
     """Earliest start, within a year"""
     type: Literal["scan", "embed", "analyze", "extract", "crawl"]
+    unique_key: NotRequired[str]
+    """While a job with this key is unfinished, a submission gets 409 with its `job_id`"""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1616,6 +1616,8 @@ export interface Problem {
   got?: number | null;
   /** Path of the request. */
   instance: string;
+  /** The unfinished job that has the `unique_key` of the submission (409). */
+  job_id?: string | null;
   /** Value of the limit (402, 413, 429). */
   limit?: number | null;
   outcome?: Outcome | null;
@@ -2075,6 +2077,8 @@ export interface ScheduledJob {
   /** Earliest start, within a year */
   run_at?: string;
   type: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl';
+  /** While a job with this key is unfinished, a submission gets 409 with its `job_id` */
+  unique_key?: string;
 }
 
 export type Scope =
@@ -2235,6 +2239,8 @@ export interface SubmitJob {
   /** Earliest start, within a year */
   run_at?: string;
   type: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl';
+  /** While a job with this key is unfinished, a submission gets 409 with its `job_id` */
+  unique_key?: string;
 }
 
 /** Response of `POST /v1/jobs`. */
