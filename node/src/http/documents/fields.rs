@@ -113,7 +113,7 @@ pub(in crate::http) fn metadata(object: &mut Object<'_, '_>, name: &str) -> Opti
         object.mistake(name, format!("must be an object of at most {METADATA_BYTES_MAX} bytes"));
     } else if !is_readable(&value, METADATA_LEVELS_MAX) {
         let detail = format!(
-            "must have at most {METADATA_LEVELS_MAX} levels, and no key that begins with {RESERVED_KEY_PREFIX}"
+            "must have at most {METADATA_LEVELS_MAX} levels, and no reserved key that begins with $"
         );
         object.mistake(name, detail);
     }
