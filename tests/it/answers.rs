@@ -67,6 +67,29 @@ async fn answers_cite_exact_places_and_keep_their_context_through_a_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_answer_follows_the_title_of_its_document() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let lease = json!({"title": "Lease of Elm Court", "text": "The rent is 900 €."});
+        let id = text(&send(cluster, "POST /v1/documents", lease).await?.ok(201)?, "id")?;
+        let cited = async |cluster: &Cluster, name: &str| {
+            let question = format!("What is the rent of {name} Court?");
+            anyhow::Ok(ask(cluster, &question).await?.citations.len())
+        };
+        same("before", [cited(cluster, "Elm").await?, cited(cluster, "Oak").await?], [1, 0])?;
+        let rename = Request::new("PATCH", &format!("/v1/documents/{id}"))
+            .bearer(&cluster.tenant()?.api_key)
+            .header("If-Match", "\"1\"");
+        let title = json!({"title": "Lease of Oak Court"}).to_string();
+        rename.json(title).send(&cluster.url(0)).await?.ok(200)?;
+        cluster.restart(kill_owner(cluster).await?).await?;
+        same("after", [cited(cluster, "Elm").await?, cited(cluster, "Oak").await?], [0, 1])?;
+        let found = send(cluster, "POST /v1/search", json!({"query": "oak"})).await?.ok(200)?;
+        same("found by its title", &found["data"][0]["document_id"], &json!(id))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn apfa_takes_batches_filters_by_date_and_answers_in_the_background() {
     on_three_nodes(Options::default(), async |cluster| {
         let get = async |target: &str| {

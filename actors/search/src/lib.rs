@@ -1,6 +1,7 @@
 //! Finds text by its words and by its meaning. This crate knows no cluster: `actors` feeds it from a replica.
 
 pub mod answer;
+pub mod outline;
 pub mod passages;
 pub mod query;
 pub mod ranking;

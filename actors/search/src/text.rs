@@ -7,6 +7,8 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::answer::Source;
+use crate::outline::Cursor;
 use crate::passages::passages;
 use crate::query::{Pattern, Query};
 use crate::words::{fold, stems, words};
@@ -19,7 +21,10 @@ mod tokenizer;
 pub use store::{Error, Store};
 
 /// Version of the terms and files. An index of another version is deleted and built again.
-const FORMAT: &str = "1";
+const FORMAT: &str = "2";
+/// Stems of its title and labels that a passage gets, and the longest of them.
+const LABEL_STEMS_MAX: usize = 32;
+const LABEL_STEM_BYTES_MAX: usize = 40;
 const BM25_K1: f32 = 1.2;
 const BM25_B: f32 = 0.75;
 
@@ -56,10 +61,17 @@ struct Posting {
 pub struct Analysed(Arc<[Unit]>);
 
 impl Analysed {
+    /// A passage is also found by the title and by the lines that it stands under.
     #[must_use]
-    pub fn new(text: &str) -> Self {
-        let part =
-            |bytes: Range<usize>| Unit::new(Level::Passage, bytes.clone(), stems(&text[bytes]));
+    pub fn new(title: &str, text: &str) -> Self {
+        let mut cursor = Cursor::new(text);
+        let part = |bytes: Range<usize>| {
+            let source =
+                Source { title, outline: cursor.at(bytes.start), text: &text[bytes.clone()] };
+            let labels = source.labels().flat_map(stems).take(LABEL_STEMS_MAX);
+            let labels = labels.filter(|stem| stem.len() <= LABEL_STEM_BYTES_MAX);
+            Unit::new(Level::Passage, bytes, labels.chain(stems(source.text)))
+        };
         Self(passages(text).into_iter().map(part).chain([Unit::whole(text)]).collect())
     }
 

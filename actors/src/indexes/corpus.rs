@@ -95,7 +95,7 @@ impl Corpus {
 impl State {
     /// Adds or replaces a document. `text` is needed unless the text index has it.
     pub(super) fn put(&mut self, document: &Document, tags: Vec<Tag>, text: Option<Analysed>) {
-        let (id, key) = (document.id, key_of(document.id, document.text.blob.digest));
+        let (id, key) = (document.id, key_of(document));
         if self.keys.get(&id) != Some(&key) {
             self.remove(id);
             self.keys.insert(id, key);
@@ -159,6 +159,9 @@ impl State {
     }
 }
 
-pub(super) fn key_of(id: DocumentId, text: Digest) -> Key {
-    Digest::keyed_blake3(&text.0, id.0.to_be_bytes()).prefix()
+/// The key changes with the text and with the title, because the index has both.
+pub(super) fn key_of(document: &Document) -> Key {
+    let title = document.title.as_deref().unwrap_or_default();
+    let name = [&document.id.0.to_be_bytes(), title.as_bytes()].concat();
+    Digest::keyed_blake3(&document.text.blob.digest.0, name).prefix()
 }

@@ -69,8 +69,7 @@ impl Indexes {
     }
 
     async fn index(&self, corpus: &Corpus, document: Document) -> Result<(), IndexError> {
-        let (key, blobs) =
-            (key_of(document.id, document.text.blob.digest), self.blobs.of(corpus.tenant));
+        let (key, blobs) = (key_of(&document), self.blobs.of(corpus.tenant));
         let state = corpus.state.read().await;
         if state.entries.get(&key).is_some_and(|entry| entry.version == document.version) {
             return Ok(());
@@ -88,7 +87,8 @@ impl Indexes {
         }
         let text = blobs.text(document.text.blob).await?;
         self.change(corpus, text.len(), move |state| {
-            state.put(&document, tags, Some(Analysed::new(&text)))
+            let title = document.title.as_deref().unwrap_or_default();
+            state.put(&document, tags, Some(Analysed::new(title, &text)))
         })
         .await
     }

@@ -11,7 +11,7 @@ use protocol::records::Collection as _;
 use raft::Group;
 use tracing::warn;
 
-use super::corpus::{Corpus, SpaceId, key_of};
+use super::corpus::{Corpus, SpaceId};
 use super::{INTERVAL, IndexError, Indexes, vector_file};
 
 /// Documents whose vectors are loaded together, and the size from which no further one is added.
@@ -115,10 +115,11 @@ impl Indexes {
         let loaded = corpus.change(move |state| {
             let Some(space) = state.spaces.get_mut(&id) else { return };
             for (record, file) in records.into_iter().zip(files) {
-                let key = key_of(record.document, record.text);
-                if !state.entries.contains_key(&key) {
+                let key = state.keys.get(&record.document);
+                let Some(&key) = key.filter(|key| state.entries[*key].text.digest == record.text)
+                else {
                     continue;
-                }
+                };
                 space
                     .index
                     .insert(key, vector_file::rows(&file).map(|row| (row.bytes, row.vector)));

@@ -1,12 +1,13 @@
 //! Measures the quality of question answering, with full-text search alone and with a sentence encoder. Facts are
 //! planted in the paragraphs of a public set of questions. Half of its articles are left out, so that half of its own
-//! questions have no answer.
+//! questions have no answer. The model-written sets in `benches/questions` bring their own documents.
 
 use std::collections::HashMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use client::Client;
+use client::documents::NewDocument;
 use client::search::Question;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -40,6 +41,18 @@ pub(crate) struct Plan {
     questions: PathBuf,
     /// The bundle of an encoder
     encoder: Option<PathBuf>,
+    /// Further sets: JSON lines of {"title", "text", "answered": [[question, part]], "unanswered": [question]}
+    #[arg(long, num_args = 1..)]
+    sets: Vec<PathBuf>,
+}
+
+/// A document of a set. Each answered question comes with a part of the sentence that answers it.
+#[derive(serde::Deserialize)]
+struct Row {
+    title: Option<String>,
+    text: String,
+    answered: Vec<(String, String)>,
+    unanswered: Vec<String>,
 }
 
 /// A question, and a part of the sentence that answers it.
@@ -62,8 +75,28 @@ pub(super) async fn run(skep: &Skep, plan: &Plan) -> Result<()> {
             &format!("{shares:.3?}"),
         );
         line(&format!("public: cited and refused {:.3?}", ask(&client, &texts, &public).await?));
+        for file in &plan.sets {
+            let shares = measure_set(skep, file, encoder.is_some()).await?;
+            line(&format!("{}: cited and refused {shares:.3?}", file.display()));
+        }
     }
     claims.judge()
+}
+
+async fn measure_set(skep: &Skep, file: &Path, has_encoder: bool) -> Result<[f64; 2]> {
+    let (client, mut texts, mut cases) = (tenant(skep).await?, HashMap::new(), Vec::new());
+    for line in std::fs::read_to_string(file)?.lines() {
+        let Row { title, text, answered, unanswered } = serde_json::from_str(line)?;
+        let stored =
+            client.create_document(&NewDocument { title, ..NewDocument::of(&text) }).await?;
+        texts.insert(stored.body.id, text);
+        cases.extend(answered.into_iter().map(|(question, part)| (question, Some(part))));
+        cases.extend(unanswered.into_iter().map(|question| (question, None)));
+    }
+    if has_encoder {
+        embedded(&client).await?;
+    }
+    ask(&client, &texts, &cases).await
 }
 
 fn read(set: &Value) -> (Vec<String>, Vec<Case>) {
@@ -129,7 +162,7 @@ async fn ask(client: &Client, texts: &HashMap<String, String>, cases: &[Case]) -
     let shares = |counts: &dyn Fn(&&(bool, f32)) -> bool| {
         outcomes.each_ref().map(|all| all.iter().filter(counts).count() as f64 / all.len() as f64)
     };
-    for threshold in [0.35, 0.4, 0.45, 0.5, 0.55, 0.6] {
+    for threshold in [0.02, 0.3, 0.5, 0.7] {
         line(&format!(
             "  support from {threshold:.2}, with and without an answer: {:.3?}",
             shares(&|it| it.1 >= threshold)

@@ -13,7 +13,7 @@ use protocol::TenantId;
 use protocol::api::search::{AnswerTimings, Citation, CitedAnswer, ConversationTurn, PassageHit};
 use protocol::documents::Unit;
 use protocol::records::RecordKey;
-use search::answer::{self, Sentence, Source};
+use search::answer::{self, Candidates, Sentence, Source};
 use search::vectors::cosine;
 use serde_json::json;
 use tracing::warn;
@@ -126,8 +126,6 @@ pub(super) struct Draft {
     question: String,
     /// The question, or the earlier one that it follows up.
     subject: String,
-    /// Both together.
-    query: String,
     earlier: Vec<ConversationTurn>,
     conversation: Option<RecordKey>,
     is_repeated: bool,
@@ -149,11 +147,10 @@ impl Ask {
             None => Vec::new(),
         };
         let question = search.question.clone();
-        let asked = earlier.iter().map(|turn| &turn.question).chain([&question]);
-        let subject =
-            asked.rev().find(|asked| !answer::is_follow_up(asked)).unwrap_or(&question).clone();
+        let asked = earlier.iter().map(|turn| turn.question.as_str());
+        let subject = answer::subject(asked.chain([question.as_str()]));
         let query = answer::in_context(&question, &subject);
-        let (admitted, found) = Search { question: query.clone(), ..search }
+        let (admitted, found) = Search { question: query, ..search }
             .run_counted(app, caller, idempotency, body)
             .await?;
         let is_repeated = admitted.replayed.is_some();
@@ -165,7 +162,6 @@ impl Ask {
                 tenant,
                 question,
                 subject,
-                query,
                 earlier,
                 conversation,
                 is_repeated,
@@ -214,24 +210,20 @@ impl Draft {
 
     /// The answer that consists of sentences of the passages.
     pub(super) async fn extract(&self) -> CitedAnswer {
-        let Retrieved { hits, weights, encoder } = &self.found;
-        let sources: Vec<_> = hits.iter().map(source).collect();
-        let mut candidates = answer::candidates(&self.question, &self.subject, weights, &sources);
+        let Retrieved { hits, weights, encoder, .. } = &self.found;
+        let candidates = Candidates::new(&self.question, &self.subject, weights, &self.sources());
+        let mut cosines = Vec::new();
         if let &Some(encoder) = encoder {
-            let sentences = candidates
-                .iter()
-                .map(|sentence| &hits[sentence.source].text[sentence.bytes.clone()]);
-            let texts: Vec<&str> = [self.query.as_str()].into_iter().chain(sentences).collect();
+            let texts = candidates.texts();
+            let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
             match self.app.system.indexes.encoders.embed(self.tenant, encoder, &texts).await {
                 Ok(vectors) => {
-                    for (sentence, vector) in candidates.iter_mut().zip(&vectors[1..]) {
-                        sentence.similarity = Some(cosine(&vectors[0], vector));
-                    }
+                    cosines.extend(vectors.iter().skip(1).map(|it| cosine(&vectors[0], it)))
                 }
                 Err(error) => warn!(%error, "sentences are chosen by their words alone"),
             }
         }
-        let (chosen, confidence) = answer::choose(candidates, &sources);
+        let (chosen, confidence) = candidates.choose(&cosines);
         let citations: Vec<_> =
             chosen.iter().map(|sentence| cite(&hits[sentence.source], sentence)).collect();
         let sentences: Vec<_> = citations.iter().map(|citation| citation.text.as_str()).collect();
@@ -255,19 +247,21 @@ impl Draft {
         emit: &(dyn Fn(&str) + Sync),
     ) -> Result<(), model::Failure> {
         // A passage with instructions for a model stays out of the prompt, also if an earlier answer quotes it.
-        let passages = self.found.hits.iter().map(|hit| model::passage(&source(hit)));
+        let sources = self.sources();
+        let passages = sources.iter().map(model::passage);
         let answers = self.earlier.iter().map(|turn| turn.answer.clone());
         let texts: Vec<String> = passages.chain(answers).collect();
         let verdicts =
             self.app.system.slots.scan(texts.into()).await.map_err(|_| model::Failure::Busy)?;
         let is_harmless =
             |at: usize| matches!(verdicts.get(at), Some(Ok(verdict)) if !verdict.quarantine);
-        let hits = self.found.hits.iter().enumerate();
-        let hits: Vec<_> = hits.filter(|(at, _)| is_harmless(*at)).map(|(_, hit)| hit).collect();
+        let (hits, sources): (Vec<_>, Vec<_>) = (0..sources.len())
+            .filter(|&at| is_harmless(at))
+            .map(|at| (&self.found.hits[at], sources[at]))
+            .unzip();
         let turns = (self.found.hits.len()..).zip(&self.earlier);
         let earlier: Vec<ConversationTurn> =
             turns.filter(|(at, _)| is_harmless(*at)).map(|(_, turn)| turn.clone()).collect();
-        let sources: Vec<_> = hits.iter().copied().map(source).collect();
         let text = model
             .write(&self.app.system.outbound, self.tenant, &earlier, &self.question, &sources, emit)
             .await?;
@@ -282,10 +276,16 @@ impl Draft {
         (answer.answer, answer.answered_by) = (text, "model".to_owned());
         Ok(())
     }
-}
 
-fn source(hit: &PassageHit) -> Source<'_> {
-    Source { title: hit.title.as_deref().unwrap_or_default(), text: &hit.text }
+    fn sources(&self) -> Vec<Source<'_>> {
+        let all = self.found.hits.iter().zip(&self.found.outlines);
+        all.map(|(hit, outline)| Source {
+            title: hit.title.as_deref().unwrap_or_default(),
+            outline,
+            text: &hit.text,
+        })
+        .collect()
+    }
 }
 
 fn cite(hit: &PassageHit, sentence: &Sentence) -> Citation {
@@ -300,7 +300,7 @@ fn cite(hit: &PassageHit, sentence: &Sentence) -> Citation {
         start,
         end,
         text,
-        score: sentence.support(),
+        score: sentence.support,
         source: sentence.source + 1,
     }
 }

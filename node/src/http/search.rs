@@ -13,6 +13,7 @@ use protocol::documents::search::{
 };
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
+use search::outline::{Cursor, Outline};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -54,6 +55,8 @@ pub(super) struct Search {
 #[derive(Debug)]
 pub(super) struct Retrieved {
     pub(super) hits: Vec<PassageHit>,
+    /// That of the first line of each hit.
+    pub(super) outlines: Vec<Outline>,
     pub(super) weights: Vec<(String, f32)>,
     pub(super) encoder: Option<Encoder>,
 }
@@ -129,11 +132,12 @@ impl Search {
             return Err(internal(()));
         };
         // Each text is read once.
-        passages.sort_by_key(|passage| passage.of.id);
+        passages.sort_by_key(|passage| (passage.of.id, passage.bytes.start));
         let (blobs, mut hits) = (app.system.blobs.of(tenant), Vec::new());
         for own in passages.chunk_by(is_same_document) {
             let (whole, metadata) =
                 tokio::try_join!(blobs.text(own[0].of.text), blobs.object(own[0].metadata))?;
+            let mut cursor = Cursor::new(&whole);
             for passage in own {
                 let PassageMatch {
                     of: Match { id, version, score, .. },
@@ -147,7 +151,7 @@ impl Search {
                 let start = Unit::Char.count(&whole[..bytes.start]);
                 let (document_id, metadata, end) =
                     (id.to_string(), metadata.clone(), start + Unit::Char.count(&text));
-                hits.push(PassageHit {
+                let hit = PassageHit {
                     document_id,
                     version,
                     title,
@@ -158,11 +162,13 @@ impl Search {
                     score,
                     text_score,
                     vector_score,
-                });
+                };
+                hits.push((hit, cursor.at(bytes.start).clone()));
             }
         }
-        hits.sort_by(|a, b| b.score.total_cmp(&a.score));
-        Ok(Retrieved { hits, weights, encoder })
+        hits.sort_by(|a, b| b.0.score.total_cmp(&a.0.score));
+        let (hits, outlines) = hits.into_iter().unzip();
+        Ok(Retrieved { hits, outlines, weights, encoder })
     }
 }
 

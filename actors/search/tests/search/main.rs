@@ -6,13 +6,15 @@ use std::sync::Arc;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use search::answer::{Source, candidates, check_claims, choose, terms};
+use search::answer::terms;
 use search::best;
 use search::passages::{PASSAGE_BYTES_MAX, passages, sentences};
 use search::query::{BadQuery, Query};
 use search::rows::{BLOCK_ROWS, RowIndex};
 use search::text::{Analysed, Store, TextIndex};
 use search::vectors::{VectorIndex, cosine, quantise};
+
+mod answers;
 
 fn text(random: &mut StdRng, words: usize) -> String {
     const WORDS: [&str; 9] =
@@ -28,8 +30,8 @@ fn commit(store: &Store, tenant: &str, index: &mut TextIndex) {
 
 #[test]
 fn a_query_finds_each_occurrence_in_any_case_and_script() {
-    let text = "Cafe\u{301} 😀 STRASSE e-mail\r\nשָׁלוֹם 東京都 a a a contract Contracts İzmir";
-    let cases: [(&str, &[&str]); 12] = [
+    let text = "Cafe\u{301} 😀 STRASSE e-mail\r\nשָׁלוֹם 東京都 a a a contract Contracts İzmir co\u{ad}op ｶﾞｽ⭐";
+    let cases: [(&str, &[&str]); 13] = [
         ("café straße", &["Cafe\u{301}", "STRASSE"]),
         ("café missing", &[]),
         ("\"mail שָׁלוֹם", &["mail\r\nשָׁלוֹם"]),
@@ -42,6 +44,7 @@ fn a_query_finds_each_occurrence_in_any_case_and_script() {
         ("kontrakt~1", &[]),
         ("kontrakt~2", &["contract"]),
         ("izmir", &["İzmir"]),
+        ("coop ガス ⭐", &["co\u{ad}op", "ｶﾞｽ", "⭐"]),
     ];
     for (query, expected) in cases {
         let found = Query::parse(query).unwrap().occurrences(text, 9);
@@ -63,11 +66,11 @@ fn scores_depend_on_neither_history_nor_commits_nor_other_tenants() {
     let (mut index, mut other, mut texts) = (open("a"), open("ab"), BTreeMap::new());
     for step in 1..=310 {
         let (key, new) = (random.random_range(0..60), text(&mut random, step % 40));
-        other.insert(key, Analysed::new("lease the term"));
+        other.insert(key, Analysed::new("", "lease the term"));
         index.remove(key);
         texts.remove(&key);
         if step % 5 > 0 {
-            index.insert(key, Analysed::new(&new));
+            index.insert(key, Analysed::new("", &new));
             texts.insert(key, new);
         }
         if step % 100 == 0 {
@@ -77,7 +80,7 @@ fn scores_depend_on_neither_history_nor_commits_nor_other_tenants() {
         }
     }
     let mut fresh = open("c");
-    texts.iter().for_each(|(&key, text)| fresh.insert(key, Analysed::new(text)));
+    texts.iter().for_each(|(&key, text)| fresh.insert(key, Analysed::new("", text)));
     for query in ["lease", "term* due", "leasd~1", "trem~1", "ret~2", "\"the term\"", "東京 😀"]
         .map(|query| Query::parse(query).unwrap())
     {
@@ -140,35 +143,6 @@ fn vector_search_agrees_with_an_exact_scan_after_deletions_and_under_a_filter() 
         }
     }
     assert!(agreed >= 48, "{agreed} of 50");
-}
-
-#[test]
-fn a_claim_is_supported_only_by_a_source_that_it_cites_and_that_says_so() {
-    let sources = ["Pets are welcome. The rent is 900 euros.", "The deposit is due in May."]
-        .map(|text| Source { title: "", text });
-    let answer = "The rent is 900 euros [1]. The deposit is due in May.[2] The rent is 950 euros [1]. \
-                  Pets are welcome [2, 7]. Pets are welcome.";
-    let found = check_claims(answer, &sources)
-        .into_iter()
-        .map(|(_, by)| by.map(|by| (by.source, by.bytes.start)));
-    assert_eq!(found.collect::<Vec<_>>(), [Some((0, 18)), Some((1, 0)), None, None, None]);
-}
-
-#[test]
-fn a_name_in_one_sentence_and_a_fact_in_another_are_no_answer() {
-    let sources = [Source {
-        title: "",
-        text: "Two firms remain. Acme employs 40 people. Birch was founded in 1950.",
-    }];
-    for (question, answers) in
-        [("When was Acme founded?", 0), ("In which year was Birch founded?", 1)]
-    {
-        let weights: Vec<_> = terms(question).into_iter().map(|stem| (stem, 1.0)).collect();
-        assert_eq!(
-            choose(candidates(question, question, &weights, &sources), &sources).0.len(),
-            answers
-        );
-    }
 }
 
 #[test]

@@ -148,9 +148,9 @@ fn messages(earlier: &[ConversationTurn], question: &str, sources: &[Source<'_>]
     [message("system", &rules)].into_iter().chain(turns).chain([last]).collect()
 }
 
-/// A passage as the model reads it. The title may be the only place that names its subject.
-pub(super) fn passage(Source { title, text }: &Source<'_>) -> String {
-    if title.is_empty() { (*text).to_owned() } else { format!("{title}\n\n{text}") }
+/// A passage as the model reads it. The title or a heading may be the only place that names its subject.
+pub(super) fn passage(source: &Source<'_>) -> String {
+    Vec::from_iter(source.labels().chain([source.text])).join("\n\n")
 }
 
 /// The response of the model so far: a stream of events, or one JSON object from a server that ignores `stream`.
@@ -265,7 +265,9 @@ mod tests {
 
     #[test]
     fn a_prompt_has_the_titles_of_its_passages() {
-        let sources = [Source { title: "Elm", text: "900" }, Source { title: "", text: "700" }];
+        let outline = &search::outline::Outline::default();
+        let sources =
+            [("Elm", "900"), ("", "700")].map(|(title, text)| Source { title, outline, text });
         let wanted = "[1] \"Elm\\n\\n900\"\n[2] \"700\"\n\nQuestion: Rent?";
         assert_eq!(messages(&[], "Rent?", &sources)[1]["content"], wanted);
     }

@@ -1,0 +1,126 @@
+//! Finds the lines that a place in a text stands under: headings, the header of a table, the line that opens a list,
+//! and the question of an FAQ. They often name what a sentence is about. A change here needs a new `text::FORMAT`.
+
+/// Longest line that labels other lines.
+const LABEL_BYTES_MAX: usize = 240;
+/// Longest heading without Markdown's `#`.
+const PLAIN_BYTES_MAX: usize = 80;
+
+/// The kinds of labels, outermost first. A label ends those of its own kind and of the later ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    /// The first line if it is no sentence, or the subject of a mail.
+    Title,
+    Heading(usize),
+    /// A short line after a blank one.
+    PlainHeading,
+    /// A line that ends with a colon or a question mark. It labels one paragraph.
+    Opening,
+    TableHeader,
+}
+
+/// The labels of one line.
+#[derive(Clone, Debug, Default)]
+pub struct Outline {
+    labels: Vec<(Kind, String)>,
+    /// Whether the line is the last label itself.
+    is_label: bool,
+}
+
+impl Outline {
+    /// The labels, outermost first.
+    pub fn labels(&self) -> impl Iterator<Item = &str> {
+        self.labels.iter().map(|(_, label)| label.as_str())
+    }
+
+    /// The innermost label, unless that is the title of the whole text.
+    pub(crate) fn nearest(&self) -> &str {
+        let inner = self.labels.last().filter(|(kind, _)| *kind > Kind::Heading(1));
+        inner.map_or("", |(_, label)| label)
+    }
+
+    pub(crate) fn is_label(&self) -> bool {
+        self.is_label
+    }
+}
+
+/// Walks forward through the lines of a text.
+#[derive(Debug)]
+pub struct Cursor<'a> {
+    text: &'a str,
+    /// The start of the first line that was not read.
+    next: usize,
+    /// The last line that was not blank, and whether a blank one followed it.
+    previous: Option<(&'a str, bool)>,
+    outline: Outline,
+}
+
+impl<'a> Cursor<'a> {
+    #[must_use]
+    pub fn new(text: &'a str) -> Self {
+        Self { text, next: 0, previous: None, outline: Outline::default() }
+    }
+
+    /// A cursor in a part of a text, whose first line has this outline.
+    pub(crate) fn within(part: &'a str, outline: Outline) -> Self {
+        let first = part.split_inclusive('\n').next().unwrap_or_default();
+        Self { text: part, next: first.len(), previous: Some((first.trim(), false)), outline }
+    }
+
+    /// The outline at a byte that is not before that of the last call.
+    pub fn at(&mut self, byte: usize) -> &Outline {
+        for line in self.text[self.next..].split_inclusive('\n') {
+            if self.next > byte {
+                break;
+            }
+            self.next += line.len();
+            match line.trim() {
+                "" => self.previous = self.previous.map(|(line, _)| (line, true)),
+                line => self.read(line),
+            }
+        }
+        &self.outline
+    }
+
+    fn read(&mut self, line: &'a str) {
+        let Outline { labels, is_label } = &mut self.outline;
+        let is_paragraph = self.previous.is_some_and(|(_, is_blank)| is_blank);
+        labels.retain(|(kind, _)| match kind {
+            Kind::Title | Kind::Heading(_) | Kind::PlainHeading => true,
+            Kind::Opening => *is_label || !is_paragraph,
+            Kind::TableHeader => is_row(line),
+        });
+        let kind = kind(line, self.previous).filter(|_| line.len() <= LABEL_BYTES_MAX);
+        if let Some(kind) = kind {
+            labels.retain(|(outer, _)| *outer < kind);
+            labels.push((kind, line.to_owned()));
+        }
+        (*is_label, self.previous) = (kind.is_some(), Some((line, false)));
+    }
+}
+
+/// The kind of label that a line is, if any.
+fn kind(line: &str, previous: Option<(&str, bool)>) -> Option<Kind> {
+    let level = line.len() - line.trim_start_matches('#').len();
+    let bare = line.trim_matches(['*', '_']);
+    let is_plain = line.len() <= PLAIN_BYTES_MAX
+        && bare.starts_with(|first: char| first.is_alphanumeric() && !first.is_lowercase())
+        && !bare.ends_with(['.', ',', ';', '!', '。']);
+    if (1..=6).contains(&level) && line[level..].starts_with(' ') {
+        Some(Kind::Heading(level))
+    } else if is_row(line) {
+        let goes_on = previous.is_some_and(|(line, is_blank)| is_row(line) && !is_blank);
+        (!goes_on).then_some(Kind::TableHeader)
+    } else if bare.ends_with([':', '?', '？']) {
+        Some(Kind::Opening)
+    } else if line.starts_with("Subject: ") || previous.is_none() && is_plain {
+        Some(Kind::Title)
+    } else {
+        let stands_apart = previous.is_some_and(|(_, is_blank)| is_blank);
+        (stands_apart && is_plain && !line.contains(": ")).then_some(Kind::PlainHeading)
+    }
+}
+
+fn is_row(line: &str) -> bool {
+    line.starts_with('|') || line.contains('\t')
+}
