@@ -1,8 +1,9 @@
-//! Combines the findings of the rules and the scores of the model into one verdict. It uses plain arithmetic in a fixed
-//! order, so the result is the same on every machine.
+//! Decides whether a text is an attack: combines the hits (matches) of the detection rules and the scores of the model
+//! into one verdict. It uses plain arithmetic in a fixed order, so the result is the same on every machine.
 //!
-//! A rule about wording is evidence: it raises the log-odds of the windows that it stands in, and the model weighs the
-//! rest of them. Other rules find facts, such as a card number or hidden characters, and count by themselves.
+//! The model scores the text in parts, called windows. A hit on suspicious wording only raises the log-odds of the
+//! windows in which it starts, because the words may be harmless in their context. Other rules find facts, such as a
+//! card number or hidden characters, and set a risk without the model. The higher of the two risks counts.
 
 use super::{
     detect::{Findings, Hit},
@@ -18,7 +19,7 @@ const MODEL_FROM: f32 = 0.5;
 /// A part of the text (a window or a sentence) with the model's scores for it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Window {
-    /// In characters of the original.
+    /// Start and end, in characters of the original text.
     pub(super) place: (u32, u32),
     pub(super) logits: Logits,
 }
@@ -71,12 +72,12 @@ pub(super) fn verdict(text: &str, mut found: Findings, windows: &[Window], token
     }
 }
 
-/// The probability of some hits together.
+/// The risk of several hits together, from 0 to 1. Their classes count as independent.
 fn combined<'h>(hits: impl Iterator<Item = &'h Hit>) -> f32 {
     1.0 - worst_by_class(hits, weight).iter().map(|worst| 1.0 - worst).product::<f32>()
 }
 
-/// Each class counts once, by its worst hit.
+/// The highest `value` among the hits of each class, so that a class counts only once.
 fn worst_by_class<'h>(
     hits: impl Iterator<Item = &'h Hit>,
     value: fn(&Hit) -> f32,
@@ -88,7 +89,7 @@ fn worst_by_class<'h>(
     worst
 }
 
-/// The probability of one hit.
+/// The risk of one hit, from 0 to 1.
 fn weight(hit: &Hit) -> f32 {
     let personal = hit.class == Class::PersonalData;
     match hit.severity {
@@ -185,7 +186,7 @@ fn percent(share: f32) -> u8 {
     (share.clamp(0.0, 1.0) * 100.0).round() as u8
 }
 
-/// To steps of 0.001, so that a signal prints as it was meant.
+/// Rounds to three decimals, so that a signal prints without floating-point noise.
 fn rounded(value: f32) -> f32 {
     (value.clamp(0.0, 1.0) * 1000.0).round() / 1000.0
 }

@@ -1,4 +1,6 @@
-//! The blobs on this node's disk, in packs that one thread writes.
+//! The blob store on this node's disk. A blob is content that is stored under its tenant and its hash. One thread
+//! appends blobs to packs, which are files with many blobs, and an index finds them there. A periodic sweep deletes
+//! unused blobs and compacts the packs.
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -119,8 +121,9 @@ impl Disk {
         Ok(None)
     }
 
-    /// Ends a round: deletes blobs that were not used in the last `rounds(tenant)` rounds, this one included, and
-    /// returns their number. Blobs of a tenant for which `rounds` returns `None` are kept.
+    /// Deletes blobs that were not used in the last `rounds(tenant)` rounds, and returns their number. A round is the
+    /// time between two sweeps; the one that ends now is included. Blobs of a tenant for which `rounds` returns `None`
+    /// are kept.
     pub(super) async fn sweep(
         &self,
         rounds: impl Fn(TenantId) -> Option<u32> + Send + 'static,
@@ -132,7 +135,7 @@ impl Disk {
         Ok(removed)
     }
 
-    /// Number of blobs on this disk, and their bytes with heads.
+    /// Number of blobs on this disk, and their bytes including the header of each blob.
     pub(super) fn held(&self) -> (u64, u64) {
         self.inner.index.held()
     }

@@ -1,4 +1,6 @@
-//! A node's lease for one group. It expires on the node before it expires at the owner.
+//! The lease of the key cache: the time for which this node may use its cached API keys of one Raft group. The group's
+//! owner (its leader) grants the lease. It expires on the node first, so an owner that has waited for the expiry knows
+//! that the node has stopped using the keys.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,7 +13,8 @@ use crate::owner_request::OwnerError;
 
 /// Duration of a lease at the owner, from its confirmation on.
 pub(crate) const OWNER_LEASE: Duration = Duration::from_millis(1_700);
-/// Duration of a lease on the node, from its request on: a good sixth less.
+/// Duration of a lease on the node, counted from when the node requested it. Shorter than [`OWNER_LEASE`] as a safety
+/// margin.
 pub(crate) const NODE_LEASE: Duration = Duration::from_millis(1_400);
 
 /// The lease for one group that this node uses.
@@ -19,7 +22,9 @@ pub(crate) const NODE_LEASE: Duration = Duration::from_millis(1_400);
 pub(super) struct GroupLease {
     pub(super) group: GroupId,
     valid_until_us: AtomicU64,
+    /// Time of the last use, which shows whether the lease is idle.
     used_us: AtomicU64,
+    /// Id of the node that granted the lease; 0 if unknown.
     owner: AtomicU64,
     id: Mutex<Option<LeaseId>>,
     /// Held during a renewal, so that only one runs at a time.

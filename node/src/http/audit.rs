@@ -1,5 +1,8 @@
-//! `/v1/audit`, `/admin/v1/audit` and `/admin/v1/trust`: audit records, signed exports of them, and the public
-//! keys that verify the signatures.
+//! `/v1/audit`, `/admin/v1/audit` and `/admin/v1/trust`: audit records, signed exports of them, and the public keys
+//! that verify the signatures.
+//!
+//! The records of each tenant, and those of the cluster, are the links of a hash chain. "Checkpoint" here means the
+//! signed end of such a chain, not the saved state of a replica.
 
 use actors::audit::key_id;
 use axum::body::Body;
@@ -45,6 +48,7 @@ pub fn routes() -> OpenApiRouter<App> {
 struct Wanted {
     page: Page,
     filter: RecordFilter,
+    /// Full-text search: words that a record must contain.
     words: Option<Words>,
 }
 
@@ -73,7 +77,7 @@ impl FromQuery for Wanted {
     }
 }
 
-/// The first and the last status of `404` or of `4xx`.
+/// Parses a status like `404` or a class like `4xx` into an inclusive range of statuses.
 fn statuses(text: &str) -> Result<(u16, u16), &'static str> {
     let wrong = "must be a status like 404 or a class like 4xx";
     if let Some(class) = text.strip_suffix("xx") {
@@ -152,7 +156,7 @@ async fn listed(
     listing.respond(route, read, decode).await
 }
 
-/// Records that match a filter, from where [`links`] has them.
+/// Reads the records that match a filter, from the same node as [`links`].
 async fn found(
     app: &App,
     wanted: RecordQuery,

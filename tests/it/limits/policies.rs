@@ -1,5 +1,6 @@
-//! Each limit policy alone: it is explained before it refuses, refuses on every route that it covers, and then spends
-//! nothing of the other limits. In shadow mode it only counts.
+//! Tests each limit policy (rate limit, quota, concurrency, budget) alone. `/v1/limits/explain` predicts its refusal,
+//! it refuses on every route that it covers, and a refused request spends nothing of the other limits. In shadow mode a
+//! policy only counts requests.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +31,7 @@ const POLICIES: [(&str, u64); 7] = [
 /// Policies that also apply to `limits/check`.
 const OF_REQUESTS: [&str; 4] = ["rate", "key_rate", "per_minute", "per_day"];
 
-/// Limits with room in every policy but `tight`. A rate of 0 never refills.
+/// Limits in which the policy `tight` has the value `limit` and all others are generous. A rate of 0 never refills.
 fn tight_in(tight: &str, limit: u64) -> Value {
     let mut limits = json!({"rate": 0, "burst": 50, "key_rate": 0, "key_burst": 50,
         "per_minute": 500, "per_day": 500, "per_month": 500, "concurrency": 50, "budget": 500});
