@@ -22,7 +22,8 @@ use crate::types::{
     LogEntry, LogId, Response, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig,
 };
 
-/// Most effects that are queued for the owner; an owner that lags must read the whole state again.
+/// Most effects (actions after a commit) that are queued for the owner, which is the leader of the shard. An owner that
+/// lags further must read the whole state again.
 const EFFECTS_MAX: usize = 1024;
 /// A changed row of a paged table counts as this many bytes of the log: a short entry may delete many rows.
 const ROW_BYTES: u64 = 128;
@@ -64,9 +65,10 @@ struct State {
     machine: StateMachine,
     applied: Option<LogId>,
     membership: StoredMembership,
-    /// Bytes of entries that were applied since the last freeze.
+    /// Bytes of entries that were applied since the last checkpoint began, see [`SharedState::freeze`].
     bytes: u64,
-    /// False while a start applies the log, when a delay would not help.
+    /// Whether checkpoints are being written. False while the log is replayed at start-up: delaying entries would not
+    /// bring a checkpoint sooner then.
     has_checkpointer: bool,
 }
 
@@ -202,8 +204,8 @@ impl SharedState {
         });
     }
 
-    /// Freezes the changed rows for a checkpoint, or all rows if `whole` is set. `None` if the checkpoint is up to
-    /// date. The caller holds the lock of the checkpoint.
+    /// Begins a checkpoint: freezes (sets aside for saving) the changed rows, or all rows if `whole` is set. `None` if
+    /// the checkpoint is up to date. The caller holds the lock of the checkpoint.
     pub(crate) fn freeze(&self, checkpoint: &Checkpoint, whole: bool) -> Option<CheckpointHeader> {
         let mut state = self.write();
         let applied = state.applied?;
@@ -224,7 +226,7 @@ impl SharedState {
         self.write().machine.take(most)
     }
 
-    /// Continues on the checkpoint that has the frozen rows, which leave the memory.
+    /// Ends a checkpoint: the state machine reads from the new one from now on, and frees the frozen rows in memory.
     pub(crate) fn saved(&self, checkpoint: Reader) {
         let garbage = self.write().machine.saved(Arc::new(checkpoint));
         drop(garbage);

@@ -82,7 +82,7 @@ fn document_with_metadata(object: &mut Object<'_, '_>) -> Option<Document> {
     document
 }
 
-/// Notes a mistake at every repeated id.
+/// Reports a validation error on the field `list` for every document that repeats an id.
 pub fn note_repeated(object: &Object<'_, '_>, list: &str, documents: &[Document]) {
     // Most clients number their documents. Ids in ascending order have no repetition.
     if documents.is_sorted_by(|a, b| (a.id.len(), &a.id) < (b.id.len(), &b.id)) {
@@ -233,7 +233,8 @@ fn scanned(
     answer
 }
 
-/// The beginning of a response: its results, each named by the first field.
+/// The JSON of a response up to the end of `results`; the caller closes the object. Each result starts with its id, in
+/// the field `name`.
 fn listed<'a, T: Serialize>(
     source: &ResultSource,
     name: &str,

@@ -1,4 +1,5 @@
-//! When the blobs of a replica are checked again, and what a pass over them means.
+//! Schedules the repair passes of one replica. A pass looks for blobs that the replica lacks and fetches them from
+//! other nodes. Its counts decide when the next pass runs, and whether the replica is complete.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -8,20 +9,21 @@ use tokio::time::Instant;
 /// Minimum time between two passes. It is half of the interval of the checks, so that a slightly early check is not
 /// skipped.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Time between two passes soon after a blob was missing, and while a blob cannot be fetched for long.
+/// Time between two passes within [`YOUNG`] of the last fetch, and after [`PASSES_MAX`] incomplete passes while blobs
+/// are still undecided.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
-/// Time after the last fetched blob that counts as soon. After it, no node stores blobs by a cluster map without this
-/// replica.
+/// Time after the last fetched blob during which passes stay frequent. Until then, nodes with an older cluster map may
+/// still store new blobs without this replica.
 const YOUNG: Duration = Duration::from_secs(30);
 /// Time between two passes if no blob was missing for long. Such a pass reads rows and the index, no blobs.
 const SELDOM: Duration = Duration::from_secs(60);
 /// While the group's leader waits for the replica, the pause is this many times as long as the last pass, which takes
 /// 5 % of a core.
 const PAUSE_FACTOR: u32 = 20;
-/// Passes in a row that search for a blob that no node has.
+/// Passes in a row after which a blob that no node has is given up.
 const PASSES_MAX: u32 = 40;
 
-/// Numbers of blobs that were missing at the start of a pass.
+/// The blobs that were missing at the start of a pass, counted by result.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct RepairPass {
     pub(super) fetched: usize,
@@ -57,8 +59,8 @@ pub(super) struct RepairSchedule {
     incomplete_passes: u32,
     /// Number of the latest incomplete passes in a row in which every node answered.
     vain: u32,
-    /// Number of blobs that no node had when they were given up. Names might take much memory, so it is accepted that
-    /// other blobs may be missing by now.
+    /// Number of blobs that were given up because no node had them. A list of their hashes could take much memory, so
+    /// only the number is kept, although different blobs may be missing later.
     given_up: usize,
 }
 
@@ -116,6 +118,7 @@ impl RepairSchedule {
         if is_reported { PassOutcome::Stuck } else { PassOutcome::Incomplete }
     }
 
+    /// Ends the search for missing blobs, and schedules the next routine pass.
     fn content(&mut self, pass: RepairPass, now: Instant, verdict: PassOutcome) -> PassOutcome {
         let is_young = now.duration_since(self.last_fetch) < YOUNG;
         self.next = now + if is_young { RETRY_INTERVAL } else { SELDOM };

@@ -1,5 +1,5 @@
-//! The report of a job: signs of poisoning among its documents. It depends only on the inputs, so any node computes
-//! it when a client first asks, and nothing more is replicated.
+//! `GET /v1/jobs/{id}/report`: signs that the documents of a job are poisoned training data. The report depends only on
+//! the job's inputs, so any node computes and caches it when a client first asks. It is not replicated.
 
 use std::io;
 use std::sync::Arc;
@@ -106,7 +106,7 @@ impl Reports {
         let inputs = futures::stream::iter(reads).buffered(BLOBS_AT_ONCE).try_collect().await;
         let inputs = inputs.map_err(|error| unstored(&error))?;
         let kept = Arc::clone(&self.kept);
-        // The thread holds the turn and keeps the result, also if the client stops waiting.
+        // The thread holds the permit and caches the result, even if the client stops waiting.
         let computed = tokio::task::spawn_blocking(move || {
             let _turn = turn;
             compute(key.1, inputs).inspect(|json| kept.insert(key, json.clone()))
