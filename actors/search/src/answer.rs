@@ -1,4 +1,8 @@
-//! Chooses the sentences that answer a question.
+//! Answers a question by quoting sentences from the passages that a search has found.
+//!
+//! [`Candidates::new`] ranks the sentences by their words. The caller may then embed [`Candidates::texts`] with a
+//! sentence encoder, and [`Candidates::choose`] picks the answer. The support of a sentence is the estimated
+//! probability that it answers the question.
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -17,7 +21,7 @@ pub use question::{in_context, subject, terms};
 
 /// Below this support, the documents do not answer a question.
 pub const SUPPORT_MIN: f32 = 0.5;
-/// A language model understands other wordings, so it is asked from a lower support on.
+/// Least support at which a language model is asked. It is lower because a model understands other wordings.
 pub const MODEL_SUPPORT_MIN: f32 = 0.02;
 /// Sentences that are compared with the question by their vectors.
 const CANDIDATES_MAX: usize = 8;
@@ -29,7 +33,7 @@ const FURTHER_GAP: f32 = 1.5;
 #[derive(Clone, Copy, Debug)]
 pub struct Source<'a> {
     pub title: &'a str,
-    /// That of its first line.
+    /// The headings and other labels above the first line of the passage.
     pub outline: &'a Outline,
     pub text: &'a str,
 }
@@ -46,6 +50,7 @@ impl<'a> Source<'a> {
 /// A sentence of a source.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sentence {
+    /// Index in the list of sources.
     pub source: usize,
     pub bytes: Range<usize>,
     /// How well it answers the question or supports the claim, from 0 to 1.
@@ -89,8 +94,8 @@ impl<'a> Candidates<'a> {
         Self { question, best }
     }
 
-    /// The texts for an encoder: the question, and then each sentence after its label. They lack the names of the
-    /// question, which would make all sentences about the same thing similar.
+    /// The texts to embed: the question, and then each sentence after its nearest label. The names that the question
+    /// mentions are removed, because they would make all sentences about the same thing similar.
     #[must_use]
     pub fn texts(&self) -> Vec<String> {
         let sentences = self.best.iter().map(|one| format!("{} {}", one.label, one.text));

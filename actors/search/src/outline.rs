@@ -1,16 +1,19 @@
-//! Finds the lines that a place in a text stands under: headings, the header of a table, the line that opens a list,
-//! and the question of an FAQ. They often name what a sentence is about. A change here needs a new `text::FORMAT`.
+//! Finds the labels of a position in a text: the title and headings above it, the header of its table, the line that
+//! opens its list, or its question in an FAQ. Labels often name the topic that a sentence leaves out.
+//!
+//! After a change here, raise `text::FORMAT`, so that search indexes are rebuilt.
 
 /// Longest line that labels other lines.
 const LABEL_BYTES_MAX: usize = 240;
 /// Longest heading without Markdown's `#`.
 const PLAIN_BYTES_MAX: usize = 80;
 
-/// The kinds of labels, outermost first. A label ends those of its own kind and of the later ones.
+/// The kinds of labels, outermost first. A new label replaces the current ones of its own kind and of later kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
-    /// The first line if it is no sentence, or the subject of a mail.
+    /// The first line unless it is a sentence, or the subject of an email.
     Title,
+    /// A Markdown heading and its level.
     Heading(usize),
     /// A short line after a blank one.
     PlainHeading,
@@ -44,7 +47,7 @@ impl Outline {
     }
 }
 
-/// Walks forward through the lines of a text.
+/// Reads a text line by line, and tracks the [`Outline`] of the current line.
 #[derive(Debug)]
 pub struct Cursor<'a> {
     text: &'a str,
@@ -67,7 +70,7 @@ impl<'a> Cursor<'a> {
         Self { text: part, next: first.len(), previous: Some((first.trim(), false)), outline }
     }
 
-    /// The outline at a byte that is not before that of the last call.
+    /// The outline of the line that contains the offset `byte`. Offsets must not decrease between calls.
     pub fn at(&mut self, byte: usize) -> &Outline {
         for line in self.text[self.next..].split_inclusive('\n') {
             if self.next > byte {

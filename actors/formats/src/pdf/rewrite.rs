@@ -1,5 +1,8 @@
-//! Rewrites a PDF in memory into the forms that the library reads correctly. It skips two operators that show text,
-//! runs the pixels of images as operators, and panics on some colours.
+//! Rewrites a PDF in memory before its text is extracted, to work around defects of `pdf_extract` ("the library"). The
+//! library skips the text operators `'` and `"`, interprets the pixels of images as operators, and panics on some
+//! colours.
+//!
+//! A "form" here is a form XObject: a reusable content stream that a page draws with `Do`.
 
 use pdf_extract::content::{Content, Operation};
 use pdf_extract::{Dictionary, Document, Object, ObjectId, Stream};
@@ -12,7 +15,8 @@ const KEPT: [&str; 18] = [
     "Tw", "Tz",
 ];
 
-/// Leaves only text in pages and forms. Returns whether all of them could be read to their end.
+/// Reduces the content streams of pages and forms to their text operators, and empties all images. Returns whether
+/// every content stream could be parsed to its end.
 pub(super) fn contents(document: &mut Document) -> Result<bool, ReadError> {
     let mut is_whole = true;
     let pages: Vec<_> = document.page_iter().collect();
@@ -68,7 +72,7 @@ fn text_operations(bytes: &[u8], is_whole: &mut bool) -> Result<Vec<Operation>, 
                 kept.push(Operation::new("T*", Vec::new()));
                 kept.extend(operation.operands.pop().map(|text| Operation::new("Tj", vec![text])));
             }
-            // Each drawing leaves such a pair.
+            // Drops an empty `q` `Q` pair (save and restore the graphics state), which a removed drawing leaves.
             "Q" if kept.last().is_some_and(|last| last.operator == "q") => {
                 kept.pop();
             }
@@ -79,14 +83,14 @@ fn text_operations(bytes: &[u8], is_whole: &mut bool) -> Result<Vec<Operation>, 
     Ok(kept)
 }
 
-/// The library stops at a comment that is followed by a blank or indented line.
+/// Removes comment lines, because the library stops at a comment that is followed by a blank or indented line.
 fn without_comments(bytes: &[u8]) -> Vec<u8> {
     let lines = bytes.split_inclusive(|byte| b"\r\n".contains(byte));
     lines.filter(|line| !line.trim_ascii_start().starts_with(b"%")).flatten().copied().collect()
 }
 
-/// Names the fonts of a form after their objects, and returns its resources with these names. The library takes a
-/// font of the page for the font of a form that has the same name.
+/// Appends an object number to each font name that a form uses, and returns its resources with the new names. Otherwise
+/// the library would use the page's font when a font of the form has the same name.
 fn rename_fonts(
     document: &Document,
     form: ObjectId,

@@ -16,12 +16,13 @@ const NUMBER_WORDS: &str = "one two three four five six seven eight nine ten ele
     yearly annually every each free noon midnight monday tuesday wednesday thursday friday saturday sunday january \
     february march april may june july august september october november december spring summer autumn winter";
 
-/// The comparison of a sentence with a question. Shares are those of the question's words, weighted by their rarity.
+/// The features by which a sentence is scored as an answer. A share is the fraction of the question's words that a text
+/// contains, from 0 to 1; rare words weigh more. Labels are headings and similar lines, see [`Outline`].
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Evidence {
     /// The share in the sentence.
     in_sentence: f32,
-    /// The share in the sentence, the lines that it stands under, and the names that it refers back to.
+    /// The share in the sentence, its labels, and the names that it refers back to, for example with "it".
     with_labels: f32,
     /// The share in the whole passage and its labels.
     in_passage: f32,
@@ -31,7 +32,7 @@ pub(super) struct Evidence {
     has_substitute: bool,
     /// Only the [category](Question::category) is missing.
     lacks_category: bool,
-    /// The value that the question asks for, if the sentence adds none.
+    /// The kind of value that the question asks for, if the sentence has no new value of this kind.
     lacks: Option<Value>,
     subject: Subject,
     /// The sentence is a heading or another label.
@@ -41,8 +42,9 @@ pub(super) struct Evidence {
 /// How a sentence relates to the names and numbers of a question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Subject {
-    /// The question has none.
+    /// The question has no names or numbers.
     Unnamed,
+    /// The passage has all of them, and the sentence or its labels mention or refer back to at least one.
     Same,
     /// The passage has them, but the sentence is about something else.
     Other,
@@ -180,6 +182,7 @@ fn is_new(question: &Question, word: &str) -> bool {
     meanings(word).any(|word| !question.has(&word))
 }
 
+/// Whether the sentence has a value of this kind that is not already in the question.
 fn adds(question: &Question, value: Value, sentence: &str) -> bool {
     new_words(question, sentence).any(|word| match value {
         Value::Number => word.contains(char::is_numeric) || is_in(NUMBER_WORDS, &fold(word)),

@@ -27,7 +27,7 @@ pub(super) enum Value {
 /// The two words before a word and the one after it, including stop words.
 pub(super) type Neighbours = [Option<String>; 3];
 
-/// A question as sentences are compared with it. Its words are [`meanings`].
+/// A parsed question. Its words are normalised by [`meanings`]: they are stems, and synonyms share one stem.
 #[derive(Debug)]
 pub(super) struct Question {
     pub(super) text: String,
@@ -35,8 +35,9 @@ pub(super) struct Question {
     weights: BTreeMap<String, f32>,
     /// The names and numbers of the question, or of the one that it follows up.
     pub(super) names: BTreeSet<String>,
+    /// The kind of value that it asks for, such as a number after "how many".
     pub(super) value: Option<Value>,
-    /// The word after "what" or "which". An answer often has a value in its place.
+    /// The word after "what" or "which", such as "colour". An answer often says "red" and omits this word.
     pub(super) category: Option<String>,
     pub(super) neighbours: HashMap<String, Neighbours>,
 }
@@ -63,7 +64,7 @@ impl Question {
             (value, before) = (value.or(slot), word);
         }
         let asked = frequencies.iter().filter(|(stem, _)| asked.contains(stem));
-        // The root keeps one rare word from deciding alone.
+        // The square root keeps one rare word from deciding alone.
         let weights = asked.map(|(stem, idf)| (meaning(stem).to_owned(), (1.0 + idf).sqrt()));
         let mut names = names(subject);
         names.extend(names_in_sources(subject, sources));
@@ -112,8 +113,8 @@ pub fn terms(question: &str) -> Vec<String> {
     stems(question).filter(|stem| seen.insert(stem.clone())).take(STEMS_MAX).collect()
 }
 
-/// The last of the questions of a conversation that stands alone. "What about Oak House?" does so once it has the rest
-/// of the question before it.
+/// The latest question of a conversation that can be understood without the earlier ones. A question that only changes
+/// the name is completed first: after "Who owns Elm Court?", "What about Oak House?" gives "Who owns Oak House?".
 #[must_use]
 pub fn subject<'a>(questions: impl Iterator<Item = &'a str>) -> String {
     questions.fold(String::new(), |before, question| {
@@ -124,7 +125,8 @@ pub fn subject<'a>(questions: impl Iterator<Item = &'a str>) -> String {
     })
 }
 
-/// The question `before` with the names of a question that has nothing else.
+/// If `question` only gives new names, as "What about Oak House?" does, returns `before` with these names instead of
+/// its own.
 fn with_other_names(before: &str, question: &str) -> Option<String> {
     let (old, new) = (named_words(before), named_words(question));
     let ([first, ..], [.., last]) = (&old[..], &old[..]) else { return None };
@@ -145,7 +147,8 @@ fn is_follow_up(question: &str) -> bool {
     names(question).is_empty() && (goes_on || refers_back(question))
 }
 
-/// The text to search for: a follow-up together with the names of its [`subject`], or with all of it if it has none.
+/// The text to search for. A follow-up question is extended by the names in its [`subject`], or by the whole subject if
+/// that has no names. For any other question it is the subject.
 #[must_use]
 pub fn in_context(question: &str, subject: &str) -> String {
     match named_words(subject).join(" ") {
@@ -192,7 +195,7 @@ fn slot(before: &str, word: &str) -> Option<Value> {
 
 /// Numbers, and words that are capitalised inside a sentence.
 fn named_words(text: &str) -> Vec<&str> {
-    // In a heading or in capitals, the case says nothing.
+    // If no word starts in lower case, as in a heading, a capital letter does not indicate a name.
     let has_case = text.starts_with("And ")
         || words(text).any(|word| text[word].starts_with(char::is_lowercase));
     let mut names = Vec::new();

@@ -21,7 +21,8 @@ use crate::http::records::internal;
 use crate::http::uploads::{Changes, Contents};
 
 const KEY_CHARACTERS_MAX: usize = 200;
-/// Records of other keys that a new job examines. It adds one record, so ended ones go faster than they come.
+/// Records of other keys that each submission checks for deletion. A submission adds at most one record, so records of
+/// ended jobs are deleted faster than new ones are added.
 const SWEPT_MAX: u32 = 4;
 
 /// The SHA-256 of a `unique_key`. Hashes spread evenly, so [`UniqueKey::sweep`] reaches all parts of the collection.
