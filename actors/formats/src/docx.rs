@@ -1,5 +1,6 @@
 //! DOCX: a line for each paragraph of the body, then of notes, headers and footers.
 
+use std::collections::BTreeSet;
 use std::io::{Read, Seek};
 
 use quick_xml::escape::unescape;
@@ -7,6 +8,7 @@ use quick_xml::events::Event;
 
 use crate::archive::{Archive, attribute};
 use crate::error::ReadError;
+use crate::sink::Sink;
 use crate::{epub, html};
 
 pub(crate) const BODY: &str = "word/document";
@@ -25,10 +27,11 @@ struct Texts {
     open: Vec<String>,
 }
 
-pub(crate) fn text(
+pub(crate) fn read(
     archive: &mut Archive<impl Read + Seek>,
-    with_hidden: bool,
-) -> Result<String, ReadError> {
+    sink: &mut Sink<'_>,
+) -> Result<(), ReadError> {
+    let with_hidden = sink.options.with_hidden;
     let (names, mut texts) = (archive.names().to_vec(), Texts::default());
     for part in PARTS.into_iter().filter(|part| with_hidden || *part != COMMENTS) {
         for name in names.iter().filter(|name| name.starts_with(part) && name.ends_with(".xml")) {
@@ -36,6 +39,11 @@ pub(crate) fn text(
         }
     }
     for name in inserted(archive)? {
+        let ending = name.rsplit('.').next().unwrap_or_default().to_ascii_lowercase();
+        if !["htm", "html", "xhtml", "txt"].contains(&&*ending) || !names.contains(&name) {
+            sink.note(format!("the inserted part {name} is not read"))?;
+            continue;
+        }
         let content = archive.text(&name)?;
         texts.visible.push_str(&html::text(&content, with_hidden)?);
         texts.visible.push('\n');
@@ -44,13 +52,13 @@ pub(crate) fn text(
         texts.visible.push_str(&texts.hidden);
     }
     texts.visible.truncate(texts.visible.trim_end().len());
-    Ok(texts.visible)
+    sink.whole(texts.visible)
 }
 
 /// The entries that Word inserts when it opens the file. Converters put a whole page of HTML there.
-fn inserted(archive: &mut Archive<impl Read + Seek>) -> Result<Vec<String>, ReadError> {
+fn inserted(archive: &mut Archive<impl Read + Seek>) -> Result<BTreeSet<String>, ReadError> {
     if !archive.names().iter().any(|name| name == LINKS) {
-        return Ok(Vec::new());
+        return Ok(BTreeSet::new());
     }
     let links = epub::elements(archive, LINKS, "Relationship", ["Type", "Target"])?;
     let chunks = links.iter().filter(|[kind, _]| kind.ends_with("/aFChunk"));

@@ -55,7 +55,7 @@ fn packed(
     let mut archive = Archive::open(file, format)?;
     let has = |prefix: &str| archive.names().iter().any(|name| name.starts_with(prefix));
     if has(docx::BODY) {
-        sink.whole(docx::text(&mut archive, sink.options.with_hidden)?)
+        docx::read(&mut archive, sink)
     } else if has("xl/workbook.xml") {
         xlsx::read(archive.into_file(), sink)
     } else if has(epub::CONTAINER) {

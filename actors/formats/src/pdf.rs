@@ -161,7 +161,9 @@ impl OutputDev for Pages<'_> {
 /// and line ends only in such lines.
 fn upright(at: &Transform) -> Transform {
     let scale = at.m11.hypot(at.m12);
-    let (cos, sin) = (at.m11 / scale, at.m12 / scale);
+    // Only quarter turns, because the words of one scanned line have slightly different angles.
+    let (cos, sin) =
+        if at.m11.abs() >= at.m12.abs() { (at.m11.signum(), 0.0) } else { (0.0, at.m12.signum()) };
     let height = (at.m22 * cos - at.m21 * sin).abs();
     let (x, y) = (at.m31 * cos + at.m32 * sin, at.m32 * cos - at.m31 * sin);
     Transform::row_major(scale, 0.0, 0.0, height, x, y)

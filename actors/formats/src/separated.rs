@@ -81,7 +81,12 @@ fn has_plain_quotes(head: &str, separator: u8) -> bool {
         has_closed = was_quoted && byte == b'"' || has_closed && byte == b' ';
         goes_on
     };
-    separator == b'\t' && head.bytes().any(is_stray)
+    // A line without a tab is the rest of a quoted cell.
+    let has_wrapped_cell = || {
+        let mut rows = head.lines().skip_while(|line| !line.contains('\t'));
+        rows.any(|line| !line.contains('\t') && line.trim_end().ends_with('"'))
+    };
+    separator == b'\t' && head.bytes().any(is_stray) && !has_wrapped_cell()
 }
 
 fn rows(

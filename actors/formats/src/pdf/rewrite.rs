@@ -9,6 +9,9 @@ use pdf_extract::{Dictionary, Document, Object, ObjectId, Stream};
 
 use crate::error::ReadError;
 
+/// Widths that are listed for one file. Further fonts stay as they are.
+const WIDTHS_MAX: usize = 250_000;
+
 /// Operators that show or place text, and that the library knows.
 const KEPT: [&str; 18] = [
     "BT", "ET", "Do", "q", "Q", "cm", "T*", "Tc", "Td", "TD", "Tf", "Tj", "TJ", "TL", "Tm", "Ts",
@@ -30,7 +33,10 @@ pub(super) fn contents(document: &mut Document) -> Result<bool, ReadError> {
     for form in streams(document, b"Form") {
         let stream = document.get_object(form).and_then(Object::as_stream).map_err(damaged)?;
         let bytes = stream.get_plain_content().unwrap_or_else(|_| stream.content.clone());
-        let mut operations = text_operations(&bytes, &mut is_whole)?;
+        // No page may draw the form, so its damage does not fail the file.
+        let operations = text_operations(&bytes, &mut is_whole);
+        is_whole &= operations.is_ok();
+        let mut operations = operations.unwrap_or_default();
         let resources = rename_fonts(document, form, &mut operations);
         let stream = stream_mut(document, form)?;
         stream.set_plain_content(Content { operations }.encode().map_err(damaged)?);
@@ -115,10 +121,13 @@ fn rename_fonts(
 /// Lists the width of each character of the composite fonts. The library ignores a width that is given for a range,
 /// and then sees spaces between the letters of a word.
 pub(super) fn widths(document: &mut Document) {
+    let mut room = WIDTHS_MAX;
     let listed: Vec<_> = document
         .objects
         .iter()
-        .filter_map(|(id, object)| Some((*id, listed_widths(document, object.as_dict().ok()?)?)))
+        .filter_map(|(id, object)| {
+            Some((*id, listed_widths(document, object.as_dict().ok()?, &mut room)?))
+        })
         .collect();
     for (id, widths) in listed {
         if let Ok(font) = document.get_dictionary_mut(id) {
@@ -127,7 +136,7 @@ pub(super) fn widths(document: &mut Document) {
     }
 }
 
-fn listed_widths(document: &Document, font: &Dictionary) -> Option<Vec<Object>> {
+fn listed_widths(document: &Document, font: &Dictionary, room: &mut usize) -> Option<Vec<Object>> {
     if !font.has(b"CIDSystemInfo") {
         return None;
     }
@@ -139,6 +148,7 @@ fn listed_widths(document: &Document, font: &Dictionary) -> Option<Vec<Object>> 
             [Object::Integer(first), Object::Integer(last), width, after @ ..] => {
                 let count = u16::try_from(last.checked_sub(*first)?).ok()?;
                 if width.as_float().ok()? != usual {
+                    *room = room.checked_sub(usize::from(count) + 1)?;
                     let widths = vec![width.clone(); usize::from(count) + 1];
                     listed.extend([Object::Integer(*first), Object::Array(widths)]);
                 }

@@ -225,6 +225,21 @@ fn a_turned_page_keeps_its_spaces_and_line_ends() {
 }
 
 #[test]
+fn slightly_tilted_words_stay_on_their_line() {
+    let page =
+        b"BT /F 12 Tf 1 0.009 -0.009 1 400 700 Tm (a) Tj 1 -0.009 0.009 1 420 700 Tm (b) Tj ET";
+    check("a.pdf", pdf_of(page, "", 1, ""), &["a b"]);
+}
+
+#[test]
+fn a_damaged_form_leaves_the_pages_readable() {
+    let image = b"BI /W 1 /H 1 /BPC 8 /CS /DeviceGray ID abcEI Q".to_vec();
+    let form = Stream::new(dictionary([("Subtype", "Form".into())]), image);
+    let note = "(some pages are damaged and are read only in part)";
+    check("a.pdf", pdf_with(b"BT /F 12 Tf 50 700 Td (One) Tj ET", form), &[note, "One"]);
+}
+
+#[test]
 fn pages_without_text_are_named() {
     let mut document = Document::load_mem(&pdf("", 2)).unwrap();
     document.get_dictionary_mut((6, 0)).unwrap().remove(b"Contents");
@@ -235,6 +250,7 @@ fn pages_without_text_are_named() {
 
 #[test]
 fn quotes_are_text_in_a_tsv_that_was_written_without_quoting() {
+    check("a.tsv", "id\ttext\n1\t\"a\nb\"\n2\t\"Hi\" she said\n", &["a\nb", "Hi she said"]);
     let table = "id\ttext\n1\t\"Never again\n2\t\"Great\" it is\n3\tlast\n";
     let note = "(quotes are read as a part of the text)";
     check("a.tsv", table, &[note, "\"Never again", "\"Great\" it is", "last"]);
@@ -267,6 +283,12 @@ fn html_that_is_inserted_into_a_docx_is_read() {
         ("word/b.html", "<p>Two</p>"),
     ]);
     check("a.docx", file, &["One\nTwo"]);
+    let file = zip(&[
+        ("word/document.xml", "<w:p><w:r><w:t>One</w:t></w:r></w:p>"),
+        ("word/_rels/document.xml.rels", &links.replace("html", "rtf")),
+        ("word/b.rtf", "{\\rtf1}"),
+    ]);
+    check("a.docx", file, &["(the inserted part word/b.rtf is not read)", "One"]);
 }
 
 #[test]
