@@ -150,7 +150,7 @@ impl Ask {
         let asked = earlier.iter().map(|turn| turn.question.as_str());
         let subject = answer::subject(asked.chain([question.as_str()]));
         let query = answer::in_context(&question, &subject);
-        let (admitted, found) = Search { question: query, ..search }
+        let (admitted, found) = Search { question: query, with_outlines: true, ..search }
             .run_counted(app, caller, idempotency, body)
             .await?;
         let is_repeated = admitted.replayed.is_some();

@@ -304,7 +304,8 @@ async fn similar(
     let (document, _) = app.document(caller.tenant, path?.0.0, Consistency::Linearizable).await?;
     let text = app.system.blobs.of(caller.tenant).text(document.text.blob).await?;
     let (id, question) = (document.id.to_string(), text.chars().take(SAMPLE_CHARS).collect());
-    let search = Search { question, tags: Vec::new(), mode: Mode::Vector, limit: PASSAGES_MAX };
+    let search =
+        Search { mode: Mode::Vector, ..Search::hybrid(question, Vec::new(), PASSAGES_MAX) };
     let mut hits = Box::pin(search.run(&app, caller.tenant)).await?.hits;
     hits.retain(|hit| hit.document_id != id);
     let mut found = results(&hits, least);

@@ -14,6 +14,7 @@ use protocol::documents::search::{
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
 use search::outline::{Cursor, Outline};
+use tokio::task::spawn_blocking;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -49,6 +50,8 @@ pub(super) struct Search {
     pub(super) tags: Vec<Tag>,
     pub(super) mode: Mode,
     pub(super) limit: usize,
+    /// Also finds the headings of the hits, which takes a pass over their documents.
+    pub(super) with_outlines: bool,
 }
 
 /// The result of a [`Search`].
@@ -74,6 +77,7 @@ impl FromShape for Search {
             tags,
             mode: mode.unwrap_or(Mode::Hybrid),
             limit: limit.unwrap_or(10),
+            with_outlines: false,
         })
     }
 }
@@ -104,7 +108,7 @@ async fn passages(
 
 impl Search {
     pub(super) fn hybrid(question: String, tags: Vec<Tag>, limit: usize) -> Self {
-        Self { question, tags, mode: Mode::Hybrid, limit }
+        Self { question, tags, mode: Mode::Hybrid, limit, with_outlines: false }
     }
 
     /// Searches, and counts a request of the caller if that succeeded.
@@ -124,7 +128,7 @@ impl Search {
     }
 
     pub(super) async fn run(self, app: &App, tenant: TenantId) -> Result<Retrieved, Problem> {
-        let Self { question, tags, mode, limit } = self;
+        let Self { question, tags, mode, limit, with_outlines } = self;
         let (response, _) =
             ask_owner(app, tenant, owner::Request::Passages { question, tags, mode, limit })
                 .await?;
@@ -137,8 +141,13 @@ impl Search {
         for own in passages.chunk_by(is_same_document) {
             let (whole, metadata) =
                 tokio::try_join!(blobs.text(own[0].of.text), blobs.object(own[0].metadata))?;
-            let mut cursor = Cursor::new(&whole);
-            for passage in own {
+            let starts = own.iter().map(|passage| passage.bytes.start).collect();
+            let (whole, outlines) = if with_outlines {
+                spawn_blocking(move || outlines(whole, starts)).await.map_err(internal)?
+            } else {
+                (whole, vec![Outline::default(); own.len()])
+            };
+            for (passage, outline) in own.iter().zip(outlines) {
                 let PassageMatch {
                     of: Match { id, version, score, .. },
                     title,
@@ -163,13 +172,20 @@ impl Search {
                     text_score,
                     vector_score,
                 };
-                hits.push((hit, cursor.at(bytes.start).clone()));
+                hits.push((hit, outline));
             }
         }
         hits.sort_by(|a, b| b.0.score.total_cmp(&a.0.score));
         let (hits, outlines) = hits.into_iter().unzip();
         Ok(Retrieved { hits, outlines, weights, encoder })
     }
+}
+
+/// A text, and its outlines at ascending bytes.
+fn outlines(text: String, starts: Vec<usize>) -> (String, Vec<Outline>) {
+    let mut cursor = Cursor::new(&text);
+    let found = starts.into_iter().map(|start| cursor.at(start).clone()).collect();
+    (text, found)
 }
 
 fn is_same_document(a: &PassageMatch, b: &PassageMatch) -> bool {

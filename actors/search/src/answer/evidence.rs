@@ -1,6 +1,6 @@
 //! Compares each sentence of a passage with a question, and weighs the evidence that it is the answer.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use super::Source;
@@ -10,7 +10,6 @@ use crate::outline::{Cursor, Outline};
 use crate::passages::sentences;
 use crate::words::{fold, words};
 
-const LABEL_WORDS_MAX: usize = 64;
 const NUMBER_WORDS: &str = "one two three four five six seven eight nine ten eleven twelve fifteen twenty thirty forty \
     fifty sixty ninety hundred thousand million half once twice first second third last daily weekly monthly quarterly \
     yearly annually every each free noon midnight monday tuesday wednesday thursday friday saturday sunday january \
@@ -63,8 +62,8 @@ impl Evidence {
 
     /// The log-odds that the sentence answers the question. `similarity` is the cosine of their vectors.
     ///
-    /// Each row has a weight without an encoder and one with it. They come from a logistic regression on the sets that
-    /// the manual names as used for tuning, and are rounded. `benches answers` shows the effect of a change.
+    /// Each row has a weight without an encoder and one with it. They come from a logistic regression on the sets of
+    /// `node/docs/answers.md` except the blind one, and are rounded. `benches answers` shows the effect of a change.
     pub(super) fn log_odds(&self, similarity: Option<f32>) -> f32 {
         let is_complete = self.with_labels == 1.0;
         let rows = [
@@ -98,7 +97,8 @@ pub(super) fn of(
     let text = source.text;
     let in_passage: HashSet<String> = source.labels().chain([text]).flat_map(meanings).collect();
     let opening = &text[sentences(text).next().unwrap_or_default()];
-    let passage = Passage {
+    let mut passage = Passage {
+        labels: HashMap::new(),
         question,
         title: source.title,
         share: question.share(&in_passage),
@@ -127,15 +127,21 @@ struct Passage<'a> {
     share: f32,
     has_names: bool,
     opens_with_name: bool,
+    /// The words of the question in each label, so that a label is read once.
+    labels: HashMap<String, Vec<String>>,
 }
 
 impl Passage<'_> {
-    fn compare(&self, sentence: &str, label: &str, outline: &Outline) -> Evidence {
+    fn compare(&mut self, sentence: &str, label: &str, outline: &Outline) -> Evidence {
         let question = self.question;
         let own: HashSet<String> = meanings(sentence).collect();
-        let labels = [label, self.title].into_iter().chain(outline.labels());
-        let labels = labels.flat_map(meanings).take(LABEL_WORDS_MAX);
-        let mut labelled: HashSet<String> = labels.chain(own.iter().cloned()).collect();
+        let mut labelled = own.clone();
+        for label in [label, self.title].into_iter().chain(outline.labels()) {
+            let is_asked = |word: &String| question.has(word) || question.names.contains(word);
+            let asked = || meanings(label).filter(is_asked).collect();
+            labelled
+                .extend(self.labels.entry(label.to_owned()).or_insert_with(asked).iter().cloned());
+        }
         let inherits = (self.opens_with_name || refers_back(sentence))
             && self.has_names
             && question.names.iter().all(|name| !own.contains(name))

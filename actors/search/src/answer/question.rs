@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::ops::Range;
 
 use super::Source;
 use super::forms::{meaning, meanings};
@@ -128,17 +129,20 @@ pub fn subject<'a>(questions: impl Iterator<Item = &'a str>) -> String {
 /// If `question` only gives new names, as "What about Oak House?" does, returns `before` with these names instead of
 /// its own.
 fn with_other_names(before: &str, question: &str) -> Option<String> {
-    let (old, new) = (named_words(before), named_words(question));
-    let ([first, ..], [.., last]) = (&old[..], &old[..]) else { return None };
-    let goes_on = ["what about ", "how about ", "and "]
-        .iter()
-        .any(|start| question.to_lowercase().starts_with(start));
-    let names = names(question);
-    if !goes_on || new.is_empty() || meanings(question).any(|word| !names.contains(&word)) {
+    let (lower, names) = (question.to_lowercase(), names(question));
+    let goes_on =
+        ["what about ", "how about ", "and "].iter().any(|start| lower.starts_with(start));
+    if !goes_on || meanings(question).any(|word| !names.contains(&word)) {
         return None;
     }
-    let (head, tail) = (before.split_once(first)?.0, before.rsplit_once(last)?.1);
-    Some([head, &new.join(" "), tail].concat())
+    let new =
+        Vec::from_iter(named_words(question).into_iter().map(|word| &question[word])).join(" ");
+    // A number replaces the last number, and a name the last name.
+    let is_number = |text: &str| text.starts_with(char::is_numeric);
+    let mut old = named_words(before);
+    old.retain(|word| is_number(&before[word.clone()]) == is_number(&new));
+    let run = old.chunk_by(|a, b| a.end + 1 == b.start).next_back().filter(|_| !new.is_empty())?;
+    Some([&before[..run[0].start], &new, &before[run[run.len() - 1].end..]].concat())
 }
 
 /// Whether a question depends on an earlier one: it names nothing, and has a word that refers back.
@@ -151,7 +155,7 @@ fn is_follow_up(question: &str) -> bool {
 /// that has no names. For any other question it is the subject.
 #[must_use]
 pub fn in_context(question: &str, subject: &str) -> String {
-    match named_words(subject).join(" ") {
+    match Vec::from_iter(named_words(subject).into_iter().map(|word| &subject[word])).join(" ") {
         _ if question == subject || !is_follow_up(question) => subject.to_owned(),
         names if names.is_empty() => format!("{question} {subject}"),
         names => format!("{question} {names}"),
@@ -178,7 +182,7 @@ pub(super) fn refers_back(text: &str) -> bool {
 
 /// The meanings of [`named_words`].
 pub(super) fn names(text: &str) -> BTreeSet<String> {
-    named_words(text).into_iter().flat_map(meanings).collect()
+    named_words(text).into_iter().flat_map(|word| meanings(&text[word])).collect()
 }
 
 /// The kind of value that an answer has in the place of a word: "how long", "which year".
@@ -194,17 +198,19 @@ fn slot(before: &str, word: &str) -> Option<Value> {
 }
 
 /// Numbers, and words that are capitalised inside a sentence.
-fn named_words(text: &str) -> Vec<&str> {
+fn named_words(text: &str) -> Vec<Range<usize>> {
     // If no word starts in lower case, as in a heading, a capital letter does not indicate a name.
     let has_case = text.starts_with("And ")
         || words(text).any(|word| text[word].starts_with(char::is_lowercase));
     let mut names = Vec::new();
-    for sentence in sentences(text).map(|bytes| &text[bytes]) {
-        for (number, word) in words(sentence).map(|word| &sentence[word]).enumerate() {
+    for sentence in sentences(text) {
+        for (number, word) in words(&text[sentence.clone()]).enumerate() {
+            let bytes = sentence.start + word.start..sentence.start + word.end;
+            let word = &text[bytes.clone()];
             if word.contains(char::is_numeric)
-                || has_case && number > 0 && word.starts_with(char::is_uppercase)
+                || has_case && number > 0 && word != "I" && word.starts_with(char::is_uppercase)
             {
-                names.push(word);
+                names.push(bytes);
             }
         }
     }

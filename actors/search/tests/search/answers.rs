@@ -99,6 +99,12 @@ fn a_follow_up_takes_the_rest_from_earlier_questions() {
         let subject = subject([first].into_iter().chain(later.iter().copied()));
         assert_eq!(in_context(later[later.len() - 1], &subject), searched);
     }
+    for (asked, whole) in [
+        (["What did I pay Elm in 2024?", "What about 2025?"], "What did I pay Elm in 2025?"),
+        (["What did I pay Elm in 2024?", "What about Oak?"], "What did I pay Oak in 2024?"),
+    ] {
+        assert_eq!(subject(asked.into_iter()), whole);
+    }
 }
 
 #[test]
