@@ -87,7 +87,10 @@ impl Finder<'_> {
                 b'@' => self.email(at),
                 b'0'..=b'9' | b'+' | b'(' if self.begins_number(at) => self.number(at),
                 b'a'..=b'z'
-                    if self.begins_word(at) && self.digit_at(at + 2) && self.digit_at(at + 3) =>
+                    if self.begins_word(at)
+                        && self.byte(at + 1).is_ascii_alphabetic()
+                        && self.digit_at(at + 2)
+                        && self.digit_at(at + 3) =>
                 {
                     self.iban(at)
                 }
@@ -111,8 +114,11 @@ impl Finder<'_> {
     fn begins_number(&self, at: usize) -> bool {
         let after_sign = self.bytes[at].is_ascii_digit() || self.digit_at(at + 1);
         after_sign
-            && (at == 0
-                || !matches!(self.bytes[at - 1], b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'#' | b'$'))
+            && match self.bytes[..at].last() {
+                Some(b'#') => self.is_named(at, &SSN_NAMES) || self.is_named(at, &CARD_NAMES),
+                Some(b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'$') => false,
+                _ => true,
+            }
     }
 
     fn email(&mut self, at: usize) -> usize {
