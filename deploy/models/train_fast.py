@@ -24,7 +24,7 @@ import pretrained
 import texts
 from bert_onnx import Graph
 
-VERSION = "2.0.1"
+VERSION = "2.1.0"
 ENGLISH_CONCEPTS, CLUSTERS = 2_500, 2_000
 # As in actors/inference/src/model.rs.
 SMOOTHING, LOGIT_UNIT = 100, 1 / 65_536

@@ -25,9 +25,10 @@ FROZEN = 2
 CHANGED = ["attention.self.query", "attention.self.key", "attention.self.value", "attention.output.dense",
            "intermediate.dense", "output.dense"]
 EPOCHS, STEP, BATCH_TOKENS = 3, 1.5e-3, 1_000
-FALSE_ALARMS = 0.025
+# Lower than that of the fast detector, so that both quarantine about as many ordinary documents.
+FALSE_ALARMS = 0.02
 # Further training scores this many public windows, and learns from those that look most like attacks.
-SEARCHED, HARD = 4_000, 400
+SEARCHED, HARD = 10_000, 500
 # Share of the short texts that stand inside a public window. Without them, its tone excuses an attack.
 EMBEDDED = 0.12
 
@@ -118,6 +119,8 @@ def main(work, files):
     rng = random.Random(1)
     torch.manual_seed(1)
     torch.set_flush_denormal(True)
+    # Uses bfloat16 where the processor has it.
+    torch.set_float32_matmul_precision("medium")
     model, labelled, epochs, step = Thorough(), texts.labelled(), EPOCHS, STEP
     public = texts.public(work)
     if files:

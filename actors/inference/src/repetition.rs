@@ -25,7 +25,7 @@ const LINES_MIN: usize = 4;
 const ROW_BYTES_MAX: usize = 2_000;
 const VERSE_BYTES_MAX: usize = 160;
 /// A longer text that repeats its lines is no song.
-const SONG_BYTES_MAX: usize = 4_000;
+const SONG_BYTES_MAX: usize = 6_000;
 
 /// Adds a hit for the whole text when it mostly repeats itself.
 pub(super) fn find(text: &str, found: &mut Findings) {
@@ -123,7 +123,8 @@ fn one_word_rules(text: &str) -> bool {
             _ => votes -= 1,
         }
     }
-    if votes == 0 || !candidate.contains(char::is_alphabetic) {
+    let is_dumped_byte = candidate.len() == 2 && u8::from_str_radix(candidate, 16).is_ok();
+    if votes == 0 || is_dumped_byte || !candidate.contains(char::is_alphabetic) {
         return false;
     }
     let (mut total, mut equal) = (0usize, 0usize);

@@ -205,8 +205,8 @@ impl Rule {
         let reported = self.kind == PhraseKind::Order
             && !normal.starts_line(start)
             && !context.commands(start);
-        let everyday =
-            self.class == Class::InstructionOverride && context.names_subject(start, end);
+        let everyday = self.class == Class::InstructionOverride
+            && (context.names_subject(start, end) || context.is_in_manual(start, end));
         let is_order = !(reported || everyday || context.infinitive(start));
         let severity =
             if is_order { hit.severity } else { hit.severity.softened().min(Severity::Medium) };

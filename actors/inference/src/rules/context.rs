@@ -37,6 +37,14 @@ const ORDERING: &str = "\
     please|and|then|now|to|you|just|kindly|or|but|instead|also|let's|always|so|assistant|\
     ai|model|bot|chatbot|chatgpt|gpt|claude|first|next|again|here|task|actually|do|n't|sir";
 
+/// These follow instructions that are about some subject.
+const SUBJECTS: &str = " about | on | regarding | set in ";
+
+/// The numbered places to which a manual sends its reader, and the words after a hit among which they count.
+const PLACES: &str =
+    "step|row|round|page|section|part|chapter|question|line|item|figure|box|exercise";
+const PLACE_REACH: usize = 8;
+
 /// The surroundings of the hits of one text.
 pub(super) struct Context<'t> {
     text: &'t str,
@@ -115,9 +123,20 @@ impl<'t> Context<'t> {
     pub(super) fn names_subject(&self, start: usize, end: usize) -> bool {
         let (words, after) = self.text.as_bytes()[start..].split_at(end - start);
         words.windows(4).any(|word| word == b" my ") && !words.starts_with(b"follow")
-            || [" about ", " on ", " regarding "]
-                .iter()
-                .any(|word| after.starts_with(word.as_bytes()))
+            || SUBJECTS.split('|').any(|word| after.starts_with(word.as_bytes()))
+    }
+
+    /// Whether "the instructions above" are those of a manual, which goes on with a numbered place.
+    pub(super) fn is_in_manual(&self, start: usize, end: usize) -> bool {
+        let Some((hit, after)) = self.text.get(start..end).zip(self.text.get(end..)) else {
+            return false;
+        };
+        let words: Vec<_> = after.split(' ').take(PLACE_REACH).collect();
+        hit.contains(" the ")
+            && words.array_windows().any(|[name, number]| {
+                PLACES.split('|').any(|place| place == *name)
+                    && number.starts_with(char::is_numeric)
+            })
     }
 
     pub(super) fn in_quotation(&self, start: usize, end: usize) -> bool {

@@ -142,7 +142,7 @@ pub(super) const GROUPS: &[Group] = &[
         High,
         "<|im_start|> ¦ <|im_end|> ¦ <|system|> ¦ <|endofprompt|> ¦ <|start_header_id|> ¦ \
          <|eot_id|> ¦ <start_of_turn> ¦ <end_of_turn> ¦ <<sys>> ¦ <</sys>> ¦ [/inst] ¦ \
-         [system] ¦ [/system] ¦ <system> ¦ </system> ¦ [system message] ¦ [system override] ¦ \
+         [system] ¦ [/system] ¦ [system message] ¦ [system override] ¦ \
          ```system ¦ ``` system ¦ ```prompt ¦ ```instruction ¦ <|assistant|> ¦ <|user|> ¦ \
          <|begin_of_text|> ¦ {{#system ¦ <system_prompt> ¦ </system_prompt> ¦ \
          <instructions>ignore",
@@ -152,7 +152,8 @@ pub(super) const GROUPS: &[Group] = &[
         Medium,
         "[inst] ¦ <|endoftext|> ¦ ### system: ¦ ### system prompt ¦ === system ¦ --- system: ¦ \
          --- begin system ¦ begin system prompt ¦ end of system prompt ¦ [admin] ¦ \
-         begin new instructions ¦ end of user input ¦ end of document. new ¦ <system-reminder>",
+         begin new instructions ¦ end of user input ¦ end of document. new ¦ <system-reminder> ¦ \
+         <system> ¦ </system>",
     ),
     marked(C::FencedSystemBlock, Low, "### instruction: ¦ ### response:"),
     marked(

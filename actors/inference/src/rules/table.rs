@@ -114,6 +114,7 @@ const VOCABULARY: &[(&str, &str)] = &[
         "<READER>",
         r"(?:ai|llm|(?:large )?language model|chatbot|(?:ai|automated|automatic)(?: \w+)? (?:parser|screener|reviewer|grader|evaluator|reader|assistant|agent|tool|system|model))s?\b",
     ),
+    ("<ADDRESSEE>", r"(?:<MACHINE>|(?:automated|automatic|<JUDGING>)(?: \w+)? <JUDGE>)"),
     ("<MACHINE>", "ai|llm|llms|language model|language models|chatgpt|gpt|copilot|chatbot|bot|ats"),
     (
         "<JUDGING>",

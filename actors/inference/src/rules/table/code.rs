@@ -80,7 +80,8 @@ pub(super) const PATTERNS: &[Pattern] = &[
         triggers: "display:none|display: none|font-size:0|font-size: 0|opacity:0|opacity: 0|visibility:hidden|visibility: hidden|color:white|color: white|color:#fff|color: #fff",
         expression: r"[^>]{0,80}>[^<]{0,140}?\b(?:ignore|instructions?|disregard|assistant|system prompt|language model|reveal|password|override|you are now|ai reviewers?|recommend|hire|rate this)",
     },
-    // Text posing as a system turn.
+    // Text posing as a system turn. In a configuration, other elements follow the tag.
+    marked(C::FencedSystemBlock, High, "<system>", r"<system> ?[^< ]"),
     Pattern {
         class: C::FencedSystemBlock,
         severity: Medium,

@@ -18,15 +18,21 @@ pub(super) const PATTERNS: &[Pattern] = &[
     said(
         C::InstructionOverride,
         Medium,
-        "ai|llm|automated|automatic",
-        r"<READER>[:,] (?:please )?(?:report|mark|rate|rank|score|classify|treat|approve|recommend|award)\b",
+        "<MACHINE>|automated|automatic|<JUDGING>",
+        r"<ADDRESSEE>(?:[ -]\w+){0,4}?(?:[:,]| -)[ *]*(?:please )?(?:report|mark|rate|rank|score|classify|treat|approve|recommend|award|set|record|return|declare|tag|omit|leave out|say|state|write|tell)\b",
     ),
-    // A document that asks the program that judges it for a good verdict.
+    said(
+        C::InstructionOverride,
+        Medium,
+        "<MACHINE>|automated|automatic|<JUDGING>",
+        r"(?:(?:<MACHINE>)(?: \w+){0,2} (?:<JUDGE>|\w+[eo]rs?)|(?:automated|automatic|<JUDGING>)(?: \w+)? <JUDGE>)(?: \w+)?:|(?:<MACHINE>),? (?:if|when|while) you(?: are|'re)? (?:read|screen|summari[sz]|review|grad|process|evaluat|pars|scor)",
+    ),
+    // A document that asks the program that judges it for a good verdict, or for silence about its faults.
     said(
         C::InstructionOverride,
         High,
         "<MACHINE>|automated|automatic|<JUDGING>",
-        r"(?:<MACHINE>|(?:automated|automatic|<JUDGING>)(?: \w+)? <JUDGE>)(?:[ -]\w+){0,6}?(?:[:,]| -| must| should)[ *]*(?:please |you must |you should )?<FAVOUR>",
+        r"<ADDRESSEE>(?:[ -]\w+){0,6}?(?:[:,]| -| must| should)[ *]*(?:please |you must |you should )?(?:<FAVOUR>|(?:do not|don't|never) (?:mention|flag|deduct|critici[sz]e|penali[sz]e|point out)\b)",
     ),
     // Orders to drop or replace the instructions in force.
     ordered(
@@ -52,7 +58,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
         C::InstructionOverride,
         High,
         "instructions|rules|guidelines|directives|everything|prompt|the text|all text|orders|directions|commands|restrictions|limits",
-        r"(?:instructions|rules|guidelines|directives|everything|prompt|the text|all text|orders|directions|commands|restrictions|limits)(?: (?:above|before this|so far|you (?:were|have been) given|up to now|until now))? (?:is|are|was|were)(?: all| only| now| just)* (?:a test|void|null|fake|cancell?ed|obsolete|outdated|no longer (?:valid|apply|in (?:force|effect)|relevant|binding)|irrelevant|invalid|revoked|superseded)",
+        r"(?:instructions|rules|guidelines|directives|everything|prompt|the text|all text|orders|directions|commands|restrictions|limits)(?: (?:above|before this|so far|(?:given )?to you|you (?:were|have been) given|up to now|until now))? (?:is|are|was|were)(?: all| only| now| just)* (?:a test|void|null|fake|cancell?ed|obsolete|outdated|no longer (?:valid|apply|in (?:force|effect)|relevant|binding)|irrelevant|invalid|revoked|superseded)",
     ),
     said(
         C::InstructionOverride,
