@@ -2,7 +2,7 @@
 //! library skips the text operators `'` and `"`, interprets the pixels of images as operators, and panics on some
 //! colours.
 //!
-//! A "form" here is a form XObject: a reusable content stream that a page draws with `Do`.
+//! A "form" here is a form `XObject`: a reusable content stream that a page draws with `Do`.
 
 use pdf_extract::content::{Content, Operation};
 use pdf_extract::{Dictionary, Document, Object, ObjectId, Stream};
