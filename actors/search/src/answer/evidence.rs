@@ -109,7 +109,9 @@ pub(super) fn of(
     let mut found = Vec::new();
     for bytes in sentences(text) {
         let (sentence, outline) = (&text[bytes.clone()], cursor.at(bytes.start));
-        let label = if is_question(previous) { previous } else { outline.nearest() };
+        // The sentence after a quoted question is not its answer.
+        let is_reply = previous.trim_end_matches('*').ends_with('?');
+        let label = if is_reply { previous } else { outline.nearest() };
         let only_repeats = outline.is_label() && new_words(question, sentence).next().is_none();
         if !is_question(sentence) && !only_repeats {
             let evidence = passage.compare(sentence, label, outline);

@@ -71,6 +71,7 @@ fn a_sentence_about_another_thing_or_fact_is_no_answer() {
         ("The code of the tarvo pump is 17.", "What is the code of the melin pump?"),
         ("Project Elm\nOwner: Sales", "What is the status of project Elm?"),
         (RUNBOOK, "How long does Norby keep logs?"),
+        ("Type \"Does it run on Linux?\" Then press the key.", "Does it run on Linux?"),
         (firms, "?"),
     ] {
         assert_eq!(cited("", text, question), "", "{question}");
