@@ -312,6 +312,12 @@ impl ClusterMap {
         GroupId(1 + u32::from(tenant.bucket()) * shards / u32::from(BUCKETS))
     }
 
+    /// The group whose state refers to the blobs of a tenant. Parts of models belong to the meta group.
+    #[must_use]
+    pub fn group_of_blobs(&self, tenant: TenantId) -> GroupId {
+        if tenant == TenantId::CLUSTER { GroupId::META } else { self.shard_of(tenant) }
+    }
+
     /// Every shard, without the meta group.
     pub fn shards(&self) -> impl Iterator<Item = (GroupId, &Placement)> {
         self.groups.iter().filter(|(group, _)| !group.is_meta()).map(|(&group, at)| (group, at))

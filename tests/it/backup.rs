@@ -85,6 +85,22 @@ async fn a_backup_under_load_is_restored_into_one_node_that_grows_to_five() -> R
     same("state", again.state.as_str(), "complete")
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn pruning_keeps_the_files_of_models() -> Result<()> {
+    let to = tempfile::tempdir()?;
+    let cluster = Cluster::start(1, options(to.path())).await?;
+    cluster.admin(0)?.create_model("mood", &new_idempotency_key()).await?;
+    crate::models::upload(&cluster, 0, "mood", "small.tar").await?;
+    let first = back_up(&cluster, 0).await?;
+    let pruned = until("the end of pruning", WITHIN, async || {
+        let log = std::fs::read_to_string(cluster.data(0).join("log/skep.log")).unwrap_or_default();
+        Ok(if log.contains("backups pruned") { Probe::Done(()) } else { Probe::NotYet(log) })
+    });
+    pruned.await?;
+    let home = tempfile::tempdir()?;
+    restored(to.path(), Some(&first.id), &home.path().join("data")).await.map(drop)
+}
+
 /// Waits until the replicas are spread evenly and no move is in progress.
 async fn is_even(cluster: &Cluster) -> Result<()> {
     let admin = cluster.admins()?;

@@ -34,7 +34,9 @@ pub(super) async fn prune(
         store.remove_folder(&names::folder(cluster, backup)).await?;
         info!(%backup, "backup removed");
     }
-    sweep(store, map, &kept).await
+    sweep(store, map, &kept).await?;
+    info!(kept = kept.len(), "backups pruned");
+    Ok(())
 }
 
 async fn sweep(store: &Store, map: &ClusterMap, kept: &[BackupId]) -> Result<(), BackupReadError> {
@@ -53,7 +55,7 @@ async fn sweep(store: &Store, map: &ClusterMap, kept: &[BackupId]) -> Result<(),
     let mut tenants: BTreeMap<GroupId, Vec<TenantId>> = BTreeMap::new();
     for folder in store.folders(&names::blobs(cluster)).await? {
         let Ok(tenant) = TenantId::parse(&folder) else { continue };
-        tenants.entry(map.shard_of(tenant)).or_default().push(tenant);
+        tenants.entry(map.group_of_blobs(tenant)).or_default().push(tenant);
     }
     for (group, tenants) in tenants {
         let needed = needed(store, &manifests, group).await?;

@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use protocol::TenantId;
 use protocol::models::ARTEFACT_BYTES_MAX;
-use protocol::{GroupId, TenantId};
 use raft::Group;
 use raft::state_machine::BlobCursor;
 use tracing::{info, warn};
@@ -46,7 +46,7 @@ impl Blobs {
         let uploads = ORPHAN_AGE.as_secs().div_ceil(self.sweep_every.as_secs().max(1)) as u32;
         let rounds = move |tenant: TenantId| {
             let is_models = tenant == TenantId::CLUSTER;
-            let group = if is_models { GroupId::META } else { map.shard_of(tenant) };
+            let group = map.group_of_blobs(tenant);
             let is_here = map.groups.get(&group)?.replicas.values().any(|&node| node == me);
             let is_known = marked.contains(&group) || !is_here;
             is_known.then_some(if is_models { uploads } else { 1 })
