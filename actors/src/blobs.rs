@@ -60,6 +60,9 @@ pub enum BlobError {
     Full { full: Vec<NodeId>, synced: usize, wanted: usize },
     #[error("no reachable replica has blob {0:?}")]
     Missing(Digest),
+    /// Every replica has answered that it lacks the blob.
+    #[error("blob {0} is lost on every replica")]
+    Lost(Digest),
     #[error("the cluster map is not known yet")]
     NoMap,
     #[error("disk: {0}")]
@@ -73,7 +76,11 @@ impl BlobError {
         match self {
             Self::Full { .. } => true,
             Self::Disk(error) => is_full(&error.to_string()),
-            Self::TooLarge { .. } | Self::NoQuorum { .. } | Self::Missing(_) | Self::NoMap => false,
+            Self::TooLarge { .. }
+            | Self::NoQuorum { .. }
+            | Self::Missing(_)
+            | Self::Lost(_)
+            | Self::NoMap => false,
         }
     }
 
@@ -190,11 +197,15 @@ impl Blobs {
             Ok(None) => {}
             Err(error) => warn!(%error, "blob on this node is damaged or cannot be read"),
         }
-        let PeerLookup::Content(content) = self.ask(group, tenant, blob).await? else {
-            return Err(BlobError::Missing(blob.digest));
-        };
         // A blob whose read failed for another reason than damage is still in the index.
         let is_missing = !self.disk.has(tenant, blob.digest);
+        let content = match self.ask(group, tenant, blob).await? {
+            PeerLookup::Content(content) => content,
+            PeerLookup::Nowhere if is_missing => return Err(BlobError::Lost(blob.digest)),
+            PeerLookup::Nowhere | PeerLookup::Unknown => {
+                return Err(BlobError::Missing(blob.digest));
+            }
+        };
         if is_missing && self.nodes(group)?.contains(&self.host.node()) {
             match self.disk.write(tenant, blob.digest, content.clone()).await {
                 Ok(()) => debug!(blob = %blob.digest, "missing blob restored"),

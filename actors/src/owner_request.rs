@@ -1,5 +1,6 @@
 //! A request to the owner of a group, and the errors when it gets no answer.
 
+use protocol::id::DocumentId;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::{GroupId, NodeId};
 use raft::{ProposeError, ReadError};
@@ -27,6 +28,16 @@ pub enum OwnerError {
     /// The request may have been applied, or may still be.
     #[error("the outcome in group {group} is unknown")]
     Unknown { group: GroupId },
+    /// A defect, such as a panic or a value that cannot be decoded. The log of the owner has the cause. Nothing was
+    /// changed.
+    #[error("the owner of group {group} failed; its log has the cause")]
+    Internal { group: GroupId },
+    /// Nothing was changed.
+    #[error("the content of {document} is lost on every replica")]
+    ContentLost { document: DocumentId },
+    /// Nothing was changed.
+    #[error("the request needs more than its time limit")]
+    Deadline,
 }
 
 impl OwnerError {

@@ -33,7 +33,7 @@ pub struct ProtocolRange {
 
 impl ProtocolRange {
     /// Versions that this build supports.
-    pub const SUPPORTED: Self = Self { min: 1, max: 8 };
+    pub const SUPPORTED: Self = Self { min: 1, max: 9 };
     /// First version in which jobs have more options than a priority, and plans a weight.
     pub const JOB_LIFECYCLE: u16 = 2;
     /// First version in which an operator's idempotency key is valid for the whole cluster.
@@ -62,6 +62,8 @@ impl ProtocolRange {
     pub const WORKLOADS: u16 = 7;
     /// First version in which owners index jobs and audit records.
     pub const HISTORY_INDEX: u16 = 8;
+    /// First version in which requests are admitted before their work, and plans limit the stored bytes.
+    pub const ADMISSION: u16 = 9;
 
     /// Whether this version is supported.
     #[must_use]

@@ -347,7 +347,9 @@ pub fn unanswered(error: &OwnerError) -> Problem {
         OwnerError::NoQuorum { .. } => Problem::new(Code::NoQuorum),
         OwnerError::Overloaded { .. } => Problem::new(Code::Overloaded),
         OwnerError::TooLarge => Problem::new(Code::TooLarge),
-        OwnerError::Unknown { .. } => Problem::new(Code::Deadline),
+        OwnerError::Unknown { .. } | OwnerError::Deadline => Problem::new(Code::Deadline),
+        OwnerError::Internal { .. } => Problem::new(Code::Internal),
+        OwnerError::ContentLost { document } => Problem::content_lost(*document),
     };
     let outcome = if error.is_not_applied() { Outcome::NotApplied } else { Outcome::Unknown };
     problem.detail(error.to_string()).outcome(outcome)

@@ -13,6 +13,7 @@ use axum::response::{IntoResponse, Response};
 use protocol::api::error as api;
 pub use protocol::api::error::{InvalidField, Outcome};
 use protocol::api::limits::unit_parameter;
+use protocol::id::DocumentId;
 use protocol::limits::Policy;
 
 pub use self::code::{Code, Meaning};
@@ -48,6 +49,7 @@ struct More {
     mistakes: Vec<InvalidField>,
     reason: Option<&'static str>,
     job_id: Option<String>,
+    document_id: Option<DocumentId>,
     size: Option<(u64, u64)>,
     /// The limit that is smaller than the request.
     policy: Option<String>,
@@ -138,6 +140,14 @@ impl Problem {
         let mistake = InvalidField { pointer: "/url".to_owned(), detail };
         let mut problem = Self::listing(Code::FetchFailed, vec![mistake]);
         problem.more.reason = Some(reason);
+        problem
+    }
+
+    /// 410 for a document whose content no replica has.
+    pub fn content_lost(document: DocumentId) -> Self {
+        let detail = format!("the content of {document} is lost on every replica");
+        let mut problem = Self::new(Code::ContentLost).detail(detail);
+        problem.more.document_id = Some(document);
         problem
     }
 
@@ -322,6 +332,7 @@ impl Problem {
             errors: self.more.mistakes.iter().take(MISTAKES_MAX).map(shorten_mistake).collect(),
             reason: self.more.reason.map(str::to_owned),
             job_id: self.more.job_id.clone(),
+            document_id: self.more.document_id.map(|id| id.to_string()),
             policy: policy.map(|policy| shorten(policy, POINTER_CHARS_MAX)),
             limit: limit.map(|limit| limit.limit).or(size_limit),
             got: size.map(|(_, got)| got),

@@ -86,6 +86,7 @@ pub(super) fn unstored(error: &BlobError) -> Problem {
         error if error.is_full() => Code::DiskFull,
         BlobError::TooLarge { .. } => Code::TooLarge,
         BlobError::NoQuorum { .. } | BlobError::Missing(_) => Code::NoQuorum,
+        BlobError::Lost(_) => Code::ContentLost,
         BlobError::NoMap => Code::NotReady,
         BlobError::Full { .. } | BlobError::Disk(_) => Code::Internal,
     };

@@ -75,4 +75,7 @@ pub struct Problem {
     /// The unfinished job that has the `unique_key` of the submission (409).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job_id: Option<String>,
+    /// The document whose content is lost (410).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub document_id: Option<String>,
 }

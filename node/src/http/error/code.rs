@@ -34,6 +34,8 @@ pub enum Code {
     IdempotencyInProgress,
     /// 410: the resource no longer exists.
     Gone,
+    /// 410: no replica has the content of a document.
+    ContentLost,
     /// 412: `If-Match` or `If-None-Match` does not hold.
     PreconditionFailed,
     /// 413: over a size limit.
@@ -95,7 +97,7 @@ pub struct Meaning {
 
 impl Code {
     /// All codes, ordered by status.
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 35] = [
         Self::Malformed,
         Self::Unauthenticated,
         Self::PlanLimit,
@@ -110,6 +112,7 @@ impl Code {
         Self::Conflict,
         Self::IdempotencyInProgress,
         Self::Gone,
+        Self::ContentLost,
         Self::PreconditionFailed,
         Self::TooLarge,
         Self::UnsupportedMediaType,
@@ -197,6 +200,8 @@ impl Code {
                 "Wait and repeat the same call with the same key to get its answer."),
             Self::Gone => row("gone", 410, "this no longer exists", false, None,
                 "It existed and was removed for good."),
+            Self::ContentLost => row("content_lost", 410, "the content is lost on every replica", false, None,
+                "Damage has destroyed all copies. Replace or delete the document that `document_id` names, or restore a backup."),
             Self::PreconditionFailed => row("precondition_failed", 412, "the resource has changed", false, None,
                 "`If-Match` or `If-None-Match` does not hold for the present version. Read it again and decide."),
             Self::TooLarge => row("too_large", 413, "the request is too large", false, None,
