@@ -28,6 +28,7 @@ mod models;
 pub mod nodes;
 pub mod operators;
 pub mod outbox;
+pub mod owners;
 mod paged;
 pub mod records;
 mod resident;
