@@ -38,6 +38,7 @@ pub mod remote;
 pub mod router;
 pub mod scans;
 mod shard;
+pub mod shares;
 pub mod slots;
 mod state_query;
 pub mod system;

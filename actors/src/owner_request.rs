@@ -7,6 +7,8 @@ use raft::{ProposeError, ReadError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
+use crate::shares::Busy;
+
 /// Why an owner did not answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum OwnerError {
@@ -38,9 +40,20 @@ pub enum OwnerError {
     /// Nothing was changed.
     #[error("the request needs more than its time limit")]
     Deadline,
+    /// Nothing was changed.
+    #[error("the tenant uses its whole share of {pool}")]
+    ShareUsed { pool: String, share: usize },
 }
 
 impl OwnerError {
+    /// The error for a pool of the owner that had no room.
+    pub(crate) fn busy(group: GroupId, busy: Busy) -> Self {
+        match busy {
+            Busy::Share { pool, share } => Self::ShareUsed { pool: pool.to_owned(), share },
+            Busy::Pool { .. } => Self::Overloaded { group },
+        }
+    }
+
     /// Whether the request certainly changed nothing.
     #[must_use]
     pub fn is_not_applied(&self) -> bool {

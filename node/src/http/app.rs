@@ -350,6 +350,7 @@ pub fn unanswered(error: &OwnerError) -> Problem {
         OwnerError::Unknown { .. } | OwnerError::Deadline => Problem::new(Code::Deadline),
         OwnerError::Internal { .. } => Problem::new(Code::Internal),
         OwnerError::ContentLost { document } => Problem::content_lost(*document),
+        OwnerError::ShareUsed { pool, share } => Problem::share_used(pool, *share),
     };
     let outcome = if error.is_not_applied() { Outcome::NotApplied } else { Outcome::Unknown };
     problem.detail(error.to_string()).outcome(outcome)
