@@ -13,7 +13,7 @@ pub const FIRST_KEY: KeyId = KeyId(1);
 /// A right of an operator key. Each route requires one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Right {
-    /// Reads everything that operators see, also the data of every tenant. Every key has it.
+    /// Reads everything that operators see, also the data of every tenant. The rights to write include it.
     Read,
     /// Changes tenants and plans, and acts for tenants.
     Tenants,
@@ -21,11 +21,14 @@ pub enum Right {
     Cluster,
     /// Includes all other rights, and changes operator keys.
     All,
+    /// Reads the state of the cluster and the usage of tenants, but no content. Every other right includes it.
+    Monitor,
 }
 
 impl Right {
     /// Every right, in the order of the API.
-    pub const EACH: [Self; 4] = [Self::Read, Self::Tenants, Self::Cluster, Self::All];
+    pub const EACH: [Self; 5] =
+        [Self::Monitor, Self::Read, Self::Tenants, Self::Cluster, Self::All];
 
     /// The name in the API.
     #[must_use]
@@ -35,6 +38,7 @@ impl Right {
             Self::Tenants => "tenants",
             Self::Cluster => "cluster",
             Self::All => "all",
+            Self::Monitor => "monitor",
         }
     }
 }
@@ -47,7 +51,7 @@ impl Rights {
     /// Whether the set has the right or includes it.
     #[must_use]
     pub fn has(self, right: Right) -> bool {
-        self.0 & (bit(right) | bit(Right::All)) != 0
+        right == Right::Monitor || self.0 & (bit(right) | bit(Right::All)) != 0
     }
 
     /// The names in the API.
@@ -63,8 +67,14 @@ fn bit(right: Right) -> u32 {
 
 impl FromIterator<Right> for Rights {
     fn from_iter<I: IntoIterator<Item = Right>>(rights: I) -> Self {
-        let set = rights.into_iter().fold(bit(Right::Read), |set, right| set | bit(right));
-        Self(if set & bit(Right::All) == 0 { set } else { bit(Right::All) })
+        let set = rights.into_iter().fold(0, |set, right| set | bit(right));
+        if set & bit(Right::All) != 0 {
+            return Self(bit(Right::All));
+        }
+        if set == bit(Right::Monitor) {
+            return Self(set);
+        }
+        Self(set & !bit(Right::Monitor) | bit(Right::Read))
     }
 }
 
@@ -127,12 +137,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_key_can_read_and_all_includes_the_others() {
+    fn a_right_includes_the_lower_ones() {
         let rights = |some: &[Right]| some.iter().copied().collect::<Rights>();
         let has = |rights: Rights| Right::EACH.map(|right| rights.has(right));
-        assert_eq!(has(rights(&[])), [true, false, false, false]);
-        assert_eq!(has(rights(&[Right::Cluster])), [true, false, true, false]);
-        assert_eq!(has(rights(&[Right::All])), [true; 4]);
+        assert_eq!(has(rights(&[Right::Monitor])), [true, false, false, false, false]);
+        assert_eq!(has(rights(&[Right::Read])), [true, true, false, false, false]);
+        assert_eq!(has(rights(&[Right::Cluster])), [true, true, false, true, false]);
+        assert_eq!(has(rights(&[Right::All])), [true; 5]);
+        assert_eq!(rights(&[Right::Monitor, Right::Read]), rights(&[Right::Read]));
         assert_eq!(rights(&[Right::Tenants]).names().collect::<Vec<_>>(), ["read", "tenants"]);
         assert_eq!(rights(&Right::EACH).names().collect::<Vec<_>>(), ["all"]);
     }

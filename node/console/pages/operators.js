@@ -2,11 +2,11 @@
 import { call, can, session, signOut } from '../api.js';
 import { Field, Head, Loaded, Ticks, ask, html, secret, tell, useData, when } from '../parts.js';
 
-const RIGHTS = ['read', 'tenants', 'cluster', 'all'];
+const RIGHTS = ['monitor', 'read', 'tenants', 'cluster', 'all'];
 
 export default function OperatorKeys() {
   const keys = useData((abort) => call('operatorKeys', { abort }), [], 5_000);
-  return html`<${Head} title="Operator keys" text="A key sees the whole cluster. Its rights say what it may change.">
+  return html`<${Head} title="Operator keys" text="A key sees the whole cluster. Its rights say whether it reads the data of tenants, and what it may change.">
       ${can('all') && html`<button type="button" class="button main" onClick=${() => create(keys.reload)}>New operator key</button>`}<//>
     <${Loaded} data=${keys}>${({ data }) => html`<div class="wide"><table class="list"><thead><tr><th>Name</th><th>Key</th>
       <th>Rights</th><th>Created</th><th>Expires</th><th><span class="sr">Actions</span></th></tr></thead>

@@ -12,7 +12,7 @@ pub(super) enum Command {
     Create {
         /// A name for people; need not be unique
         name: String,
-        /// What the key may do: `read`, `tenants`, `cluster` or `all`; repeat or separate by commas
+        /// What the key may do: `monitor`, `read`, `tenants`, `cluster` or `all`; repeat or separate by commas
         #[arg(
             long,
             env = "SKEP_RIGHTS",

@@ -60,6 +60,9 @@ async fn create(
     app.check_protocol(ProtocolRange::CALLERS)?;
     let write = operator.idempotent_write(&idempotency, body.digests);
     let Create { name, rights, expires_at } = body.value;
+    if !rights.has(Right::Read) {
+        app.check_protocol(ProtocolRange::ADMISSION)?;
+    }
     let api_key = keys::admin_key(rand::random());
     let digest = app.digest("operator", &[api_key.as_bytes()])?;
     let prefix = keys::admin_prefix(&api_key);

@@ -12,7 +12,7 @@ pub struct OperatorKey {
     pub name: String,
     /// The masked key.
     pub key_prefix: String,
-    /// `all`, or `read` with any of `tenants` and `cluster`.
+    /// `all`, `monitor`, or `read` with any of `tenants` and `cluster`.
     #[schema(value_type = Vec<Right>)]
     pub rights: Vec<String>,
     #[schema(format = DateTime)]

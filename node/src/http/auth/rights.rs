@@ -3,6 +3,28 @@
 use axum::http::Method;
 use protocol::operators::Right;
 
+/// The reads that the right `monitor` allows. None of them shows content of a tenant.
+const MONITORED: [&str; 19] = [
+    "/admin/v1/backups",
+    "/admin/v1/backups/{id}",
+    "/admin/v1/cluster",
+    "/admin/v1/events",
+    "/admin/v1/plan",
+    "/admin/v1/shards/{id}/digest",
+    "/admin/v1/trust",
+    "/v1/limits",
+    "/v1/models",
+    "/v1/models/{name}",
+    "/v1/models/{name}/versions",
+    "/v1/plans",
+    "/v1/plans/{name}",
+    "/v1/queue",
+    "/v1/tenants",
+    "/v1/tenants/{id}",
+    "/v1/usage",
+    "/v1/usage/days",
+    "/v1/whoami",
+];
 /// Routes that change nothing although their method is that of a write.
 const READS: [&str; 2] = ["/v1/limits/explain", "/v1/search"];
 /// Writes that need another right than `tenants`, by the beginning of their path.
@@ -12,6 +34,9 @@ const WRITES: [(&str, Right); 3] =
 /// The right for a route, as the route table spells it. New routes need no entry here, unless they are an exception:
 /// reading needs `read`, and a write needs the right of the part of the API that it changes.
 pub fn needed(method: &Method, route: &str) -> Right {
+    if method.is_safe() && MONITORED.contains(&route) {
+        return Right::Monitor;
+    }
     if method.is_safe() || READS.contains(&route) {
         return Right::Read;
     }
