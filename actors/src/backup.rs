@@ -1,10 +1,10 @@
 //! Backups of the whole cluster. The leader of the meta group makes them while the cluster works, one at a time; any
 //! node lists them.
 //!
-//! Invariant: a manifest is written only after everything that it names was written and read back, and only by the
-//! current leader of the meta group.
+//! Invariants: a manifest is written only after everything that it names was written and read back, and only by the
+//! current leader of the meta group. Nothing is deleted before that. A backup is complete only after it has passed the
+//! check of a restore, and no blob is deleted between that check and the next backup.
 
-use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, MissedTickBehavior};
 use tracing::{error, info, warn};
 
+mod check;
 mod credentials;
 mod https;
 mod location;
@@ -26,6 +27,7 @@ mod run;
 mod store;
 mod uploads;
 
+pub use check::{Gaps, ModelFiles};
 pub use credentials::CredentialsError;
 pub use https::{S3ClientError, S3RequestError};
 pub use location::{BackupLocation, BackupLocationError, Bucket, S3};
@@ -38,6 +40,7 @@ use crate::blobs::Blobs;
 use crate::clock;
 use crate::metrics::metrics;
 use crate::remote::{Envelope, PeerTransport, ReplyFrame};
+use reader::Stage;
 use run::RunError;
 use store::Store;
 
@@ -49,6 +52,8 @@ const STATUS_TIMEOUT_MS: u32 = 2_000;
 pub const LISTED_MAX: usize = 1_000;
 /// Maximum length of the stored reason of a failure.
 const REASON_BYTES_MAX: u64 = 4 << 10;
+/// The reason of a backup that has a manifest, no passed check and no stored reason.
+const UNCHECKED: &str = "its node stopped before the check after pruning had passed";
 /// Number of checks of the schedule in one backup interval. The time between two checks stays within the limits
 /// below.
 const CHECKS_PER_INTERVAL: u32 = 10;
@@ -189,7 +194,7 @@ impl Backups {
     /// The state of a backup; `None` if it does not exist.
     pub async fn get(&self, backup: BackupId) -> Result<Option<BackupStatus>, BackupError> {
         let (store, cluster) = (self.store().await?, self.cluster()?);
-        // Requested before the location is read: a backup that ends in between has written its manifest by then.
+        // Requested before the location is read: a backup that ends in between has its final state by then.
         let running = self.running().await?;
         Ok(status(&store, cluster, backup, running).await?)
     }
@@ -276,16 +281,18 @@ impl Backups {
                 return error!(%backup, %why, "backup not made");
             }
         };
-        let mut over = std::pin::pin!(self.until_not_leader());
-        let made = before(over.as_mut(), Box::pin(run::run(&self.inner, &store, backup))).await;
-        match made.unwrap_or(Err(RunError::NotLeader)) {
+        let made = tokio::select! {
+            biased;
+            () = self.until_not_leader() => Err(RunError::NotLeader),
+            made = Box::pin(run::run(&self.inner, &store, backup)) => made,
+        };
+        match made {
             Ok(manifest) => {
                 let (bytes, blobs, took) = (manifest.bytes(), manifest.blobs(), began.elapsed());
                 metrics().backup.succeeded(began_ms(backup), bytes, took);
                 info!(%backup, bytes, blobs, ?took, "backup complete");
-                let pruned = before(over.as_mut(), self.prune(&store)).await;
-                if let Err(why) = pruned.unwrap_or(Err(BackupError::NoLeader)) {
-                    warn!(%backup, %why, "old backups not removed");
+                if let lost @ 1.. = manifest.lost_blobs() {
+                    error!(%backup, lost, "backup lacks blobs that are lost on every replica");
                 }
             }
             Err(why) => {
@@ -304,11 +311,6 @@ impl Backups {
         let Some(owned) = leadership.borrow().owned else { return };
         // An error means that this node has no replica of the group any more.
         let _ = leadership.wait_for(|now| now.owned != Some(owned)).await;
-    }
-
-    async fn prune(&self, store: &Store) -> Result<(), BackupError> {
-        let map = self.inner.host.map().borrow().clone().ok_or(BackupError::NoLeader)?;
-        Ok(prune::prune(store, &map, self.inner.settings.keep).await?)
     }
 
     async fn write_failure(&self, store: &Store, backup: BackupId, why: &RunError) {
@@ -352,25 +354,13 @@ impl Backups {
     async fn newest(&self) -> Result<Option<u64>, BackupError> {
         let (store, cluster) = (self.store().await?, self.cluster()?);
         for backup in reader::backups(&store, cluster).await?.into_iter().rev() {
-            if store.size(&names::manifest(cluster, backup)).await?.is_some() {
+            if reader::stage(&store, cluster, backup).await? == Stage::Complete {
                 let began_ms = began_ms(backup);
                 metrics().backup.seen(began_ms);
                 return Ok(Some(began_ms));
             }
         }
         Ok(None)
-    }
-}
-
-/// The result of `work`, or `None` if `over` ends first.
-async fn before<T>(
-    over: Pin<&mut impl Future<Output = ()>>,
-    work: impl Future<Output = T>,
-) -> Option<T> {
-    tokio::select! {
-        biased;
-        () = over => None,
-        done = work => Some(done),
     }
 }
 
@@ -396,14 +386,18 @@ async fn status(
     backup: BackupId,
     running: Option<BackupId>,
 ) -> Result<Option<BackupStatus>, StoreError> {
-    match reader::manifest(store, cluster, backup).await {
-        Ok(manifest) => return Ok(Some(BackupStatus::Complete(Box::new(manifest)))),
-        Err(BackupReadError::Store(StoreError::Gone(_))) => {}
-        Err(BackupReadError::Store(error)) => return Err(error),
-        Err(error) => return Ok(Some(BackupStatus::Damaged(error.to_string()))),
-    }
     if running == Some(backup) {
         return Ok(Some(BackupStatus::Running));
+    }
+    let stage = reader::stage(store, cluster, backup).await?;
+    if stage == Stage::Complete {
+        return match reader::manifest(store, cluster, backup).await {
+            Ok(manifest) => Ok(Some(BackupStatus::Complete(Box::new(manifest)))),
+            // Pruning has just deleted it.
+            Err(BackupReadError::Store(StoreError::Gone(_))) => Ok(None),
+            Err(BackupReadError::Store(error)) => Err(error),
+            Err(error) => Ok(Some(BackupStatus::Damaged(error.to_string()))),
+        };
     }
     match store.get(&names::failure(cluster, backup), REASON_BYTES_MAX).await {
         Ok(why) => {
@@ -411,6 +405,9 @@ async fn status(
         }
         Err(StoreError::Gone(_)) => {}
         Err(error) => return Err(error),
+    }
+    if stage == Stage::Written {
+        return Ok(Some(BackupStatus::Failed(UNCHECKED.to_owned())));
     }
     let begun = reader::backups(store, cluster).await?.contains(&backup);
     Ok(begun.then_some(BackupStatus::Interrupted))

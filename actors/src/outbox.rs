@@ -95,7 +95,9 @@ impl Outbox {
         receiver: &Receiver,
     ) -> Command {
         let id = delivery.message.id;
-        let age = Duration::from_millis(owned.clock.now().ms_since(delivery.queued_at));
+        // The wait in a backup and in the hold of a restored cluster is no fault of the receiver.
+        let tried_since = delivery.queued_at.max(owned.active_since().unwrap_or_default());
+        let age = Duration::from_millis(owned.clock.now().ms_since(tried_since));
         let (outcome, command) = match self.send(owned, delivery, receiver).await {
             Ok(()) => ("delivered", Command::Delivered(id)),
             Err(error) if age >= self.dead_after => {
@@ -156,6 +158,9 @@ struct Running {
 
 impl Running {
     fn take_due(&mut self, owned: &OwnedShard) -> Vec<(TenantId, Delivery)> {
+        if owned.active_since().is_none() {
+            return Vec::new();
+        }
         let (view, now, mut taken) = (owned.group.view(), owned.clock.now(), Vec::new());
         let first = TenantId(self.next);
         let earlier = view.outbox.tenants(TenantId(0)).take_while(|&(tenant, _)| tenant < first);

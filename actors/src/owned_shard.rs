@@ -61,6 +61,11 @@ impl OwnedShard {
         self.router.map()
     }
 
+    /// See [`raft::NodeHost::active_since`].
+    pub(crate) fn active_since(&self) -> Option<protocol::Time> {
+        self.router.active_since()
+    }
+
     /// Shard time and monotonic shard time now, with the tenant's offset from UTC.
     pub(crate) fn stamp(&self, view: &StateMachine, tenant: TenantId) -> CommandTime {
         state_query::stamp(view, tenant, self.clock.stamp())

@@ -109,6 +109,11 @@ impl Router {
         self.inner.host.map().borrow().clone()
     }
 
+    /// See [`NodeHost::active_since`].
+    pub(crate) fn active_since(&self) -> Option<protocol::Time> {
+        self.inner.host.active_since()
+    }
+
     /// The shard of a tenant, once the cluster map is known.
     #[must_use]
     pub fn group_of(&self, tenant: TenantId) -> Option<GroupId> {

@@ -7,11 +7,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use actors::audit::Signer;
-use actors::backup::{BackupLocation, BackupReadError, BackupReader};
+use actors::backup::{BackupLocation, BackupReadError, BackupReader, Gaps, ModelFiles};
 use actors::blobs;
+use protocol::api::backups::BackupLoss;
 use protocol::jobs::Blob;
 use protocol::nodes::{ClusterMap, Registration, StartId};
-use protocol::{BackupId, ClusterId, GroupId};
+use protocol::{BackupId, ClusterId, GroupId, TenantId};
 use raft::backup::{GroupRestoreError, RestorePlan, RestoreTarget};
 use raft::network::trust::{CertificateAuthority, KeyError};
 use serde::Serialize;
@@ -26,6 +27,7 @@ pub struct Wanted {
     /// `None`: the newest.
     pub backup: Option<BackupId>,
     pub cluster: Option<ClusterId>,
+    pub models: ModelFiles,
 }
 
 /// Why a restore failed; it leaves nothing behind.
@@ -77,6 +79,8 @@ pub struct Restored {
     pub groups: Vec<RestoredGroup>,
     pub blobs: u64,
     pub bytes: u64,
+    /// The owners of the content that the backup lacks.
+    pub lost: Vec<BackupLoss>,
 }
 
 /// A group as it was read back from the new directory.
@@ -99,6 +103,8 @@ pub struct VerifiedBackup {
     pub groups: usize,
     pub blobs: u64,
     pub bytes: u64,
+    /// The owners of the content that the backup lacks.
+    pub lost: Vec<BackupLoss>,
 }
 
 /// Reads and checks a backup like the first step of a restore, blobs of earlier backups included.
@@ -108,7 +114,7 @@ pub async fn check(wanted: &Wanted) -> Result<VerifiedBackup, RestoreError> {
     let staging = tempfile::tempdir()
         .or_else(|cause| tempfile::tempdir_in("/dev/shm").or(Err(cause)))
         .map_err(|cause| RestoreError::Io { path: std::env::temp_dir(), cause })?;
-    source.verify(staging.path()).await?;
+    let gaps = source.verify(staging.path(), wanted.models).await?;
     let manifest = source.manifest();
     Ok(VerifiedBackup {
         backup: manifest.backup.to_string(),
@@ -116,6 +122,7 @@ pub async fn check(wanted: &Wanted) -> Result<VerifiedBackup, RestoreError> {
         groups: manifest.groups.len(),
         blobs: manifest.blobs(),
         bytes: manifest.bytes(),
+        lost: gaps.lost.into_iter().collect(),
     })
 }
 
@@ -124,24 +131,32 @@ pub async fn restore(wanted: &Wanted, data: &Path) -> Result<Restored, RestoreEr
     must_be_empty(data)?;
     let source = BackupReader::find(&wanted.from, wanted.backup, wanted.cluster).await?;
     let claim = TargetDirectory::take(data)?;
-    source.verify(data).await?;
-    let restored = make(&source, data).await?;
+    let staging = tempfile::tempdir_in(data);
+    let staging = staging.map_err(|cause| RestoreError::Io { path: data.to_owned(), cause })?;
+    let gaps = source.verify(staging.path(), wanted.models).await?;
+    let restored = make(&source, gaps, data, staging.path()).await?;
     claim.keep();
     Ok(restored)
 }
 
-async fn make(source: &BackupReader, data: &Path) -> Result<Restored, RestoreError> {
+async fn make(
+    source: &BackupReader,
+    gaps: Gaps,
+    data: &Path,
+    staging: &Path,
+) -> Result<Restored, RestoreError> {
     let manifest = source.manifest();
     // This comes first: no node starts from a directory with a log and without `node.json`.
     let target = RestoreTarget::create(data)?;
-    let (plan, file) = create_identity(source, data).await?;
+    let (mut plan, file) = create_identity(&map_of(source, staging).await?, data)?;
+    plan.missing_parts = gaps.model_parts;
     let mut groups = Vec::new();
     for group in &manifest.groups {
-        let digest = target.restore_group(source.state(group, data).await?, &plan).await?;
+        let digest = target.restore_group(source.state(group, staging).await?, &plan).await?;
         if digest != group.digest && !GroupId(group.group).is_meta() {
             return Err(RestoreError::Different(group.group));
         }
-        fetch_blobs(source, group, data).await?;
+        fetch_blobs(source, group, &plan, data).await?;
         let (shard, index, rows) = (group.group, group.index, group.rows);
         groups.push(RestoredGroup { shard, index, rows, digest: digest.to_string() });
     }
@@ -156,15 +171,12 @@ async fn make(source: &BackupReader, data: &Path) -> Result<Restored, RestoreErr
         groups,
         blobs: manifest.blobs(),
         bytes: manifest.bytes(),
+        lost: gaps.lost.into_iter().collect(),
     })
 }
 
 /// The identity of the new node and its cluster: new keys, and an id that no node of the old cluster had.
-async fn create_identity(
-    source: &BackupReader,
-    data: &Path,
-) -> Result<(RestorePlan, NodeFile), RestoreError> {
-    let map = map_of(source, data).await?;
+fn create_identity(map: &ClusterMap, data: &Path) -> Result<(RestorePlan, NodeFile), RestoreError> {
     let cluster = ClusterId(uuid::Uuid::now_v7().as_u128());
     let (now, start_id, cookie) = (actors::clock::wall(), StartId(rand::random()), rand::random());
     identity::save_authority(data, &CertificateAuthority::generate(cluster, now)?)?;
@@ -181,28 +193,32 @@ async fn create_identity(
         key: Signer::public(&identity::signing_secret(data)?),
         protocol: protocol::versions::ProtocolRange::SUPPORTED,
     };
-    let plan = RestorePlan::from_map(&map, cluster, cookie, registration, now);
+    let plan = RestorePlan::from_map(map, cluster, cookie, registration, now);
     let meta = plan.replica(GroupId::META)?;
     let file = NodeFile::new(cluster, (plan.node, start_id), meta, cookie, true);
     Ok((plan, file))
 }
 
-async fn map_of(source: &BackupReader, data: &Path) -> Result<ClusterMap, RestoreError> {
+async fn map_of(source: &BackupReader, staging: &Path) -> Result<ClusterMap, RestoreError> {
     let groups = &source.manifest().groups;
     let meta = groups.iter().find(|group| GroupId(group.group).is_meta());
-    let state = source.state(meta.ok_or(RestoreError::NoMap)?, data).await?;
+    let state = source.state(meta.ok_or(RestoreError::NoMap)?, staging).await?;
     state.map().cloned().ok_or(RestoreError::NoMap)
 }
 
 async fn fetch_blobs(
     source: &BackupReader,
     group: &actors::backup::Group,
+    plan: &RestorePlan,
     data: &Path,
 ) -> Result<(), RestoreError> {
     let dir = data.join("blobs");
     let failed = |cause| RestoreError::Io { path: dir.clone(), cause };
     let store = blobs::OfflineBlobs::open(&dir).map_err(|error| failed(io::Error::other(error)))?;
     for (tenant, digest, bytes) in source.blobs(group).await? {
+        if tenant == TenantId::CLUSTER && plan.missing_parts.contains(&digest) {
+            continue;
+        }
         let content = source.blob(tenant, Blob::plain(digest, bytes)).await?;
         store.put(tenant, digest, content).await.map_err(failed)?;
     }

@@ -1,7 +1,7 @@
 //! Models that operators upload: immutable versions, and which of them scores documents. The cluster map
 //! stores the registry.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -190,6 +190,27 @@ impl Registry {
     pub fn parts(&self) -> impl Iterator<Item = Blob> {
         let versions = self.models.values().flat_map(|model| model.versions.values());
         versions.flat_map(|version| version.artefact.parts.iter().copied())
+    }
+
+    /// Removes the versions that have one of these parts, also if they are active.
+    pub fn remove_versions_with(&mut self, parts: &BTreeSet<Digest>) {
+        let is_whole = |version: &Version| {
+            version.artefact.parts.iter().all(|part| !parts.contains(&part.digest))
+        };
+        for model in self.models.values_mut() {
+            if model.versions.values().all(is_whole) {
+                continue;
+            }
+            model.versions.retain(|_, version| is_whole(version));
+            let remaining = |target: Target| {
+                let exists = |version| model.versions.contains_key(&version);
+                let canary = target.canary.filter(|canary| exists(canary.version));
+                exists(target.version).then_some(Target { canary, ..target })
+            };
+            model.target = model.target.and_then(remaining);
+            model.previous = model.previous.and_then(remaining);
+            model.revision += 1;
+        }
     }
 
     /// Finds a model by id.

@@ -347,6 +347,14 @@ impl ClusterMap {
     }
 }
 
+/// A restored cluster sends no messages and runs no schedules or watches until an operator resumes it: the old cluster
+/// may still run, and a restore may be only a trial.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Hold {
+    Since(Time),
+    Ended(Time),
+}
+
 /// A proposal for the meta group, as any node sends it to the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetaProposal {
@@ -462,6 +470,8 @@ pub enum Command {
     /// Stores events that a node has noticed. Those that are stored already are ignored.
     ReportEvents(Vec<Event>),
     Operator(operators::Command),
+    /// Ends the [`Hold`] of a restored cluster, if it has one.
+    Resume,
 }
 
 #[cfg(test)]

@@ -1,10 +1,12 @@
-//! The manifest of a backup: its groups and their blobs. It is written last, and a backup without it is incomplete.
+//! The manifest of a backup: its groups and their blobs. It is written after them, and a backup without it cannot be
+//! restored.
 //!
 //! The file is one JSON object with the manifest and its SHA-256. It is accepted only if encoding it again gives the
 //! same bytes, so that every flipped bit is detected.
 
 use std::fmt::Display;
 
+use protocol::api::backups::BackupLoss;
 use protocol::{BackupId, ClusterId, Digest, GroupId, NodeId};
 use raft::backup::Summary;
 use serde::{Deserialize, Serialize};
@@ -14,6 +16,8 @@ use serde_json::value::RawValue;
 pub(super) const FORMAT: u32 = 2;
 /// Maximum length of a manifest, which has some hundred bytes for each group.
 pub(super) const BYTES_MAX: u64 = 4 << 20;
+/// Most owners of lost blobs that a manifest names.
+pub(super) const LOSSES_MAX: usize = 1_000;
 
 /// Why a manifest is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -41,6 +45,9 @@ pub struct Manifest {
     pub started_at: String,
     pub finished_at: String,
     pub groups: Vec<Group>,
+    /// The first owners of lost blobs. Without any, the manifest has the bytes that earlier releases read and write.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost: Vec<BackupLoss>,
 }
 
 /// A Raft group in a backup: the file `group-N` has its state, and `blobs-N` the names of its blobs.
@@ -71,6 +78,13 @@ pub struct Blobs {
     /// Hash of the file with their names.
     #[serde(with = "text")]
     pub sha256: Digest,
+    /// Number of further blobs that were lost on every replica. The file does not have their names.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub lost: u64,
+}
+
+fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
+    *number == T::default()
 }
 
 /// The manifest file: the JSON of the manifest, and its checksum.
@@ -126,6 +140,12 @@ impl Manifest {
     #[must_use]
     pub fn blobs(&self) -> u64 {
         self.groups.iter().map(|group| group.blobs.count).sum()
+    }
+
+    /// Number of blobs that were lost on every replica.
+    #[must_use]
+    pub fn lost_blobs(&self) -> u64 {
+        self.groups.iter().map(|group| group.blobs.lost).sum()
     }
 }
 
@@ -198,7 +218,7 @@ mod tests {
     use super::*;
 
     fn manifest() -> Manifest {
-        let blobs = Blobs { count: 1, bytes: 10, sha256: Digest([7; 32]) };
+        let blobs = Blobs { count: 1, bytes: 10, sha256: Digest([7; 32]), lost: 0 };
         Manifest {
             format: FORMAT,
             backup: BackupId(1),
@@ -217,6 +237,7 @@ mod tests {
                 sha256: Digest([6; 32]),
                 blobs,
             }],
+            lost: Vec::new(),
         }
     }
 

@@ -12,7 +12,12 @@ pub(super) fn manifest(cluster: ClusterId, backup: BackupId) -> String {
     format!("{cluster}/{backup}/manifest.json")
 }
 
-/// The reason why a backup has no manifest.
+/// Whether the backup has passed its check. Backups of earlier releases lack this object.
+pub(super) fn check(cluster: ClusterId, backup: BackupId) -> String {
+    format!("{cluster}/{backup}/check")
+}
+
+/// The reason why a backup has failed.
 pub(super) fn failure(cluster: ClusterId, backup: BackupId) -> String {
     format!("{cluster}/{backup}/failure")
 }

@@ -3,40 +3,48 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::nodes::ClusterMap;
-use protocol::{BackupId, Digest, GroupId, TenantId};
+use protocol::{BackupId, ClusterId, Digest, GroupId, TenantId};
 use tracing::{info, warn};
 
 use super::manifest::Manifest;
 use super::names;
-use super::reader::{self, BackupReadError, BackupReader};
+use super::reader::{self, BackupReadError, BackupReader, Stage};
 use super::store::Store;
 
-/// Keeps the newest `keep` complete backups, or all if it is 0. The caller must have completed a backup, and no other
-/// one may be in progress.
+/// Keeps `new`, which was written and read back, and the newest complete backups: `keep` in all, or all if it is 0.
+/// One complete backup stays in any case, because `new` may yet fail its check. No other backup may be in progress.
 pub(super) async fn prune(
     store: &Store,
     map: &ClusterMap,
+    new: BackupId,
     keep: usize,
 ) -> Result<(), BackupReadError> {
-    let cluster = map.cluster;
-    let (mut complete, mut rubbish) = (Vec::new(), Vec::new());
-    for backup in reader::backups(store, cluster).await? {
-        match store.size(&names::manifest(cluster, backup)).await? {
-            Some(_) => complete.push(backup),
-            None => rubbish.push(backup),
+    let keep = if keep == 1 { 2 } else { keep };
+    let kept = retire(store, map.cluster, new, keep).await?;
+    sweep(store, map, &kept).await
+}
+
+/// Deletes all backups but `new` and the newest complete ones, and no blobs. Returns those that remain.
+pub(super) async fn retire(
+    store: &Store,
+    cluster: ClusterId,
+    new: BackupId,
+    keep: usize,
+) -> Result<Vec<BackupId>, BackupReadError> {
+    let mut kept = vec![new];
+    let others = reader::backups(store, cluster).await?.into_iter().filter(|&backup| backup != new);
+    for backup in others.rev() {
+        let has_room = keep == 0 || kept.len() < keep;
+        if has_room && reader::stage(store, cluster, backup).await? == Stage::Complete {
+            kept.push(backup);
+            continue;
         }
-    }
-    let old = if keep == 0 { 0 } else { complete.len().saturating_sub(keep) };
-    let kept = complete.split_off(old);
-    for backup in complete.into_iter().chain(rubbish) {
         // The manifest is deleted first, so that a partly deleted backup does not count as complete.
         store.remove(&names::manifest(cluster, backup)).await?;
         store.remove_folder(&names::folder(cluster, backup)).await?;
         info!(%backup, "backup removed");
     }
-    sweep(store, map, &kept).await?;
-    info!(kept = kept.len(), "backups pruned");
-    Ok(())
+    Ok(kept)
 }
 
 async fn sweep(store: &Store, map: &ClusterMap, kept: &[BackupId]) -> Result<(), BackupReadError> {

@@ -1,14 +1,13 @@
-//! Reads a backup: finds it, checks it against its manifest, and returns the state and the blobs of each group.
+//! Reads a backup: finds it, and returns the state and the blobs of each group if they match the manifest.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use bytes::Bytes;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::StreamExt as _;
 use protocol::jobs::Blob;
 use protocol::{BackupId, ClusterId, Digest, GroupId, TenantId};
 use raft::backup::{BackupFileId, FileError, State, StateReader};
-use raft::state_machine::BlobCursor;
 use tokio::sync::mpsc;
 
 use super::location::BackupLocation;
@@ -17,8 +16,9 @@ use super::names;
 use super::store::{Store, StoreError};
 use crate::blobs::BLOB_BYTES_MAX;
 
-/// Blobs that are read in parallel.
-const BLOBS_MAX: usize = 4;
+/// The content of [`names::check`] before and after the check.
+pub(super) const PENDING: &[u8] = b"pending\n";
+pub(super) const PASSED: &[u8] = b"passed\n";
 /// Pieces of a file that wait to be decoded.
 const CHUNKS_MAX: usize = 4;
 /// Maximum length of a list of blobs: sixteen million names.
@@ -40,6 +40,9 @@ pub enum BackupReadError {
     None(String),
     #[error("reading failed: {0}")]
     Broken(String),
+    /// Everything else is intact.
+    #[error("the backup lacks files of {0}")]
+    Models(String),
 }
 
 impl BackupReadError {
@@ -48,7 +51,11 @@ impl BackupReadError {
     pub fn is_refusal(&self) -> bool {
         match self {
             Self::File { cause: FileError::Staging(_), .. } => false,
-            Self::Manifest { .. } | Self::File { .. } | Self::Other { .. } | Self::None(_) => true,
+            Self::Manifest { .. }
+            | Self::File { .. }
+            | Self::Other { .. }
+            | Self::None(_)
+            | Self::Models(_) => true,
             Self::Store(error) => {
                 matches!(error, StoreError::Gone(_) | StoreError::TooLong { .. })
             }
@@ -60,7 +67,17 @@ impl BackupReadError {
 /// Blobs: tenant, digest and length of each.
 pub type BlobSet = BTreeSet<(TenantId, Digest, u64)>;
 
-/// A complete backup.
+/// How far a backup has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    /// It has no manifest.
+    Begun,
+    /// Everything was written and read back, but it has not passed the check after pruning.
+    Written,
+    Complete,
+}
+
+/// A backup that has a manifest.
 #[derive(Debug, Clone)]
 pub struct BackupReader {
     store: Store,
@@ -68,7 +85,8 @@ pub struct BackupReader {
 }
 
 impl BackupReader {
-    /// Finds a backup by its id, or the newest one; with `cluster`, only among the backups of that cluster.
+    /// Finds a backup by its id, or the newest complete one; with `cluster`, only among the backups of that cluster.
+    /// If none is complete, one with a manifest will do: its node may have stopped between pruning and the check.
     pub async fn find(
         location: &BackupLocation,
         backup: Option<BackupId>,
@@ -82,17 +100,21 @@ impl BackupReader {
                 continue;
             }
             for made in backups(&store, id).await? {
-                if backup.is_none_or(|backup| backup == made) && is_whole(&store, id, made).await? {
-                    found.push((made, id));
+                if backup.is_some_and(|backup| backup != made) {
+                    continue;
+                }
+                let stage = stage(&store, id, made).await?;
+                if stage != Stage::Begun {
+                    found.push((stage, made, id));
                 }
             }
         }
-        let clusters: BTreeSet<ClusterId> = found.iter().map(|&(_, cluster)| cluster).collect();
+        let clusters: BTreeSet<ClusterId> = found.iter().map(|&(.., cluster)| cluster).collect();
         if clusters.len() > 1 {
             let what = format!("{location} has backups of {} clusters: name one", clusters.len());
             return Err(BackupReadError::None(what));
         }
-        let Some(&(made, id)) = found.iter().max() else {
+        let Some(&(_, made, id)) = found.iter().max() else {
             let what = backup.map_or_else(|| "a backup".to_owned(), |backup| backup.to_string());
             return Err(BackupReadError::None(format!("{location} has no complete {what}")));
         };
@@ -110,49 +132,15 @@ impl BackupReader {
         &self.manifest
     }
 
-    /// Reads all states and blobs, and checks them against the manifest and against each other.
-    pub async fn verify(&self, staging: &Path) -> Result<(), BackupReadError> {
-        let mut placed = BTreeSet::new();
-        for group in &self.manifest.groups {
-            let state = self.state(group, staging).await?;
-            if let Some(map) = state.map() {
-                placed = map.groups.keys().map(|group| group.0).collect();
-                if map.cluster != self.manifest.cluster {
-                    let what = format!("its cluster map belongs to {}", map.cluster);
-                    let name = self.name_of(group);
-                    return Err(BackupReadError::Other { name, what });
-                }
-            }
-            let named = named(state).await?;
-            let listed = self.blobs(group).await?;
-            if listed != named {
-                let what = "its blobs differ from those of the state".to_owned();
-                return Err(BackupReadError::Other { name: self.list_of(group), what });
-            }
-            let read = stream::iter(listed).map(|(tenant, digest, bytes)| async move {
-                self.blob(tenant, Blob::plain(digest, bytes)).await.map(drop)
-            });
-            read.buffer_unordered(BLOBS_MAX).try_collect::<()>().await?;
-        }
-        let groups: BTreeSet<u32> = self.manifest.groups.iter().map(|group| group.group).collect();
-        if groups != placed {
-            let name = names::manifest(self.manifest.cluster, self.manifest.backup);
-            let what = format!("it has groups {groups:?}, the cluster map {placed:?}");
-            return Err(BackupReadError::Other { name, what });
-        }
-        Ok(())
-    }
-
-    /// Reads the state of a group and compares it with the manifest. Its rows go to a temporary file in `staging`.
+    /// Reads the state of a group and compares it with the manifest. Its rows go to a temporary file in `staging`,
+    /// which only this user may write.
     pub async fn state(
         &self,
         group: &manifest::Group,
         staging: &Path,
     ) -> Result<State, BackupReadError> {
         let label = self.label(group);
-        let dir = tempfile::tempdir_in(staging)
-            .map_err(|error| BackupReadError::Broken(error.to_string()))?;
-        let state = read_state(&self.store, label, dir.path()).await?;
+        let state = read_state(&self.store, label, staging).await?;
         let (found, wanted) = (state.summary(), group.summary());
         if found != wanted {
             let what = format!("{found:?} instead of {wanted:?}");
@@ -188,11 +176,11 @@ impl BackupReader {
         BackupFileId { cluster, backup, group: GroupId(group.group) }
     }
 
-    fn name_of(&self, group: &manifest::Group) -> String {
+    pub(super) fn name_of(&self, group: &manifest::Group) -> String {
         names::group(self.label(group))
     }
 
-    fn list_of(&self, group: &manifest::Group) -> String {
+    pub(super) fn list_of(&self, group: &manifest::Group) -> String {
         names::list(self.label(group))
     }
 }
@@ -206,8 +194,21 @@ pub(super) async fn backups(
     Ok(folders.iter().filter_map(|folder| BackupId::parse(folder).ok()).collect())
 }
 
-async fn is_whole(store: &Store, cluster: ClusterId, backup: BackupId) -> Result<bool, StoreError> {
-    Ok(store.size(&names::manifest(cluster, backup)).await?.is_some())
+pub(super) async fn stage(
+    store: &Store,
+    cluster: ClusterId,
+    backup: BackupId,
+) -> Result<Stage, StoreError> {
+    if store.size(&names::manifest(cluster, backup)).await?.is_none() {
+        return Ok(Stage::Begun);
+    }
+    match store.get(&names::check(cluster, backup), PASSED.len() as u64).await {
+        Ok(check) if check == PASSED => Ok(Stage::Complete),
+        Ok(_) | Err(StoreError::TooLong { .. }) => Ok(Stage::Written),
+        // An earlier release made it.
+        Err(StoreError::Gone(_)) => Ok(Stage::Complete),
+        Err(error) => Err(error),
+    }
 }
 
 /// Reads a manifest, and checks that it is the one of this backup.
@@ -270,20 +271,6 @@ pub(super) async fn read_blob(
         return Err(BackupReadError::File { name, cause });
     }
     Ok(content)
-}
-
-/// The blobs that a state references.
-pub(super) async fn named(state: State) -> Result<BlobSet, BackupReadError> {
-    let listed = tokio::task::spawn_blocking(move || {
-        let (mut named, mut cursor) = (BlobSet::new(), BlobCursor::default());
-        loop {
-            let (blobs, next) = state.machine().blobs(cursor);
-            named.extend(blobs.into_iter().map(|(tenant, blob)| (tenant, blob.digest, blob.bytes)));
-            let Some(next) = next else { return named };
-            cursor = next;
-        }
-    });
-    listed.await.map_err(|error| BackupReadError::Broken(error.to_string()))
 }
 
 /// Writes one line for each blob: tenant, digest, bytes.

@@ -1,21 +1,25 @@
-//! Makes one backup: each group in turn, then the manifest.
+//! Makes one backup: each group in turn, the manifest, pruning, and last the check that a restore begins with.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, future, stream};
+use protocol::api::backups::BackupLoss;
 use protocol::jobs::Blob;
+use protocol::nodes::ClusterMap;
 use protocol::{BackupId, Digest, GroupId, TenantId};
 use raft::backup::{BackupFileId, FileSummary, StateWriter, WriteError};
 use raft::node::group_snapshot::GroupSnapshotError;
 use tokio::time::Instant;
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 
+use super::check::{self, ModelFiles};
 use super::manifest::{self, Manifest};
 use super::reader::{self, BackupReadError, BackupReader, BlobSet};
 use super::store::{Store, StoreError};
-use super::{Inner, names};
+use super::{Inner, names, prune};
 use crate::blobs::BlobError;
 use crate::clock;
 
@@ -43,6 +47,11 @@ pub(super) enum RunError {
     Source(#[from] BackupReadError),
     #[error("a blob of {tenant} in group {group}: {cause}")]
     Blob { tenant: TenantId, group: GroupId, cause: BlobError },
+    /// Either the blobs are lost, or their records were deleted after the snapshot.
+    #[error("no replica of group {group} has {} blobs of its snapshot", blobs.len())]
+    Vanished { group: GroupId, blobs: BlobSet },
+    #[error("the check after pruning failed: {0}")]
+    Check(BackupReadError),
     #[error("{0} changed while the backup was made")]
     Changed(String),
     #[error("cannot encode the manifest: {0}")]
@@ -52,25 +61,78 @@ pub(super) enum RunError {
 impl RunError {
     /// Whether a retry, possibly with another replica, may succeed.
     fn may_pass(&self) -> bool {
-        matches!(self, Self::Snapshot(_) | Self::Write(WriteError::Snapshot(_)) | Self::Blob { .. })
+        matches!(
+            self,
+            Self::Snapshot(_)
+                | Self::Write(WriteError::Snapshot(_))
+                | Self::Blob { .. }
+                | Self::Vanished { .. }
+        )
     }
 }
 
-/// Makes a backup and verifies it. The caller must lead the meta group.
+/// A group in the location, and the owners of its lost blobs.
+struct SavedGroup {
+    group: manifest::Group,
+    lost: BTreeSet<BackupLoss>,
+}
+
+/// Makes a backup, prunes the location, and checks the backup. The caller must lead the meta group.
 pub(super) async fn run(
     inner: &Inner,
     store: &Store,
     backup: BackupId,
 ) -> Result<Manifest, RunError> {
-    let started_at = clock::wall();
     let map = inner.host.map().borrow().clone().ok_or(RunError::NoMap)?;
+    let (cluster, keep) = (map.cluster, inner.settings.keep);
+    let manifest = write(inner, store, &map, backup).await?;
+    if let Err(why) = prune::prune(store, &map, backup, keep).await {
+        warn!(%backup, %why, "old backups not removed");
+    }
+    raft::failpoint::hit("backup-check");
+    if verify(inner, store, &manifest).await.map_err(RunError::Check)? != manifest {
+        return Err(RunError::Changed(names::manifest(cluster, backup)));
+    }
+    store.put(&names::check(cluster, backup), Bytes::from_static(reader::PASSED)).await?;
+    // Pruning has spared one more backup. Its blobs stay until the next time, because no sweep may follow the check.
+    if keep == 1
+        && let Err(why) = prune::retire(store, cluster, backup, keep).await
+    {
+        warn!(%backup, %why, "old backups not removed");
+    }
+    Ok(manifest)
+}
+
+/// Checks a backup as a restore does, and returns the manifest that is in the location.
+async fn verify(
+    inner: &Inner,
+    store: &Store,
+    written: &Manifest,
+) -> Result<Manifest, BackupReadError> {
+    let manifest = reader::manifest(store, written.cluster, written.backup).await?;
+    let source = BackupReader::new(store.clone(), manifest.clone());
+    source.verify(&inner.host.staging_dir(), ModelFiles::Required).await?;
+    Ok(manifest)
+}
+
+/// Writes all objects of a backup, and reads each of them back.
+async fn write(
+    inner: &Inner,
+    store: &Store,
+    map: &ClusterMap,
+    backup: BackupId,
+) -> Result<Manifest, RunError> {
+    let started_at = clock::wall();
     let mut groups = Vec::new();
+    let mut lost = Vec::new();
     // The meta group comes last. Otherwise a shard's state could name a node that is newer than the saved cluster
     // map, which would assign the id of this node again.
     let shards = map.groups.keys().filter(|group| !group.is_meta());
     for &group in shards.chain([&GroupId::META]) {
         let label = BackupFileId { cluster: map.cluster, backup, group };
-        groups.push(back_up_with_retries(inner, store, label).await?);
+        let saved = back_up_with_retries(inner, store, label).await?;
+        groups.push(saved.group);
+        lost.extend(saved.lost.into_iter().take(manifest::LOSSES_MAX - lost.len()));
         raft::failpoint::hit("backup-group");
     }
     groups.sort_by_key(|group| group.group);
@@ -83,11 +145,13 @@ pub(super) async fn run(
         started_at: started_at.to_string(),
         finished_at: clock::wall().to_string(),
         groups,
+        lost,
     };
-    check_objects(store, &manifest).await?;
     let meta = inner.host.group(GroupId::META).ok_or(RunError::NotLeader)?;
     meta.wait_read_index().await.map_err(|_| RunError::NotLeader)?;
     raft::failpoint::hit("backup-manifest");
+    // Before the manifest, which alone would count as a complete backup of an earlier release.
+    store.put(&names::check(map.cluster, backup), Bytes::from_static(reader::PENDING)).await?;
     let name = names::manifest(map.cluster, backup);
     store.put(&name, Bytes::from(manifest.seal()?)).await?;
     let read = reader::manifest(store, map.cluster, backup).await?;
@@ -101,12 +165,16 @@ async fn back_up_with_retries(
     inner: &Inner,
     store: &Store,
     label: BackupFileId,
-) -> Result<manifest::Group, RunError> {
+) -> Result<SavedGroup, RunError> {
     let mut attempt = 1;
+    let mut vanished = BlobSet::new();
     loop {
-        match back_up(inner, store, label).await {
+        match back_up(inner, store, label, &vanished).await {
             Err(error) if error.may_pass() && attempt < ATTEMPTS_MAX => {
                 debug!(group = %label.group, %error, attempt, "retrying the backup of a group");
+                if let RunError::Vanished { blobs, .. } = error {
+                    vanished = blobs;
+                }
                 attempt += 1;
                 tokio::time::sleep(PAUSE).await;
             }
@@ -115,24 +183,34 @@ async fn back_up_with_retries(
     }
 }
 
+/// A blob counts as lost only if it had `vanished` before this snapshot was taken, and the snapshot still references it.
 async fn back_up(
     inner: &Inner,
     store: &Store,
     label: BackupFileId,
-) -> Result<manifest::Group, RunError> {
+    vanished: &BlobSet,
+) -> Result<SavedGroup, RunError> {
     let began = Instant::now();
     let (index, written) = write_state(inner, store, label).await?;
-    let state = reader::read_state(store, label, &inner.host.staging_dir()).await?;
+    let state = Arc::new(reader::read_state(store, label, &inner.host.staging_dir()).await?);
     let summary = state.summary();
     let found = FileSummary { bytes: summary.bytes, sha256: summary.sha256 };
     if found != written || summary.index != index {
         return Err(RunError::Changed(names::group(label)));
     }
-    let named = reader::named(state).await?;
-    let blobs = back_up_blobs(inner, store, label, &named).await?;
+    let named = check::named(&state).await?;
+    if !named.is_empty() {
+        raft::failpoint::hit("backup-blobs");
+    }
+    let lost = back_up_blobs(inner, store, label, &named).await?;
+    if !lost.is_subset(vanished) {
+        return Err(RunError::Vanished { group: label.group, blobs: lost });
+    }
+    let blobs = write_list(store, label, &(&named - &lost), lost.len() as u64).await?;
     let (group, rows, took) = (label.group, summary.rows, began.elapsed());
     info!(%group, index, rows, bytes = summary.bytes, blobs = blobs.count, ?took, "group backed up");
-    Ok(manifest::Group::new(group, &summary, blobs))
+    let lost = check::owners(&state, &lost).await?;
+    Ok(SavedGroup { group: manifest::Group::new(group, &summary, blobs), lost })
 }
 
 /// Writes the state file of a group. Also returns the log index of the state.
@@ -155,31 +233,26 @@ async fn write_state(
     Ok((index, written))
 }
 
+/// Returns the blobs that neither the location nor any replica has.
 async fn back_up_blobs(
     inner: &Inner,
     store: &Store,
     label: BackupFileId,
     named: &BlobSet,
-) -> Result<manifest::Blobs, RunError> {
+) -> Result<BlobSet, RunError> {
     let written = stream::iter(named.iter().copied()).map(|(tenant, digest, bytes)| async move {
-        back_up_blob(inner, store, label, tenant, Blob::plain(digest, bytes)).await
+        match back_up_blob(inner, store, label, tenant, Blob::plain(digest, bytes)).await {
+            Ok(()) => Ok(None),
+            Err(RunError::Blob { cause: BlobError::Lost(_), .. }) => {
+                Ok(Some((tenant, digest, bytes)))
+            }
+            Err(error) => Err(error),
+        }
     });
-    written.buffer_unordered(BLOBS_MAX).try_collect::<()>().await?;
-    let list = Bytes::from(reader::write_list(named));
-    let blobs = manifest::Blobs {
-        count: named.len() as u64,
-        bytes: named.iter().map(|(_, _, bytes)| bytes).sum(),
-        sha256: Digest::of(&list),
-    };
-    let name = names::list(label);
-    store.put(&name, list.clone()).await?;
-    if store.get(&name, list.len() as u64).await? != list {
-        return Err(RunError::Changed(name));
-    }
-    Ok(blobs)
+    written.buffer_unordered(BLOBS_MAX).try_filter_map(future::ok).try_collect().await
 }
 
-/// Writes a blob, unless an earlier backup has written and verified it.
+/// Writes a blob, unless the location has an intact copy from an earlier backup.
 async fn back_up_blob(
     inner: &Inner,
     store: &Store,
@@ -188,39 +261,34 @@ async fn back_up_blob(
     blob: Blob,
 ) -> Result<(), RunError> {
     let BackupFileId { cluster, group, .. } = label;
-    let name = names::blob(cluster, tenant, blob.digest);
-    if store.size(&name).await? == Some(blob.bytes) {
-        return Ok(());
+    match reader::read_blob(store, cluster, tenant, blob).await {
+        Ok(_) => return Ok(()),
+        Err(BackupReadError::Store(StoreError::Gone(_))) => {}
+        Err(error) if error.is_refusal() => {
+            warn!(%error, "damaged blob of backups is written again")
+        }
+        Err(error) => return Err(error.into()),
     }
     let content = inner.blobs.get(group, tenant, blob).await;
     let content = content.map_err(|cause| RunError::Blob { tenant, group, cause })?;
     inner.host.pace(content.len()).await;
-    store.put(&name, content).await?;
+    store.put(&names::blob(cluster, tenant, blob.digest), content).await?;
     reader::read_blob(store, cluster, tenant, blob).await?;
     Ok(())
 }
 
-/// Checks at the end that no object of the backup has been deleted meanwhile.
-async fn check_objects(store: &Store, manifest: &Manifest) -> Result<(), RunError> {
-    let Manifest { cluster, backup, .. } = *manifest;
-    let source = BackupReader::new(store.clone(), manifest.clone());
-    for group in &manifest.groups {
-        let name = names::group(BackupFileId { cluster, backup, group: GroupId(group.group) });
-        if store.size(&name).await? != Some(group.bytes) {
-            return Err(RunError::Changed(name));
-        }
-        let mut held: BTreeSet<String> = BTreeSet::new();
-        let mut of = None;
-        for (tenant, digest, _) in source.blobs(group).await? {
-            if of != Some(tenant) {
-                let folder = format!("{}/{tenant}", names::blobs(cluster));
-                held = store.names(&folder).await?.into_iter().collect();
-                of = Some(tenant);
-            }
-            if !held.contains(&digest.to_string()) {
-                return Err(RunError::Changed(names::blob(cluster, tenant, digest)));
-            }
-        }
+async fn write_list(
+    store: &Store,
+    label: BackupFileId,
+    saved: &BlobSet,
+    lost: u64,
+) -> Result<manifest::Blobs, RunError> {
+    let list = Bytes::from(reader::write_list(saved));
+    let name = names::list(label);
+    store.put(&name, list.clone()).await?;
+    if store.get(&name, list.len() as u64).await? != list {
+        return Err(RunError::Changed(name));
     }
-    Ok(())
+    let bytes = saved.iter().map(|(_, _, bytes)| bytes).sum();
+    Ok(manifest::Blobs { count: saved.len() as u64, bytes, sha256: Digest::of(&list), lost })
 }

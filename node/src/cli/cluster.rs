@@ -61,6 +61,8 @@ pub(super) enum Command {
     Backups,
     /// Restore a backup into the data directory of the first node of a new cluster. Offline.
     Restore(restore::Args),
+    /// Let a restored cluster send webhooks and callbacks and run schedules and watches
+    Resume,
     /// Recover shards that have lost most of their replicas for good, on stopped nodes. Offline.
     Recover(recover::Args),
     /// Restart the nodes gracefully, each with its own command
@@ -103,6 +105,7 @@ pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failu
         Command::Rebalance { dry_run: false } => planned(&client.rebalance().await?.body, output),
         Command::Backup(args) => backup::begin(&args, &client, output).await,
         Command::Backups => backup::list(&client, output).await,
+        Command::Resume => backup::resume(&client, output).await,
         Command::Restore(_) | Command::Recover(_) => {
             unreachable!("these need no cluster and were done above")
         }

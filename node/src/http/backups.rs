@@ -1,11 +1,13 @@
-//! `/admin/v1/backups`: backups of the whole cluster, for operators.
+//! `/admin/v1/backups`: backups of the whole cluster, and the end of the hold after a restore, for operators.
 
 use actors::backup::{BackupError, BackupStatus, Manifest, began_ms};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use protocol::api::cluster::Resumed;
 use protocol::api::{List, backups as api};
 use protocol::nodes::Command;
+use protocol::versions::ProtocolRange;
 use protocol::{BackupId, Time};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -20,7 +22,7 @@ use crate::identity;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(begin, list)).routes(routes!(one))
+    OpenApiRouter::new().routes(routes!(begin, list)).routes(routes!(one)).routes(routes!(resume))
 }
 
 impl FromSegment for BackupId {
@@ -106,6 +108,24 @@ async fn one(
     Ok(axum::Json(show(id, status)).into_response())
 }
 
+/// Let a restored cluster send webhooks and callbacks and run schedules and watches
+#[utoipa::path(post, path = "/admin/v1/cluster/resume", tag = "cluster",
+    operation_id = "cluster_resume",
+    responses((status = 200, description = "The cluster is not held, or not any more",
+        body = Resumed)))]
+async fn resume(
+    State(app): State<App>,
+    operator: Operator,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    app.check_protocol(ProtocolRange::ADMISSION)?;
+    let write = operator.idempotent_write(&idempotency, body.digests);
+    let written = app.propose_meta(Command::Resume, &write, None, StatusCode::OK).await?;
+    Ok(written.respond(StatusCode::OK, &Resumed { resumed: true }))
+}
+
 fn not_now(error: BackupError) -> Problem {
     let code = match &error {
         BackupError::NoLocation | BackupError::Busy(_) => Code::Conflict,
@@ -137,6 +157,8 @@ fn show(id: BackupId, status: BackupStatus) -> api::Backup {
         release: manifest.as_ref().map(|manifest| manifest.release.clone()),
         bytes: manifest.as_ref().map(|manifest| manifest.bytes()),
         blobs: manifest.as_ref().map(|manifest| manifest.blobs()),
+        lost_blobs: manifest.as_ref().map_or(0, |manifest| manifest.lost_blobs()),
+        lost: manifest.as_ref().map(|manifest| manifest.lost.clone()).unwrap_or_default(),
         groups: manifest.map(|manifest| groups(&manifest)).unwrap_or_default(),
     }
 }

@@ -1,5 +1,7 @@
 //! Backups of the whole cluster, for operators.
 
+pub use protocol::api::backups::BackupLoss;
+pub use protocol::api::cluster::Resumed;
 use serde::{Deserialize, Serialize};
 
 use crate::lenient::text;
@@ -34,6 +36,12 @@ pub struct Backup {
     pub blobs: Option<u64>,
     #[serde(default)]
     pub groups: Vec<BackupGroup>,
+    /// Number of blobs that the backup lacks, because they were lost on every replica.
+    #[serde(default)]
+    pub lost_blobs: u64,
+    /// The owners of these blobs, at most 1,000.
+    #[serde(default)]
+    pub lost: Vec<BackupLoss>,
 }
 
 impl Backup {
@@ -73,5 +81,10 @@ impl Client {
 
     pub async fn backup(&self, id: &str) -> Result<Answer<Backup>, ClientError> {
         self.json(Call::get("/admin/v1/backups").segment(id)).await
+    }
+
+    /// Lets a restored cluster send webhooks and callbacks and run schedules and watches.
+    pub async fn resume_cluster(&self) -> Result<Answer<Resumed>, ClientError> {
+        self.json(Call::post("/admin/v1/cluster/resume").idempotent()).await
     }
 }

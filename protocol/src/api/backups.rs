@@ -19,7 +19,7 @@ pub struct Begun {
 pub struct Backup {
     pub id: String,
     /// `running`, `complete`, `failed`, `cut_off` (its node stopped) or `damaged` (its description cannot be
-    /// read). Only a complete backup can be restored.
+    /// read). A backup is complete after it has passed the check of a restore.
     #[schema(value_type = BackupState)]
     pub state: String,
     /// Start time in RFC 3339, from the clock of the node that made the backup.
@@ -37,6 +37,30 @@ pub struct Backup {
     pub blobs: Option<u64>,
     /// The Raft groups in the backup; only if it is complete.
     pub groups: Vec<BackupGroup>,
+    /// Number of blobs that the backup lacks, because they were lost on every replica.
+    #[serde(default)]
+    pub lost_blobs: u64,
+    /// The owners of these blobs, at most 1,000.
+    #[serde(default)]
+    pub lost: Vec<BackupLoss>,
+}
+
+/// Something whose content a backup lacks.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+pub struct BackupLoss {
+    /// `null` for a model.
+    pub tenant_id: Option<String>,
+    /// `document doc_…`, `job job_…`, `model NAME@VERSION` or `record COLLECTION/KEY`.
+    pub owner: String,
+}
+
+impl std::fmt::Display for BackupLoss {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.tenant_id {
+            Some(tenant) => write!(f, "{} of {tenant}", self.owner),
+            None => f.write_str(&self.owner),
+        }
+    }
 }
 
 /// The state of a Raft group in a backup.

@@ -202,6 +202,18 @@ pub struct Cluster {
     pub shards: Vec<Shard>,
     /// Replicas that are being added or removed.
     pub moves: Vec<Move>,
+    /// When the cluster was restored, as long as its webhooks, callbacks, schedules and watches wait for
+    /// `POST /admin/v1/cluster/resume`.
+    #[serde(default)]
+    #[schema(format = DateTime)]
+    pub held_since: Option<String>,
+}
+
+/// Response of `POST /admin/v1/cluster/resume`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Resumed {
+    /// Always `true`.
+    pub resumed: bool,
 }
 
 /// Response of `POST /admin/v1/init`.

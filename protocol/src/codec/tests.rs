@@ -223,6 +223,7 @@ fn golden_bytes_stay() {
             next: TaskSpec { input: blob, documents: 8 },
         }),
         Command::Transact(tenant, Box::new(recurring_step())),
+        Command::Node(nodes::Command::Resume),
     ];
     let written: Vec<String> =
         commands.into_iter().map(|command| hex(&encode(&entry(command)).unwrap())).collect();

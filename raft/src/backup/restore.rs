@@ -4,7 +4,7 @@
 //! old nodes cannot be confused with those of new nodes: for the owners, the old nodes are lost, and what they
 //! held expires.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -52,6 +52,9 @@ pub struct RestorePlan {
     pub registration: Registration,
     pub at: Time,
     pub node: NodeId,
+    /// Parts of models that the backup lacks. Their versions are removed: a node that cannot load an active version
+    /// is never ready.
+    pub missing_parts: BTreeSet<Digest>,
     replicas: BTreeMap<GroupId, ReplicaId>,
 }
 
@@ -67,7 +70,8 @@ impl RestorePlan {
     ) -> Self {
         let numbers = (map.next_replica..).map(ReplicaId);
         let replicas = map.groups.keys().copied().zip(numbers).collect();
-        Self { cluster, cookie, registration, at, node: NodeId(map.next_node), replicas }
+        let node = NodeId(map.next_node);
+        Self { cluster, cookie, registration, at, node, missing_parts: BTreeSet::new(), replicas }
     }
 
     /// The node's replica of a group.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::{Applied, CommandTime, GroupId, NodeId, Proposal, codec, nodes};
+use protocol::{Applied, CommandTime, GroupId, NodeId, Proposal, Time, codec, nodes};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -95,6 +95,19 @@ impl NodeHost {
             Err(
                 CallError::Timeout { .. } | CallError::Broken { .. } | CallError::Refused { .. },
             ) => Err(ProposeError::Unknown { group }),
+        }
+    }
+
+    /// Since when the cluster may send messages and run schedules and watches. `None` during the hold of a restored
+    /// cluster, and as long as this node cannot know about one.
+    #[must_use]
+    pub fn active_since(&self) -> Option<Time> {
+        let meta = self.group(GroupId::META)?;
+        let view = meta.view();
+        match view.nodes.hold() {
+            Some(nodes::Hold::Since(_)) => None,
+            Some(nodes::Hold::Ended(at)) => Some(at),
+            None => view.nodes.map().map(|_| Time(0)),
         }
     }
 

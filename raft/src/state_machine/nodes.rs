@@ -3,8 +3,8 @@
 use protocol::command::LimitedItem;
 use protocol::models::Registry;
 use protocol::nodes::{
-    ClusterMap, Command, NODES_MAX, Node, NodeStart, Placement, Registration, SHARDS, Secrets,
-    StartId, StartStatus, State, TOKENS_MAX, Token,
+    ClusterMap, Command, Hold, NODES_MAX, Node, NodeStart, Placement, Registration, SHARDS,
+    Secrets, StartId, StartStatus, State, TOKENS_MAX, Token,
 };
 use protocol::plans::{BuiltInPlan, PLANS_MAX, Plan};
 use protocol::{ClusterId, Digest, GroupId, NodeId, Outcome, Refusal, ReplicaId, Reply, Time};
@@ -25,6 +25,8 @@ pub(super) use protocol::nodes::Command as MetaCommand;
 pub struct Tables {
     /// One row or none.
     pub(super) map: Table<(), ClusterMap>,
+    /// One row in a cluster that was restored from a backup.
+    pub(super) hold: Table<(), Hold>,
 }
 
 impl Tables {
@@ -32,6 +34,12 @@ impl Tables {
     #[must_use]
     pub fn map(&self) -> Option<&ClusterMap> {
         self.map.get(&())
+    }
+
+    /// The hold of a restored cluster, also after its end.
+    #[must_use]
+    pub fn hold(&self) -> Option<Hold> {
+        self.hold.get(&()).copied()
     }
 
     /// Wraps a copy of the cluster map, so that placement can simulate changes.
@@ -54,6 +62,8 @@ impl Tables {
         let &RestorePlan { cluster, cookie, node: id, at, .. } = plan;
         let registration = plan.registration.clone();
         let node = Node { id, registration, joined_at: at, state: State::Active, lost: false };
+        self.hold.insert((), Hold::Since(at));
+        map.models.remove_versions_with(&plan.missing_parts);
         map.cluster = cluster;
         map.revision += 1;
         map.secrets.cookie = cookie;
@@ -78,6 +88,12 @@ pub(super) fn apply(tables: &mut Tables, now: Time, command: Command) -> Outcome
     if let Command::Bootstrap { cluster, secrets, registration } = command {
         return bootstrap(tables, now, cluster, secrets, registration);
     }
+    if command == Command::Resume {
+        if let Some(Hold::Since(_)) = tables.hold() {
+            tables.hold.insert((), Hold::Ended(now));
+        }
+        return Ok(Reply::Done);
+    }
     let map = tables.map.get_mut(&()).ok_or(Refusal::NotFound)?;
     let outcome = change(map, now, command);
     if outcome.is_ok() {
@@ -88,7 +104,7 @@ pub(super) fn apply(tables: &mut Tables, now: Time, command: Command) -> Outcome
 
 fn change(map: &mut ClusterMap, now: Time, command: Command) -> Outcome {
     match command {
-        Command::Bootstrap { .. } => unreachable!("handled by the caller"),
+        Command::Bootstrap { .. } | Command::Resume => unreachable!("handled by the caller"),
         Command::Init { key } => {
             if !map.operators.is_empty() {
                 return Err(Refusal::Initialised);

@@ -8,7 +8,7 @@ use protocol::id::MessageId;
 use protocol::idempotency::StoredOutcome;
 use protocol::jobs::{Blob, Job, NodeInstance, TaskState};
 use protocol::limits::ConcurrencySlot;
-use protocol::nodes::ClusterMap;
+use protocol::nodes::{ClusterMap, Hold};
 use protocol::outbox::{Delivery, State};
 use protocol::plans::Plan;
 use protocol::records::timers::{Timer, TimerId};
@@ -36,7 +36,7 @@ const TIMERS: u8 = 23;
 const OPEN_JOBS: u8 = FIRST_DERIVED;
 const OUTCOMES_BY_AGE: u8 = FIRST_DERIVED + 1;
 const TIMERS_BY_DUE: u8 = FIRST_DERIVED + 2;
-const TABLES: usize = 31;
+const TABLES: usize = 32;
 
 /// All tables with their numbers, which never change. The patterns name every field, so that a new one is an error
 /// until it is listed.
@@ -45,7 +45,7 @@ macro_rules! tables {
     ($machine:expr) => {{
         let StateMachine {
             group: _, time: _, monotonic: _, owner: _, markers: _, base: _,
-            nodes: nodes::Tables { map },
+            nodes: nodes::Tables { map, hold },
             tenants: tenants::Tables { tenants, plans },
             keys: keys::Tables { keys, last, used },
             jobs: jobs::Tables { jobs, open, waiting: _, changes: _ },
@@ -67,6 +67,7 @@ macro_rules! tables {
             (18, operator_keys as _), (19, used as _),
             (20, records as _), (21, entries as _), (22, collections as _), (TIMERS, timers as _),
             (24, messages as _), (25, queues as _), (26, messages_by_due as _), (27, counts as _),
+            (28, hold as _),
             (OPEN_JOBS, open as _), (OUTCOMES_BY_AGE, by_age as _), (TIMERS_BY_DUE, by_due as _),
         ]
     }};
@@ -216,6 +217,7 @@ values_without_blobs!(
     Usage,
     DayUsage,
     Event,
+    Hold,
     StoredOutcome,
     limits::LimitCounters,
     limits::HeldQuota,

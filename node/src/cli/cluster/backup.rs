@@ -1,4 +1,5 @@
-//! `skep cluster backup` starts a backup of the cluster; `skep cluster backups` lists the backups.
+//! `skep cluster backup` starts a backup of the cluster; `skep cluster backups` lists the backups;
+//! `skep cluster resume` ends the hold after a restore.
 
 use std::time::{Duration, Instant};
 
@@ -55,6 +56,9 @@ fn show(backup: &Backup, output: Output) -> Result<(), Failure> {
         output.json(backup)?;
     } else {
         output.table(&HEADER, vec![row(backup)])?;
+        for loss in &backup.lost {
+            output.line(&format!("lost: {loss}"))?;
+        }
     }
     if backup.state == "complete" {
         return Ok(());
@@ -71,6 +75,14 @@ pub(super) async fn list(client: &Client, output: Output) -> Result<(), Failure>
     Ok(output.table(&HEADER, backups.data.iter().map(row).collect())?)
 }
 
+pub(super) async fn resume(client: &Client, output: Output) -> Result<(), Failure> {
+    let resumed = client.resume_cluster().await?.body;
+    if output.is_json() {
+        return Ok(output.json(&resumed)?);
+    }
+    Ok(output.line("webhooks, callbacks, schedules and watches run")?)
+}
+
 const HEADER: [&str; 7] = ["BACKUP", "STATE", "STARTED", "BYTES", "BLOBS", "NODE", "REASON"];
 
 fn row(backup: &Backup) -> Vec<String> {
@@ -82,6 +94,13 @@ fn row(backup: &Backup) -> Vec<String> {
         number(backup.bytes),
         number(backup.blobs),
         backup.node.clone().unwrap_or_default(),
-        backup.reason.clone().unwrap_or_default(),
+        backup.reason.clone().or_else(|| losses(backup)).unwrap_or_default(),
     ]
+}
+
+/// The lost content of a backup in one line.
+fn losses(backup: &Backup) -> Option<String> {
+    let (first, others) = backup.lost.split_first()?;
+    let more = if others.is_empty() { "" } else { " and more" };
+    Some(format!("lost blobs: {}, of {first}{more}", backup.lost_blobs))
 }

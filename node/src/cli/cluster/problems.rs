@@ -78,11 +78,12 @@ pub(crate) enum ProblemTopic {
     Certificates,
     Clocks,
     Versions,
+    Hold,
 }
 
 impl ProblemTopic {
     /// All topics, in the order in which they are shown.
-    pub(crate) const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::Nodes,
         Self::Quorum,
         Self::Leaders,
@@ -93,6 +94,7 @@ impl ProblemTopic {
         Self::Certificates,
         Self::Clocks,
         Self::Versions,
+        Self::Hold,
     ];
 
     /// The name for people.
@@ -108,6 +110,7 @@ impl ProblemTopic {
             Self::Certificates => "certificates",
             Self::Clocks => "clocks",
             Self::Versions => "versions",
+            Self::Hold => "hold",
         }
     }
 }
@@ -125,6 +128,7 @@ pub(crate) fn problems(view: &ClusterView) -> Vec<Problem> {
     found.extend(view.nodes.iter().filter_map(|node| certificate(view, node)));
     found.extend(clocks(view));
     found.extend(versions(view));
+    found.extend(hold(view));
     // The sort is stable, so a cause stays before its consequences.
     found.sort_by_key(|problem| problem.grade);
     found
@@ -293,6 +297,14 @@ fn versions(view: &ClusterView) -> Option<Problem> {
     let detail = versions.collect::<Vec<_>>().join("; ");
     let advice = "finish the upgrade: what is new begins when every node has it";
     Some(problem(ProblemSeverity::Warn, ProblemTopic::Versions, detail, advice))
+}
+
+fn hold(view: &ClusterView) -> Option<Problem> {
+    let since = view.held_since.as_ref()?;
+    let detail =
+        format!("webhooks, callbacks, schedules and watches wait since the restore at {since}");
+    let advice = "stop the old cluster, then run `skep cluster resume`";
+    Some(problem(ProblemSeverity::Warn, ProblemTopic::Hold, detail, advice))
 }
 
 fn groups(ids: &[&str]) -> String {

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use actors::backup::{BackupReadError, ModelFiles};
+use protocol::api::backups::BackupLoss;
 use protocol::{BackupId, ClusterId};
 
 use crate::cli::failure::{Exit, Failure};
@@ -9,6 +11,8 @@ use crate::cli::output::Output;
 use crate::cli::settings::Settings;
 use crate::config;
 use crate::restore::{self, RestoreError, Restored, VerifiedBackup, Wanted};
+
+const RESUME: &str = "webhooks, callbacks, schedules and watches wait for: skep cluster resume";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -29,6 +33,9 @@ pub(crate) struct Args {
     /// Only read the whole backup and check that it is intact
     #[arg(long, env = "SKEP_CHECK")]
     check: bool,
+    /// Accept a backup that lacks files of models, and leave these versions out
+    #[arg(long, env = "SKEP_WITHOUT_MODELS")]
+    without_models: bool,
 }
 
 fn backup(text: &str) -> Result<BackupId, String> {
@@ -40,36 +47,49 @@ fn cluster(text: &str) -> Result<ClusterId, String> {
 }
 
 pub(super) async fn run(args: Args, output: Output) -> Result<(), Failure> {
-    let Args { from, settings, backup, cluster, data, check } = args;
+    let Args { from, settings, backup, cluster, data, check, without_models } = args;
     let from = config::backup_location("--from", &from, &settings.sources(&[]));
     let from = from.map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
-    let wanted = Wanted { from, backup, cluster };
+    let models = if without_models { ModelFiles::Optional } else { ModelFiles::Required };
+    let wanted = Wanted { from, backup, cluster, models };
     let Some(data) = data.filter(|_| !check) else {
         let sound = restore::check(&wanted).await.map_err(failure)?;
         if output.is_json() {
             return Ok(output.json(&sound)?);
         }
-        let VerifiedBackup { backup, from, groups, blobs, bytes } = sound;
+        let VerifiedBackup { backup, from, groups, blobs, bytes, lost } = sound;
         let what = format!("{groups} groups and {blobs} blobs, {bytes} bytes");
-        return Ok(output.line(&format!("{backup} of {from} is sound: {what}"))?);
+        output.line(&format!("{backup} of {from} is sound: {what}"))?;
+        return print_lost(&lost, output);
     };
     let restored = restore::restore(&wanted, &data).await.map_err(failure)?;
     if output.is_json() {
+        output.note(RESUME);
         return Ok(output.json(&restored)?);
     }
-    let Restored { backup, from, cluster, node, groups, blobs, .. } = &restored;
+    let Restored { backup, from, cluster, node, groups, blobs, lost, .. } = &restored;
     output.line(&format!("{backup} of {from} is {node} of the new cluster {cluster}"))?;
     let row = |group: &restore::RestoredGroup| {
         let (shard, index) = (group.shard.to_string(), group.index.to_string());
         vec![shard, index, group.rows.to_string(), group.digest.clone()]
     };
     output.table(&["SHARD", "AT ENTRY", "ROWS", "DIGEST"], groups.iter().map(row).collect())?;
+    print_lost(lost, output)?;
     output.note(&format!("{blobs} blobs; start it with: skep serve --data {}", data.display()));
+    output.note(RESUME);
     Ok(())
+}
+
+fn print_lost(lost: &[BackupLoss], output: Output) -> Result<(), Failure> {
+    Ok(lost.iter().try_for_each(|loss| output.line(&format!("lost: {loss}")))?)
 }
 
 fn failure(error: RestoreError) -> Failure {
     let exit = if error.is_refusal() { Exit::Refused } else { Exit::Failed };
     let prefix = if error.is_refusal() { "refused: " } else { "" };
-    Failure::new(exit, format!("{prefix}{error}"))
+    let failure = Failure::new(exit, format!("{prefix}{error}"));
+    if matches!(error, RestoreError::Source(BackupReadError::Models(_))) {
+        return failure.with_hint("--without-models restores everything else");
+    }
+    failure
 }

@@ -106,6 +106,7 @@ fn well(view: &ClusterView, about: ProblemTopic) -> String {
             let ends = view.nodes.iter().filter_map(|node| node.certificate_expires_at.as_deref());
             format!("the first ends at {}", ends.min().unwrap_or("an unknown time"))
         }
+        ProblemTopic::Hold => "webhooks, callbacks, schedules and watches run".to_owned(),
         ProblemTopic::Clocks => String::new(),
         ProblemTopic::Versions => {
             let version = view.nodes.first().map_or("none", |node| &node.version);

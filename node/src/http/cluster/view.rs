@@ -59,6 +59,16 @@ impl<'a> ClusterSnapshot<'a> {
             nodes: self.map.nodes.values().map(|node| self.node(node)).collect(),
             shards: self.map.groups.iter().map(|(&id, at)| self.shard(id, at)).collect(),
             moves: self.map.shards().flat_map(|(id, at)| self.moves(id, at)).collect(),
+            held_since: self.held_since(),
+        }
+    }
+
+    fn held_since(&self) -> Option<String> {
+        let meta = self.app.system.host.group(GroupId::META)?;
+        let hold = meta.view().nodes.hold()?;
+        match hold {
+            nodes::Hold::Since(at) => Some(at.to_string()),
+            nodes::Hold::Ended(_) => None,
         }
     }
 

@@ -56,6 +56,9 @@ pub(crate) async fn run<R: Routine>(app: App) {
 
 /// The due records that may start a step within the limits. Tenants with fewer running steps come first.
 fn due<R: Routine>(app: &App, running: &Running) -> Vec<(TenantId, RecordId)> {
+    if app.system.host.active_since().is_none() {
+        return Vec::new();
+    }
     let (running, mut counts) = (BTreeSet::from_iter(running.values()), BTreeMap::new());
     for (tenant, _) in &running {
         *counts.entry(*tenant).or_insert(0) += 1;
