@@ -22,9 +22,11 @@ use tracing::{debug, warn};
 mod disk;
 mod gc;
 mod index;
+mod lost;
 mod pack;
 mod repair;
 mod run;
+mod scrub;
 mod tenant;
 #[cfg(test)]
 mod tests;
@@ -106,14 +108,36 @@ fn list(nodes: &[NodeId]) -> String {
 pub struct Blobs {
     host: Arc<NodeHost>,
     disk: Disk,
-    sweep_every: Duration,
+    settings: Settings,
+    lost: Arc<lost::LostBlobs>,
+}
+
+/// The intervals of the work in the background.
+#[derive(Clone, Copy, Debug)]
+pub struct Settings {
+    /// An unreferenced blob is deleted after one to two times this.
+    pub sweep_every: Duration,
+    /// All blobs are read once in this time; `None` for never.
+    pub scrub_every: Option<Duration>,
 }
 
 impl Blobs {
-    /// Opens the blobs in `dir`, which is created if it is missing. An unreferenced blob is deleted after one to two
-    /// times `sweep_every`.
-    pub fn open(dir: &Path, host: Arc<NodeHost>, sweep_every: Duration) -> Result<Self, OpenError> {
-        Ok(Self { host, disk: Disk::open(dir)?, sweep_every })
+    /// Opens the blobs in `dir`, which is created if it is missing.
+    pub fn open(dir: &Path, host: Arc<NodeHost>, settings: Settings) -> Result<Self, OpenError> {
+        let disk = Disk::open_on(dir, host.space().clone())?;
+        Ok(Self { host, disk, settings, lost: Arc::default() })
+    }
+
+    /// Whether the disk of this node takes new content of this size. It is cheap enough for every request.
+    #[must_use]
+    pub fn has_room(&self, bytes: u64) -> bool {
+        self.host.space().has_room(bytes)
+    }
+
+    /// Number of damaged blobs that this process has found on its disk.
+    #[must_use]
+    pub fn corruptions(&self) -> u64 {
+        self.disk.corruptions()
     }
 
     /// Number of blobs on this node's disk, and their bytes.
@@ -192,21 +216,25 @@ impl Blobs {
         tenant: TenantId,
         blob: Blob,
     ) -> Result<Bytes, BlobError> {
-        match self.disk.read(tenant, blob.digest).await {
+        let unreadable = match self.disk.read_sound(tenant, blob.digest).await {
             Ok(Some(content)) => return Ok(content),
-            Ok(None) => {}
-            Err(error) => warn!(%error, "blob on this node is damaged or cannot be read"),
-        }
-        // A blob whose read failed for another reason than damage is still in the index.
-        let is_missing = !self.disk.has(tenant, blob.digest);
+            Ok(None) => None,
+            Err(error) => Some(error),
+        };
         let content = match self.ask(group, tenant, blob).await? {
             PeerLookup::Content(content) => content,
-            PeerLookup::Nowhere if is_missing => return Err(BlobError::Lost(blob.digest)),
-            PeerLookup::Nowhere | PeerLookup::Unknown => {
+            PeerLookup::Nowhere => {
+                let Some(error) = unreadable else {
+                    self.lost.suspect(group, tenant, blob.digest);
+                    return Err(BlobError::Lost(blob.digest));
+                };
+                return Err(error.into());
+            }
+            PeerLookup::OnLostNodes | PeerLookup::Unknown => {
                 return Err(BlobError::Missing(blob.digest));
             }
         };
-        if is_missing && self.nodes(group)?.contains(&self.host.node()) {
+        if self.nodes(group)?.contains(&self.host.node()) {
             match self.disk.write(tenant, blob.digest, content.clone()).await {
                 Ok(()) => debug!(blob = %blob.digest, "missing blob restored"),
                 Err(error) => debug!(%error, blob = %blob.digest, "blob still missing"),
@@ -215,7 +243,8 @@ impl Blobs {
         Ok(content)
     }
 
-    /// Asks the other nodes of a group for a blob, until one has it.
+    /// Asks the other nodes for a blob, until one has it: those of the group first, then the rest, which may have had
+    /// a replica earlier or have one that this node does not know yet.
     async fn ask(
         &self,
         group: GroupId,
@@ -224,31 +253,37 @@ impl Blobs {
     ) -> Result<PeerLookup, BlobError> {
         let (map, peers) = (self.map()?, self.host.peers());
         let message = message(tenant, blob.digest, &Bytes::new());
-        let mut all_said_no = true;
-        for node in self.nodes(group)? {
+        let replicas = self.nodes(group)?;
+        let others = map.nodes.keys().filter(|node| !replicas.contains(node));
+        let mut lookup = PeerLookup::Nowhere;
+        for &node in replicas.iter().chain(others) {
+            let is_replica = replicas.contains(&node);
+            if !is_replica && matches!(lookup, PeerLookup::Unknown) {
+                break;
+            }
             if node == self.host.node() {
                 continue;
             }
             let message = message.clone();
             let call = peers.call(node, Class::Bulk, Kind::BlobGet, group, message, PEER_TIMEOUT);
-            let said_no = match call.await {
+            match call.await {
                 Ok(content) if Digest::blake3(&content) == blob.digest => {
                     return Ok(PeerLookup::Content(content));
                 }
-                Ok(_) => {
-                    warn!(%node, "a peer sent another blob than requested");
-                    false
+                Ok(_) => warn!(%node, "a peer sent another blob than requested"),
+                Err(CallError::Refused { why, .. }) if why == NOT_HERE => continue,
+                Err(error) => debug!(%node, %error, "blob not fetched"),
+            }
+            // The replicas of a lost node were replaced without its blobs.
+            match map.nodes.get(&node).map(|node| node.lost) {
+                Some(false) if is_replica => lookup = PeerLookup::Unknown,
+                Some(true) if matches!(lookup, PeerLookup::Nowhere) => {
+                    lookup = PeerLookup::OnLostNodes;
                 }
-                Err(CallError::Refused { why, .. }) if why == NOT_HERE => true,
-                Err(error) => {
-                    debug!(%node, %error, "blob not fetched");
-                    // Lost nodes are not waited for.
-                    map.nodes.get(&node).is_none_or(|node| node.lost)
-                }
-            };
-            all_said_no &= said_no;
+                Some(_) | None => {}
+            }
         }
-        Ok(if all_said_no { PeerLookup::Nowhere } else { PeerLookup::Unknown })
+        Ok(lookup)
     }
 
     /// Fetches a blob from another node if this one does not have it.
@@ -256,9 +291,19 @@ impl Blobs {
         if self.disk.mark_used(tenant, blob.digest) {
             return FetchOutcome::Before;
         }
+        self.disk.note_missing(tenant, blob.digest);
+        // A full node would fetch the same blobs in every pass.
+        if !self.has_room(blob.bytes) && self.nodes(group).is_ok_and(|nodes| nodes.len() > 1) {
+            return FetchOutcome::NotYet;
+        }
         let content = match self.ask(group, tenant, blob).await {
             Ok(PeerLookup::Content(content)) => content,
-            Ok(PeerLookup::Nowhere) => return FetchOutcome::Nowhere,
+            Ok(PeerLookup::Nowhere) => {
+                self.lost.suspect(group, tenant, blob.digest);
+                return FetchOutcome::Nowhere;
+            }
+            // Moves do not wait for lost nodes.
+            Ok(PeerLookup::OnLostNodes) => return FetchOutcome::Nowhere,
             Ok(PeerLookup::Unknown) | Err(_) => return FetchOutcome::NotYet,
         };
         match self.disk.write(tenant, blob.digest, content).await {
@@ -290,8 +335,10 @@ impl Blobs {
 /// Result of asking the other nodes of a group for a blob.
 enum PeerLookup {
     Content(Bytes),
-    /// Every node that should have the blob reports that it does not; lost nodes are ignored.
+    /// Every node that should have the blob reports that it does not.
     Nowhere,
+    /// Only nodes that are marked as lost did not answer. They may come back with the blob.
+    OnLostNodes,
     /// Some nodes did not answer and may have the blob.
     Unknown,
 }
@@ -353,7 +400,8 @@ async fn serve(disk: &Disk, kind: Kind, body: Bytes) -> Result<Bytes, String> {
             written.map(|()| Bytes::new()).map_err(|error| error.to_string())
         }
         Kind::BlobGet => {
-            let content = disk.read(tenant, digest).await.map_err(|error| error.to_string())?;
+            let content = disk.read_sound(tenant, digest).await;
+            let content = content.map_err(|error| error.to_string())?;
             content.ok_or_else(|| NOT_HERE.to_owned())
         }
         Kind::Append

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use protocol::NodeId;
+use raft::space::Space;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -46,6 +47,8 @@ pub struct Settings {
     pub ttl: Duration,
     /// Directory of the disk cache. It may be deleted at any time.
     pub dir: PathBuf,
+    /// While this disk is low, results are kept in memory only.
+    pub space: Space,
 }
 
 /// The result cache of a node. Clones share their state.
@@ -77,10 +80,10 @@ impl std::fmt::Debug for ResultCache {
 impl ResultCache {
     /// Starts a cache that is not connected to other nodes yet.
     pub fn start(me: NodeId, settings: Settings, workers: Workers) -> std::io::Result<Self> {
-        let Settings { memory_bytes, disk_bytes, ttl, dir } = settings;
+        let Settings { memory_bytes, disk_bytes, ttl, dir, space } = settings;
         let memory = (memory_bytes > 0).then(|| Memory::new(memory_bytes, ttl));
         let disk = match memory.is_some() && disk_bytes > 0 {
-            true => Some(Disk::start(dir, disk_bytes)?),
+            true => Some(Disk::start(dir, disk_bytes, space)?),
             false => None,
         };
         let inner = Inner {

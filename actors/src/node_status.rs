@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use tracing::{debug, info};
 
 use crate::blobs::BlobWatermarks;
-use crate::jobs::workers::KIND_LOAD;
+use crate::jobs::workers::{KIND_DISK_FULL, KIND_LOAD};
 use crate::jobs::{WorkerLoad, WorkerState, Workers};
 use crate::remote::{Envelope, PeerState, PeerTransport};
 use crate::slots::Slots;
@@ -160,10 +160,14 @@ impl StatusReporter {
                 continue;
             }
             let Some(envelope) = self.envelope(&load) else { continue };
+            let full = || Envelope::new(KIND_DISK_FULL, self.inner.me.node.0, Bytes::new());
+            let full = self.inner.host.space().is_full().then(full);
             for &peer in &peers {
-                if let Err(error) = transport.send_unacked(peer, envelope.clone()) {
-                    // The next report replaces this one.
-                    debug!(peer, %error, "load not sent to peer");
+                for envelope in std::iter::once(&envelope).chain(&full) {
+                    if let Err(error) = transport.send_unacked(peer, envelope.clone()) {
+                        // The next report replaces this one.
+                        debug!(peer, %error, "load not sent to peer");
+                    }
                 }
             }
             sent = (load, peers, Instant::now());
@@ -244,6 +248,10 @@ impl PeerHealth for PeerHealthView {
         let up = matches!(transport.states().borrow().get(&node.0), Some(PeerState::Up { .. }));
         let status = self.workers.last_report(node, |load| load.state);
         up && status != Some(WorkerState::Stopping)
+    }
+
+    fn is_full(&self, node: NodeId) -> bool {
+        self.workers.is_full(node)
     }
 
     fn has_blobs_up_to(&self, node: NodeId, group: GroupId, index: u64) -> bool {

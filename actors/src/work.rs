@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use inference::ModelIdentity;
 use protocol::jobs::{
-    Assignment, Command, FailureCause, FailureCode, NodeInstance, TaskResult, TaskSpec,
+    Assignment, Blob, Command, FailureCause, FailureCode, NodeInstance, TaskResult, TaskSpec,
 };
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::{GroupId, JobId, TenantId};
@@ -53,6 +53,8 @@ const CHUNKS_AT_ONCE: usize = 2;
 /// Time for which a result is offered to an owner that does not answer.
 const OFFER_TIMEOUT: Duration = Duration::from_secs(60);
 const OFFER_PAUSE: Duration = Duration::from_millis(200);
+/// Pause before a result is offered to full disks again.
+const FULL_PAUSE: Duration = Duration::from_secs(2);
 /// Pause before a full slot is tried again.
 const SLOT_PAUSE: Duration = Duration::from_millis(5);
 /// Interval between two heartbeats to the owners of running tasks.
@@ -233,22 +235,36 @@ impl Worker {
         let turns = u32::from(!task.work.kind.fetches());
         let _turn = self.inner.turns.acquire_many(turns).await.map_err(text)?;
         let timer = metrics().task_seconds.start_timer();
-        let (began, blobs) = (Instant::now(), &self.inner.blobs);
+        let began = Instant::now();
         let documents = documents::read(&self.input(task).await?).map_err(text)?;
         self.inner.prefetch_time.read(began.elapsed());
         let workload::Output { lines, counts, next } =
             workload::of(task.work.kind).run(self, task, documents).await?;
         timer.observe_duration();
+        let store = |content| self.store(group, task, content);
         let Assignment { tenant, job, task, attempt, .. } = task;
-        let output = blobs.put(group, tenant, lines).await.map_err(text)?;
+        let output = store(lines).await?;
         let result = TaskResult { output, ..counts };
         let Some((input, documents)) = next else {
             return Ok(OwnerRequest::CompleteTask { tenant, job, task, attempt, result });
         };
-        let input = blobs.put(group, tenant, input).await.map_err(text)?;
+        let input = store(input).await?;
         let next = TaskSpec { input, documents };
         let command = Command::Continue { job, task, attempt, result, next };
         Ok(OwnerRequest::propose(Box::new(protocol::Command::Job(tenant, command))))
+    }
+
+    /// Stores a blob of a task. While the disks are full it waits, because the job was accepted and must not fail.
+    async fn store(&self, group: GroupId, task: Assignment, content: Bytes) -> Result<Blob, TaskError> {
+        loop {
+            match self.inner.blobs.put(group, task.tenant, content.clone()).await {
+                Err(error) if error.is_full() => tokio::time::sleep(FULL_PAUSE).await,
+                stored => return stored.map_err(text),
+            }
+            if !self.change(task, |_| {}) {
+                return Err(TaskError::Unwanted);
+            }
+        }
     }
 
     async fn input(&self, task: Assignment) -> Result<Bytes, TaskError> {

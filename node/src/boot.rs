@@ -10,11 +10,9 @@ use std::time::Duration;
 use actors::audit::Signer;
 use actors::backup::{self, BackupLocation, Backups};
 use actors::blobs::{Blobs, OpenError};
-use actors::cache::{self, ResultCache};
+use actors::cache::ResultCache;
 use actors::jobs::Workers;
 use actors::models::{self, Models};
-use actors::outbound::{self, Outbound};
-use actors::outbox::Outbox;
 use actors::remote::{ClusterTransport, Inbound, PeerId, PeerTransport, Settings};
 use actors::router::Router;
 use actors::slots::{self, Slots};
@@ -27,6 +25,7 @@ use protocol::{ClusterId, Digest, GroupId, Name, NodeId};
 use raft::NodeHost;
 use raft::network::{Class, Listener, Peers, Services};
 use raft::node::{Damage, HostError, Storage};
+use raft::space::Space;
 use tokio::net::TcpListener;
 use tokio::runtime::{Handle, Runtime};
 use tokio::time::Instant;
@@ -38,11 +37,13 @@ use crate::identity::{self, NodeFile};
 mod log;
 mod membership;
 mod peer_services;
+mod settings;
 
 use log::{Log, LostData};
 pub(crate) use membership::was_member;
 use membership::{EntryRequest, Member};
 use peer_services::PeerServices;
+use settings::{blob_settings, cache_settings, outbox, storage};
 
 /// Most threads of the runtime for Raft and the peer port. It has one thread per two cores.
 const RAFT_THREADS_MAX: usize = 2;
@@ -148,7 +149,10 @@ impl Drop for RaftThreads {
 pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let StartOptions { config, data, join, cluster, candidates, dial } = plan;
     make_dir(&data)?;
-    let log = Log::open(&data).await?;
+    let space = Space::open(&data, u64::from(config.storage.reserve_mib) << 20);
+    let space = space.map_err(|cause| BootError::Io { what: "free space".to_owned(), cause })?;
+    crate::telemetry::keep_small_on(space.clone());
+    let log = Log::open(&data, space.clone()).await?;
     let asked = EntryRequest { data: &data, used: log.is_used(), join, cluster };
     let term = Duration::from_secs(u64::from(config.node.certificate_ttl_s));
     // Peers are asked before a port is opened: a process that may not run as this node must not answer for it.
@@ -181,13 +185,14 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     };
     raft.handle().spawn(Listener::new(peer, trust, services).run());
 
-    let host = open_host(&config, &data, log, lost, &mut file, peers, raft.handle()).await?;
+    tokio::spawn(space.clone().watch(data.clone()));
+    let storage = storage(&config, &data, &space);
+    let host = open_host(storage, &data, log, lost, &mut file, peers, raft.handle()).await?;
     peer_services.raft.set(Arc::clone(&host));
     let cookie = file.cookie().ok_or_else(|| failed("node.json has no cookie"))?;
     membership::finish_joining(&host, file, &data, &registration).await?;
 
-    let sweep_every = Duration::from_secs(u64::from(config.storage.blob_gc_interval_s.max(1)));
-    let blobs = Blobs::open(&data.join("blobs"), Arc::clone(&host), sweep_every);
+    let blobs = Blobs::open(&data.join("blobs"), Arc::clone(&host), blob_settings(&config));
     let blobs = blobs.map_err(no_blobs)?;
     peer_services.bulk.set(blobs.service());
     let slots = start_slots(&config).await?;
@@ -200,7 +205,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let backups = Backups::new(Arc::clone(&host), blobs.clone(), backup_settings(&config));
     tokio::spawn(backups.clone().schedule(identity::backup_id));
     let workers = Workers::new(me);
-    let cache = ResultCache::start(identity.node, cache_settings(&config, &data), workers.clone());
+    let cache = ResultCache::start(identity.node, cache_settings(&config, &data, &space), workers.clone());
     let cache = cache.map_err(|cause| BootError::Io { what: "cache".to_owned(), cause })?;
     let (engines, stores) = ((slots, models), (blobs, cache, data.join("index")));
     let host_of = Arc::clone(&host);
@@ -224,7 +229,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
 
 /// Opens the log and the replicas in it. The cluster replaces replicas whose data is lost.
 async fn open_host(
-    config: &Config,
+    storage: Storage,
     data: &Path,
     log: Log,
     lost: LostData,
@@ -245,7 +250,6 @@ async fn open_host(
             log
         }
     };
-    let storage = storage(config, data);
     let clock = actors::clock::wall;
     let host = NodeHost::open(wal, found.groups, Arc::clone(&peers), runtime, storage, clock);
     let host = host.await.map_err(not_hosted)?;
@@ -267,37 +271,6 @@ async fn open_host(
         save(file)?;
     }
     Ok(host)
-}
-
-fn storage(config: &Config, data: &Path) -> Storage {
-    let storage = &config.storage;
-    Storage {
-        data: data.to_owned(),
-        log_bytes: u64::from(storage.checkpoint_log_mib.max(1)) << 20,
-        every: Duration::from_secs(u64::from(storage.checkpoint_interval_s.max(1))),
-        keep_entries: u64::from(storage.log_retained_entries),
-        cache_bytes: usize::from(storage.cache_mib) << 20,
-    }
-}
-
-fn outbox(config: &Config) -> Outbox {
-    let outbound = Outbound::new(outbound::Settings {
-        allow: config.fetch.allow.clone(),
-        timeout: Duration::from_secs(config.fetch.timeout_s.max(1).into()),
-        bytes_max: usize::from(config.fetch.max_mib) << 20,
-        host_rate: config.fetch.host_rate,
-    });
-    Outbox { outbound, dead_after: Duration::from_secs(config.outbox.dead_after_s.into()) }
-}
-
-fn cache_settings(config: &Config, data: &Path) -> cache::Settings {
-    let config::Cache { memory_mib, disk_mib, ttl_s } = config.cache;
-    cache::Settings {
-        memory_bytes: u64::from(memory_mib) << 20,
-        disk_bytes: u64::from(disk_mib) << 20,
-        ttl: Duration::from_secs(u64::from(ttl_s)),
-        dir: data.join("cache"),
-    }
 }
 
 fn no_blobs(error: OpenError) -> BootError {

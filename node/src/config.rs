@@ -129,6 +129,8 @@ pub struct Storage {
     pub log_retained_entries: u32,
     pub cache_mib: u16,
     pub blob_gc_interval_s: u32,
+    pub blob_scrub_interval_s: u32,
+    pub reserve_mib: u32,
 }
 
 /// Uploads of files.

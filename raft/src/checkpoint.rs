@@ -127,7 +127,8 @@ impl Checkpoint {
         if !checkpoint.inner.path.exists() {
             return Ok((checkpoint, None));
         }
-        let loaded = checkpoint.load()?.filter(|loaded| loaded.head.replica == replica);
+        let loaded = checkpoint.inner.options.pace.waiting_for_space(|| checkpoint.load())?;
+        let loaded = loaded.filter(|loaded| loaded.head.replica == replica);
         match &loaded {
             Some(loaded) => {
                 *locked(&checkpoint.inner.head) = Some(loaded.head.clone().into());

@@ -17,6 +17,7 @@ pub mod node;
 pub mod placement;
 mod proposer;
 pub mod recovery;
+pub mod space;
 mod staleness;
 pub mod state_machine;
 pub mod ticks;

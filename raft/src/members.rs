@@ -58,6 +58,11 @@ pub trait PeerHealth: Send + Sync + 'static {
     /// Whether a node answers and is not about to stop.
     fn is_up(&self, node: NodeId) -> bool;
 
+    /// Whether another node has reported that its disk is full.
+    fn is_full(&self, _node: NodeId) -> bool {
+        false
+    }
+
     /// Whether a node has all blobs that the entries of the group up to `index` refer to.
     fn has_blobs_up_to(&self, node: NodeId, group: GroupId, index: u64) -> bool;
 }
@@ -288,13 +293,20 @@ impl<S: PeerHealth> MembershipController<S> {
         let wanted = placement.preferred != me && (!group.id().is_meta() || placement.pinned);
         let paused = self.pauses.get(&group.id()).is_some_and(|until| Instant::now() < *until);
         let settling = self.owned.get(&group.id()).is_none_or(|(_, until)| Instant::now() < *until);
+        // An owner with a full disk would refuse the content of its tenants, for which the other replicas have room.
+        let is_full = !group.id().is_meta() && self.host.space().is_full();
+        let wanted = wanted || is_full;
         if paused || (settling && !must) || !(must || wanted) || !group.is_membership_committed() {
             return None;
         }
-        let transfer_target = self.host.transfer_target(group, |node| self.health.is_up(node))?;
+        let is_up = |node| self.health.is_up(node);
+        let has_room = |node| is_up(node) && (group.id().is_meta() || !self.health.is_full(node));
+        let transfer_target = self.host.transfer_target(group, has_room);
+        let transfer_target =
+            transfer_target.or_else(|| self.host.transfer_target(group, is_up).filter(|_| must))?;
         // A transfer from one drained node to another gains nothing.
         let gains = takes(transfer_target.node) || placement.leaving.contains(&group.replica());
-        (gains && (must || transfer_target.node == placement.preferred)).then_some(transfer_target)
+        (gains && (must || is_full || transfer_target.node == placement.preferred)).then_some(transfer_target)
     }
 }
 

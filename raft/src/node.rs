@@ -30,6 +30,7 @@ use crate::leader_contact::LeaderContact;
 use crate::log::Log;
 use crate::members::MembershipCounters;
 use crate::network::{Network, Peers};
+use crate::space::Space;
 use crate::types::{Member, Raft};
 use crate::wal::Wal;
 
@@ -100,6 +101,7 @@ pub struct Storage {
     pub keep_entries: u64,
     /// Memory for pages of checkpoints; each group gets an equal part.
     pub cache_bytes: usize,
+    pub space: Space,
 }
 
 /// The groups that have a replica on this node.
@@ -149,6 +151,7 @@ impl Storage {
             every: Duration::from_secs(60),
             keep_entries: 1_000,
             cache_bytes: 32 << 20,
+            space: Space::default(),
         }
     }
 
@@ -226,6 +229,12 @@ impl NodeHost {
     #[must_use]
     pub fn checkpoint_every(&self) -> Duration {
         self.storage.every
+    }
+
+    /// The free space on the disk of this node.
+    #[must_use]
+    pub fn space(&self) -> &Space {
+        &self.storage.space
     }
 
     /// A directory for temporary states. A start removes those that were left.
@@ -333,6 +342,7 @@ impl NodeHost {
         let failed = |why: String| HostError::Start { group, why };
         let dir = self.storage.checkpoints();
         let options = FileOptions::with_cache(self.storage.cache_bytes / (SHARDS as usize + 1));
+        let options = options.on(self.space().clone());
         let opened =
             tokio::task::spawn_blocking(move || Checkpoint::open(&dir, group, replica, options));
         let (checkpoint, loaded) = opened.await.map_err(|error| failed(error.to_string()))??;

@@ -43,6 +43,7 @@ pub use inspect::{Inspection, inspect};
 pub use read::ReadError;
 pub use record::{RECORD_BYTES_MAX, Record};
 
+use crate::space::Space;
 use commit::{Committer, Submission};
 use prepare::{SegmentAllocator, TASKS_MAX};
 use record_index::RecordIndex;
@@ -170,14 +171,14 @@ impl Wal {
         Directory::lock(dir, Duration::ZERO)?.open_with(options)
     }
 
-    fn start(wal: PathBuf, lock: File, options: Options) -> Result<(Self, Recovered), OpenError> {
+    fn start(wal: PathBuf, lock: File, options: Options, space: Space) -> Result<(Self, Recovered), OpenError> {
         let recovery = recover::recover(&wal, options)?;
         let report = recovery.report.clone();
         if let Some(torn) = &report.torn {
             let Torn { file, offset, bytes } = torn;
             warn!(?file, offset, bytes, "torn tail of the log dropped, it was never acknowledged");
         }
-        let inner = Inner::start(wal, lock, recovery, options)?;
+        let inner = Inner::start(wal, lock, recovery, options, space)?;
         Ok((Self { inner: Arc::new(inner) }, report))
     }
 
@@ -236,11 +237,12 @@ struct Inner {
     queue: Option<mpsc::Sender<Submission>>,
     queue_permits: Arc<Semaphore>,
     payload_bytes_max: usize,
+    space: Space,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Inner {
-    fn start(dir: PathBuf, lock: File, found: Recovery, options: Options) -> io::Result<Self> {
+    fn start(dir: PathBuf, lock: File, found: Recovery, options: Options, space: Space) -> io::Result<Self> {
         let table = Arc::new(Table::default());
         *locked(&table.segments) = found.segments;
         for (id, index) in found.ledgers {
@@ -249,7 +251,7 @@ impl Inner {
             locked(&table.groups).insert(id, Arc::new(group));
         }
         let created = found.position.current.sequence + u64::from(found.spare.is_some());
-        let spare = Arc::new(SegmentAllocator::new(dir, options, found.spare, created));
+        let spare = Arc::new(SegmentAllocator::new(dir, options, space.clone(), found.spare, created));
         let (tasks, todo) = mpsc::sync_channel(TASKS_MAX);
         let preparing = Arc::clone(&spare);
         let preparer = thread::Builder::new()
@@ -276,6 +278,7 @@ impl Inner {
             queue: Some(queue),
             queue_permits,
             payload_bytes_max,
+            space,
             thread: Some(thread),
         })
     }
@@ -285,7 +288,8 @@ impl Drop for Inner {
     // Waits until all accepted records are written, so that the directory can be opened again at once.
     fn drop(&mut self) {
         self.queue = None;
-        let Some(thread) = self.thread.take() else { return };
+        // A log that waits for disk space must not keep the process from ending.
+        let Some(thread) = self.thread.take().filter(|_| !self.space.is_log_waiting()) else { return };
         // A completion callback may drop the last handle on the commit thread itself, which cannot join itself.
         if thread.thread().id() != thread::current().id() && thread.join().is_err() {
             warn!("commit thread of the log ended in a panic");

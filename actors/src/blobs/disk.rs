@@ -2,24 +2,33 @@
 //! appends blobs to packs, which are files with many blobs, and an index finds them there. A periodic sweep deletes
 //! unused blobs and compacts the packs.
 
+use std::collections::BTreeSet;
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::versions::BLOB_STORE;
 use protocol::{Digest, TenantId};
+use raft::space::Space;
 use tokio::sync::Semaphore;
 use tracing::{info, warn};
 
 use super::index::Index;
-use super::pack;
+use super::pack::{self, Head};
 use super::writer::Writer;
 
 /// Blobs that are read in parallel; each occupies a blocking thread.
 const READS_MAX: usize = 16;
+/// A pack is compacted when less than this is in use; the second value holds while the disk is low.
+const SPARSE_PERCENT: u64 = 50;
+const SPARSE_PERCENT_IF_LOW: u64 = 90;
+/// Blobs of a pack that are copied at a time, and share a sync.
+const COPIES_MAX: usize = 32;
 /// Characters of an unknown format that an error shows.
 const FORMAT_CHARS: usize = 20;
 
@@ -45,20 +54,30 @@ struct Inner {
     index: Arc<Index>,
     writer: Writer,
     reads: Semaphore,
+    space: Space,
+    corruptions: AtomicU64,
+    /// Blobs that the start found with a wrong checksum. Those that nothing refers to may be torn writes.
+    unsound: Mutex<BTreeSet<(TenantId, Digest)>>,
 }
 
 impl Disk {
-    /// Lists the blobs in a directory, which is created if it is missing, and starts the writer thread.
+    /// Opens the store without a reserve.
     pub(super) fn open(dir: &Path) -> Result<Self, OpenError> {
+        Self::open_on(dir, Space::default())
+    }
+
+    /// Lists the blobs in a directory, which is created if it is missing, and starts the writer thread.
+    pub(super) fn open_on(dir: &Path, space: Space) -> Result<Self, OpenError> {
         make_dir(dir)?;
         check_format(dir)?;
         let index = Arc::new(Index::open(dir)?);
         let packs = pack::numbers(dir)?;
+        let mut unsound = Vec::new();
         for &number in packs.iter().filter(|&&number| !index.has_pack(number)) {
             // Before each pack and not after it: the usual start has one new pack and need not wait for a merge.
             index.spill();
             let path = pack::path(dir, number);
-            match pack::open(&path) {
+            match pack::open_noting(&path, &mut unsound) {
                 Ok(found) => {
                     for (head, at) in found {
                         index.insert(&head, number, at);
@@ -70,23 +89,62 @@ impl Disk {
             }
         }
         let next = packs.last().copied().max(index.last_listed_pack()).map_or(0, |last| last + 1);
-        let writer = Writer::start(dir.to_owned(), next, Arc::clone(&index))?;
+        let writer = Writer::start(dir.to_owned(), next, Arc::clone(&index), space.clone())?;
         let reads = Semaphore::new(READS_MAX);
-        Ok(Self { inner: Arc::new(Inner { dir: dir.to_owned(), index, writer, reads }) })
+        let unsound = unsound.iter().map(|head| (head.tenant, head.digest));
+        let unsound = unsound.filter(|&(tenant, digest)| index.get(tenant, digest).is_none());
+        let unsound = Mutex::new(unsound.collect());
+        let corruptions = AtomicU64::new(0);
+        let inner = Inner { dir: dir.to_owned(), index, writer, reads, space, corruptions, unsound };
+        Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// Stores content; it is durable on return. Content that is already here is not written again. The caller must
-    /// have checked the digest.
+    /// Stores content; it is durable on return. Content that is already here is written again only if it cannot be
+    /// read. The caller must have checked the digest.
     pub(super) async fn write(
         &self,
         tenant: TenantId,
         digest: Digest,
         content: Bytes,
     ) -> io::Result<()> {
-        if self.inner.index.mark_used(tenant, digest) {
+        if !self.inner.index.mark_used(tenant, digest) {
+            return self.inner.writer.write(tenant, digest, content).await;
+        }
+        if let Ok(Some(_)) = self.read_sound(tenant, digest).await {
             return Ok(());
         }
-        self.inner.writer.write(tenant, digest, content).await
+        self.inner.writer.rewrite(Head::of(tenant, digest, &content), content).await
+    }
+
+    /// Number of damaged blobs that were found.
+    pub(super) fn corruptions(&self) -> u64 {
+        self.inner.corruptions.load(Ordering::Relaxed)
+    }
+
+    /// Notes that a blob is needed and missing. It counts as damaged if the start has left it out.
+    pub(super) fn note_missing(&self, tenant: TenantId, digest: Digest) {
+        let mut unsound = self.inner.unsound.lock().unwrap_or_else(PoisonError::into_inner);
+        if unsound.remove(&(tenant, digest)) {
+            self.inner.corruptions.fetch_add(1, Ordering::Relaxed);
+            warn!(blob = %digest, "blob on this node is damaged or cannot be read");
+        }
+    }
+
+    /// Reads a blob. `None` means that this node certainly has no sound copy; after an error it may have one.
+    pub(super) async fn read_sound(&self, tenant: TenantId, digest: Digest) -> io::Result<Option<Bytes>> {
+        loop {
+            match self.read(tenant, digest).await {
+                Ok(Some(content)) => return Ok(Some(content)),
+                Ok(None) => return self.inner.index.check().map(|()| None),
+                Err(error) => {
+                    warn!(%error, "blob on this node is damaged or cannot be read");
+                    // After damage there may be an older copy.
+                    if !is_damage(&error) {
+                        return Err(error);
+                    }
+                }
+            }
+        }
     }
 
     /// Whether the blob is here, without reading it. Marks the blob as used, so that the next sweep keeps it.
@@ -112,6 +170,7 @@ impl Disk {
                 Ok(None) => index.forget(location),
                 Err(error) => {
                     if is_damage(&error) {
+                        self.inner.corruptions.fetch_add(1, Ordering::Relaxed);
                         index.forget(location);
                     }
                     return Err(error);
@@ -121,15 +180,16 @@ impl Disk {
         Ok(None)
     }
 
-    /// Deletes blobs that were not used in the last `rounds(tenant)` rounds, and returns their number. A round is the
-    /// time between two sweeps; the one that ends now is included. Blobs of a tenant for which `rounds` returns `None`
-    /// are kept.
+    /// Deletes blobs that were not used in the last `kept_s(tenant)` seconds, and returns their number. The time counts
+    /// in rounds between two sweeps; the one that ends now took `round_s`. Blobs of a tenant for which `kept_s` returns
+    /// `None` are kept.
     pub(super) async fn sweep(
         &self,
-        rounds: impl Fn(TenantId) -> Option<u32> + Send + 'static,
+        round_s: u32,
+        kept_s: impl Fn(TenantId) -> Option<u32> + Send + 'static,
     ) -> io::Result<usize> {
         let index = Arc::clone(&self.inner.index);
-        let removed = tokio::task::spawn_blocking(move || index.sweep(rounds)).await??;
+        let removed = tokio::task::spawn_blocking(move || index.sweep(round_s, kept_s)).await??;
         // Also if nothing was deleted now: the last compaction may have failed, for lack of space.
         self.compact().await?;
         Ok(removed)
@@ -142,8 +202,17 @@ impl Disk {
 
     /// Moves the remaining blobs out of packs that are mostly empty, and deletes these packs.
     async fn compact(&self) -> io::Result<()> {
-        let Inner { dir, index, .. } = &*self.inner;
-        for (bytes, number) in index.sparse_packs() {
+        let Inner { dir, index, writer, space, .. } = &*self.inner;
+        let percent = if space.is_low() { SPARSE_PERCENT_IF_LOW } else { SPARSE_PERCENT };
+        if space.is_low() && index.is_open_pack_sparse(percent) {
+            writer.seal().await;
+        }
+        for (bytes, number) in index.sparse_packs(percent) {
+            space.measure();
+            // The remaining packs need even more.
+            if bytes > 0 && !space.has_room_in_reserve(bytes) {
+                break;
+            }
             if bytes > 0 {
                 self.empty_pack(number).await?;
             }
@@ -171,7 +240,7 @@ impl Disk {
         let in_use = tokio::task::spawn_blocking(in_use).await?;
         let in_use =
             in_use.inspect_err(|error| warn!(%error, pack = number, "pack of blobs not read"));
-        for (head, location) in in_use.unwrap_or_default() {
+        let copies = stream::iter(in_use.unwrap_or_default()).map(|(head, location)| async move {
             match self.read(head.tenant, head.digest).await {
                 Ok(Some(content)) => {
                     writer.rewrite(head, content).await?;
@@ -180,8 +249,9 @@ impl Disk {
                 Ok(None) => {}
                 Err(error) => warn!(%error, "damaged blob deleted with its pack"),
             }
-        }
-        Ok(())
+            Ok::<_, io::Error>(())
+        });
+        copies.buffer_unordered(COPIES_MAX).try_collect().await
     }
 }
 

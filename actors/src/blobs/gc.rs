@@ -12,6 +12,7 @@ use protocol::TenantId;
 use protocol::models::ARTEFACT_BYTES_MAX;
 use raft::Group;
 use raft::state_machine::BlobCursor;
+use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::{BlobError, Blobs};
@@ -19,15 +20,31 @@ use super::{BlobError, Blobs};
 /// Younger parts of models may belong to an upload that is under way. The largest upload takes three days at 1 kB/s,
 /// the slowest speed that is accepted; an hour is added for the rest.
 pub const ORPHAN_AGE: Duration = Duration::from_secs(ARTEFACT_BYTES_MAX / 1_000 + 3_600);
+/// While the disk is low, blobs are kept only for this long, after which no log entry for them can come, and there
+/// is a sweep in each of the second interval.
+const KEPT_IF_LOW: Duration = Duration::from_secs(300);
+const ROUND_IF_LOW: Duration = Duration::from_secs(30);
+/// Interval of the checks whether a sweep is due.
+const INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after each page of the list of blobs.
 const PAGE_PAUSE: Duration = Duration::from_millis(10);
 
 impl Blobs {
     /// Sweeps once in every interval.
     pub(super) async fn sweep_all(self) {
+        let every = self.settings.sweep_every;
         loop {
-            tokio::time::sleep(self.sweep_every).await;
-            match self.sweep().await {
+            let began = Instant::now();
+            let kept = loop {
+                tokio::time::sleep(INTERVAL).await;
+                if self.host.space().is_low() && began.elapsed() >= every.min(ROUND_IF_LOW) {
+                    break every.min(KEPT_IF_LOW);
+                }
+                if began.elapsed() >= every {
+                    break every;
+                }
+            };
+            match self.sweep(began.elapsed(), kept).await {
                 Ok(0) => {}
                 Ok(removed) => info!(removed, "unreferenced blobs removed"),
                 Err(error) => warn!(%error, "garbage collection of blobs failed"),
@@ -35,28 +52,28 @@ impl Blobs {
         }
     }
 
-    async fn sweep(&self) -> Result<usize, BlobError> {
+    /// Ends a round, and deletes the blobs that were unused for `kept`.
+    async fn sweep(&self, round: Duration, kept: Duration) -> Result<usize, BlobError> {
         let mut marked = BTreeSet::new();
         for group in self.host.groups() {
-            if self.mark_all_used(&group).await {
+            if self.mark_all_used(&group, kept / 2).await {
                 marked.insert(group.id());
             }
         }
         let (map, me) = (self.map()?, self.host.node());
-        let uploads = ORPHAN_AGE.as_secs().div_ceil(self.sweep_every.as_secs().max(1)) as u32;
-        let rounds = move |tenant: TenantId| {
+        let kept_s = move |tenant: TenantId| {
             let is_models = tenant == TenantId::CLUSTER;
             let group = map.group_of_blobs(tenant);
             let is_here = map.groups.get(&group)?.replicas.values().any(|&node| node == me);
             let is_known = marked.contains(&group) || !is_here;
-            is_known.then_some(if is_models { uploads } else { 1 })
+            is_known.then_some(if is_models { ORPHAN_AGE } else { kept }.as_secs() as u32)
         };
-        Ok(self.disk.sweep(rounds).await?)
+        Ok(self.disk.sweep(round.as_secs() as u32, kept_s).await?)
     }
 
     /// Marks every blob that the state of a group references as used. Returns `false` if the state may be outdated.
-    async fn mark_all_used(&self, group: &Group) -> bool {
-        let is_new = |age: Duration| age < self.sweep_every / 2;
+    async fn mark_all_used(&self, group: &Group, age_max: Duration) -> bool {
+        let is_new = |age: Duration| age < age_max;
         if !group.age().is_some_and(is_new) {
             return false;
         }

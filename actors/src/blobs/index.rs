@@ -35,8 +35,8 @@ struct State {
     /// Oldest and largest first.
     runs: Vec<Arc<Run>>,
     packs: BTreeMap<u32, Pack>,
-    /// Rounds without a use, of the blobs that may stay for more than one.
-    idle_rounds: BTreeMap<BlobLocation, u32>,
+    /// Seconds without a use, of the blobs that may stay for more than one round.
+    idle_s: BTreeMap<BlobLocation, u32>,
     /// A run could not be read, so a blob in use may lack its mark.
     is_damaged: bool,
 }
@@ -114,24 +114,25 @@ impl Index {
         true
     }
 
+    /// Fails if a blob that is not found may still be in a pack.
+    pub(super) fn check(&self) -> io::Result<()> {
+        self.state().check()
+    }
+
     /// Removes the copy of a blob at this location.
     pub(super) fn forget(&self, location: BlobLocation) {
         self.state().forget(location);
     }
 
-    /// Ends a round: removes the blobs that were not used in the last `rounds(tenant)` rounds, and returns their
-    /// number. Blocks.
-    pub(super) fn sweep(&self, rounds: impl Fn(TenantId) -> Option<u32>) -> io::Result<usize> {
+    /// Ends a round of `round_s` seconds: removes the blobs that were not used in the last `kept_s(tenant)` seconds,
+    /// and returns their number. Blocks.
+    pub(super) fn sweep(&self, round_s: u32, kept_s: impl Fn(TenantId) -> Option<u32>) -> io::Result<usize> {
         let (unlisted, runs) = {
             let state = self.state();
-            if state.is_damaged {
-                return Err(io::Error::other(
-                    "the index of blobs is damaged; a restart repairs it",
-                ));
-            }
+            state.check()?;
             (state.unlisted.clone(), state.runs.clone())
         };
-        let (mut removed, mut idle_rounds) = (0, BTreeMap::new());
+        let (mut removed, mut idle_s) = (0, BTreeMap::new());
         let listed = runs.iter().flat_map(|run| {
             run.iter().map(|entry| entry.inspect_err(|error| self.state().give_up(run, error)))
         });
@@ -140,17 +141,17 @@ impl Index {
             let mut state = self.state();
             let is_unused =
                 state.pack_of(location).is_some_and(|pack| pack.unused.has(location.slot));
-            let Some(rounds) = is_unused.then(|| rounds(tenant)).flatten() else { continue };
-            let idle = state.idle_rounds.get(&location).unwrap_or(&0) + 1;
-            if idle < rounds {
-                idle_rounds.insert(location, idle);
+            let Some(kept_s) = is_unused.then(|| kept_s(tenant)).flatten() else { continue };
+            let idle = state.idle_s.get(&location).unwrap_or(&0).saturating_add(round_s);
+            if idle < kept_s {
+                idle_s.insert(location, idle);
             } else {
                 state.forget(location);
                 removed += 1;
             }
         }
         let mut state = self.state();
-        state.idle_rounds = idle_rounds;
+        state.idle_s = idle_s;
         state.packs.values_mut().for_each(|pack| pack.unused = Bits::below(pack.all.0));
         Ok(removed)
     }
@@ -162,12 +163,15 @@ impl Index {
         self.state().packs.values().fold((0, 0), add)
     }
 
-    /// Closed packs that are empty or less than half in use, with the bytes in use, the emptiest first.
-    pub(super) fn sparse_packs(&self) -> BTreeSet<(u64, u32)> {
+    /// Whether a pack that is not closed has less than `percent` in use.
+    pub(super) fn is_open_pack_sparse(&self, percent: u64) -> bool {
+        self.state().packs.values().any(|pack| !pack.is_closed && pack.is_sparse(percent))
+    }
+
+    /// Closed packs that are empty or have less than `percent` in use, with the bytes in use, the emptiest first.
+    pub(super) fn sparse_packs(&self, percent: u64) -> BTreeSet<(u64, u32)> {
         let state = self.state();
-        // A pack that was torn in its first blob never had any.
-        let is_sparse = |pack: &Pack| pack.known.0 == 0 || pack.known.1 * 2 < pack.all.1;
-        let sparse = state.packs.iter().filter(|(_, pack)| pack.is_closed && is_sparse(pack));
+        let sparse = state.packs.iter().filter(|(_, pack)| pack.is_closed && pack.is_sparse(percent));
         sparse.map(|(&number, pack)| (pack.known.1, number)).collect()
     }
 
@@ -254,6 +258,13 @@ impl Index {
 }
 
 impl State {
+    fn check(&self) -> io::Result<()> {
+        if self.is_damaged {
+            return Err(io::Error::other("the index of blobs is damaged; a restart repairs it"));
+        }
+        Ok(())
+    }
+
     /// Adds a run that is older than all others.
     fn adopt(&mut self, dir: &Path, run: Run) -> io::Result<()> {
         let mut packs = Vec::new();
@@ -314,6 +325,13 @@ impl State {
             pack.removed.insert(location.slot);
             pack.known = (pack.known.0 - 1, pack.known.1 - stored_bytes(location));
         }
+    }
+}
+
+impl Pack {
+    fn is_sparse(&self, percent: u64) -> bool {
+        // A pack that was torn in its first blob never had any.
+        self.known.0 == 0 || self.known.1 * 100 < self.all.1 * percent
     }
 }
 

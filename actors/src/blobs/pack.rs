@@ -118,17 +118,22 @@ pub(super) fn seal(heads: impl ExactSizeIterator<Item = Head>) -> Vec<u8> {
 /// Lists the blobs of a pack that no process writes to. A pack without a seal is read completely, and sealed if it is
 /// undamaged. A damaged or torn pack is read at each start, and only its blobs with a valid checksum are used.
 pub(super) fn open(path: &Path) -> io::Result<Vec<Found>> {
-    found(&OpenOptions::new().read(true).write(true).open(path)?, path)
+    open_noting(path, &mut Vec::new())
 }
 
-fn found(file: &File, path: &Path) -> io::Result<Vec<Found>> {
+/// Like [`open`]; adds the heads of the blobs that are left out to `unsound`.
+pub(super) fn open_noting(path: &Path, unsound: &mut Vec<Head>) -> io::Result<Vec<Found>> {
+    found(&OpenOptions::new().read(true).write(true).open(path)?, path, unsound)
+}
+
+fn found(file: &File, path: &Path, unsound: &mut Vec<Head>) -> io::Result<Vec<Found>> {
     let bytes = file.metadata()?.len();
     // Seals are written only after all bytes before them are durable, here and in the writer thread.
     if let Some(found) = sealed(file, bytes)? {
         return Ok(found);
     }
     read_from_disk(file)?;
-    let (found, end) = scan(file, bytes)?;
+    let (found, end) = scan(file, bytes, unsound)?;
     if let Some(end) = end
         && let Err(error) = write_seal(file, end, &found)
     {
@@ -181,7 +186,7 @@ fn sealed(file: &File, bytes: u64) -> io::Result<Option<Vec<Found>>> {
 
 /// Lists the blobs whose content matches the checksum in their head. Also returns the end of the last one if the pack
 /// is undamaged: no blob was left out, and at most the beginning of a seal follows.
-fn scan(file: &File, bytes: u64) -> io::Result<(Vec<Found>, Option<u64>)> {
+fn scan(file: &File, bytes: u64, unsound: &mut Vec<Head>) -> io::Result<(Vec<Found>, Option<u64>)> {
     let mut file = BufReader::new(file);
     file.seek(SeekFrom::Start(0))?;
     let (mut found, mut at, mut sound) = (Vec::new(), 0_u64, true);
@@ -195,18 +200,48 @@ fn scan(file: &File, bytes: u64) -> io::Result<(Vec<Found>, Option<u64>)> {
         let Some(head) = head.filter(|head| HEAD_BYTES as u64 + u64::from(head.bytes) <= left)
         else {
             let sealing = SEAL.len().min(start.len());
-            sound &= start[..sealing] == SEAL[..sealing];
-            return Ok((found, sound.then_some(at)));
+            if start[..sealing] == SEAL[..sealing] {
+                return Ok((found, sound.then_some(at)));
+            }
+            let mut rest = start.to_vec();
+            file.read_to_end(&mut rest)?;
+            found.extend(salvage(&rest, at));
+            return Ok((found, None));
         };
         content.resize(head.bytes as usize, 0);
         file.read_exact(&mut content)?;
         let begins = at + HEAD_BYTES as u64;
         match u32::try_from(begins) {
             Ok(begins) if crc32c::crc32c(&content) == head.sum => found.push((head, begins)),
-            Ok(_) | Err(_) => sound = false,
+            Ok(_) | Err(_) => {
+ sound = false;
+ unsound.push(head);
+}
         }
         at = begins + u64::from(head.bytes);
     }
+}
+
+/// Finds the blobs behind a damaged head, in the bytes from the offset `start` on. Content may imitate a head, so
+/// each blob must match its digest.
+fn salvage(bytes: &[u8], start: u64) -> Vec<Found> {
+    let (mut found, mut at) = (Vec::new(), 0);
+    while let Some((head, rest)) = bytes[at..].split_first_chunk::<HEAD_BYTES>() {
+        let Some((head, content)) =
+            Head::decode(head).and_then(|head| Some((head, rest.get(..head.bytes as usize)?)))
+        else {
+            at += 1;
+            continue;
+        };
+        if crc32c::crc32c(content) != head.sum || Digest::blake3(content) != head.digest {
+            at += 1;
+            continue;
+        }
+        at += HEAD_BYTES;
+        found.extend(u32::try_from(start + at as u64).map(|begins| (head, begins)));
+        at += content.len();
+    }
+    found
 }
 
 /// Reads content from a pack and checks it; `None` if the pack no longer exists.
@@ -286,7 +321,7 @@ mod tests {
         rotten[first + HEAD_BYTES] ^= 1;
         check(&rotten, &[digests[0], digests[2]]);
         rotten[first + 30] ^= 1;
-        check(&rotten, &digests[..1]);
+        check(&rotten, &[digests[0], digests[2]]);
     }
 
     #[test]
@@ -296,7 +331,7 @@ mod tests {
         let pack = record(b"content");
         std::fs::write(&path, &pack).unwrap();
         // The file is opened for reading only, so that every write fails, as on a full disk.
-        let found = found(&File::open(&path).unwrap(), &path).unwrap();
+        let found = found(&File::open(&path).unwrap(), &path, &mut Vec::new()).unwrap();
         assert_eq!(found.len(), 1);
         assert_eq!(std::fs::read(&path).unwrap(), pack);
     }

@@ -48,10 +48,13 @@ struct Watcher {
 }
 
 impl Blobs {
-    /// Starts the tasks that fetch missing blobs of the local replicas and delete unreferenced blobs.
+    /// Starts the tasks that fetch missing blobs of the local replicas, check them, report lost ones and delete
+    /// unreferenced ones.
     pub(crate) fn start_keeping(&self) -> BlobWatermarks {
         let watermarks = BlobWatermarks::default();
         tokio::spawn(self.clone().sweep_all());
+        tokio::spawn(self.clone().scrub_all());
+        tokio::spawn(self.clone().report_lost());
         tokio::spawn(self.clone().repair_all(Arc::clone(&watermarks)));
         watermarks
     }

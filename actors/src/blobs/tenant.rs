@@ -80,5 +80,5 @@ impl TenantBlobs {
 
 /// The cause is left out, because it may quote the content.
 fn invalid<E>(_: E) -> BlobError {
-    BlobError::Disk(io::ErrorKind::InvalidData.into())
+    io::Error::new(io::ErrorKind::InvalidData, "a blob cannot be encoded or decoded").into()
 }

@@ -79,9 +79,20 @@ async fn a_blob_that_has_rotted_is_an_error_once_and_can_be_written_again() {
     assert!(has_all(&Disk::open(dir.path()).unwrap(), [good, bad]).await, "the newer one counts");
 }
 
+#[tokio::test]
+async fn storing_a_blob_again_heals_damage_that_no_read_has_found() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Disk::open(dir.path()).unwrap();
+    put(&disk, content(5)).await;
+    rot(dir.path(), &content(5));
+    put(&disk, content(5)).await;
+    assert!(has_all(&disk, [content(5)]).await);
+    assert_eq!(disk.corruptions(), 1);
+}
+
 /// Ends a round in which no further blob was marked as used.
 async fn sweep(disk: &Disk) -> std::io::Result<usize> {
-    disk.sweep(|tenant| (tenant == TENANT).then_some(1)).await
+    disk.sweep(1, |tenant| (tenant == TENANT).then_some(1)).await
 }
 
 #[tokio::test]
@@ -91,8 +102,8 @@ async fn a_sweep_keeps_referenced_and_young_blobs_and_frees_the_rest() {
     // The second start closed the pack, so that it can be emptied.
     let disk = stored(dir.path(), 30..32).await;
     assert_eq!(sweep(&disk).await.unwrap(), 0, "all were found or written in this round");
-    assert_eq!(disk.sweep(|_| None).await.unwrap(), 0, "blobs of tenants without a list stay");
-    assert_eq!(disk.sweep(|_| Some(3)).await.unwrap(), 0, "two rounds are not three");
+    assert_eq!(disk.sweep(1, |_| None).await.unwrap(), 0, "blobs of tenants without a list stay");
+    assert_eq!(disk.sweep(1, |_| Some(3)).await.unwrap(), 0, "two rounds are not three");
     for number in [7, 8] {
         assert!(disk.mark_used(TENANT, Digest::blake3(content(number))));
     }

@@ -11,6 +11,7 @@ use std::thread::JoinHandle;
 use bytes::Bytes;
 use protocol::{Digest, TenantId};
 use raft::failpoint;
+use raft::space::{Space, no_room};
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
@@ -23,15 +24,25 @@ const ORDERS_MAX: usize = 64;
 const BATCH_BYTES: usize = 8 << 20;
 /// Size and number of blobs at which a pack is sealed. The blobs of the open pack are listed in memory.
 const PACK_BLOBS: usize = 65_536;
-const PACK_BYTES: u32 = 64 << 20;
+const PACK_BYTES: u64 = 64 << 20;
+/// A pack is at most half of the reserve, so that a full disk can compact it, but not smaller than this.
+const PACK_BYTES_MIN: u64 = 1 << 20;
 /// Size of the write buffer, which joins shorter pieces.
 const BUFFER_BYTES: usize = 256 << 10;
 
 /// Handle to the thread, which ends when the handle is dropped.
 #[derive(Debug)]
 pub(super) struct Writer {
-    orders: Option<mpsc::Sender<Order>>,
+    orders: Option<mpsc::Sender<Request>>,
     thread: Option<JoinHandle<()>>,
+}
+
+/// A message to the thread.
+#[derive(Debug)]
+enum Request {
+    Write(Order),
+    /// Seals the open pack, so that it can be compacted.
+    Seal(oneshot::Sender<()>),
 }
 
 /// A request to write one blob.
@@ -46,9 +57,9 @@ struct Order {
 
 impl Writer {
     /// Starts the thread; its first pack gets the number `next`.
-    pub(super) fn start(dir: PathBuf, next: u32, index: Arc<Index>) -> io::Result<Self> {
+    pub(super) fn start(dir: PathBuf, next: u32, index: Arc<Index>, space: Space) -> io::Result<Self> {
         let (orders, queue) = mpsc::channel(ORDERS_MAX);
-        let packer = Packer { dir, next, index, pack: None, spilling: None };
+        let packer = Packer { dir, next, index, space, pack: None, spilling: None };
         let thread = std::thread::Builder::new().name("skep-blobs".to_owned());
         let thread = thread.spawn(move || packer.run(queue))?;
         Ok(Self { orders: Some(orders), thread: Some(thread) })
@@ -69,11 +80,20 @@ impl Writer {
         self.order(head, content, true).await
     }
 
+    /// Seals the open pack.
+    pub(super) async fn seal(&self) {
+        let (done, sealed) = oneshot::channel();
+        let Some(orders) = &self.orders else { return };
+        // If the thread has ended, it has sealed its pack.
+        let _ = orders.send(Request::Seal(done)).await;
+        let _ = sealed.await;
+    }
+
     async fn order(&self, head: Head, content: Bytes, is_rewrite: bool) -> io::Result<()> {
         let ended = || io::Error::other("no more blobs can be written");
         let (done, written) = oneshot::channel();
         let orders = self.orders.as_ref().ok_or_else(ended)?;
-        orders.send(Order { head, content, is_rewrite, done }).await.map_err(|_| ended())?;
+        orders.send(Request::Write(Order { head, content, is_rewrite, done })).await.map_err(|_| ended())?;
         written.await.map_err(|_| ended())?
     }
 }
@@ -94,6 +114,7 @@ struct Packer {
     dir: PathBuf,
     next: u32,
     index: Arc<Index>,
+    space: Space,
     pack: Option<Open>,
     /// The thread that writes the index, which may take long.
     spilling: Option<JoinHandle<()>>,
@@ -108,15 +129,26 @@ struct Open {
 }
 
 impl Packer {
-    fn run(mut self, mut orders: mpsc::Receiver<Order>) {
+    fn run(mut self, mut orders: mpsc::Receiver<Request>) {
         while let Some(first) = orders.blocking_recv() {
-            let mut bytes = first.content.len();
-            let mut batch = vec![first];
-            while bytes < BATCH_BYTES
-                && let Ok(next) = orders.try_recv()
-            {
-                bytes += next.content.len();
-                batch.push(next);
+            let (mut next, mut batch, mut bytes) = (Some(first), Vec::new(), 0);
+            self.space.measure();
+            while let Some(request) = next {
+                // A caller may have stopped waiting.
+                match request {
+                    Request::Write(order) if self.fits(&order, bytes) => {
+                        bytes += order.content.len();
+                        batch.push(order);
+                    }
+                    Request::Write(order) => drop(order.done.send(Err(no_room()))),
+                    Request::Seal(done) => {
+                        if let Some(pack) = self.pack.take() {
+                            self.seal(pack);
+                        }
+                        let _ = done.send(());
+                    }
+                }
+                next = if bytes < BATCH_BYTES { orders.try_recv().ok() } else { None };
             }
             self.serve(batch);
         }
@@ -126,6 +158,19 @@ impl Packer {
         // The directory may be opened again as soon as this thread has ended.
         if self.spilling.is_some_and(|thread| thread.join().is_err()) {
             warn!("blob index thread panicked");
+        }
+    }
+
+    /// Whether the disk has room for a blob after the `earlier` bytes of its batch.
+    fn fits(&self, order: &Order, earlier: usize) -> bool {
+        let bytes = (earlier + order.content.len()) as u64;
+        if order.is_rewrite { self.space.has_room_in_reserve(bytes) } else { self.space.has_room(bytes) }
+    }
+
+    fn pack_bytes(&self) -> u64 {
+        match self.space.reserve() {
+            0 => PACK_BYTES,
+            reserve => (reserve / 2).clamp(PACK_BYTES_MIN, PACK_BYTES),
         }
     }
 
@@ -166,7 +211,7 @@ impl Packer {
         for (order, at) in new.iter().zip(offsets) {
             self.index.insert(&order.head, pack.number, at);
         }
-        if pack.bytes < PACK_BYTES && pack.heads.len() < PACK_BLOBS {
+        if u64::from(pack.bytes) < self.pack_bytes() && pack.heads.len() < PACK_BLOBS {
             self.pack = Some(pack);
         } else {
             self.seal(pack);

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use protocol::codec;
 use protocol::versions::CACHE;
+use raft::space::Space;
 use tokio::sync::{mpsc, oneshot};
 use tracing::{info, warn};
 
@@ -35,6 +36,7 @@ const SIZE_CHECK_INTERVAL: u32 = 256;
 #[derive(Debug)]
 pub(super) struct Disk {
     orders: mpsc::Sender<DiskRequest>,
+    space: Space,
 }
 
 /// A message to the thread of the disk cache.
@@ -46,12 +48,12 @@ enum DiskRequest {
 
 impl Disk {
     /// Starts the thread, which opens the existing cache.
-    pub(super) fn start(dir: PathBuf, bytes: u64) -> io::Result<Self> {
+    pub(super) fn start(dir: PathBuf, bytes: u64, space: Space) -> io::Result<Self> {
         let (orders, queue) = mpsc::channel(ORDERS_MAX);
         std::thread::Builder::new()
             .name("skep-cache".to_owned())
             .spawn(move || DiskWorker { dir, bytes, store: None, rests_until: None }.run(queue))?;
-        Ok(Self { orders })
+        Ok(Self { orders, space })
     }
 
     /// Looks up keys; finds nothing if the disk is slow or broken.
@@ -67,8 +69,11 @@ impl Disk {
         }
     }
 
-    /// Stores results if there is room in the queue.
+    /// Stores results if there is room in the queue and on the disk.
     pub(super) fn put(&self, entries: Vec<(Key, CachedResult)>) {
+        if self.space.is_low() {
+            return;
+        }
         // A result that is not stored is computed again.
         let _ = self.orders.try_send(DiskRequest::Put(entries));
     }

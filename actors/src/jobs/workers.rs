@@ -14,6 +14,11 @@ use crate::remote::{PeerState, PeerTransport};
 
 /// Envelope kind: a [`WorkerLoad`]. Only the last one of a stopping node is confirmed.
 pub(crate) const KIND_LOAD: u16 = 3;
+/// Envelope kind without a payload: the disk of the sender is full. It follows each load report then; earlier
+/// releases ignore it.
+pub(crate) const KIND_DISK_FULL: u16 = 20;
+/// Time for which a node counts as full after it has said so.
+const FULL_FOR: Duration = Duration::from_secs(3);
 /// Age at which a load report expires. Its node gets no new tasks then.
 const LOAD_AGE_MAX: Duration = Duration::from_secs(1);
 
@@ -86,6 +91,8 @@ struct Inner {
     loads: Mutex<BTreeMap<NodeId, (u64, WorkerLoad, Instant)>>,
     transport: OnceLock<Arc<dyn PeerTransport>>,
     backlog: BacklogTable,
+    /// When each node last said that its disk is full.
+    full: Mutex<BTreeMap<NodeId, Instant>>,
 }
 
 impl std::fmt::Debug for Workers {
@@ -99,7 +106,8 @@ impl Workers {
     #[must_use]
     pub fn new(me: NodeInstance) -> Self {
         let (transport, backlog) = (OnceLock::new(), BacklogTable::new(me));
-        Self { inner: Arc::new(Inner { me, loads: Mutex::default(), transport, backlog }) }
+        let (loads, full) = Default::default();
+        Self { inner: Arc::new(Inner { me, loads, transport, backlog, full }) }
     }
 
     pub(crate) fn set_transport(&self, transport: Arc<dyn PeerTransport>) {
@@ -116,6 +124,17 @@ impl Workers {
     pub(crate) fn record(&self, worker: NodeInstance, load: WorkerLoad) {
         let mut loads = self.inner.loads.lock().unwrap_or_else(|_| std::process::abort());
         loads.insert(worker.node, (worker.incarnation, load, Instant::now()));
+    }
+
+    pub(crate) fn record_full(&self, node: NodeId) {
+        let mut full = self.inner.full.lock().unwrap_or_else(|_| std::process::abort());
+        full.insert(node, Instant::now());
+    }
+
+    /// Whether another node says that its disk is full.
+    pub(crate) fn is_full(&self, node: NodeId) -> bool {
+        let full = self.inner.full.lock().unwrap_or_else(|_| std::process::abort());
+        full.get(&node).is_some_and(|at| at.elapsed() < FULL_FOR)
     }
 
     /// The latest load report of each node, without expired ones.

@@ -15,7 +15,7 @@ use crate::audit::{KIND_SIGN, Signer};
 use crate::backup::{Backups, KIND_BACKUP};
 use crate::cache::{KIND_CACHE, ResultCache};
 use crate::jobs::backlog::KIND_BACKLOG;
-use crate::jobs::workers::KIND_LOAD;
+use crate::jobs::workers::{KIND_DISK_FULL, KIND_LOAD};
 use crate::jobs::{WorkerLoad, Workers};
 use crate::key_cache::{KIND_INVALIDATE, KeyCache};
 use crate::models::{KIND_WARM, Models};
@@ -150,6 +150,9 @@ impl Inbound for PeerRequestHandler {
                 Err(error) => debug!(%error, "backlog of a peer not decoded"),
             }
             return;
+        }
+        if envelope.kind == KIND_DISK_FULL {
+            return self.workers.record_full(NodeId(from.node));
         }
         if envelope.kind != KIND_LOAD {
             return;

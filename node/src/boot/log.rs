@@ -13,6 +13,7 @@ use protocol::{GroupId, ReplicaId, codec};
 use raft::failpoint;
 use raft::network::{Class, Kind, Peers};
 use raft::node::{MetaReplicaReply, MetaReplicaRequest, create_damaged_dir};
+use raft::space::Space;
 use raft::wal::{Directory, OpenError, Recovered, Wal};
 use tokio::time::Instant;
 use tracing::{debug, error, info};
@@ -49,10 +50,10 @@ pub(super) enum LostData {
 }
 
 impl Log {
-    pub(super) async fn open(data: &Path) -> Result<Self, BootError> {
+    pub(super) async fn open(data: &Path, space: Space) -> Result<Self, BootError> {
         let data = data.to_owned();
         let opened = blocking(move || {
-            let directory = Directory::lock(&data, PREDECESSOR_ENDS)?;
+            let directory = Directory::lock(&data, PREDECESSOR_ENDS)?.on(space);
             let opened = directory.open();
             Ok::<_, OpenError>((directory, opened))
         });

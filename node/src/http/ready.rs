@@ -16,7 +16,7 @@ use raft::Group;
 use raft::node::Votes;
 
 use super::health::{Check, Load, Status};
-use super::report::{GroupReport, HttpCertificate, ProtocolVersions, Report, Settings};
+use super::report::{DiskReport, GroupReport, HttpCertificate, ProtocolVersions, Report, Settings};
 use super::serve::tls::Tls;
 
 /// State of the node, for the probes.
@@ -168,7 +168,11 @@ impl Status for NodeStatus {
         let stays = !self.system.host.is_shutting_down();
         let detail = if stays { "serving" } else { "about to stop" };
         let not_stopping = check("not_stopping", stays, detail);
-        vec![self.leaders(), self.caught_up(), self.votes(), self.model(model), not_stopping]
+        let mut checks = vec![self.leaders(), self.caught_up(), self.votes(), self.model(model), not_stopping];
+        if self.system.host.space().is_log_waiting() {
+            checks.push(check("log", false, "the log waits for disk space"));
+        }
+        checks
     }
 
     fn wire(&self) -> ProtocolVersions {
@@ -199,6 +203,13 @@ impl Status for NodeStatus {
             }),
             clocks_ahead_ms: ahead.map(|(node, ms)| (node.to_string(), ms)).collect(),
             damage: host.damage().into_iter().map(|damage| damage.why).collect(),
+            disk: DiskReport {
+                full: host.space().is_full(),
+                free_bytes: host.space().free(),
+                reserve_bytes: host.space().reserve(),
+                damaged_blobs: system.blobs.corruptions(),
+                lost_content: system.blobs.lost().len(),
+            },
             groups: host.groups().iter().map(group_report).collect(),
         })
     }

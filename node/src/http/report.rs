@@ -31,7 +31,21 @@ pub struct Report {
     pub clocks_ahead_ms: BTreeMap<String, i64>,
     /// Damaged data that was found since the process started and is restored from peers.
     pub damage: Vec<String>,
+    pub disk: DiskReport,
     pub groups: Vec<GroupReport>,
+}
+
+/// The disk of the data directory. A node stays ready with a full disk and with lost content.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub struct DiskReport {
+    /// Whether less than the reserve is free, so that new content is refused.
+    pub full: bool,
+    pub free_bytes: u64,
+    pub reserve_bytes: u64,
+    /// Damaged blobs that were found since the process started.
+    pub damaged_blobs: u64,
+    /// References to blobs that no replica has. `GET /admin/v1/cluster` names them.
+    pub lost_content: usize,
 }
 
 /// The certificate of the client port.

@@ -5,14 +5,27 @@ use std::fs::{DirBuilder, File, OpenOptions, rename};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use raft::space::Space;
 
 /// Size at which a file is rotated.
 const FILE_BYTES_MAX: u64 = 64 << 20;
 /// Files kept besides the current one.
 const FILES_MAX: usize = 4;
 
+/// While the disk is full, a file is rotated at this part of the reserve.
+const RESERVE_PARTS: u64 = 64;
+
 static DROPPED: AtomicU64 = AtomicU64::new(0);
+static SPACE: OnceLock<Space> = OnceLock::new();
+
+/// Keeps the files small while this disk is full.
+pub(crate) fn keep_small_on(space: Space) {
+    // A process has one log.
+    let _ = SPACE.set(space);
+}
 
 /// Counts lines that were dropped, because the queue was full or the disk failed.
 pub(super) fn note_dropped(lines: &[u8]) {
@@ -45,7 +58,9 @@ impl LogFile {
 
     /// Appends lines. If the disk fails, they are dropped and counted: a log must not stop a node.
     pub(super) fn write(&mut self, lines: &[u8]) {
-        if self.bytes + lines.len() as u64 > self.bytes_max && self.rotate().is_err() {
+        let full = SPACE.get().filter(|space| space.is_full());
+        let bytes_max = full.map_or(u64::MAX, |space| space.reserve() / RESERVE_PARTS);
+        if self.bytes + lines.len() as u64 > self.bytes_max.min(bytes_max) && self.rotate().is_err() {
             return note_dropped(lines);
         }
         let dropped = DROPPED.swap(0, Ordering::Relaxed);

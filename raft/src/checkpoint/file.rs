@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::rows::{self, RowReader};
 use super::throttled_file::{self, ThrottledFile, WriteThrottle};
 use super::{CheckpointError, CheckpointHeader, FORMAT, FORMAT_MIN};
+use crate::space::Space;
 use crate::state_machine::RowChange;
 use crate::state_machine::base::Totals;
 use crate::state_machine::schema::DERIVED_VERSION;
@@ -46,6 +47,12 @@ pub(crate) struct FileOptions {
 impl FileOptions {
     pub(crate) fn with_cache(cache_bytes: usize) -> Self {
         Self { cache_bytes, pace: WriteThrottle::default() }
+    }
+
+    /// Lets writes use the ballast of this disk.
+    pub(crate) fn on(mut self, space: Space) -> Self {
+        self.pace.space = space;
+        self
     }
 }
 

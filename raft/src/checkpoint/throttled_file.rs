@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
 
+use crate::space::{Space, is_out_of_space};
+
 /// Takes a disk a few milliseconds. With 8 MiB, the p99 latency of clients of a leader was 31 ms instead of 4
 /// ms while snapshots of eight megabytes were sent.
 const UNSYNCED_MAX: u64 = 1 << 20;
@@ -24,6 +26,7 @@ pub(super) struct WriteThrottle {
     pub(super) written: Arc<AtomicU64>,
     /// Pause after each sync, as a multiple of its duration.
     pub(super) pause_factor: u32,
+    pub(super) space: Space,
     waits_for_space: Arc<AtomicBool>,
 }
 
@@ -40,8 +43,10 @@ impl WriteThrottle {
     fn retry(&self, write: impl Fn() -> io::Result<()>) -> io::Result<()> {
         loop {
             let Err(error) = write() else { return Ok(()) };
-            let is_full =
-                matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
+            let is_full = is_out_of_space(&error);
+            if is_full && self.space.make_room_for_checkpoint() {
+                continue;
+            }
             if !is_full || !self.waits_for_space.load(Ordering::Relaxed) {
                 return Err(error);
             }

@@ -153,6 +153,9 @@ async fn serve(
             write(&here.applied())
         }
         Kind::Directory => write(&*host.peers.trust().directory()),
+        Kind::SnapshotBegin | Kind::SnapshotPart if !host.space().has_room_in_reserve(0) => {
+            Err(text(crate::space::no_room()))
+        }
         Kind::SnapshotBegin => {
             let Begin { head } = read(body)?;
             let at = blocking(host, move |arrivals| arrivals.begin(group, head)).await?;

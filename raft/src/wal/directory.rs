@@ -12,6 +12,7 @@ use std::{
 use rustix::fs::{FlockOperation, flock};
 
 use super::{OpenError, Options, Recovered, Wal, segment};
+use crate::space::Space;
 
 /// Pause between two attempts to lock a file.
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
@@ -21,6 +22,7 @@ const LOCK_PAUSE: Duration = Duration::from_millis(20);
 pub struct Directory {
     wal: PathBuf,
     lock: File,
+    space: Space,
 }
 
 impl Directory {
@@ -31,7 +33,13 @@ impl Directory {
         DirBuilder::new().recursive(true).mode(0o700).create(&wal)?;
         segment::sync_dir(data)?;
         let lock = lock(&wal, patience)?;
-        Ok(Self { wal, lock })
+        Ok(Self { wal, lock, space: Space::default() })
+    }
+
+    /// Makes the log use little of this disk while it is low, and wait while it is full.
+    #[must_use]
+    pub fn on(self, space: Space) -> Self {
+        Self { space, ..self }
     }
 
     /// Opens the log, or creates a new one. Blocks while the log is read.
@@ -40,7 +48,7 @@ impl Directory {
     }
 
     pub(super) fn open_with(&self, options: Options) -> Result<(Wal, Recovered), OpenError> {
-        Wal::start(self.wal.clone(), self.lock.try_clone()?, options)
+        Wal::start(self.wal.clone(), self.lock.try_clone()?, options, self.space.clone())
     }
 
     /// Moves the segments to the new directory `to`, so that the next log is empty. Safe to repeat after a crash at

@@ -2,7 +2,8 @@
 //! commit thread does not have to.
 //!
 //! Invariant: if this thread is late, the commit thread does the work itself through the same functions, so a
-//! delay costs only speed. A failed write or sync ends the process here as it does there.
+//! delay costs only speed. A failed write or sync ends the process here as it does there, unless the disk is
+//! full.
 
 use std::{
     io,
@@ -19,6 +20,7 @@ use super::{
     segment::Segment,
     trim::{self, Trimmer},
 };
+use crate::space::{Space, is_out_of_space};
 
 /// Most queued tasks; beyond it the commit thread does the work itself.
 pub(super) const TASKS_MAX: usize = 64;
@@ -38,6 +40,7 @@ pub(super) enum Task {
 pub(super) struct SegmentAllocator {
     dir: PathBuf,
     options: Options,
+    pub(super) space: Space,
     slot: Mutex<Slot>,
     closing: AtomicBool,
 }
@@ -54,11 +57,12 @@ impl SegmentAllocator {
     pub(super) fn new(
         dir: PathBuf,
         options: Options,
+        space: Space,
         spare: Option<Arc<Segment>>,
         created: u64,
     ) -> Self {
         let slot = Mutex::new(Slot { spare, created });
-        Self { dir, options, slot, closing: AtomicBool::new(false) }
+        Self { dir, options, space, slot, closing: AtomicBool::new(false) }
     }
 
     /// The segment with this sequence number; created now if it does not exist yet.
@@ -66,7 +70,7 @@ impl SegmentAllocator {
         let mut slot = locked(&self.slot);
         match slot.spare.take() {
             Some(spare) if spare.sequence == sequence => Ok(spare),
-            _ => self.create(&mut slot, sequence),
+            _ => self.space.write_log(|| self.create(&mut slot, sequence)),
         }
     }
 
@@ -98,7 +102,8 @@ impl SegmentAllocator {
     fn extend(&self, segment: &Segment, upto: u64) -> io::Result<()> {
         // In small parts, because syncs of the log wait for each of them on the disk.
         let part = (self.options.step_bytes / 4).max(1);
-        while segment.prepared() < upto && !self.closing.load(Ordering::Relaxed) {
+        let is_wanted = || !self.closing.load(Ordering::Relaxed) && !self.space.is_low();
+        while segment.prepared() < upto && is_wanted() {
             segment.prepare(upto.min(segment.prepared() + part))?;
         }
         Ok(())
@@ -122,7 +127,8 @@ pub(super) fn run(spare: &SegmentAllocator, tasks: &Receiver<Task>) {
             Err(RecvTimeoutError::Timeout) => trimmer.step(),
             Err(RecvTimeoutError::Disconnected) => return,
         }
-        if let Err(error) = done {
+        // Without space the commit thread does the work when it must, and waits.
+        if let Some(error) = done.err().filter(|error| !is_out_of_space(error)) {
             abort_process("preparing a segment", &error);
         }
     }

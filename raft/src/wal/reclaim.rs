@@ -59,6 +59,22 @@ impl Committer {
         live.entries == 0
             || lag > self.tail.options.lag_segments
                 && live.bytes <= u64::from(self.tail.options.segment_bytes) / 4
+            || self.makes_room(live.bytes)
+    }
+
+    /// Whether the disk is low, at most half of the earlier segments is live, and there is room to move the live
+    /// bytes of the oldest one.
+    fn makes_room(&self, moved: u64) -> bool {
+        let space = &self.tail.spare.space;
+        if !space.is_low() || space.free() < 2 * moved {
+            return false;
+        }
+        let (mut live, mut all) = (0, 0);
+        for sequence in self.tail.oldest..self.tail.sequence() {
+            live += self.usage.of(sequence).bytes;
+            all += self.tail.table.segment(sequence).map_or(0, |segment| segment.prepared());
+        }
+        2 * live <= all
     }
 
     /// Writes the live records of the segment again at the end of the log. Durable on return.

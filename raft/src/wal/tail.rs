@@ -2,8 +2,8 @@
 //!
 //! Invariants: `synced <= flushed <= offset`, all in the current segment. A record contains `synced` as its
 //! batch start. A segment is synced completely before the first byte of the next one is written. Every segment
-//! begins with a mark that contains the end offset of the previous one. Any error ends the process: after a
-//! failed sync the state of the disk is unknown.
+//! begins with a mark that contains the end offset of the previous one. A write to a full disk is
+//! repeated. Any other error ends the process: after a failed sync the state of the disk is unknown.
 
 use std::{
     io,
@@ -18,6 +18,9 @@ use super::{
     segment::{HEADER_BYTES, Segment},
     trim,
 };
+
+/// While the disk is low, a segment ends at this part of the reserve, so that old records can be deleted sooner.
+const RESERVE_PARTS: u64 = 16;
 
 /// Appends records to the current segment through a buffer, and starts the next segment when it is full.
 #[derive(Debug)]
@@ -82,13 +85,21 @@ impl Tail {
 
     /// Encodes a record at the end of the log. It is written by the next [`Self::flush`] at the latest.
     pub(super) fn put(&mut self, head: &Head, payload: &[u8]) -> RecordLocation {
-        if self.offset + record::size(payload.len()) as u64 > self.current.capacity {
+        let end = self.offset + record::size(payload.len()) as u64;
+        if end > self.current.capacity || self.ends_early(end) {
             self.roll();
         }
         if self.offset == HEADER_BYTES {
             self.mark();
         }
         self.push(head, payload)
+    }
+
+    /// Whether the disk is low, and the segment is long enough and would have to grow for a record up to `end`.
+    fn ends_early(&self, end: u64) -> bool {
+        let space = &self.spare.space;
+        let is_long = self.offset > HEADER_BYTES + space.reserve() / RESERVE_PARTS;
+        is_long && end > self.current.prepared() && space.is_low()
     }
 
     /// Encodes a mark. After it is synced, it proves that everything before it was synced earlier.
@@ -110,8 +121,10 @@ impl Tail {
 
     fn try_flush(&mut self, sync: bool) -> io::Result<()> {
         if !self.buffer.is_empty() {
-            self.current.prepare(self.offset)?;
-            self.current.write(&self.buffer, self.flushed)?;
+            self.spare.space.write_log(|| {
+                self.current.prepare(self.offset)?;
+                self.current.write(&self.buffer, self.flushed)
+            })?;
             self.buffer.clear();
             self.buffer.shrink_to(2 * self.options.batch_bytes);
             self.flushed = self.offset;
@@ -149,6 +162,9 @@ impl Tail {
 
     /// Requests preallocation ahead of the log. If the task queue is full, this is repeated after the next batch.
     fn request_segments(&mut self) {
+        if self.spare.space.is_low() {
+            return;
+        }
         let (capacity, step) = (self.current.capacity, self.options.step_bytes);
         let lead = (self.offset + step / 2).min(capacity);
         if self.requested < lead {

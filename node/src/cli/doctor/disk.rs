@@ -108,7 +108,7 @@ fn free_space(dir: &Path) -> Finding {
             let free = stat.f_bavail.saturating_mul(stat.f_frsize);
             Finding::new(check, lacks(free, FREE_WARN, FREE_FAIL), size(free))
                 .bound(format!("{}, at least {}", size(FREE_WARN), size(FREE_FAIL)))
-                .advice("a node ends when its log finds no room: make some")
+                .advice("below `storage.reserve_mib` a node refuses new content: make room")
         }
         Err(error) => Finding::skip(check, error.to_string()),
     }

@@ -17,6 +17,9 @@ pub(super) struct Storage {
     damage: IntCounter,
     blobs: IntGauge,
     blob_bytes: IntGauge,
+    lost: IntGauge,
+    free: IntGauge,
+    full: IntGauge,
 }
 
 impl Storage {
@@ -37,21 +40,27 @@ impl Storage {
             taken: count("raft_snapshots_installed_total", "Snapshots installed from peers")?,
             damage: IntCounter::new(
                 "storage_corruptions_total",
-                "Logs and checkpoints found damaged at the start",
+                "Logs, checkpoints and blobs found damaged since the start",
             )?,
             blobs: IntGauge::new("blobs", "Blobs on disk")?,
             blob_bytes: IntGauge::new("blobs_size_bytes", "Size of blobs on disk")?,
+            lost: IntGauge::new("storage_lost_content", "References to blobs that no replica has")?,
+            free: IntGauge::new("storage_free_bytes", "Free space on the disk of the data directory")?,
+            full: IntGauge::new("storage_full", "1 while less than the reserve is free")?,
         })
     }
 
-    pub(super) fn all(&self) -> [&dyn Collector; 10] {
-        let Self { index, rows, age, seconds, bytes, sent, taken, damage, blobs, blob_bytes } =
+    pub(super) fn all(&self) -> [&dyn Collector; 13] {
+        let Self { index, rows, age, seconds, bytes, sent, taken, damage, blobs, blob_bytes, lost, free, full } =
             self;
-        [index, rows, age, seconds, bytes, sent, taken, damage, blobs, blob_bytes]
+        [index, rows, age, seconds, bytes, sent, taken, damage, blobs, blob_bytes, lost, free, full]
     }
 
     pub(super) fn fill(&self, system: &System) {
-        self.damage.inc_by(system.host.damage().len() as u64);
+        self.damage.inc_by(system.host.damage().len() as u64 + system.blobs.corruptions());
+        self.lost.set(system.blobs.lost().len() as i64);
+        self.free.set(system.host.space().free().try_into().unwrap_or(i64::MAX));
+        self.full.set(system.host.space().is_full().into());
         let (blobs, bytes) = system.blobs.held();
         self.blobs.set(blobs as i64);
         self.blob_bytes.set(bytes as i64);
