@@ -255,7 +255,12 @@ impl Worker {
     }
 
     /// Stores a blob of a task. While the disks are full it waits, because the job was accepted and must not fail.
-    async fn store(&self, group: GroupId, task: Assignment, content: Bytes) -> Result<Blob, TaskError> {
+    async fn store(
+        &self,
+        group: GroupId,
+        task: Assignment,
+        content: Bytes,
+    ) -> Result<Blob, TaskError> {
         loop {
             match self.inner.blobs.put(group, task.tenant, content.clone()).await {
                 Err(error) if error.is_full() => tokio::time::sleep(FULL_PAUSE).await,

@@ -209,6 +209,28 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkepDiskFull"}', value: 1}
 
+  - name: a disk is below its reserve
+    interval: 1m
+    input_series:
+      - {series: 'skep_build_info{job="skep", instance="a"}', values: '1x100'}
+      - {series: 'skep_storage_full{job="skep", instance="a"}', values: '1x30'}
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="SkepDiskReserve"}', value: 1}
+
+  - name: a text is lost
+    interval: 1m
+    input_series:
+      - {series: 'skep_build_info{job="skep", instance="a"}', values: '1x100'}
+      - {series: 'skep_storage_lost_content{job="skep", instance="a"}', values: '1x30'}
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="SkepContentLost"}', value: 1}
+
   - name: a log was damaged
     interval: 1m
     input_series:

@@ -126,14 +126,28 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Disks of {{ $labels.job }} are full"
-          description: Requests with documents get 507. A node ends when its log finds no space.
-          runbook_url: node/docs/operate/failures.md#the-log-cannot-be-written
+          description: Requests with new content get 507.
+          runbook_url: node/docs/operate/failures.md#a-disk-is-full
+      - alert: SkepDiskReserve
+        expr: skep_storage_full > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has less than its reserve free"
+          description: The node refuses new content. Delete some, or enlarge the disk.
+          runbook_url: node/docs/operate/failures.md#a-disk-is-full
+      - alert: SkepContentLost
+        expr: max by (job) (skep_storage_lost_content) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Content of {{ $labels.job }} is lost on every replica"
+          description: "`skep doctor` names it."
+          runbook_url: node/docs/operate/failures.md#content-is-lost
       - alert: SkepStorageCorrupt
         expr: skep_storage_corruptions_total > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} found damaged files when it started"
-          description: The node gets new replicas from the others. Check its disk. A restart ends this alert.
+          summary: "{{ $labels.instance }} found damaged files"
+          description: The node gets new copies from the others. Check its disk. A restart ends this alert.
           runbook_url: node/docs/operate/failures.md#the-log-is-damaged
       - alert: SkepCheckpointOld
         # Five times the default of storage.checkpoint_interval_s.

@@ -205,7 +205,8 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let backups = Backups::new(Arc::clone(&host), blobs.clone(), backup_settings(&config));
     tokio::spawn(backups.clone().schedule(identity::backup_id));
     let workers = Workers::new(me);
-    let cache = ResultCache::start(identity.node, cache_settings(&config, &data, &space), workers.clone());
+    let cache =
+        ResultCache::start(identity.node, cache_settings(&config, &data, &space), workers.clone());
     let cache = cache.map_err(|cause| BootError::Io { what: "cache".to_owned(), cause })?;
     let (engines, stores) = ((slots, models), (blobs, cache, data.join("index")));
     let host_of = Arc::clone(&host);

@@ -25,6 +25,7 @@ use tracing_subscriber::util::{SubscriberInitExt as _, TryInitError};
 use tracing_subscriber::{EnvFilter, Layer as _, fmt};
 
 use self::file::LogFile;
+pub(crate) use self::file::keep_small_on;
 
 /// Most lines that wait for the disk.
 const LINES_MAX: usize = 16 * 1024;

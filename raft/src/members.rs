@@ -306,7 +306,8 @@ impl<S: PeerHealth> MembershipController<S> {
             transfer_target.or_else(|| self.host.transfer_target(group, is_up).filter(|_| must))?;
         // A transfer from one drained node to another gains nothing.
         let gains = takes(transfer_target.node) || placement.leaving.contains(&group.replica());
-        (gains && (must || is_full || transfer_target.node == placement.preferred)).then_some(transfer_target)
+        (gains && (must || is_full || transfer_target.node == placement.preferred))
+            .then_some(transfer_target)
     }
 }
 

@@ -171,7 +171,12 @@ impl Wal {
         Directory::lock(dir, Duration::ZERO)?.open_with(options)
     }
 
-    fn start(wal: PathBuf, lock: File, options: Options, space: Space) -> Result<(Self, Recovered), OpenError> {
+    fn start(
+        wal: PathBuf,
+        lock: File,
+        options: Options,
+        space: Space,
+    ) -> Result<(Self, Recovered), OpenError> {
         let recovery = recover::recover(&wal, options)?;
         let report = recovery.report.clone();
         if let Some(torn) = &report.torn {
@@ -242,7 +247,13 @@ struct Inner {
 }
 
 impl Inner {
-    fn start(dir: PathBuf, lock: File, found: Recovery, options: Options, space: Space) -> io::Result<Self> {
+    fn start(
+        dir: PathBuf,
+        lock: File,
+        found: Recovery,
+        options: Options,
+        space: Space,
+    ) -> io::Result<Self> {
         let table = Arc::new(Table::default());
         *locked(&table.segments) = found.segments;
         for (id, index) in found.ledgers {
@@ -251,7 +262,8 @@ impl Inner {
             locked(&table.groups).insert(id, Arc::new(group));
         }
         let created = found.position.current.sequence + u64::from(found.spare.is_some());
-        let spare = Arc::new(SegmentAllocator::new(dir, options, space.clone(), found.spare, created));
+        let spare =
+            Arc::new(SegmentAllocator::new(dir, options, space.clone(), found.spare, created));
         let (tasks, todo) = mpsc::sync_channel(TASKS_MAX);
         let preparing = Arc::clone(&spare);
         let preparer = thread::Builder::new()
@@ -289,7 +301,9 @@ impl Drop for Inner {
     fn drop(&mut self) {
         self.queue = None;
         // A log that waits for disk space must not keep the process from ending.
-        let Some(thread) = self.thread.take().filter(|_| !self.space.is_log_waiting()) else { return };
+        let Some(thread) = self.thread.take().filter(|_| !self.space.is_log_waiting()) else {
+            return;
+        };
         // A completion callback may drop the last handle on the commit thread itself, which cannot join itself.
         if thread.thread().id() != thread::current().id() && thread.join().is_err() {
             warn!("commit thread of the log ended in a panic");

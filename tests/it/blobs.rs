@@ -17,6 +17,9 @@ use crate::models::{bundle, upload};
 use crate::scan_jobs::follow;
 use crate::stage::{account, call, on_three_nodes, operator, same, text};
 
+mod full_disks;
+mod scrub;
+
 /// Log message of a node that has tried to fetch missing blobs several times.
 const STUCK: &str = "missing blobs not fetched yet";
 const META: &str = "0";

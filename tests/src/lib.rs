@@ -11,6 +11,7 @@ use node::cli::launch::{self, Digests, Spec, State};
 
 pub mod certificates;
 pub mod damage;
+pub mod disks;
 pub mod events;
 pub mod host;
 pub mod raw;
@@ -34,6 +35,8 @@ pub struct Options {
     pub ports: Option<Vec<Ports>>,
     /// Path of another `skep` binary than that of this build.
     pub binary: Option<PathBuf>,
+    /// Gives each node a disk of its own with this size; see [`disks::SmallDisk::check_allowed`].
+    pub disk_mib: Option<u64>,
 }
 
 impl Options {
@@ -48,6 +51,8 @@ impl Options {
 #[derive(Debug)]
 pub struct Cluster {
     inner: launch::Cluster,
+    /// Dropped after the nodes and before the directory.
+    disks: Vec<disks::SmallDisk>,
     directory: Option<tempfile::TempDir>,
 }
 
@@ -67,7 +72,9 @@ impl Cluster {
             own_groups: false,
             outlive: false,
         })?;
-        let mut cluster = Cluster { inner, directory: Some(directory) };
+        let mount = |i| options.disk_mib.map(|mib| disks::SmallDisk::mount(&inner.data(i), mib));
+        let disks = (0..n).filter_map(mount).collect::<Result<_>>()?;
+        let mut cluster = Cluster { inner, disks, directory: Some(directory) };
         cluster.inner.form().await?;
         cluster.inner.ensure_tenant("test").await?;
         Ok(cluster)
@@ -94,7 +101,7 @@ impl Cluster {
             own_groups: false,
             outlive: false,
         })?;
-        let mut cluster = Cluster { inner, directory: Some(home) };
+        let mut cluster = Cluster { inner, disks: Vec::new(), directory: Some(home) };
         cluster.inner.form().await?;
         Ok(cluster)
     }
@@ -159,6 +166,11 @@ impl Cluster {
 
     pub fn data(&self, i: usize) -> PathBuf {
         self.inner.data(i)
+    }
+
+    /// The disks of the nodes, if the options ask for them.
+    pub fn disks(&self) -> &[disks::SmallDisk] {
+        &self.disks
     }
 
     pub fn is_alive(&self, i: usize) -> bool {

@@ -95,7 +95,8 @@ impl Disk {
         let unsound = unsound.filter(|&(tenant, digest)| index.get(tenant, digest).is_none());
         let unsound = Mutex::new(unsound.collect());
         let corruptions = AtomicU64::new(0);
-        let inner = Inner { dir: dir.to_owned(), index, writer, reads, space, corruptions, unsound };
+        let inner =
+            Inner { dir: dir.to_owned(), index, writer, reads, space, corruptions, unsound };
         Ok(Self { inner: Arc::new(inner) })
     }
 
@@ -131,7 +132,11 @@ impl Disk {
     }
 
     /// Reads a blob. `None` means that this node certainly has no sound copy; after an error it may have one.
-    pub(super) async fn read_sound(&self, tenant: TenantId, digest: Digest) -> io::Result<Option<Bytes>> {
+    pub(super) async fn read_sound(
+        &self,
+        tenant: TenantId,
+        digest: Digest,
+    ) -> io::Result<Option<Bytes>> {
         loop {
             match self.read(tenant, digest).await {
                 Ok(Some(content)) => return Ok(Some(content)),

@@ -20,9 +20,10 @@ use super::{BlobError, Blobs};
 /// Younger parts of models may belong to an upload that is under way. The largest upload takes three days at 1 kB/s,
 /// the slowest speed that is accepted; an hour is added for the rest.
 pub const ORPHAN_AGE: Duration = Duration::from_secs(ARTEFACT_BYTES_MAX / 1_000 + 3_600);
-/// While the disk is low, blobs are kept only for this long, after which no log entry for them can come, and there
-/// is a sweep in each of the second interval.
-const KEPT_IF_LOW: Duration = Duration::from_secs(300);
+/// While the disk is low, blobs are kept only for this long. No log entry for them comes later: the slowest request,
+/// a submission of files, reads them for ten minutes.
+const KEPT_IF_LOW: Duration = Duration::from_secs(660);
+/// Interval of the sweeps while the disk is low.
 const ROUND_IF_LOW: Duration = Duration::from_secs(30);
 /// Interval of the checks whether a sweep is due.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -126,7 +126,11 @@ impl Index {
 
     /// Ends a round of `round_s` seconds: removes the blobs that were not used in the last `kept_s(tenant)` seconds,
     /// and returns their number. Blocks.
-    pub(super) fn sweep(&self, round_s: u32, kept_s: impl Fn(TenantId) -> Option<u32>) -> io::Result<usize> {
+    pub(super) fn sweep(
+        &self,
+        round_s: u32,
+        kept_s: impl Fn(TenantId) -> Option<u32>,
+    ) -> io::Result<usize> {
         let (unlisted, runs) = {
             let state = self.state();
             state.check()?;
@@ -171,7 +175,8 @@ impl Index {
     /// Closed packs that are empty or have less than `percent` in use, with the bytes in use, the emptiest first.
     pub(super) fn sparse_packs(&self, percent: u64) -> BTreeSet<(u64, u32)> {
         let state = self.state();
-        let sparse = state.packs.iter().filter(|(_, pack)| pack.is_closed && pack.is_sparse(percent));
+        let sparse =
+            state.packs.iter().filter(|(_, pack)| pack.is_closed && pack.is_sparse(percent));
         sparse.map(|(&number, pack)| (pack.known.1, number)).collect()
     }
 

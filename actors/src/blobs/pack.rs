@@ -214,9 +214,9 @@ fn scan(file: &File, bytes: u64, unsound: &mut Vec<Head>) -> io::Result<(Vec<Fou
         match u32::try_from(begins) {
             Ok(begins) if crc32c::crc32c(&content) == head.sum => found.push((head, begins)),
             Ok(_) | Err(_) => {
- sound = false;
- unsound.push(head);
-}
+                sound = false;
+                unsound.push(head);
+            }
         }
         at = begins + u64::from(head.bytes);
     }

@@ -57,7 +57,12 @@ struct Order {
 
 impl Writer {
     /// Starts the thread; its first pack gets the number `next`.
-    pub(super) fn start(dir: PathBuf, next: u32, index: Arc<Index>, space: Space) -> io::Result<Self> {
+    pub(super) fn start(
+        dir: PathBuf,
+        next: u32,
+        index: Arc<Index>,
+        space: Space,
+    ) -> io::Result<Self> {
         let (orders, queue) = mpsc::channel(ORDERS_MAX);
         let packer = Packer { dir, next, index, space, pack: None, spilling: None };
         let thread = std::thread::Builder::new().name("skep-blobs".to_owned());
@@ -93,7 +98,10 @@ impl Writer {
         let ended = || io::Error::other("no more blobs can be written");
         let (done, written) = oneshot::channel();
         let orders = self.orders.as_ref().ok_or_else(ended)?;
-        orders.send(Request::Write(Order { head, content, is_rewrite, done })).await.map_err(|_| ended())?;
+        orders
+            .send(Request::Write(Order { head, content, is_rewrite, done }))
+            .await
+            .map_err(|_| ended())?;
         written.await.map_err(|_| ended())?
     }
 }
@@ -164,7 +172,11 @@ impl Packer {
     /// Whether the disk has room for a blob after the `earlier` bytes of its batch.
     fn fits(&self, order: &Order, earlier: usize) -> bool {
         let bytes = (earlier + order.content.len()) as u64;
-        if order.is_rewrite { self.space.has_room_in_reserve(bytes) } else { self.space.has_room(bytes) }
+        if order.is_rewrite {
+            self.space.has_room_in_reserve(bytes)
+        } else {
+            self.space.has_room(bytes)
+        }
     }
 
     fn pack_bytes(&self) -> u64 {

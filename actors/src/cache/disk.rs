@@ -332,7 +332,7 @@ mod tests {
             let file = dir.join(damage);
             let bytes = std::fs::read(&file).unwrap();
             std::fs::write(&file, bytes.iter().map(|byte| !byte).collect::<Vec<_>>()).unwrap();
-            let disk = Disk::start(dir.clone(), 1 << 30).unwrap();
+            let disk = Disk::start(dir.clone(), 1 << 30, Space::default()).unwrap();
             let found = disk.get(vec![key(1)], within).await;
             assert_eq!(found, [None], "{damage}");
             disk.put(vec![(key(1), entry(2, 5, "x"))]);

@@ -19,7 +19,13 @@ fn cache(memory_bytes: u64) -> ResultCache {
 
 fn start(memory_bytes: u64, disk_bytes: u64, dir: PathBuf) -> ResultCache {
     let me = NodeId(1);
-    let settings = Settings { memory_bytes, disk_bytes, ttl: Duration::from_secs(60), dir };
+    let settings = Settings {
+        memory_bytes,
+        disk_bytes,
+        ttl: Duration::from_secs(60),
+        dir,
+        space: Space::default(),
+    };
     ResultCache::start(me, settings, Workers::new(NodeInstance { node: me, incarnation: 1 }))
         .unwrap()
 }

@@ -60,7 +60,8 @@ impl LogFile {
     pub(super) fn write(&mut self, lines: &[u8]) {
         let full = SPACE.get().filter(|space| space.is_full());
         let bytes_max = full.map_or(u64::MAX, |space| space.reserve() / RESERVE_PARTS);
-        if self.bytes + lines.len() as u64 > self.bytes_max.min(bytes_max) && self.rotate().is_err() {
+        if self.bytes + lines.len() as u64 > self.bytes_max.min(bytes_max) && self.rotate().is_err()
+        {
             return note_dropped(lines);
         }
         let dropped = DROPPED.swap(0, Ordering::Relaxed);

@@ -25,6 +25,9 @@ pub struct ClusterView {
     /// Replicas that are being added or removed.
     #[serde(default)]
     pub moves: Vec<MoveView>,
+    /// Content of the reporting node's replicas that no node has.
+    #[serde(default)]
+    pub lost_content: Vec<String>,
     /// When the cluster was restored, as long as it waits for [`Client::resume_cluster`].
     #[serde(default)]
     pub held_since: Option<String>,

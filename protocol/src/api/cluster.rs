@@ -202,6 +202,9 @@ pub struct Cluster {
     pub shards: Vec<Shard>,
     /// Replicas that are being added or removed.
     pub moves: Vec<Move>,
+    /// Content of the reporting node's replicas that no node has, such as `document doc_… of tenant …`.
+    #[serde(default)]
+    pub lost_content: Vec<String>,
     /// When the cluster was restored, as long as its webhooks, callbacks, schedules and watches wait for
     /// `POST /admin/v1/cluster/resume`.
     #[serde(default)]

@@ -85,7 +85,7 @@ impl StateMachine {
         (found, Some(cursor))
     }
 
-    fn visit_models(&self, note: &mut Note) -> Option<Step> {
+    fn visit_models(&self, note: &mut Note<'_>) -> Option<Step> {
         for (name, model) in self.nodes.map().into_iter().flat_map(|map| &map.models.models) {
             for (&version, stored) in &model.versions {
                 for part in &stored.artefact.parts {
@@ -96,7 +96,12 @@ impl StateMachine {
         Some(Step::Jobs(None))
     }
 
-    fn visit_jobs(&self, tenant: TenantId, after: Option<JobId>, note: &mut Note) -> Option<Step> {
+    fn visit_jobs(
+        &self,
+        tenant: TenantId,
+        after: Option<JobId>,
+        note: &mut Note<'_>,
+    ) -> Option<Step> {
         for (count, job) in (1..).zip(self.jobs.of_tenant(tenant, after, Direction::Ascending)) {
             for blob in Job::BLOBS.into_iter().flat_map(|blobs| blobs(&job)) {
                 note(blob.digest, &|| BlobOwner::Job(job.id));
@@ -112,7 +117,7 @@ impl StateMachine {
         &self,
         tenant: TenantId,
         after: Option<RecordId>,
-        note: &mut Note,
+        note: &mut Note<'_>,
     ) -> Option<Step> {
         let first = Included((tenant, RecordId::default()));
         let rows = self.records.records.rows_from(after.map_or(first, |id| Excluded((tenant, id))));

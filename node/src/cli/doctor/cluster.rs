@@ -1,13 +1,14 @@
 //! Checks the cluster through its API: the view of one node, and the clock and readiness of each node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use client::cluster::{ClusterView, NodeView};
 use client::{Client, Retry};
 use jiff::Timestamp;
+use serde_json::Value;
 
-use super::{Finding, Verdict, grade};
+use super::{Finding, Verdict, grade, size};
 use crate::cli::Context;
 use crate::cli::cluster::problems::{self, ProblemSeverity, ProblemTopic};
 use crate::cli::failure::Failure;
@@ -60,6 +61,8 @@ async fn findings(context: &Context, view: &ClusterView) -> Vec<Finding> {
     let asked = view.nodes.iter().filter(|node| !is_away(node)).map(|node| ask(context, node));
     let asked = futures::future::join_all(asked).await;
     findings.extend(asked.iter().map(|asked| asked.ready.clone()));
+    findings.extend(asked.iter().flat_map(|asked| asked.disk.clone()));
+    findings.extend(lost_content(&asked));
     let clocks: BTreeMap<&str, (i64, u64)> =
         asked.iter().filter_map(|asked| Some((&*asked.node, asked.clock?))).collect();
     findings.push(clock_skew(&clocks));
@@ -119,6 +122,9 @@ fn well(view: &ClusterView, about: ProblemTopic) -> String {
 struct NodeCheck {
     node: String,
     ready: Finding,
+    disk: Vec<Finding>,
+    /// Names of the content that no replica has.
+    lost: Vec<String>,
     /// Milliseconds by which its clock is ahead of the local one, and the possible error.
     clock: Option<(i64, u64)>,
 }
@@ -131,9 +137,15 @@ async fn ask(context: &Context, node: &NodeView) -> NodeCheck {
     };
     let client = match context.client_of(&node.http) {
         Ok(client) => patient(client),
-        Err(failure) => return NodeCheck { ready: away(failure.message), node: id, clock: None },
+        Err(failure) => {
+            let (disk, lost) = Default::default();
+            return NodeCheck { ready: away(failure.message), node: id, disk, lost, clock: None };
+        }
     };
-    let ready = match client.readiness().await {
+    let readiness = client.readiness().await;
+    let disk = readiness.as_ref().map(|found| disk(&id, &found.report)).unwrap_or_default();
+    let lost = client.cluster().await.map(|view| view.body.lost_content).unwrap_or_default();
+    let ready = match readiness {
         Ok(found) if found.ready => Finding::ok(check, format!("{id} is ready")),
         Ok(found) => {
             let why = found.report["detail"].as_str().unwrap_or_default();
@@ -141,7 +153,31 @@ async fn ask(context: &Context, node: &NodeView) -> NodeCheck {
         }
         Err(error) => away(error.to_string()),
     };
-    NodeCheck { ready, node: id, clock: clock(&client).await }
+    NodeCheck { ready, node: id, disk, lost, clock: clock(&client).await }
+}
+
+/// The disk in the response of `/readyz?verbose`. Earlier releases do not report it.
+fn disk(node: &str, response: &Value) -> Vec<Finding> {
+    let disk = &response.get("report").unwrap_or(response)["disk"];
+    let Some(free) = disk["free_bytes"].as_u64() else { return Vec::new() };
+    let verdict = if disk["full"] == true { Verdict::Fail } else { Verdict::Ok };
+    let room = Finding::new("reserve", verdict, format!("{node} has {} free", size(free)))
+        .bound(size(disk["reserve_bytes"].as_u64().unwrap_or(0)))
+        .advice("its disk is full and it refuses new content: delete some, or enlarge the disk");
+    let damaged = disk["damaged_blobs"].as_u64().filter(|&blobs| blobs > 0).map(|blobs| {
+        Finding::warn("blobs", format!("{node} found damaged blobs: {blobs}"))
+            .advice("check its disk")
+    });
+    std::iter::once(room).chain(damaged).collect()
+}
+
+fn lost_content(asked: &[NodeCheck]) -> Vec<Finding> {
+    let names: BTreeSet<_> = asked.iter().flat_map(|asked| &asked.lost).collect();
+    let finding = |name| {
+        Finding::fail("content", format!("{name} is lost on every replica"))
+            .advice("store it again or delete it, or restore a backup")
+    };
+    names.into_iter().map(finding).collect()
 }
 
 /// Milliseconds by which a node's clock is ahead, and the possible error: the node read its clock at some time

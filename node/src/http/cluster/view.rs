@@ -58,6 +58,7 @@ impl<'a> ClusterSnapshot<'a> {
             leader: self.leaders.get(&GroupId::META).map(NodeId::to_string),
             nodes: self.map.nodes.values().map(|node| self.node(node)).collect(),
             shards: self.map.groups.iter().map(|(&id, at)| self.shard(id, at)).collect(),
+            lost_content: self.lost_content(),
             moves: self.map.shards().flat_map(|(id, at)| self.moves(id, at)).collect(),
             held_since: self.held_since(),
         }
@@ -70,6 +71,14 @@ impl<'a> ClusterSnapshot<'a> {
             nodes::Hold::Since(at) => Some(at.to_string()),
             nodes::Hold::Ended(_) => None,
         }
+    }
+
+    fn lost_content(&self) -> Vec<String> {
+        let lost = self.app.system.blobs.lost().into_iter();
+        let mut names: Vec<_> =
+            lost.map(|blob| format!("{} of tenant {}", blob.owner, blob.tenant)).collect();
+        names.dedup();
+        names
     }
 
     fn node(&self, node: &nodes::Node) -> api::Node {

@@ -45,14 +45,30 @@ impl Storage {
             blobs: IntGauge::new("blobs", "Blobs on disk")?,
             blob_bytes: IntGauge::new("blobs_size_bytes", "Size of blobs on disk")?,
             lost: IntGauge::new("storage_lost_content", "References to blobs that no replica has")?,
-            free: IntGauge::new("storage_free_bytes", "Free space on the disk of the data directory")?,
+            free: IntGauge::new(
+                "storage_free_bytes",
+                "Free space on the disk of the data directory",
+            )?,
             full: IntGauge::new("storage_full", "1 while less than the reserve is free")?,
         })
     }
 
     pub(super) fn all(&self) -> [&dyn Collector; 13] {
-        let Self { index, rows, age, seconds, bytes, sent, taken, damage, blobs, blob_bytes, lost, free, full } =
-            self;
+        let Self {
+            index,
+            rows,
+            age,
+            seconds,
+            bytes,
+            sent,
+            taken,
+            damage,
+            blobs,
+            blob_bytes,
+            lost,
+            free,
+            full,
+        } = self;
         [index, rows, age, seconds, bytes, sent, taken, damage, blobs, blob_bytes, lost, free, full]
     }
 

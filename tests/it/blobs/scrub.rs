@@ -1,0 +1,84 @@
+//! Damaged blobs are healed without a read, and lost ones are named.
+
+use std::os::unix::fs::FileExt as _;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use tests::raw::Request;
+use tests::{Cluster, Options};
+
+use super::holds;
+use crate::stage::{NODES, call, eventually, on_three_nodes, same, text};
+
+const WITHIN: Duration = Duration::from_secs(60);
+const TEXT: &str = "The rent of the second flat is due monthly.";
+
+fn options() -> Options {
+    Options::default().set("storage.blob_scrub_interval_s=1")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_flipped_byte_on_one_node_is_healed_without_a_read() {
+    on_three_nodes(options(), async |cluster| {
+        store(cluster).await?;
+        flip(cluster, 1)?;
+        eventually("a sound copy", WITHIN, async || same("healed", has_text(cluster, 1)?, true))
+            .await?;
+        let metrics = Request::get("/metrics").send(&cluster.url(1)).await?.text();
+        ensure!(!metrics.contains("\nskep_storage_corruptions_total 0"), "it is not counted");
+        same("lost", disk(cluster).await?["lost_content"].as_u64(), Some(0))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_text_that_is_lost_everywhere_is_named_until_its_document_is_deleted() {
+    on_three_nodes(options(), async |cluster| {
+        let id = store(cluster).await?;
+        cluster.stop_all().await?;
+        (0..NODES).try_for_each(|i| flip(cluster, i))?;
+        cluster.restart_all().await?;
+        let lost =
+            async |count| same("lost", disk(cluster).await?["lost_content"].as_u64(), Some(count));
+        eventually("a report", WITHIN, async || lost(1).await).await?;
+        same("damaged", disk(cluster).await?["damaged_blobs"].as_u64(), Some(1))?;
+        let mut doctor = std::process::Command::new(tests::binary()?);
+        doctor.args(["--node", &cluster.url(0), "doctor"]).env("SKEP_KEY", cluster.admin_key()?);
+        let said = String::from_utf8(doctor.output()?.stdout)?;
+        ensure!(said.contains(&format!("document {id} of tenant")), "{said}");
+        let key = &cluster.tenant()?.api_key;
+        call(cluster, 0, key, "DELETE", &format!("/v1/documents/{id}"), None).await?;
+        eventually("no report", WITHIN, async || lost(0).await).await
+    })
+    .await;
+}
+
+/// Stores the text, waits until every node has it, and returns the id of its document.
+async fn store(cluster: &Cluster) -> Result<String> {
+    let (key, body) = (&cluster.tenant()?.api_key, json!({"text": TEXT}));
+    let made = call(cluster, 0, key, "POST", "/v1/documents", Some(&body)).await?.ok(201)?;
+    for i in 0..NODES {
+        eventually("a copy", WITHIN, async || same("copied", has_text(cluster, i)?, true)).await?;
+    }
+    text(&made, "id")
+}
+
+fn has_text(cluster: &Cluster, i: usize) -> Result<bool> {
+    holds(&cluster.data(i).join("blobs"), TEXT.as_bytes())
+}
+
+fn flip(cluster: &Cluster, i: usize) -> Result<()> {
+    let pack = cluster.data(i).join("blobs/0000000000.pack");
+    let bytes = std::fs::read(&pack)?;
+    let at = bytes.windows(TEXT.len()).position(|window| window == TEXT.as_bytes());
+    let file = std::fs::File::options().write(true).open(pack)?;
+    Ok(file.write_all_at(b"t", at.context("the text is not in the pack")? as u64)?)
+}
+
+/// The disk in the report of node 0, which must be ready and name no document.
+async fn disk(cluster: &Cluster) -> Result<Value> {
+    let report = Request::get("/readyz?verbose").send(&cluster.url(0)).await?.ok(200)?;
+    ensure!(!report.to_string().contains("doc_"), "{report}");
+    Ok(report["disk"].clone())
+}
