@@ -60,6 +60,12 @@ impl OwnerError {
         !matches!(self, Self::Unknown { .. })
     }
 
+    /// The error for a panic, or for an answer that cannot be decoded. A change may have been applied before it.
+    pub(crate) fn defect(group: GroupId, request: &OwnerRequest) -> Self {
+        let lost = Self::response_lost(group, request);
+        if lost.is_not_applied() { Self::Internal { group } } else { lost }
+    }
+
     /// The error for a lost answer. A request that changes nothing may be sent again.
     pub(crate) fn response_lost(group: GroupId, request: &OwnerRequest) -> Self {
         use OwnerRequest::{AcquireQuota, ChangeDocuments, CompleteTask, PollTasks, Propose};

@@ -262,7 +262,7 @@ impl Router {
         };
         match called {
             Ok(ReplyFrame::Ok(answer)) => {
-                codec::decode(&answer).unwrap_or(Err(OwnerError::Unknown { group }))
+                codec::decode(&answer).unwrap_or_else(|_| Err(OwnerError::defect(group, request)))
             }
             Ok(ReplyFrame::NotOwner { leader_hint, .. }) => {
                 Err(OwnerError::NotOwner { group, leader: leader_hint.map(NodeId) })

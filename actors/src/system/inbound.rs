@@ -1,8 +1,10 @@
 //! Passes messages from other nodes to the components of this node that handle them.
 
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use protocol::jobs::NodeInstance;
 use protocol::peer::OwnerRequest;
@@ -64,7 +66,8 @@ impl PeerRequestHandler {
         let Ok(request) = codec::decode::<OwnerRequest>(&payload) else {
             return ReplyFrame::Internal;
         };
-        match self.router.request_local(group, &request).await {
+        let answered = AssertUnwindSafe(self.router.request_local(group, &request)).catch_unwind();
+        match answered.await.unwrap_or_else(|_| Err(OwnerError::defect(group, &request))) {
             Err(OwnerError::NotOwner { leader, .. }) => {
                 ReplyFrame::NotOwner { leader_hint: leader.map(|node| node.0), epoch: 0 }
             }
