@@ -140,7 +140,7 @@ impl Run<'_> {
             lines.push(line(document, self.task.attempt, outcome));
         }
         let lines = documents::lines(lines);
-        counts.output = blobs.put(self.group, tenant, lines.clone()).await.map_err(text)?;
+        counts.output = self.worker.store(self.group, self.task, lines.clone()).await?;
         let receipt =
             Receipt { key, result: counts, expires_at: clock::wall().plus_ms(RECEIPT_MS) };
         Ok(self.commit(&receipt, sources).await?.then_some(Output { lines, counts, next: None }))
