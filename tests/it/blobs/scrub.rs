@@ -78,7 +78,8 @@ fn flip(cluster: &Cluster, i: usize) -> Result<()> {
 
 /// The disk in the report of node 0, which must be ready and name no document.
 async fn disk(cluster: &Cluster) -> Result<Value> {
-    let report = Request::get("/readyz?verbose").send(&cluster.url(0)).await?.ok(200)?;
+    let ready = async || Request::get("/readyz?verbose").send(&cluster.url(0)).await?.ok(200);
+    let report = eventually("a ready node", WITHIN, ready).await?;
     ensure!(!report.to_string().contains("doc_"), "{report}");
     Ok(report["disk"].clone())
 }
