@@ -16,6 +16,7 @@ use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tracing::warn;
 
 use crate::blobs::{BlobError, Blobs};
+use crate::indexes::Indexes;
 use crate::owned_shard::OwnedShard;
 use crate::owner_request::{OwnerError, OwnerResult};
 
@@ -39,13 +40,19 @@ type Locks = HashMap<(TenantId, DocumentId), Weak<tokio::sync::Mutex<()>>>;
 #[derive(Clone, Debug)]
 pub(crate) struct DocumentStore {
     blobs: Blobs,
+    indexes: Arc<Indexes>,
     locks: Arc<Mutex<Locks>>,
     memory: Arc<Semaphore>,
 }
 
 impl DocumentStore {
-    pub(crate) fn new(blobs: Blobs) -> Self {
-        Self { blobs, locks: Arc::default(), memory: Arc::new(Semaphore::new(TEXT_BYTES_AT_ONCE)) }
+    pub(crate) fn new(blobs: Blobs, indexes: Arc<Indexes>) -> Self {
+        Self {
+            blobs,
+            indexes,
+            locks: Arc::default(),
+            memory: Arc::new(Semaphore::new(TEXT_BYTES_AT_ONCE)),
+        }
     }
 
     pub(crate) async fn change(
@@ -81,6 +88,7 @@ impl DocumentStore {
         let (blobs, busy) =
             (&self.blobs.of(tenant), OwnerError::Overloaded { group: owned.group.id() });
         let change: Change = blobs.unpack(&change).await?;
+        let _room = self.indexes.wait_for_room(&owned.group, tenant, &change).await?;
         let _locks = tokio::time::timeout(LOCK_TIMEOUT, self.lock(tenant, &change))
             .await
             .map_err(|_| busy.clone())?;

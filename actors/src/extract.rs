@@ -10,10 +10,9 @@ use formats::process::Request;
 pub use protocol::api::extract::Format;
 use protocol::api::extract::{ContentNode, Extraction, PageLink, PageSource, TokenCounts};
 use protocol::{Digest, TenantId};
-use quick_cache::sync::Cache;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::outbound::{Outbound, OutboundError, parse_url};
+use crate::shares::{Busy, Permit, Pool};
 use crate::{clock, parsers};
 
 mod fetch;
@@ -24,8 +23,6 @@ use fetch::Fetcher;
 /// Pages in the memory of this node at a time: of all tenants, and of one.
 const PAGES_MAX: usize = 32;
 const TENANT_PAGES_MAX: usize = 12;
-/// Tenants whose pages are counted.
-const TENANTS_MAX: usize = 4_096;
 /// Longest wait for a place among these pages.
 const WAIT_MAX: Duration = Duration::from_secs(8);
 
@@ -56,12 +53,19 @@ pub enum ExtractError {
     Excluded,
     #[error(transparent)]
     Unreadable(ReadError),
-    /// The only error that does not depend on the page.
     #[error("the node has no capacity for another page")]
     Busy,
+    #[error("the tenant uses its whole share of {pool}")]
+    ShareUsed { pool: &'static str, share: usize },
 }
 
 impl ExtractError {
+    /// Whether the error does not depend on the page.
+    #[must_use]
+    pub fn is_busy(&self) -> bool {
+        matches!(self, Self::Busy | Self::ShareUsed { .. })
+    }
+
     /// The cause as a word of the API.
     #[must_use]
     pub fn reason(&self) -> &'static str {
@@ -74,7 +78,7 @@ impl ExtractError {
             Self::Outbound(OutboundError::Timeout(_)) => "timeout",
             Self::Outbound(OutboundError::TooLarge(_)) => "too_large",
             Self::Outbound(OutboundError::Redirects) => "redirects",
-            Self::Outbound(OutboundError::Rate) | Self::Busy => "busy",
+            Self::Outbound(OutboundError::Rate) | Self::Busy | Self::ShareUsed { .. } => "busy",
             Self::Robots | Self::RobotsStatus(_) => "robots",
             Self::Status(_) => "status",
             Self::Duplicate => "duplicate",
@@ -88,8 +92,7 @@ impl ExtractError {
 #[derive(Clone, Debug)]
 pub struct Extractor {
     fetcher: Arc<Fetcher>,
-    places: Arc<Semaphore>,
-    tenant_places: Arc<Cache<TenantId, Arc<Semaphore>>>,
+    places: Pool,
 }
 
 impl Extractor {
@@ -97,8 +100,7 @@ impl Extractor {
     pub fn new(outbound: Outbound) -> Self {
         Self {
             fetcher: Arc::new(Fetcher::new(outbound)),
-            places: Arc::new(Semaphore::new(PAGES_MAX)),
-            tenant_places: Arc::new(Cache::new(TENANTS_MAX)),
+            places: Pool::new("pages", PAGES_MAX, TENANT_PAGES_MAX),
         }
     }
 
@@ -142,13 +144,11 @@ impl Extractor {
         parse(tenant, content, media_type.to_owned(), PageSource::default(), options).await
     }
 
-    async fn enter(&self, tenant: TenantId) -> Result<[OwnedSemaphorePermit; 2], ExtractError> {
-        let new = || Ok::<_, ExtractError>(Arc::new(Semaphore::new(TENANT_PAGES_MAX)));
-        let (own, all) =
-            (self.tenant_places.get_or_insert_with(&tenant, new)?, Arc::clone(&self.places));
-        let both =
-            async { Some([own.acquire_owned().await.ok()?, all.acquire_owned().await.ok()?]) };
-        tokio::time::timeout(WAIT_MAX, both).await.ok().flatten().ok_or(ExtractError::Busy)
+    async fn enter(&self, tenant: TenantId) -> Result<Permit, ExtractError> {
+        self.places.take(tenant, 1, WAIT_MAX).await.map_err(|busy| match busy {
+            Busy::Share { pool, share } => ExtractError::ShareUsed { pool, share },
+            Busy::Pool { .. } => ExtractError::Busy,
+        })
     }
 }
 
@@ -171,6 +171,9 @@ async fn parse(
     match parsers::call(tenant, Request::Page { media_type, options }, content).await {
         Ok(page) => Ok(extraction(page, format, source)),
         Err(ReadError::Unavailable(_)) => Err(ExtractError::Busy),
+        Err(ReadError::ShareUsed(share)) => {
+            Err(ExtractError::ShareUsed { pool: parsers::POOL, share })
+        }
         Err(error) => Err(ExtractError::Unreadable(error)),
     }
 }

@@ -1,7 +1,8 @@
 //! The search indexes of a node. They follow the documents of all its replicas, so a new owner can answer at once.
 //! They are never replicated: whatever is lost is read again from records and blobs.
 //!
-//! Invariant: a search first reads the changes that were acknowledged before it began.
+//! Invariants: a search first reads the changes that were acknowledged before it began. The loops over all tenants
+//! wait for no lock of a tenant.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -13,15 +14,18 @@ use protocol::documents::Document;
 use protocol::records::Collection as _;
 use protocol::{GroupId, TenantId};
 use raft::{Group, NodeHost};
-use search::text::{Store, TextIndex};
-use tokio::sync::{OnceCell, Semaphore};
+use search::text::Store;
+use tokio::sync::OnceCell;
 use tokio::task::{JoinError, spawn_blocking};
-use tracing::{debug, warn};
+use tracing::warn;
 
 use crate::blobs::{BlobError, Blobs};
 use crate::owner_request::OwnerError;
 use crate::router::Router;
+use crate::shares::{Busy, Permit, Pool, share_of_cores};
 
+mod backlog;
+mod commit;
 mod corpus;
 mod embed;
 mod encoders;
@@ -31,7 +35,8 @@ mod texts;
 mod vector_file;
 mod vectors;
 
-use corpus::Corpus;
+use backlog::Backlogs;
+use corpus::{Corpus, TAGS_SUFFIX};
 pub use encoders::Encoders;
 pub use histories::row_text;
 pub use queries::SearchResponse;
@@ -42,8 +47,12 @@ const INTERVAL: Duration = Duration::from_millis(800);
 const SWEEP_EVERY: u64 = 20;
 /// Searches that compute at a time.
 const SEARCHES_MAX: usize = 16;
-/// Searches that wait for an index to catch up.
+/// Searches that wait for an index to catch up: of all tenants, and of one.
 const WAITING_MAX: usize = 16_384;
+const TENANT_WAITING_MAX: usize = 1_024;
+/// Tenants whose texts are analysed at a time, and the longest wait of one for its turn.
+const TURNS_MAX: usize = 4;
+const TURN_WAIT: Duration = Duration::from_secs(60);
 
 /// Why an index could not be updated or searched.
 #[derive(Debug, thiserror::Error)]
@@ -62,6 +71,10 @@ pub enum IndexError {
     Slot(#[from] crate::slots::SlotError),
     #[error("the index lacks acknowledged changes")]
     Behind,
+    #[error(transparent)]
+    Busy(#[from] Busy),
+    #[error("the search needs more than its time limit")]
+    Deadline,
     #[error("a task of the index panicked")]
     Panicked(#[from] JoinError),
 }
@@ -78,12 +91,16 @@ pub struct Indexes {
     tenants: Mutex<BTreeMap<TenantId, Arc<Corpus>>>,
     /// Held exclusively during a commit, and shared while the index of a tenant is opened.
     files: tokio::sync::RwLock<()>,
-    uncommitted_bytes: AtomicUsize,
+    /// Bytes that were indexed since the last commit of all tenants began.
+    recent_bytes: AtomicUsize,
+    backlogs: Backlogs,
     histories: Mutex<histories::Histories>,
-    /// Held while jobs or audit records are indexed.
-    history_turn: tokio::sync::Mutex<()>,
-    searches: Semaphore,
-    waiting: Arc<Semaphore>,
+    turns: Pool,
+    vector_loads: Pool,
+    /// Held by the tenant whose passages are embedded, so that this takes one inference slot.
+    encoder_turn: tokio::sync::Mutex<()>,
+    searches: Pool,
+    waiting: Pool,
 }
 
 impl Indexes {
@@ -95,23 +112,23 @@ impl Indexes {
         encoders: Encoders,
         dir: PathBuf,
     ) -> Arc<Self> {
-        let (store, tenants, files, uncommitted_bytes) = Default::default();
-        let (searches, waiting) =
-            (Semaphore::new(SEARCHES_MAX), Arc::new(Semaphore::new(WAITING_MAX)));
         let indexes = Arc::new(Self {
             encoders,
             host,
             router,
             blobs,
             dir,
-            store,
-            tenants,
-            files,
-            uncommitted_bytes,
+            store: OnceCell::new(),
+            tenants: Mutex::default(),
+            files: tokio::sync::RwLock::default(),
+            recent_bytes: AtomicUsize::new(0),
+            backlogs: Backlogs::default(),
             histories: Mutex::default(),
-            history_turn: tokio::sync::Mutex::default(),
-            searches,
-            waiting,
+            turns: Pool::new("index_turns", TURNS_MAX, 1),
+            vector_loads: Pool::new("vector_loads", TURNS_MAX, 1),
+            encoder_turn: tokio::sync::Mutex::default(),
+            searches: Pool::new("searches", SEARCHES_MAX, share_of_cores()),
+            waiting: Pool::new("waiting_searches", WAITING_MAX, TENANT_WAITING_MAX),
         });
         tokio::spawn(Arc::clone(&indexes).follow());
         tokio::spawn(Arc::clone(&indexes).keep_vectors());
@@ -126,19 +143,23 @@ impl Indexes {
             // A new map may have a new encoder.
             let is_sweep =
                 map.borrow_and_update().has_changed() || round.is_multiple_of(SWEEP_EVERY);
+            if is_sweep {
+                for corpus in self.all() {
+                    corpus.may_have_healed.store(true, Ordering::Relaxed);
+                }
+            }
             for group in self.host.groups() {
                 for tenant in changed_tenants(&group, seen.entry(group.id()).or_default(), is_sweep)
                 {
-                    if let Err(error) = self.catch_up(&group, tenant).await {
-                        debug!(%tenant, %error, "documents not indexed yet");
-                    }
+                    self.index_soon(&group, tenant);
                 }
             }
+            self.index_backlogs();
             let done = async {
                 if is_sweep {
                     self.remove_departed().await?;
                 }
-                self.commit().await?;
+                self.commit_all().await?;
                 self.update_histories().await
             };
             if let Err(error) = done.await {
@@ -154,13 +175,8 @@ impl Indexes {
             Some(corpus) => corpus,
             None => {
                 let (store, _files) = (self.store().await?, self.files.read().await);
-                let text =
-                    spawn_blocking(move || TextIndex::open(store, tenant.to_string())).await??;
-                Arc::clone(
-                    self.tenants()
-                        .entry(tenant)
-                        .or_insert_with(|| Arc::new(Corpus::new(tenant, text))),
-                )
+                let opened = spawn_blocking(move || Corpus::open(store, tenant)).await??;
+                Arc::clone(self.tenants().entry(tenant).or_insert_with(|| Arc::new(opened)))
             }
         };
         self.read_texts(group, &corpus).await?;
@@ -168,28 +184,9 @@ impl Indexes {
         Ok(corpus)
     }
 
-    /// Moves the recent texts of all tenants from memory to the files.
-    async fn commit(&self) -> Result<(), IndexError> {
-        let _files = self.files.write().await;
-        let bytes = self.uncommitted_bytes.load(Ordering::Relaxed);
-        if bytes == 0 {
-            return Ok(());
-        }
-        let (mut changed, mut changes) = (Vec::new(), Vec::new());
-        for corpus in self.all() {
-            let own = corpus.state.read().await.text.uncommitted().clone();
-            if !own.is_empty() {
-                changes.push((corpus.tenant.to_string(), own));
-                changed.push(corpus);
-            }
-        }
-        let store = self.store().await?;
-        let changes = spawn_blocking(move || store.commit(&changes).map(|()| changes)).await??;
-        for (corpus, (_, own)) in changed.iter().zip(&changes) {
-            corpus.state.write().await.text.committed(own);
-        }
-        self.uncommitted_bytes.fetch_sub(bytes, Ordering::Relaxed);
-        Ok(())
+    /// A turn to analyse texts of a tenant. Tenants with much to index alternate with all others.
+    async fn turn(&self, tenant: TenantId) -> Result<Permit, IndexError> {
+        self.turns.take(tenant, 1, TURN_WAIT).await.map_err(|_| IndexError::Behind)
     }
 
     /// Removes ended indexes of lists, and tenants that were deleted or whose shard has no replica here any more.
@@ -210,7 +207,7 @@ impl Indexes {
         names.retain(|name| self.is_ended_history(name));
         for tenant in all.into_iter().filter(|&tenant| has_departed(tenant)) {
             self.tenants().remove(&tenant);
-            names.push(tenant.to_string());
+            names.extend([tenant.to_string(), format!("{tenant}{TAGS_SUFFIX}")]);
         }
         Ok(spawn_blocking(move || store.remove(names)).await??)
     }
@@ -227,6 +224,14 @@ impl Indexes {
 
     fn tenants(&self) -> MutexGuard<'_, BTreeMap<TenantId, Arc<Corpus>>> {
         self.tenants.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// `None` for content that no replica has.
+pub fn unless_lost<T>(read: Result<T, BlobError>) -> Result<Option<T>, BlobError> {
+    match read {
+        Err(BlobError::Lost(_)) => Ok(None),
+        read => read.map(Some),
     }
 }
 

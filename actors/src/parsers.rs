@@ -1,31 +1,28 @@
 //! The parser processes of this node. They start when they are needed and are reused.
 
 use std::ops::ControlFlow;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use formats::process::{Parser, Request, Source};
 use formats::{Item, Options, ReadError};
 use protocol::TenantId;
-use quick_cache::sync::Cache;
 use serde::de::DeserializeOwned;
 use tempfile::TempPath;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, mpsc};
+use tokio::sync::mpsc;
+
+use crate::shares::{Busy, Pool, share_of_cores};
 
 /// Longest wait for a free process.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
-/// Tenants whose turns are counted.
-const TENANTS_MAX: usize = 4_096;
+/// The name of the pool of processes.
+pub const POOL: &str = "parsers";
 
-/// Processes for one tenant: one for each core. At least two, so that one slow file does not hold up all others.
-static TENANT_TURNS_MAX: LazyLock<usize> =
-    LazyLock::new(|| std::thread::available_parallelism().map_or(2, usize::from).clamp(2, 8));
-static TENANT_TURNS: LazyLock<Cache<TenantId, Arc<Semaphore>>> =
-    LazyLock::new(|| Cache::new(TENANTS_MAX));
-/// One more than a tenant can take.
-static TURNS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(*TENANT_TURNS_MAX + 1));
+/// One process more than a tenant can take.
+static TURNS: LazyLock<Pool> =
+    LazyLock::new(|| Pool::new(POOL, share_of_cores() + 1, share_of_cores()));
 static IDLE: Mutex<Vec<Parser>> = Mutex::new(Vec::new());
 
 /// The content of a file.
@@ -79,9 +76,10 @@ async fn with_parser<T: Send + 'static>(
     tenant: TenantId,
     work: impl FnOnce(&mut Parser) -> Result<T, ReadError> + Send + 'static,
 ) -> Result<T, ReadError> {
-    let Ok(Some(turn)) = tokio::time::timeout(WAIT_MAX, take_turn(tenant)).await else {
-        return Err(ReadError::Unavailable("all are busy".to_owned()));
-    };
+    let turn = TURNS.take(tenant, 1, WAIT_MAX).await.map_err(|busy| match busy {
+        Busy::Share { share, .. } => ReadError::ShareUsed(share),
+        Busy::Pool { .. } => ReadError::Unavailable("all are busy".to_owned()),
+    })?;
     let done = tokio::task::spawn_blocking(move || {
         let mut parser = idle().pop().unwrap_or_default();
         let outcome = work(&mut parser);
@@ -93,27 +91,6 @@ async fn with_parser<T: Send + 'static>(
     done.await.map_err(|error| ReadError::Unavailable(error.to_string()))?
 }
 
-async fn take_turn(tenant: TenantId) -> Option<(OwnedSemaphorePermit, SemaphorePermit<'static>)> {
-    let new = || Ok::<_, ()>(Arc::new(Semaphore::new(*TENANT_TURNS_MAX)));
-    let own = TENANT_TURNS.get_or_insert_with(&tenant, new).ok()?;
-    Some((own.acquire_owned().await.ok()?, TURNS.acquire().await.ok()?))
-}
-
 fn idle() -> MutexGuard<'static, Vec<Parser>> {
     IDLE.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-#[cfg(test)]
-mod tests {
-    use futures::FutureExt as _;
-
-    use super::*;
-
-    #[test]
-    fn a_busy_tenant_leaves_a_process_for_another() {
-        let take = |tenant| take_turn(TenantId(tenant)).now_or_never().flatten();
-        let held: Vec<_> = std::iter::from_fn(|| take(1)).collect();
-        assert!(take(2).is_some());
-        assert_eq!(held.len(), *TENANT_TURNS_MAX);
-    }
 }

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use protocol::GroupId;
 use protocol::owner::Owner;
 use protocol::peer::{OwnerRequest, OwnerResponse};
+use protocol::{GroupId, TenantId};
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use raft::Group;
 use tokio::sync::oneshot;
@@ -22,17 +22,21 @@ use crate::outbox::Outbox;
 use crate::owned_shard::{OwnedShard, invalidation_of};
 use crate::owner_request::{OwnerError, OwnerResult, PendingRequest};
 use crate::router::{LocalOwner, Router};
+use crate::shares::{Permit, Pool};
 use crate::tenants::TenantActor;
 use crate::{timers, trace};
 
 /// Requests of one shard that wait or are being replicated, per actor, at most.
 const REQUESTS_MAX: usize = 2048;
+/// The proposals, changes of documents and searches of one tenant among them.
+const TENANT_REQUESTS_MAX: usize = 1536;
 
 /// The mailboxes of a shard that this node owns.
 struct Mailboxes {
     group: GroupId,
     owned: Arc<OwnedShard>,
     tenants: BoundedRef<PendingRequest>,
+    shares: Pool,
     limits: BoundedRef<PendingRequest>,
     jobs: BoundedRef<jobs::Message>,
     documents: (DocumentStore, Arc<Indexes>),
@@ -67,6 +71,10 @@ impl Mailboxes {
         if command.job().is_some() || invalidation_of(command).is_some() {
             return None;
         }
+        let _share = match self.share(command.tenant().unwrap_or(TenantId::CLUSTER)) {
+            Ok(share) => share,
+            Err(error) => return Some(Err(error)),
+        };
         let Some(_place) = self.tenants.reserve() else {
             return Some(Err(OwnerError::Overloaded { group: self.group }));
         };
@@ -83,15 +91,21 @@ impl Mailboxes {
     /// Answers a request in a task of its own, which holds a place of the tenant actor's mailbox.
     fn spawn(
         &self,
+        tenant: TenantId,
         work: impl Future<Output = OwnerResult> + Send + 'static,
         request: PendingRequest,
     ) -> Result<(), OwnerError> {
+        let share = self.share(tenant)?;
         let place = self.tenants.reserve().ok_or(OwnerError::Overloaded { group: self.group })?;
         tokio::spawn(async move {
             request.answer(work.await);
-            drop(place);
+            drop((place, share));
         });
         Ok(())
+    }
+
+    fn share(&self, tenant: TenantId) -> Result<Permit, OwnerError> {
+        self.shares.try_take(tenant, 1).map_err(|busy| OwnerError::busy(self.group, busy))
     }
 
     /// Puts a request into the mailbox of the actor that answers it.
@@ -104,7 +118,7 @@ impl Mailboxes {
                     *tenant,
                     (**change).clone(),
                 );
-                return self.spawn(changed, request);
+                return self.spawn(*tenant, changed, request);
             }
             OwnerRequest::Search(tenant, search) => {
                 let found = Arc::clone(&self.documents.1).answer(
@@ -112,7 +126,7 @@ impl Mailboxes {
                     *tenant,
                     (**search).clone(),
                 );
-                return self.spawn(found, request);
+                return self.spawn(*tenant, found, request);
             }
             OwnerRequest::Limits { .. }
             | OwnerRequest::Lease { .. }
@@ -207,7 +221,11 @@ impl Actor for ShardSupervisor {
         let mut tasks = JoinSet::new();
         tasks.spawn(timers::run(Arc::clone(&owned)));
         tasks.spawn(outbox.run(Arc::clone(&owned)));
-        router.open(id, Arc::new(Mailboxes { group: id, owned, tenants, limits, jobs, documents }));
+        let shares = Pool::new("shard_requests", REQUESTS_MAX, TENANT_REQUESTS_MAX);
+        router.open(
+            id,
+            Arc::new(Mailboxes { group: id, owned, tenants, shares, limits, jobs, documents }),
+        );
         info!(group = %id, epoch = owner.epoch.0, "actors started");
         Ok((id, tasks))
     }

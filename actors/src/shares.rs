@@ -11,6 +11,10 @@ use protocol::TenantId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
+mod cpu_time;
+
+pub use cpu_time::CpuTime;
+
 /// Requests of one tenant that wait for one pool.
 const WAITERS_MAX: usize = 1024;
 
@@ -52,6 +56,13 @@ pub struct Permit {
     of_pool: OwnedSemaphorePermit,
     of_share: OwnedSemaphorePermit,
     share: Arc<Share>,
+}
+
+/// A share of threads or processes: one for each core. At least two, so that one slow request does not hold up all
+/// others of its tenant.
+#[must_use]
+pub fn share_of_cores() -> usize {
+    std::thread::available_parallelism().map_or(2, usize::from).clamp(2, 8)
 }
 
 impl Pool {

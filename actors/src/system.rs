@@ -123,7 +123,8 @@ impl System {
         };
         let indexes =
             Indexes::start(Arc::clone(&host), router.clone(), blobs.clone(), encoders, index_dir);
-        let documents = (DocumentStore::new(blobs.clone()), Arc::clone(&indexes));
+        let documents =
+            (DocumentStore::new(blobs.clone(), Arc::clone(&indexes)), Arc::clone(&indexes));
         let start =
             (router.clone(), workers.clone(), key_cache.clone(), outbox.clone(), documents, fail);
         let (supervisor, _) = Actor::spawn(None, NodeSupervisor, start).await?;

@@ -33,6 +33,7 @@ pub mod json;
 pub mod keys;
 pub mod limits;
 pub mod mbom;
+pub mod memory;
 pub mod metrics;
 pub mod models;
 pub mod nodes;

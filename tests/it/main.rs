@@ -46,6 +46,7 @@ mod scan_jobs;
 mod schedules;
 mod sdks;
 mod search;
+mod shares;
 mod stage;
 mod tenants_keys;
 mod tenants_list;

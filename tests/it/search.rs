@@ -16,6 +16,9 @@ use crate::documents::{create, kill_owner, send};
 use crate::models;
 use crate::stage::{account, eventually, on_three_nodes, same};
 
+mod content;
+mod limits;
+
 const WAIT: Duration = Duration::from_secs(80);
 
 async fn find(client: &Client, query: &str) -> Result<Vec<Occurrence>> {

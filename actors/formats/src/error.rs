@@ -38,9 +38,12 @@ pub enum ReadError {
     Time(u64),
     #[error("the parser failed on it: {0}")]
     Crashed(String),
-    /// The only error that does not depend on the file: another attempt may succeed.
+    /// It does not depend on the file: another attempt may succeed.
     #[error("no parser is available: {0}")]
     Unavailable(String),
+    /// Neither does this one.
+    #[error("all {0} parsers of the tenant are busy")]
+    ShareUsed(usize),
 }
 
 impl ReadError {

@@ -13,6 +13,9 @@ pub mod words;
 /// Names one text of a tenant in the indexes. A changed text has another key.
 pub type Key = u64;
 
+/// Tells a search that its time is up. The search asks between its steps, and then ends with `None`.
+pub type IsLate<'a> = &'a dyn Fn() -> bool;
+
 /// A part of a text, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Passage {

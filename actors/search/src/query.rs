@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
+use crate::IsLate;
 use crate::words::{fold, words};
 
 pub const QUERY_CHARS_MAX: usize = 1000;
@@ -10,6 +11,8 @@ const WORDS_MAX: usize = 64;
 /// Each prefix and fuzzy word reads a part of the tenant's vocabulary.
 const EXPANSIONS_MAX: usize = 8;
 const FUZZY_CHARS_MAX: usize = 40;
+/// Words of a text that a search reads between two looks at its time.
+const WORDS_PER_STEP: usize = 4_096;
 
 /// Why a text is no query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -70,11 +73,19 @@ impl Query {
 
     /// The first `limit` occurrences as ranges of bytes, by their ends. Empty unless the text matches.
     #[must_use]
-    pub fn occurrences(&self, text: &str, limit: usize) -> Vec<Range<usize>> {
+    pub fn occurrences(
+        &self,
+        text: &str,
+        limit: usize,
+        is_late: IsLate<'_>,
+    ) -> Option<Vec<Range<usize>>> {
         let (mut found, mut recent) = (Vec::<Range<usize>>::new(), VecDeque::new());
         // The end of the last occurrence of each phrase. Those of one phrase do not overlap.
         let mut ends = vec![0; self.phrases.len()];
-        for word in words(text) {
+        for (number, word) in words(text).enumerate() {
+            if number % WORDS_PER_STEP == 0 && is_late() {
+                return None;
+            }
             recent.truncate(WORDS_MAX);
             recent.push_front((word.start, fold(&text[word.clone()])));
             let earlier = found.len();
@@ -92,7 +103,7 @@ impl Query {
                 break;
             }
         }
-        if ends.contains(&0) { Vec::new() } else { found }
+        Some(if ends.contains(&0) { Vec::new() } else { found })
     }
 }
 

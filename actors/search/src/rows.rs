@@ -8,9 +8,9 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use crate::Key;
 use crate::query::Query;
 use crate::text::{Analysed, Error, Store, TextIndex};
+use crate::{IsLate, Key};
 
 /// Most rows of a block.
 pub const BLOCK_ROWS: usize = 256;
@@ -72,15 +72,17 @@ impl RowIndex {
         self.text.commit()
     }
 
-    /// Ranges in which no row matches: the next ones for a search that has come to `from`.
+    /// Ranges in which no row matches: the next ones for a search that has come to `from`. A late search gets none.
     pub fn ranges_without(
         &self,
         query: Query,
         from: Position,
         ascending: bool,
+        is_late: IsLate<'_>,
     ) -> Result<Vec<RangeInclusive<Position>>, Error> {
         let Some(query) = query.without_short_prefixes() else { return Ok(Vec::new()) };
-        let found: HashSet<_> = self.text.find(&query)?.into_iter().map(|(key, _)| key).collect();
+        let Some(found) = self.text.find(&query, is_late)? else { return Ok(Vec::new()) };
+        let found: HashSet<_> = found.into_iter().map(|(key, _)| key).collect();
         let (mut ranges, mut after) = (Vec::<RangeInclusive<Position>>::new(), 0);
         for (&end, key) in &self.blocks {
             if key.is_some_and(|key| !found.contains(&key)) {

@@ -3,7 +3,7 @@
 //! Invariant: a score depends only on the tenant's current texts. BM25 is computed here from the postings of these
 //! texts, because tantivy's statistics also count deleted texts and other tenants.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::outline::Cursor;
 use crate::passages::passages;
 use crate::query::{Pattern, Query};
 use crate::words::{fold, stems, words};
-use crate::{Key, Passage};
+use crate::{IsLate, Key, Passage};
 
 mod near;
 mod store;
@@ -75,6 +75,12 @@ impl Analysed {
         Self(passages(text).into_iter().map(part).chain([Unit::whole(text)]).collect())
     }
 
+    /// A set of terms without spaces, for [`TextIndex::with_all`].
+    #[must_use]
+    pub fn of_terms(terms: impl Iterator<Item = String>) -> Self {
+        Self([Unit::new(Level::Text, 0..0, terms)].into())
+    }
+
     /// A text for [`TextIndex::find`] only.
     pub(crate) fn without_passages(text: &str) -> Self {
         Self([Unit::whole(text)].into())
@@ -106,6 +112,14 @@ struct Size {
 /// Changes that the store lacks: new texts, and `None` for deleted ones.
 pub type Changes = HashMap<Key, Option<Analysed>>;
 
+/// The passages that have a stem of a question.
+#[derive(Debug, Default, PartialEq)]
+pub struct Ranking {
+    pub scores: HashMap<Passage, f32>,
+    /// The inverse document frequency of each stem.
+    pub weights: Vec<f32>,
+}
+
 /// The texts of one tenant.
 #[derive(Debug)]
 pub struct TextIndex {
@@ -128,6 +142,12 @@ impl TextIndex {
             }
         }
         Ok(index)
+    }
+
+    /// The name of these texts in the store.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.tenant
     }
 
     pub fn keys(&self) -> impl Iterator<Item = Key> {
@@ -185,9 +205,16 @@ impl TextIndex {
 
     /// The texts that have all words of a query, with their scores. Some may lack a phrase, which
     /// [`Query::occurrences`] shows.
-    pub fn find(&self, query: &Query) -> Result<Vec<(Key, f32)>, Error> {
+    pub fn find(
+        &self,
+        query: &Query,
+        is_late: IsLate<'_>,
+    ) -> Result<Option<Vec<(Key, f32)>>, Error> {
         let mut found: Option<Vec<(Passage, f32)>> = None;
         for pattern in query.phrases.iter().flatten() {
+            if is_late() {
+                return Ok(None);
+            }
             let (_, mut scores) = self.scores(Level::Text, pattern)?;
             if let Some(before) = found {
                 scores.retain_mut(|(unit, score)| {
@@ -202,25 +229,62 @@ impl TextIndex {
         for phrase in
             query.phrases.iter().flat_map(|phrase| phrase.split(|part| part.word().is_none()))
         {
+            if is_late() {
+                return Ok(None);
+            }
             if phrase.len() > 1 {
                 let keys = self.store.phrase(&self.tenant, phrase)?;
                 found.retain(|(key, _)| keys.contains(key) || self.recent.contains_key(key));
             }
         }
-        Ok(found)
+        Ok(Some(found))
     }
 
-    /// The passages that have any of the stems, with their scores; and the inverse document frequency of each stem.
-    pub fn rank(&self, stems: &[String]) -> Result<(HashMap<Passage, f32>, Vec<f32>), Error> {
-        let (mut sums, mut weights) = (HashMap::new(), Vec::new());
-        for stem in stems {
-            let (weight, scores) = self.scores(Level::Passage, &Pattern::Word(stem.clone()))?;
-            weights.push(weight);
-            for (passage, score) in scores {
-                *sums.entry(passage).or_default() += score;
+    /// The sets of [`Analysed::of_terms`] that have all of one or more terms.
+    pub fn with_all(
+        &self,
+        terms: &[String],
+        is_late: IsLate<'_>,
+    ) -> Result<Option<HashSet<Key>>, Error> {
+        let wanted: HashSet<&str> = terms.iter().map(String::as_str).collect();
+        let mut found = HashSet::new();
+        for (number, &term) in wanted.iter().enumerate() {
+            if is_late() {
+                return Ok(None);
+            }
+            let pattern = Pattern::Word(term.to_owned());
+            let postings = self.store.postings(&self.tenant, Level::Text, &pattern)?;
+            let keys = postings.into_iter().map(|posting| posting.unit.key);
+            found = keys.filter(|key| number == 0 || found.contains(key)).collect();
+            if found.is_empty() {
+                break;
             }
         }
-        Ok((sums, weights))
+        found.retain(|key| !self.recent.contains_key(key));
+        for (&key, set) in &self.recent {
+            let Some(unit) = set.as_ref().and_then(|set| set.0.first()) else { continue };
+            let own = unit.terms.split_terminator(' ');
+            if own.filter(|term| wanted.contains(term)).count() == wanted.len() {
+                found.insert(key);
+            }
+        }
+        Ok(Some(found))
+    }
+
+    /// Scores the passages that have any of the stems.
+    pub fn rank(&self, stems: &[String], is_late: IsLate<'_>) -> Result<Option<Ranking>, Error> {
+        let mut ranking = Ranking::default();
+        for stem in stems {
+            if is_late() {
+                return Ok(None);
+            }
+            let (weight, scores) = self.scores(Level::Passage, &Pattern::Word(stem.clone()))?;
+            ranking.weights.push(weight);
+            for (passage, score) in scores {
+                *ranking.scores.entry(passage).or_default() += score;
+            }
+        }
+        Ok(Some(ranking))
     }
 
     fn count(&mut self, key: Key, level: Level, length: u32) {

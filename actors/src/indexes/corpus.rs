@@ -1,8 +1,9 @@
-//! The documents of one tenant as its indexes know them. Invariant: a vector index has only current texts.
+//! The documents of one tenant as its indexes know them. Invariants: a vector index has only current texts. The
+//! metadata of a document takes at most [`TAGS_IN_MEMORY_MAX`] tags of memory.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use protocol::documents::Document;
 use protocol::documents::search::{Encoder, Generations, Match, Tag};
@@ -11,12 +12,17 @@ use protocol::jobs::Blob;
 use protocol::records::{Collection, RecordId};
 use protocol::{Digest, TenantId};
 use raft::Group;
-use search::Key;
-use search::text::{Analysed, TextIndex};
+use search::text::{Analysed, Store, TextIndex};
 use search::vectors::VectorIndex;
+use search::{IsLate, Key};
 use tokio::sync::{Mutex, RwLock};
 
 use super::IndexError;
+
+/// A document with more tags has them in the files of the index. 16 KiB of metadata may have thousands.
+pub(super) const TAGS_IN_MEMORY_MAX: usize = 32;
+/// Follows the tenant in the name of these tags in the store.
+pub(super) const TAGS_SUFFIX: &str = "-tags";
 
 /// The search indexes of one tenant, and how far they have followed its records.
 #[derive(Debug)]
@@ -28,12 +34,23 @@ pub(super) struct Corpus {
     /// The same for the records of vectors.
     pub(super) vectors_read: Mutex<Option<u64>>,
     pub(super) may_lack_vectors: AtomicBool,
+    pub(super) has_vector_task: AtomicBool,
+    /// Asks for another attempt to read lost documents.
+    pub(super) may_have_healed: AtomicBool,
+    /// Bytes of the changes that the files lack.
+    pub(super) uncommitted_bytes: AtomicUsize,
+    /// Held from the beginning of a commit until the state has forgotten the committed changes.
+    pub(super) commit_turn: Arc<Mutex<()>>,
 }
 
 /// The text index, the vector indexes, and the mapping between their keys and the documents.
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) text: TextIndex,
+    /// The sets of tags that are too large for an entry.
+    pub(super) tags: TextIndex,
+    /// Documents that are left out, because no replica has their text or metadata.
+    pub(super) lost: BTreeSet<DocumentId>,
     pub(super) keys: HashMap<DocumentId, Key>,
     pub(super) entries: HashMap<Key, Entry>,
     pub(super) generations: Option<Generations>,
@@ -47,7 +64,24 @@ pub(super) struct Entry {
     pub(super) id: DocumentId,
     pub(super) version: u64,
     pub(super) text: Blob,
-    pub(super) tags: Box<[Tag]>,
+    tags: Tags,
+}
+
+/// The tags of a document.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Tags {
+    /// They are sorted.
+    InMemory(Box<[Tag]>),
+    /// The key of their set in [`State::tags`].
+    Indexed(Key),
+}
+
+/// A document with the parts that its indexes lack.
+pub(super) struct Prepared {
+    pub(super) document: Document,
+    pub(super) tags: Tags,
+    pub(super) new_tags: Option<Analysed>,
+    pub(super) new_text: Option<Analysed>,
 }
 
 /// The number of a generation, and its encoder.
@@ -63,14 +97,32 @@ pub(super) struct Space {
     pub(super) unread: BTreeSet<DocumentId>,
     /// The document that was embedded last. Documents take turns, so a long one holds up no other.
     pub(super) embedded: Option<DocumentId>,
+    /// Computed vectors of pending documents that are not stored yet, by the hashes of their passages.
+    pub(super) unstored: HashMap<DocumentId, HashMap<u64, Vec<i8>>>,
 }
 
 impl Corpus {
-    pub(super) fn new(tenant: TenantId, text: TextIndex) -> Self {
-        let (keys, entries, generations, spaces) = Default::default();
-        let state = Arc::new(RwLock::new(State { text, keys, entries, generations, spaces }));
-        let (texts_read, vectors_read, may_lack_vectors) = Default::default();
-        Self { tenant, state, texts_read, vectors_read, may_lack_vectors }
+    pub(super) fn open(store: Arc<Store>, tenant: TenantId) -> Result<Self, IndexError> {
+        let state = State {
+            text: TextIndex::open(Arc::clone(&store), tenant.to_string())?,
+            tags: TextIndex::open(store, format!("{tenant}{TAGS_SUFFIX}"))?,
+            lost: BTreeSet::new(),
+            keys: HashMap::new(),
+            entries: HashMap::new(),
+            generations: None,
+            spaces: HashMap::new(),
+        };
+        Ok(Self {
+            tenant,
+            state: Arc::new(RwLock::new(state)),
+            texts_read: Mutex::default(),
+            vectors_read: Mutex::default(),
+            may_lack_vectors: AtomicBool::default(),
+            has_vector_task: AtomicBool::default(),
+            may_have_healed: AtomicBool::default(),
+            uncommitted_bytes: AtomicUsize::default(),
+            commit_turn: Arc::default(),
+        })
     }
 
     /// A record of the tenant in the local replica.
@@ -93,9 +145,10 @@ impl Corpus {
 }
 
 impl State {
-    /// Adds or replaces a document. `text` is needed unless the text index has it.
-    pub(super) fn put(&mut self, document: &Document, tags: Vec<Tag>, text: Option<Analysed>) {
-        let (id, key) = (document.id, key_of(document));
+    /// Adds or replaces a document.
+    pub(super) fn put(&mut self, Prepared { document, tags, new_tags, new_text }: Prepared) {
+        let id = document.id;
+        let key = key_of(&document);
         if self.keys.get(&id) != Some(&key) {
             self.remove(id);
             self.keys.insert(id, key);
@@ -104,24 +157,66 @@ impl State {
                 space.unread.insert(id);
             }
         }
-        if let Some(text) = text {
+        if let Some(text) = new_text {
             self.text.insert(key, text);
         }
-        self.entries.insert(
-            key,
-            Entry { id, version: document.version, text: document.text.blob, tags: tags.into() },
-        );
+        if let Some(old) = self.entries.remove(&key).filter(|old| old.tags != tags) {
+            self.remove_tags(&old);
+        }
+        if let Some(set) = new_tags {
+            self.tags.insert(tags_key_of(&document), set);
+        }
+        let entry = Entry { id, version: document.version, text: document.text.blob, tags };
+        self.entries.insert(key, entry);
+    }
+
+    /// Leaves out a document whose content no replica has.
+    pub(super) fn lose(&mut self, id: DocumentId) {
+        self.remove(id);
+        self.lost.insert(id);
+    }
+
+    /// The same for a lost text, unless the document has another one by now.
+    pub(super) fn lose_text(&mut self, id: DocumentId, text: Blob) {
+        let entry = self.keys.get(&id).and_then(|key| self.entries.get(key));
+        if entry.is_some_and(|entry| entry.text == text) {
+            self.lose(id);
+        }
     }
 
     pub(super) fn remove(&mut self, id: DocumentId) {
+        self.lost.remove(&id);
         let Some(key) = self.keys.remove(&id) else { return };
-        self.entries.remove(&key);
+        if let Some(entry) = self.entries.remove(&key) {
+            self.remove_tags(&entry);
+        }
         self.text.remove(key);
         for space in self.spaces.values_mut() {
             space.index.remove(key);
             space.pending.remove(&id);
             space.unread.remove(&id);
+            space.unstored.remove(&id);
         }
+    }
+
+    fn remove_tags(&mut self, entry: &Entry) {
+        if let Tags::Indexed(key) = entry.tags {
+            self.tags.remove(key);
+        }
+    }
+
+    /// Removes the texts and tags that the files have from before a start, and that no document has now.
+    pub(super) fn remove_outdated(&mut self) {
+        let texts: Vec<_> =
+            self.text.keys().filter(|key| !self.entries.contains_key(key)).collect();
+        texts.into_iter().for_each(|key| self.text.remove(key));
+        let mut sets: HashSet<_> = self.tags.keys().collect();
+        for entry in self.entries.values() {
+            if let Tags::Indexed(key) = entry.tags {
+                sets.remove(&key);
+            }
+        }
+        sets.into_iter().for_each(|key| self.tags.remove(key));
     }
 
     pub(super) fn set_generations(&mut self, generations: Option<Generations>) {
@@ -145,8 +240,28 @@ impl State {
         self.generations.as_ref().map(|all| (all.active.number, all.active.encoder))
     }
 
-    pub(super) fn has_tags(&self, key: Key, tags: &[Tag]) -> bool {
-        self.entries.get(&key).is_some_and(|entry| tags.iter().all(|tag| entry.tags.contains(tag)))
+    /// Decides for a key whether its document has all tags. One decision takes a time that is independent of their
+    /// number.
+    pub(super) fn filter(
+        &self,
+        mut wanted: Vec<Tag>,
+        is_late: IsLate<'_>,
+    ) -> Result<impl Fn(Key) -> bool + use<'_>, IndexError> {
+        // Nodes of earlier releases send a tag as often as the filter has it.
+        wanted.sort_unstable();
+        wanted.dedup();
+        let terms: Vec<_> = wanted.iter().map(Tag::term).collect();
+        let sets = if terms.is_empty() || self.tags.keys().next().is_none() {
+            HashSet::new()
+        } else {
+            self.tags.with_all(&terms, is_late)?.ok_or(IndexError::Deadline)?
+        };
+        Ok(move |key: Key| {
+            self.entries.get(&key).is_some_and(|entry| match &entry.tags {
+                Tags::InMemory(own) => wanted.iter().all(|tag| own.binary_search(tag).is_ok()),
+                Tags::Indexed(set) => wanted.is_empty() || sets.contains(set),
+            })
+        })
     }
 
     pub(super) fn found(&self, key: Key, score: f32) -> Option<Match> {
@@ -164,4 +279,12 @@ pub(super) fn key_of(document: &Document) -> Key {
     let title = document.title.as_deref().unwrap_or_default();
     let name = [&document.id.0.to_be_bytes(), title.as_bytes()].concat();
     Digest::keyed_blake3(&document.text.blob.digest.0, name).prefix()
+}
+
+/// The key of the set of tags changes with the metadata and with the collection.
+pub(super) fn tags_key_of(document: &Document) -> Key {
+    let collection = document.collection.as_ref().map_or("", |name| name.as_str());
+    let name = [&document.id.0.to_be_bytes(), collection.as_bytes()].concat();
+    let metadata = document.metadata.map_or([0; 32], |blob| blob.digest.0);
+    Digest::keyed_blake3(&metadata, name).prefix()
 }

@@ -1,5 +1,8 @@
 //! The owner's part of a vector index: it computes and stores missing vectors, and switches to a new generation when
-//! that is complete and good enough. All progress is in records, so the next owner goes on from there.
+//! that is complete and good enough. Progress is in records, so the next owner goes on from there.
+//!
+//! Invariant: the vectors of a text are stored when they are complete or have doubled, so all writes together have at
+//! most three times their size.
 
 use std::collections::HashMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -13,7 +16,8 @@ use protocol::id::DocumentId;
 use protocol::jobs::Blob;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::records::{Check, Collection, RecordId, Transaction, Write};
-use protocol::{Command, Digest};
+use protocol::tenants::Status;
+use protocol::{Command, Digest, Refusal, TenantId};
 use raft::Group;
 use search::passages::passages;
 use search::vectors::quantise;
@@ -22,7 +26,7 @@ use tracing::info;
 
 use super::corpus::{Corpus, SpaceId};
 use super::vector_file::{self, Row};
-use super::{IndexError, Indexes};
+use super::{IndexError, Indexes, unless_lost};
 
 /// The time of the encoder and the documents that a tenant gets in one turn.
 const TURN: Duration = Duration::from_secs(1);
@@ -33,6 +37,23 @@ const BATCH: usize = 4;
 const RECALL_MIN: f32 = 0.97;
 /// The vectors of a document are one blob. Passages beyond this size are found by their words only.
 const FILE_BYTES_MAX: usize = 30 << 20;
+
+/// A document that lacks vectors, and those that earlier turns have computed and not stored.
+struct Pending {
+    document: DocumentId,
+    text: Blob,
+    unstored: HashMap<u64, Vec<i8>>,
+}
+
+/// The vectors of a text after a turn.
+struct Progress {
+    file: Vec<u8>,
+    is_complete: bool,
+    /// The file is worth a write.
+    is_due: bool,
+    /// The vectors that no stored file has.
+    unstored: HashMap<u64, Vec<i8>>,
+}
 
 impl Indexes {
     /// Does one step. Returns whether it changed something.
@@ -57,8 +78,10 @@ impl Indexes {
             }
         }
         let mut worked = false;
-        for &space in &usable {
-            worked |= self.embed_some(group, corpus, space).await?;
+        if may_work(group, corpus.tenant).is_ok() {
+            for &space in &usable {
+                worked |= self.embed_some(group, corpus, space).await?;
+            }
         }
         let changed = if usable.is_empty() {
             // The tenant has no encoder yet, or the operator has removed it.
@@ -82,16 +105,35 @@ impl Indexes {
         corpus: &Corpus,
         space: SpaceId,
     ) -> Result<bool, IndexError> {
-        let deadline = Instant::now() + TURN;
-        let (mut seen, mut writes) = (Vec::new(), Vec::new());
-        while Instant::now() < deadline && seen.len() < TURN_DOCUMENTS_MAX {
-            let Some((document, text)) = next_pending(corpus, space).await else { break };
+        let mut time_left = TURN;
+        let mut seen = Vec::new();
+        let mut writes = Vec::new();
+        let mut has_advanced = false;
+        while !time_left.is_zero() && seen.len() < TURN_DOCUMENTS_MAX {
+            let Some(pending) = next_pending(corpus, space).await else { break };
+            let Pending { document, text, .. } = pending;
             if seen.contains(&document) {
                 break;
             }
             seen.push(document);
-            let (file, is_complete) =
-                self.embed(group, corpus, space, (document, text), deadline).await?;
+            let Some(progress) = self.embed(group, corpus, space, pending, &mut time_left).await?
+            else {
+                self.change(corpus, 0, move |state| state.lose_text(document, text)).await?;
+                has_advanced = true;
+                continue;
+            };
+            let Progress { file, is_complete, is_due, unstored } = progress;
+            let mut state = corpus.state.write().await;
+            if let Some(space) = state.spaces.get_mut(&space)
+                && space.pending.contains(&document)
+            {
+                space.unstored.insert(document, unstored);
+            }
+            drop(state);
+            if !is_due {
+                has_advanced = true;
+                continue;
+            }
             writes.push(async move {
                 let blob = self.blobs.of(corpus.tenant).put(file).await?;
                 let vectors = Vectors {
@@ -106,27 +148,37 @@ impl Indexes {
                     .await
             });
         }
-        Ok(try_join_all(writes).await?.contains(&true))
+        Ok(try_join_all(writes).await?.contains(&true) || has_advanced)
     }
 
-    /// The vectors of a text, and whether they are all. Those of unchanged passages come from earlier versions.
+    /// Computes vectors until the time is up. Those of unchanged passages come from earlier versions. `None` if the
+    /// text is lost.
     async fn embed(
         &self,
         group: &Group,
         corpus: &Corpus,
-        (_, encoder): SpaceId,
-        (document, text): (DocumentId, Blob),
-        deadline: Instant,
-    ) -> Result<(Vec<u8>, bool), IndexError> {
-        let (blobs, mut known) = (self.blobs.of(corpus.tenant), HashMap::new());
+        (number, encoder): SpaceId,
+        Pending { document, text, mut unstored }: Pending,
+        time_left: &mut Duration,
+    ) -> Result<Option<Progress>, IndexError> {
+        let _turn = self.encoder_turn.lock().await;
+        let deadline = Instant::now() + *time_left;
+        let blobs = self.blobs.of(corpus.tenant);
+        let mut known = HashMap::new();
+        let mut stored_bytes = 0;
         for generation in [0, 1] {
             let stored = corpus.record::<Vectors>(group, &Vectors::record(document, generation))?;
-            if let Some(stored) = stored.filter(|stored| stored.encoder == encoder) {
-                let file = blobs.get(stored.blob).await?;
+            if let Some(stored) = stored.filter(|stored| stored.encoder == encoder)
+                && let Some(file) = unless_lost(blobs.get(stored.blob).await)?
+            {
                 known.extend(vector_file::rows(&file).map(|row| (row.hash, row.vector)));
+                if stored.generation == number && stored.text == text.digest {
+                    stored_bytes = file.len();
+                }
             }
         }
-        let text = blobs.text(text).await?;
+        unstored.retain(|hash, _| !known.contains_key(hash));
+        let Some(text) = unless_lost(blobs.text(text).await)? else { return Ok(None) };
         let (parts, text) = spawn_blocking(move || {
             let hashed = passages(&text)
                 .into_iter()
@@ -134,22 +186,24 @@ impl Indexes {
             (hashed.collect::<Vec<_>>(), text)
         })
         .await?;
-        let new: Vec<_> = parts.iter().filter(|(hash, _)| !known.contains_key(hash)).collect();
+        let is_new = |hash| !known.contains_key(hash) && !unstored.contains_key(hash);
+        let new: Vec<_> = parts.iter().filter(|(hash, _)| is_new(hash)).collect();
         for batch in new.chunks(BATCH) {
             let texts: Vec<&str> = batch.iter().map(|(_, bytes)| &text[bytes.clone()]).collect();
             let vectors = self.encoders.embed(corpus.tenant, encoder, &texts).await?;
-            known.extend(
+            unstored.extend(
                 batch.iter().zip(vectors).map(|((hash, _), vector)| (*hash, quantise(&vector))),
             );
             if Instant::now() >= deadline {
                 break;
             }
         }
+        *time_left = deadline.saturating_duration_since(Instant::now());
 
         let (mut file, mut is_complete) = (vector_file::empty(), true);
         for (hash, bytes) in parts {
             let bytes = bytes.start as u32..bytes.end as u32;
-            match known.get(&hash) {
+            match known.get(&hash).or_else(|| unstored.get(&hash)) {
                 _ if file.len() > FILE_BYTES_MAX => break,
                 Some(vector) => {
                     vector_file::append(&mut file, &Row { hash, bytes, vector: vector.clone() })
@@ -157,7 +211,8 @@ impl Indexes {
                 None => is_complete = false,
             }
         }
-        Ok((file, is_complete))
+        let is_due = is_complete || file.len() >= 2 * stored_bytes;
+        Ok(Some(Progress { file, is_complete, is_due, unstored }))
     }
 
     /// Returns whether the check held.
@@ -182,13 +237,23 @@ impl Indexes {
     }
 }
 
-async fn next_pending(corpus: &Corpus, space: SpaceId) -> Option<(DocumentId, Blob)> {
+/// Embedding rests while this fails.
+pub(super) fn may_work(group: &Group, tenant: TenantId) -> Result<(), Refusal> {
+    match group.view().tenants.get(tenant).ok_or(Refusal::NoTenant)?.status(crate::clock::wall()) {
+        Status::Trial | Status::Active => Ok(()),
+        Status::Suspended => Err(Refusal::TenantSuspended),
+        Status::Expired => Err(Refusal::TrialExpired),
+    }
+}
+
+async fn next_pending(corpus: &Corpus, space: SpaceId) -> Option<Pending> {
     let mut state = corpus.state.write().await;
     let space = state.spaces.get_mut(&space)?;
     let later = space.pending.range((space.embedded.map_or(Unbounded, Excluded), Unbounded));
     let id = *later.chain(&space.pending).next()?;
     space.embedded = Some(id);
-    Some((id, state.entries.get(state.keys.get(&id)?)?.text))
+    let unstored = space.unstored.get(&id).cloned().unwrap_or_default();
+    Some(Pending { document: id, text: state.entries.get(state.keys.get(&id)?)?.text, unstored })
 }
 
 /// Measures a new generation once it has every document that the active one has, and activates or rejects it.

@@ -13,11 +13,12 @@ use raft::state_machine::Direction;
 use search::query::Query;
 use search::rows::{BLOCK_ROWS, Position, RowIndex};
 use serde_json::{Value, json};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
 use super::{IndexError, Indexes, SearchResponse};
+use crate::shares::CpuTime;
 
 const IDLE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// Longest wait of a search for the build that it starts. Then it uses the blocks that are ready.
@@ -65,7 +66,12 @@ impl Indexes {
                 built??;
             }
         }
-        let ranges = index.with_rows(move |_, rows| rows.ranges_without(query, from, ascending));
+        let place = self.search_place(tenant).await?;
+        let ranges = index.with_rows(move |_, rows| {
+            let _place = place;
+            let mut time = CpuTime::OF_SEARCH;
+            time.spend(|is_late| rows.ranges_without(query, from, ascending, is_late))
+        });
         Ok(SearchResponse::Skip(ranges.await?.unwrap_or_default()))
     }
 
@@ -73,10 +79,12 @@ impl Indexes {
     pub(super) async fn update_histories(&self) -> Result<(), IndexError> {
         let all: Vec<_> = self.histories().values().cloned().collect();
         for (index, searched) in all {
+            // A search or a build that holds the lock reads the changes itself.
+            let Ok(mut state) = Arc::clone(&index.state).try_lock_owned() else { continue };
             if searched.elapsed() > IDLE_MAX {
-                *index.state.lock().await = None;
+                *state = None;
             }
-            if index.with_rows(|_, rows| rows.commit()).await?.is_none() {
+            if index.with_locked_rows(state, |_, rows| rows.commit()).await?.is_none() {
                 self.histories().remove(&(index.tenant, index.list));
             }
         }
@@ -116,11 +124,11 @@ impl Indexes {
         Ok(Arc::clone(&self.histories().entry((tenant, list)).or_insert(new).0))
     }
 
-    /// Indexes all new and changed blocks once. The builds of a node take turns on one thread.
+    /// Indexes all new and changed blocks once.
     async fn build_history(&self, index: &Arc<HistoryIndex>) -> Result<(), IndexError> {
         let mut next = Some(0);
         while let Some(after) = next {
-            let _turn = self.history_turn.lock().await;
+            let _turn = self.turn(index.tenant).await?;
             let turn = index.with_rows(move |index, rows| {
                 // Blocks that a failed commit has left in memory must not pile up.
                 rows.commit()?;
@@ -144,7 +152,15 @@ impl HistoryIndex {
         self: &Arc<Self>,
         work: impl FnOnce(&Self, &mut RowIndex) -> Result<T, search::text::Error> + Send + 'static,
     ) -> Result<Option<T>, IndexError> {
-        let (index, mut state) = (Arc::clone(self), Arc::clone(&self.state).lock_owned().await);
+        self.with_locked_rows(Arc::clone(&self.state).lock_owned().await, work).await
+    }
+
+    async fn with_locked_rows<T: Send + 'static>(
+        self: &Arc<Self>,
+        mut state: OwnedMutexGuard<Option<(RowIndex, u64)>>,
+        work: impl FnOnce(&Self, &mut RowIndex) -> Result<T, search::text::Error> + Send + 'static,
+    ) -> Result<Option<T>, IndexError> {
+        let index = Arc::clone(self);
         state.take_if(|(rows, seen)| !self.read_changes(rows, seen));
         Ok(spawn_blocking(move || state.as_mut().map(|(rows, _)| work(&index, rows)).transpose())
             .await??)

@@ -10,10 +10,12 @@ use protocol::documents::search::{
     DEFAULT_ENCODER, Generation, Match, Mode, PassageMatch, Passages, Request, Tag,
 };
 use protocol::peer::OwnerResponse;
-use protocol::{Refusal, TenantId};
+use protocol::{GroupId, Refusal, TenantId};
 use raft::Group;
+use search::IsLate;
 use search::query::Query;
 use search::ranking::{self, Ranked};
+use search::text::Ranking;
 use search::vectors::Filter;
 use tokio::sync::OwnedRwLockReadGuard;
 use tokio::time::{Instant, timeout};
@@ -21,11 +23,15 @@ use tracing::warn;
 
 use super::corpus::{Corpus, SpaceId, State};
 use super::{IndexError, Indexes};
+use crate::blobs::BlobError;
 use crate::models::NotReady;
 use crate::owner_request::{OwnerError, OwnerResult};
+use crate::shares::{CpuTime, Permit};
 
 /// Longest wait for the text index. The node of the client waits 8 s for the answer.
 const TEXTS_TIMEOUT: Duration = Duration::from_secs(6);
+/// Longest wait for a place among the searches that compute.
+const SEARCH_WAIT: Duration = Duration::from_secs(2);
 /// Longest wait for stored vectors that are not loaded yet.
 const VECTORS_WAIT: Duration = Duration::from_secs(1);
 
@@ -57,10 +63,7 @@ impl Indexes {
             response => response,
         };
         let json = response.and_then(|response| Ok(serde_json::to_vec(&response)?));
-        json.map(OwnerResponse::Found).map_err(|error| {
-            warn!(%tenant, %error, "search failed");
-            OwnerError::Overloaded { group: group.id() }
-        })
+        json.map(OwnerResponse::Found).map_err(|error| failure(error, group.id(), tenant))
     }
 
     async fn search(
@@ -73,7 +76,10 @@ impl Indexes {
             Request::Documents { query, tags, ranks } => {
                 let corpus = self.current(group, tenant).await?;
                 let state = Arc::clone(&corpus.state).read_owned().await;
-                self.compute(state, move |state| documents(state, &query, &tags, ranks)).await
+                self.compute(tenant, state, move |state, is_late| {
+                    documents(state, &query, tags, ranks, is_late)
+                })
+                .await
             }
             Request::Passages { question, tags, mode, limit } => {
                 let corpus = self.current(group, tenant).await?;
@@ -82,7 +88,9 @@ impl Indexes {
             Request::Status => {
                 let corpus = self.current(group, tenant).await?;
                 self.load_vectors(group, &corpus).await?;
-                Ok(SearchResponse::Status(status(&*corpus.state.read().await)))
+                let resting =
+                    super::embed::may_work(group, tenant).err().map(|why| why.to_string());
+                Ok(SearchResponse::Status(status(&*corpus.state.read().await, resting.as_deref())))
             }
             Request::History(search) => self.search_history(group, tenant, search).await,
         }
@@ -94,8 +102,7 @@ impl Indexes {
         group: &Group,
         tenant: TenantId,
     ) -> Result<Arc<Corpus>, IndexError> {
-        let waiting =
-            Arc::clone(&self.waiting).try_acquire_owned().map_err(|_| IndexError::Behind)?;
+        let waiting = self.waiting.try_take(tenant, 1).map_err(|_| IndexError::Behind)?;
         let (indexes, replica) = (Arc::clone(self), group.clone());
         // The task goes on when the search stops waiting, because a commit must not be cancelled halfway.
         let caught_up =
@@ -131,12 +138,14 @@ impl Indexes {
         }
         let encoder = vector.as_ref().map(|&((_, encoder), _)| encoder);
         let stems = if mode == Mode::Vector { Vec::new() } else { search::answer::terms(question) };
-        let ranked = self.compute(state, move |state| {
-            let (by_text, weights) = state.text.rank(&stems)?;
+        let ranked = self.compute(corpus.tenant, state, move |state, is_late| {
+            let Ranking { scores: by_text, weights } =
+                state.text.rank(&stems, is_late)?.ok_or(IndexError::Deadline)?;
             let by_vector =
                 vector.as_ref().map(|(space, vector)| (&state.spaces[space].index, &vector[..]));
-            let allows = |key| state.has_tags(key, &tags);
-            let filter: Filter<'_> = if tags.is_empty() { None } else { Some(&allows) };
+            let is_filtered = !tags.is_empty();
+            let allows = state.filter(tags, is_late)?;
+            let filter: Filter<'_> = if is_filtered { Some(&allows) } else { None };
             let ranked = ranking::rank(&by_text, by_vector, filter, limit).into_iter();
             let ranked =
                 ranked.filter_map(|hit| Some((state.found(hit.passage.key, hit.score)?, hit)));
@@ -179,23 +188,58 @@ impl Indexes {
 
     async fn compute<T: Send + 'static>(
         &self,
+        tenant: TenantId,
         state: OwnedRwLockReadGuard<State>,
-        search: impl FnOnce(&State) -> Result<T, IndexError> + Send + 'static,
+        search: impl FnOnce(&State, IsLate<'_>) -> Result<T, IndexError> + Send + 'static,
     ) -> Result<T, IndexError> {
-        let _turn = self.searches.acquire().await;
-        tokio::task::spawn_blocking(move || search(&state)).await?
+        let place = self.search_place(tenant).await?;
+        let computed = tokio::task::spawn_blocking(move || {
+            // The thread holds the place, because it goes on when the caller has gone.
+            let _place = place;
+            let mut time = CpuTime::OF_SEARCH;
+            time.spend(|is_late| search(&state, is_late))
+        });
+        computed.await?
     }
+
+    pub(super) async fn search_place(&self, tenant: TenantId) -> Result<Permit, IndexError> {
+        Ok(self.searches.take(tenant, 1, SEARCH_WAIT).await?)
+    }
+}
+
+/// The true cause of a failed search, for the node of the client.
+fn failure(error: IndexError, group: GroupId, tenant: TenantId) -> OwnerError {
+    let failure = match &error {
+        IndexError::Busy(busy) => return OwnerError::busy(group, *busy),
+        IndexError::Deadline => return OwnerError::Deadline,
+        IndexError::Owner(error) => error.clone(),
+        IndexError::Blob(BlobError::Missing(_) | BlobError::NoMap) => {
+            OwnerError::NoQuorum { group }
+        }
+        IndexError::Model(_) | IndexError::Slot(_) | IndexError::Behind => {
+            OwnerError::Overloaded { group }
+        }
+        IndexError::Blob(_)
+        | IndexError::Files(_)
+        | IndexError::Record(_)
+        | IndexError::Panicked(_) => OwnerError::Internal { group },
+    };
+    warn!(%tenant, %error, "search failed");
+    failure
 }
 
 fn documents(
     state: &State,
     query: &str,
-    tags: &[Tag],
+    tags: Vec<Tag>,
     ranks: Range<usize>,
+    is_late: IsLate<'_>,
 ) -> Result<SearchResponse, IndexError> {
     // The node of the client has checked the query.
-    let mut found = Query::parse(query).map_or(Ok(Vec::new()), |query| state.text.find(&query))?;
-    found.retain(|&(key, _)| state.has_tags(key, tags));
+    let Ok(query) = Query::parse(query) else { return Ok(SearchResponse::Documents(Vec::new())) };
+    let mut found = state.text.find(&query, is_late)?.ok_or(IndexError::Deadline)?;
+    let allows = state.filter(tags, is_late)?;
+    found.retain(|&(key, _)| allows(key));
     // Of documents with equal scores, the oldest comes first.
     let found = found.into_iter().map(|(key, score)| ((state.entries[&key].id, key), score));
     let best = search::best(found.collect(), ranks.end).into_iter().skip(ranks.start);
@@ -204,14 +248,15 @@ fn documents(
     ))
 }
 
-fn status(state: &State) -> Vec<IndexStatus> {
+fn status(state: &State, resting: Option<&str>) -> Vec<IndexStatus> {
     let of = |kind: &str, status: &str| IndexStatus {
         kind: kind.to_owned(),
         status: status.to_owned(),
         ..IndexStatus::default()
     };
     let (documents, passages) = (state.keys.len(), state.text.passages() as usize);
-    let mut all = vec![IndexStatus { documents, passages, ..of("text", "active") }];
+    let mut all =
+        vec![IndexStatus { documents, passages, lost: state.lost.len(), ..of("text", "active") }];
     let Some(generations) = &state.generations else { return all };
     let next = if generations.building().is_some() { "building" } else { "rejected" };
     for (name, generation) in [
@@ -225,9 +270,25 @@ fn status(state: &State) -> Vec<IndexStatus> {
             IndexStatus { generation: Some(number), model, recall, ..of("vector", name) };
         if let Some(space) = state.spaces.get(&(number, encoder)) {
             shown.pending = space.pending.len();
+            shown.resting = resting.map(str::to_owned);
             (shown.documents, shown.passages) = (documents - shown.pending, space.index.vectors());
         }
         all.push(shown);
     }
     all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_panic_or_an_undecodable_record_is_a_defect_and_no_overload() {
+        let group = GroupId(1);
+        let panicked = tokio::spawn(async { panic!("a defect") }).await.unwrap_err();
+        let undecodable = serde_json::from_str::<Document>("{").unwrap_err();
+        for error in [IndexError::Panicked(panicked), IndexError::Record(undecodable)] {
+            assert_eq!(failure(error, group, TenantId(1)), OwnerError::Internal { group });
+        }
+    }
 }

@@ -2,98 +2,183 @@
 //! it compares all documents. It reads only the texts that the index lacks.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use futures::future::try_join_all;
 use protocol::documents::Document;
 use protocol::documents::search::Tag;
 use protocol::id::DocumentId;
 use protocol::records::{Collection as _, Query, RecordKey};
 use raft::Group;
+use rand::seq::SliceRandom as _;
 use search::text::Analysed;
+use tokio::task::spawn_blocking;
+use tracing::warn;
 
-use super::corpus::{Corpus, State, key_of};
+use super::corpus::{Corpus, Prepared, State, TAGS_IN_MEMORY_MAX, Tags, key_of, tags_key_of};
 use super::{IndexError, Indexes};
+use crate::blobs::{BlobError, TenantBlobs};
 
-/// Every search scans the texts that are not committed, so above this size a commit comes first.
-const UNCOMMITTED_BYTES_MAX: usize = 4 << 20;
 /// Records that are read while the replica cannot apply entries.
 const PAGE: usize = 256;
+/// Documents are read and analysed together, because each switch of threads takes longer than a short text. A batch
+/// ends at this number or size.
+const BATCH_DOCUMENTS: usize = 64;
+const BATCH_BYTES: u64 = 1 << 20;
+/// Lost documents that are read again after a sweep. A node that returns may have their content.
+const RETRIES_MAX: usize = 64;
+/// The size of a tag as a term.
+const TAG_BYTES: usize = 17;
+
+/// A version of a document that the index does not know.
+struct Changed {
+    document: Document,
+    has_text: bool,
+    has_tags: bool,
+}
+
+/// Its text and metadata, unless the index has them.
+struct Content {
+    document: Document,
+    text: Option<String>,
+    metadata: Metadata,
+}
+
+enum Metadata {
+    Indexed,
+    Absent,
+    Json(bytes::Bytes),
+}
 
 impl Indexes {
     pub(super) async fn read_texts(
         &self,
         group: &Group,
-        corpus: &Corpus,
+        corpus: &Arc<Corpus>,
     ) -> Result<(), IndexError> {
         let mut read = corpus.texts_read.lock().await;
         let (position, keys) = group.view().records.changes(corpus.tenant, Document::NAME, *read);
         if keys.is_none() {
             self.compare_all(group, corpus).await?;
         }
-        for key in keys.into_iter().flatten() {
-            let Ok(id) = DocumentId::parse(key.as_str()) else { continue };
+        let keys = keys.into_iter().flatten();
+        let mut ids: BTreeSet<_> =
+            keys.filter_map(|key| DocumentId::parse(key.as_str()).ok()).collect();
+        if corpus.may_have_healed.swap(false, Ordering::Relaxed) {
+            let mut lost = Vec::from_iter(corpus.state.read().await.lost.iter().copied());
+            lost.shuffle(&mut rand::rng());
+            ids.extend(lost.into_iter().take(RETRIES_MAX));
+        }
+        let mut documents = Vec::new();
+        let mut deleted = Vec::new();
+        for id in ids {
             match corpus.record(group, &Document::record(id))? {
-                Some(document) => self.index(corpus, document).await?,
-                None => self.change(corpus, 0, move |state| state.remove(id)).await?,
+                Some(document) => documents.push(document),
+                None => deleted.push(id),
             }
         }
+        if !deleted.is_empty() {
+            self.change(corpus, 0, |state| deleted.into_iter().for_each(|id| state.remove(id)))
+                .await?;
+        }
+        self.index(corpus, documents).await?;
         *read = Some(position);
         Ok(())
     }
 
-    async fn compare_all(&self, group: &Group, corpus: &Corpus) -> Result<(), IndexError> {
+    async fn compare_all(&self, group: &Group, corpus: &Arc<Corpus>) -> Result<(), IndexError> {
+        let state = corpus.state.read().await;
         let mut deleted: BTreeSet<DocumentId> =
-            corpus.state.read().await.keys.keys().copied().collect();
+            state.keys.keys().chain(&state.lost).copied().collect();
+        drop(state);
         let collection = Some(RecordKey::constant(Document::NAME));
         let mut query =
             Query { collection, index: None, after: None, limit: PAGE as u32, ascending: true };
         loop {
             let page = group.view().records.page(corpus.tenant, &query, PAGE);
+            let mut documents = Vec::new();
             for (id, record) in page.records {
                 let document: Document = record.value()?;
                 deleted.remove(&document.id);
-                self.index(corpus, document).await?;
+                documents.push(document);
                 query.after = Some(id);
             }
+            self.index(corpus, documents).await?;
             if !page.has_more {
                 break;
             }
+            // A page without changes awaits nothing.
+            tokio::task::yield_now().await;
         }
         self.change(corpus, 0, |state| {
             deleted.into_iter().for_each(|id| state.remove(id));
-            let outdated: Vec<_> =
-                state.text.keys().filter(|key| !state.entries.contains_key(key)).collect();
-            outdated.into_iter().for_each(|key| state.text.remove(key));
+            state.remove_outdated();
         })
         .await
     }
 
-    async fn index(&self, corpus: &Corpus, document: Document) -> Result<(), IndexError> {
-        let (key, blobs) = (key_of(&document), self.blobs.of(corpus.tenant));
+    async fn index(
+        &self,
+        corpus: &Arc<Corpus>,
+        documents: Vec<Document>,
+    ) -> Result<(), IndexError> {
+        if documents.is_empty() {
+            return Ok(());
+        }
         let state = corpus.state.read().await;
-        if state.entries.get(&key).is_some_and(|entry| entry.version == document.version) {
-            return Ok(());
-        }
-        let has_text = state.text.contains(key);
+        let changed: Vec<_> =
+            documents.into_iter().filter_map(|document| Changed::of(document, &state)).collect();
         drop(state);
-        let tags =
-            Tag::all(document.collection.as_ref(), Some(&blobs.object(document.metadata).await?));
-        if has_text {
-            corpus.state.write().await.put(&document, tags, None);
-            return Ok(());
+        let mut batch = Vec::new();
+        let mut bytes = 0;
+        for next in changed {
+            bytes += next.bytes();
+            batch.push(next);
+            if batch.len() == BATCH_DOCUMENTS || bytes >= BATCH_BYTES {
+                self.index_batch(corpus, std::mem::take(&mut batch)).await?;
+                bytes = 0;
+            }
         }
-        if self.uncommitted_bytes.load(Ordering::Relaxed) > UNCOMMITTED_BYTES_MAX {
-            self.commit().await?;
+        if batch.is_empty() { Ok(()) } else { self.index_batch(corpus, batch).await }
+    }
+
+    async fn index_batch(
+        &self,
+        corpus: &Arc<Corpus>,
+        batch: Vec<Changed>,
+    ) -> Result<(), IndexError> {
+        let tenant = corpus.tenant;
+        if let Err(error) = self.commit_if_large(corpus).await {
+            warn!(%tenant, %error, "search index not written");
+            return Err(IndexError::Behind);
         }
-        let text = blobs.text(document.text.blob).await?;
-        self.change(corpus, text.len(), move |state| {
-            let title = document.title.as_deref().unwrap_or_default();
-            state.put(&document, tags, Some(Analysed::new(title, &text)))
+        let turn = self.turn(tenant).await?;
+        let blobs = self.blobs.of(tenant);
+        let mut lost: BTreeSet<_> = batch.iter().map(|changed| changed.document.id).collect();
+        let contents = try_join_all(batch.into_iter().map(|changed| changed.read(&blobs))).await?;
+        let analysed = spawn_blocking(move || {
+            let all = contents.into_iter().flatten().map(Content::analyse);
+            all.collect::<Result<Vec<_>, _>>()
+        });
+        let (prepared, sizes): (Vec<_>, Vec<_>) = analysed.await??.into_iter().unzip();
+        drop(turn);
+        for Prepared { document, .. } in &prepared {
+            lost.remove(&document.id);
+        }
+        self.change(corpus, sizes.into_iter().sum(), move |state| {
+            prepared.into_iter().for_each(|prepared| state.put(prepared));
+            for document in lost {
+                if !state.lost.contains(&document) {
+                    warn!(%tenant, %document, "document with lost content left out of the index");
+                }
+                state.lose(document);
+            }
         })
         .await
     }
 
-    async fn change(
+    pub(super) async fn change(
         &self,
         corpus: &Corpus,
         bytes: usize,
@@ -101,7 +186,71 @@ impl Indexes {
     ) -> Result<(), IndexError> {
         corpus.change(change).await?;
         // A deletion has no text and needs a commit, too.
-        self.uncommitted_bytes.fetch_add(bytes + 1, Ordering::Relaxed);
+        corpus.uncommitted_bytes.fetch_add(bytes + 1, Ordering::Relaxed);
+        self.recent_bytes.fetch_add(bytes, Ordering::Relaxed);
         Ok(())
+    }
+}
+
+impl Changed {
+    fn of(document: Document, state: &State) -> Option<Self> {
+        let key = key_of(&document);
+        let entry = state.entries.get(&key);
+        if entry.is_some_and(|entry| entry.version == document.version) {
+            return None;
+        }
+        // An entry under another key is removed together with its tags.
+        let keeps_tags = entry.is_some() || !state.keys.contains_key(&document.id);
+        let has_tags = keeps_tags && state.tags.contains(tags_key_of(&document));
+        Some(Self { has_text: state.text.contains(key), has_tags, document })
+    }
+
+    fn bytes(&self) -> u64 {
+        let text = if self.has_text { 0 } else { self.document.text.blob.bytes };
+        text + self.document.metadata.map_or(0, |blob| blob.bytes)
+    }
+
+    /// `None` if no replica has the text or the metadata.
+    async fn read(self, blobs: &TenantBlobs) -> Result<Option<Content>, BlobError> {
+        let Self { document, has_text, has_tags } = self;
+        let content = async move {
+            let metadata = match document.metadata {
+                _ if has_tags => Metadata::Indexed,
+                Some(blob) => Metadata::Json(blobs.get(blob).await?),
+                None => Metadata::Absent,
+            };
+            let text = if has_text { None } else { Some(blobs.text(document.text.blob).await?) };
+            Ok(Content { document, text, metadata })
+        };
+        super::unless_lost(content.await)
+    }
+}
+
+impl Content {
+    /// Also returns the bytes that the document adds to the memory until the next commit.
+    fn analyse(self) -> Result<(Prepared, usize), serde_json::Error> {
+        let Self { document, text, metadata } = self;
+        let collection = document.collection.as_ref();
+        let all = match metadata {
+            Metadata::Indexed => None,
+            Metadata::Absent => Some(Tag::all(collection, None)),
+            Metadata::Json(json) => {
+                Some(Tag::all(collection, Some(&serde_json::from_slice(&json)?)))
+            }
+        };
+        let mut bytes = text.as_ref().map_or(0, String::len);
+        let mut new_tags = None;
+        let tags = match all {
+            Some(few) if few.len() <= TAGS_IN_MEMORY_MAX => Tags::InMemory(few.into()),
+            Some(many) => {
+                bytes += many.len() * TAG_BYTES;
+                new_tags = Some(Analysed::of_terms(many.iter().map(Tag::term)));
+                Tags::Indexed(tags_key_of(&document))
+            }
+            None => Tags::Indexed(tags_key_of(&document)),
+        };
+        let title = document.title.as_deref().unwrap_or_default();
+        let new_text = text.map(|text| Analysed::new(title, &text));
+        Ok((Prepared { document, tags, new_tags, new_text }, bytes))
     }
 }

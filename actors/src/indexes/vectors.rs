@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use futures::FutureExt as _;
 use futures::future::try_join_all;
 use protocol::documents::search::{Generations, Vectors};
 use protocol::id::DocumentId;
@@ -12,7 +13,7 @@ use raft::Group;
 use tracing::warn;
 
 use super::corpus::{Corpus, SpaceId};
-use super::{INTERVAL, IndexError, Indexes, vector_file};
+use super::{INTERVAL, IndexError, Indexes, TURN_WAIT, unless_lost, vector_file};
 
 /// Documents whose vectors are loaded together, and the size from which no further one is added.
 const LOAD_DOCUMENTS_MAX: usize = 256;
@@ -22,28 +23,35 @@ impl Indexes {
     pub(super) async fn keep_vectors(self: Arc<Self>) {
         let mut ticks = raft::ticks::ticks(INTERVAL);
         loop {
-            let mut is_busy = false;
+            ticks.tick().await;
             for corpus in self.all() {
-                if !corpus.may_lack_vectors.swap(false, Ordering::Relaxed) {
-                    continue;
+                if corpus.may_lack_vectors.load(Ordering::Relaxed)
+                    && !corpus.has_vector_task.swap(true, Ordering::Relaxed)
+                {
+                    tokio::spawn(Arc::clone(&self).keep_vectors_of(corpus));
                 }
-                match Box::pin(self.take_turn(&corpus)).await {
-                    Ok(worked) => {
-                        corpus.may_lack_vectors.fetch_or(worked, Ordering::Relaxed);
-                        is_busy |= worked;
-                    }
-                    // The next sweep tries again.
-                    Err(error) => warn!(tenant = %corpus.tenant, %error, "vectors not indexed"),
-                }
-            }
-            if !is_busy {
-                ticks.tick().await;
             }
         }
     }
 
+    /// Each tenant has a task of its own, so that no tenant waits for the locks of another.
+    async fn keep_vectors_of(self: Arc<Self>, corpus: Arc<Corpus>) {
+        while corpus.may_lack_vectors.swap(false, Ordering::Relaxed) {
+            match Box::pin(self.take_turn(&corpus)).await {
+                Ok(true) => corpus.may_lack_vectors.store(true, Ordering::Relaxed),
+                Ok(false) => break,
+                Err(error) => {
+                    // The next sweep tries again.
+                    warn!(tenant = %corpus.tenant, %error, "vectors not indexed");
+                    break;
+                }
+            }
+        }
+        corpus.has_vector_task.store(false, Ordering::Relaxed);
+    }
+
     /// Returns whether there was work.
-    async fn take_turn(&self, corpus: &Corpus) -> Result<bool, IndexError> {
+    async fn take_turn(&self, corpus: &Arc<Corpus>) -> Result<bool, IndexError> {
         let group = self.router.group_of(corpus.tenant).and_then(|group| self.host.group(group));
         let Some(group) = group else { return Ok(false) };
         self.read_texts(&group, corpus).await?;
@@ -110,11 +118,16 @@ impl Indexes {
             }
         }
         drop(state);
+        let turn = self.vector_loads.take(corpus.tenant, 1, TURN_WAIT).await?;
         let blobs = self.blobs.of(corpus.tenant);
-        let files = try_join_all(records.iter().map(|record| blobs.get(record.blob))).await?;
+        let files =
+            try_join_all(records.iter().map(|record| blobs.get(record.blob).map(unless_lost)))
+                .await?;
         let loaded = corpus.change(move |state| {
             let Some(space) = state.spaces.get_mut(&id) else { return };
             for (record, file) in records.into_iter().zip(files) {
+                // The document stays pending, so the owner computes lost vectors again.
+                let Some(file) = file else { continue };
                 let key = state.keys.get(&record.document);
                 let Some(&key) = key.filter(|key| state.entries[*key].text.digest == record.text)
                 else {
@@ -125,9 +138,12 @@ impl Indexes {
                     .insert(key, vector_file::rows(&file).map(|row| (row.bytes, row.vector)));
                 if record.is_complete {
                     space.pending.remove(&record.document);
+                    space.unstored.remove(&record.document);
                 }
             }
         });
-        loaded.await
+        let loaded = loaded.await;
+        drop(turn);
+        loaded
     }
 }

@@ -20,7 +20,7 @@ use super::app::App;
 use super::auth::{Caller, Idempotency, JOBS_READ, JOBS_WRITE};
 use super::documents::{self, redline};
 use super::error::Problem;
-use super::json::{FromShape, Json, Object, request_schemas};
+use super::json::{FromShape, Json, Object, WithStored, request_schemas};
 use super::query::NoQuery;
 use super::search::{PASSAGES_MAX, Search, question};
 
@@ -44,6 +44,7 @@ impl FromShape for Index {
         let document = |object: &mut Object<'_, '_>| {
             let (name, text) =
                 (object.required("id", redline::id), object.required("text", documents::text));
+            documents::check_title(object, "id", name.as_deref());
             object.unsupported("content", "results have passages of `text`");
             let (metadata, name) = (documents::metadata(object, "metadata"), name?);
             let id = DocumentId(u128::from_be_bytes(*Digest::blake3(&name).0.first_chunk()?));
@@ -132,8 +133,14 @@ async fn find(
         .iter()
         .filter(|hit| hit.score >= least && seen.insert(&hit.document_id))
         .take(limit);
-    let results = hits.map(|hit| json!({"id": hit.title, "content": hit.text, "score": hit.score, "metadata": hit.metadata}));
-    Ok(admitted.respond(StatusCode::OK, &json!({"results": results.collect::<Value>()})))
+    let results = hits.map(|hit| {
+        let fields = json!({"id": hit.title, "content": hit.text, "score": hit.score});
+        WithStored::new(fields, "metadata", &hit.metadata)
+    });
+    Ok(admitted.respond(
+        StatusCode::OK,
+        &WithStored::new(json!({}), "results", results.collect::<Vec<_>>()),
+    ))
 }
 
 /// Anno: answer a question

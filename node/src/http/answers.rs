@@ -10,8 +10,9 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use futures::{StreamExt as _, stream};
 use protocol::TenantId;
-use protocol::api::search::{AnswerTimings, Citation, CitedAnswer, ConversationTurn, PassageHit};
+use protocol::api::search::{AnswerTimings, Citation, CitedAnswer, ConversationTurn};
 use protocol::documents::Unit;
+use protocol::keys::Scope;
 use protocol::records::RecordKey;
 use search::answer::{self, Candidates, Sentence, Source};
 use search::vectors::cosine;
@@ -26,7 +27,7 @@ use super::error::Problem;
 use super::event_stream::{self, StreamPermit, event};
 use super::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use super::query::NoQuery;
-use super::search::{Retrieved, Search, question, tags};
+use super::search::{Hit, Retrieved, Search, question, tags};
 
 mod conversations;
 mod model;
@@ -76,7 +77,7 @@ impl FromShape for Request {
 }
 
 pub(super) fn conversation(item: Item<'_, '_>) -> Option<RecordKey> {
-    item.about("A name of your choice. Questions with the same one share their context")
+    item.about("A name of your choice. Questions with the same one share their context. Needs `jobs:write`")
         .example("chat-1")
         .parsed(RecordKey::parse)
 }
@@ -142,6 +143,10 @@ impl Ask {
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Draft), Problem> {
         let (Self { search, conversation }, tenant, began) = (self, caller.tenant, Instant::now());
+        // A question in a conversation is stored, and pushes out an earlier one.
+        if conversation.is_some() && !caller.scopes().has(Scope::JobsWrite) {
+            return Err(Problem::scope_missing(Scope::JobsWrite.name()));
+        }
         let earlier = match &conversation {
             Some(name) => conversations::read(app, tenant, name).await?.0,
             None => Vec::new(),
@@ -288,7 +293,7 @@ impl Draft {
     }
 }
 
-fn cite(hit: &PassageHit, sentence: &Sentence) -> Citation {
+fn cite(hit: &Hit, sentence: &Sentence) -> Citation {
     let [start, end] = [sentence.bytes.start, sentence.bytes.end]
         .map(|at| hit.start + Unit::Char.count(&hit.text[..at]));
     let (document_id, title, text) =

@@ -6,12 +6,13 @@ use std::time::Instant;
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use protocol::TenantId;
-use protocol::api::search::{CitedAnswer, PassageHit};
+use protocol::api::search::CitedAnswer;
 use protocol::documents::Document;
 use protocol::documents::search::{Mode, Tag};
 use protocol::id::DocumentId;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -21,10 +22,10 @@ use super::app::App;
 use super::auth::{Caller, Idempotency, JOBS_READ};
 use super::documents::{self, Named};
 use super::error::Problem;
-use super::json::{FromShape, Json, Object, request_schemas};
+use super::json::{FromShape, Json, Object, WithStored, request_schemas};
 use super::query::{Consistency, FromQuery, NoQuery, Parameters, Query, time};
 use super::records::internal;
-use super::search::{PASSAGES_MAX, Search, indexes};
+use super::search::{Hit, PASSAGES_MAX, Search, indexes};
 
 mod background;
 mod upload;
@@ -227,9 +228,9 @@ fn date_ms(text: &str, time_of_day: &str) -> Result<u64, &'static str> {
 async fn created_in(
     app: &App,
     tenant: TenantId,
-    mut hits: Vec<PassageHit>,
+    mut hits: Vec<Hit>,
     period_ms: RangeInclusive<u64>,
-) -> Result<Vec<PassageHit>, Problem> {
+) -> Result<Vec<Hit>, Problem> {
     if period_ms == ALL_TIME_MS {
         return Ok(hits);
     }
@@ -245,12 +246,12 @@ async fn created_in(
 }
 
 /// Each document once, with its best passage.
-fn results(hits: &[PassageHit], least: f32) -> Vec<Value> {
+fn results(hits: &[Hit], least: f32) -> Vec<WithStored<&RawValue>> {
     let mut seen = HashSet::new();
     let best = hits.iter().filter(|hit| hit.score >= least && seen.insert(&hit.document_id));
     let shown = best.map(|hit| {
-        json!({"document_id": hit.document_id, "relevance_score": hit.score, "snippet": hit.text,
-            "document_metadata": hit.metadata})
+        let fields = json!({"document_id": hit.document_id, "relevance_score": hit.score, "snippet": hit.text});
+        WithStored::new(fields, "document_metadata", &*hit.metadata)
     });
     shown.collect()
 }
@@ -263,15 +264,15 @@ async fn find(
     State(app): State<App>,
     caller: Caller<JOBS_READ>,
     Query(Wanted { search, offset, limit, least, created_ms }): Query<Wanted>,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<Response, Problem> {
     let (query, began) = (search.question.clone(), Instant::now());
     let hits = Box::pin(search.run(&app, caller.tenant)).await?.hits;
-    let all = results(&created_in(&app, caller.tenant, hits, created_ms).await?, least);
+    let hits = created_in(&app, caller.tenant, hits, created_ms).await?;
+    let all = results(&hits, least);
     let page: Vec<_> = all.iter().skip(offset).take(limit).collect();
-    Ok(axum::Json(
-        json!({"query": query, "results": page, "total_results": all.len(), "page": offset / limit + 1,
-        "page_size": limit, "search_time_ms": began.elapsed().as_secs_f64() * 1e3}),
-    ))
+    let fields = json!({"query": query, "total_results": all.len(), "page": offset / limit + 1,
+        "page_size": limit, "search_time_ms": began.elapsed().as_secs_f64() * 1e3});
+    Ok(axum::Json(WithStored::new(fields, "results", page)).into_response())
 }
 
 /// Query of the search for similar documents.
@@ -300,20 +301,22 @@ async fn similar(
     caller: Caller<JOBS_READ>,
     path: Named,
     Query(Similar { limit, least }): Query<Similar>,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<Response, Problem> {
     let (document, _) = app.document(caller.tenant, path?.0.0, Consistency::Linearizable).await?;
-    let text = app.system.blobs.of(caller.tenant).text(document.text.blob).await?;
-    let (id, question) = (document.id.to_string(), text.chars().take(SAMPLE_CHARS).collect());
+    let read =
+        documents::history::text_at(&app, caller.tenant, &document, document.version).await?;
+    let question = read.text.chars().take(SAMPLE_CHARS).collect();
+    drop(read);
+    let id = document.id.to_string();
     let search =
         Search { mode: Mode::Vector, ..Search::hybrid(question, Vec::new(), PASSAGES_MAX) };
     let mut hits = Box::pin(search.run(&app, caller.tenant)).await?.hits;
     hits.retain(|hit| hit.document_id != id);
     let mut found = results(&hits, least);
     found.truncate(limit);
-    Ok(axum::Json(
-        json!({"document_id": id, "similar_documents": found, "total_results": found.len(),
-        "similarity_threshold": (f64::from(least) * 1e6).round() / 1e6}),
-    ))
+    let fields = json!({"document_id": id, "total_results": found.len(),
+        "similarity_threshold": (f64::from(least) * 1e6).round() / 1e6});
+    Ok(axum::Json(WithStored::new(fields, "similar_documents", found)).into_response())
 }
 
 /// A search, and the number of results.
@@ -346,8 +349,8 @@ async fn semantic(
     let (admitted, found) = search.run_counted(&app, &caller, &idempotency, body.digests).await?;
     let mut results = results(&found.hits, 0.0);
     results.truncate(limit);
-    Ok(admitted
-        .respond(StatusCode::OK, &json!({"results": results, "total_results": results.len()})))
+    let fields = json!({"total_results": results.len()});
+    Ok(admitted.respond(StatusCode::OK, &WithStored::new(fields, "results", results)))
 }
 
 /// APFA: the status of the index

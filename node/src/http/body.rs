@@ -1,16 +1,18 @@
-//! Reads request bodies within limits: size, speed, and memory over all requests together.
+//! Reads request bodies within limits: size, speed, and memory, of which each tenant has a share.
 //!
 //! Invariant: a body is refused before a byte of it is read if its `Content-Length` is over the limit, so that
 //! `100 Continue` is never sent for it.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
+use actors::shares::{Permit, Pool};
 use axum::body::Body;
 use axum::http::HeaderMap;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use protocol::TenantId;
 use tokio::time::{Instant, timeout_at};
 
 use super::error::{Code, Problem};
@@ -19,19 +21,25 @@ use super::error::{Code, Problem};
 pub const BODY_BYTES_MAX: usize = 1 << 20;
 /// Largest body of scan and job requests.
 pub const DOCUMENTS_BODY_BYTES_MAX: usize = 64 << 20;
-/// Memory for the bodies of all requests at a time; a request beyond it gets 503.
-pub const BUFFERED_BYTES_MAX: usize = 512 << 20;
+/// Memory for the bodies of requests at a time: of all tenants, and of one.
+const MEMORY_BYTES_MAX: usize = 640 << 20;
+const TENANT_MEMORY_BYTES_MAX: usize = 256 << 20;
+/// A body counts so many times: as it arrives, as the texts that are parsed from it, and on its way to a blob.
+const COPIES: usize = 3;
+/// Longest wait for memory.
+pub(super) const MEMORY_WAIT: Duration = Duration::from_secs(5);
 /// Reading fails if a body brings fewer than [`PACE_BYTES_MIN`] in this time.
 pub const PACE_WINDOW: Duration = Duration::from_secs(30);
 /// Slowest pace of a body: 1 kB/s.
 pub const PACE_BYTES_MIN: usize = 30 * 1000;
-/// Step in which memory is reserved while a body of unknown length grows.
-const STEP_BYTES: usize = 64 << 10;
+/// A body up to this size is not counted, because the number of connections bounds those.
+const FREE_BYTES_MAX: usize = 64 << 10;
 
 /// Largest buffer for an announced body, as a multiple of the bytes that have arrived.
 const GROWTH: usize = 4;
 
-static BUFFER_PERMITS: Semaphore = Semaphore::const_new(BUFFERED_BYTES_MAX / STEP_BYTES);
+static MEMORY: LazyLock<Pool> =
+    LazyLock::new(|| Pool::new("request_bodies", MEMORY_BYTES_MAX, TENANT_MEMORY_BYTES_MAX));
 
 /// A complete body, and its share of the memory limit until this is dropped.
 #[derive(Debug)]
@@ -39,28 +47,7 @@ pub struct BufferedBody {
     /// Its bytes.
     pub bytes: Bytes,
     /// Keeps the memory reserved while the request is processed.
-    pub permit: BufferPermit,
-}
-
-/// A share of [`BUFFERED_BYTES_MAX`].
-#[derive(Debug, Default)]
-pub struct BufferPermit {
-    permits: Vec<SemaphorePermit<'static>>,
-    steps: usize,
-}
-
-impl BufferPermit {
-    fn grow_to(&mut self, bytes: usize) -> Result<(), Problem> {
-        // The first step is free: small bodies are bounded by the number of connections.
-        let missing = (bytes / STEP_BYTES).saturating_sub(self.steps);
-        let missing = u32::try_from(missing).unwrap_or(u32::MAX);
-        if missing > 0 {
-            let full = |_full| Problem::new(Code::Overloaded).closing();
-            self.permits.push(BUFFER_PERMITS.try_acquire_many(missing).map_err(full)?);
-            self.steps += missing as usize;
-        }
-        Ok(())
-    }
+    pub permit: Option<Permit>,
 }
 
 /// Refuses a request by its headers: for an unsupported encoding or a length over the limit.
@@ -79,17 +66,19 @@ pub fn check_head(headers: &HeaderMap, bytes_max: usize) -> Result<(), Problem> 
     }
 }
 
-/// Reads a whole body. Fails with 408, 413 or 503, or with 400 if the client broke it off.
+/// Reads a whole body. Fails with 408, 413, 429 or 503, or with 400 if the client broke it off.
 pub async fn read(
+    tenant: TenantId,
     headers: &HeaderMap,
     body: Body,
     bytes_max: usize,
 ) -> Result<BufferedBody, Problem> {
-    read_at_pace(headers, body, bytes_max, PACE_WINDOW).await
+    read_at_pace(tenant, headers, body, bytes_max, PACE_WINDOW).await
 }
 
 /// Like [`read`], with another [`PACE_WINDOW`].
 pub(super) async fn read_at_pace(
+    tenant: TenantId,
     headers: &HeaderMap,
     body: Body,
     bytes_max: usize,
@@ -97,7 +86,7 @@ pub(super) async fn read_at_pace(
 ) -> Result<BufferedBody, Problem> {
     check_head(headers, bytes_max)?;
     let announced = announced(headers).map_or(0, |length| length as usize);
-    let mut permit = BufferPermit::default();
+    let mut permit = None;
     // A body that arrives in one piece is not copied. A large `Content-Length` without data must cost no memory
     // and no permits.
     let mut whole = Bytes::new();
@@ -109,7 +98,9 @@ pub(super) async fn read_at_pace(
         if got > bytes_max {
             return Err(Problem::too_large(bytes_max as u64, got as u64).closing());
         }
-        permit.grow_to(got)?;
+        if got > FREE_BYTES_MAX {
+            reserve(&mut permit, tenant, got.max(announced)).await?;
+        }
         if got == data.len() {
             whole = data;
             continue;
@@ -123,6 +114,21 @@ pub(super) async fn read_at_pace(
     }
     let bytes = if buffer.is_empty() { whole } else { buffer.freeze() };
     Ok(BufferedBody { bytes, permit })
+}
+
+/// Only the first reservation waits. It covers the announced length, so bodies never wait for each other halfway.
+async fn reserve(
+    permit: &mut Option<Permit>,
+    tenant: TenantId,
+    bytes: usize,
+) -> Result<(), Problem> {
+    let reserved = match permit {
+        Some(permit) => permit.resize(bytes * COPIES),
+        None => {
+            MEMORY.take(tenant, bytes * COPIES, MEMORY_WAIT).await.map(|new| *permit = Some(new))
+        }
+    };
+    reserved.map_err(|busy| Problem::from(busy).closing())
 }
 
 /// A body that is read piece by piece, within the same limits.

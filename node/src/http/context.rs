@@ -189,6 +189,10 @@ async fn around(
         error!(%method, route, request_id = %context.request_id, "handler panicked");
         Problem::new(Code::Internal).into_response()
     });
+    let response = match context.caller() {
+        Some(caller) => super::memory::counted(response, caller.tenant, &method).await,
+        None => response,
+    };
     let mut response = rendered(response, &path, &context.request_id, &method);
     if response.status() == StatusCode::UNAUTHORIZED {
         metrics().auth_failures.inc();

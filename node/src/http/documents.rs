@@ -1,7 +1,7 @@
 //! `/v1/documents`: a tenant's texts with their titles and metadata.
 
-use std::time::Duration;
-
+use actors::blobs::{BlobError, TenantBlobs};
+use actors::indexes::unless_lost;
 use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -12,18 +12,21 @@ use protocol::api::documents::StoredDocument;
 use protocol::api::records::DeletedRecord;
 use protocol::documents::{Change, Document, Unit, Update};
 use protocol::id::DocumentId;
+use protocol::jobs::Blob;
 use protocol::records::RecordKey;
 use search::words::fold;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use serde_json::Value;
+use serde_json::value::RawValue;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::app::App;
 use super::auth::{Caller, Idempotency, JOBS_READ, JOBS_WRITE};
 use super::conditions::{Conditions, tagged};
-use super::error::{Code, Outcome, Problem};
+use super::error::{Code, Problem};
 use super::idempotency::IdempotentWrite;
-use super::json::{BodyDigests, Json};
+use super::json::{BodyDigests, Json, WithStored};
+use super::memory::{self, PAGE_BYTES_MAX};
 use super::openapi::ProblemResponse;
 use super::query::{
     Consistency, FromQuery, NoQuery, Order, PAGE_LIMIT_MAX, Page, Parameters, Query, Read, Segments,
@@ -38,7 +41,7 @@ mod store;
 
 use fields::Patch;
 pub(crate) use fields::title_of;
-pub(super) use fields::{Create, NewText, collection, metadata, new_id, text};
+pub(super) use fields::{Create, NewText, check_title, collection, metadata, new_id, text};
 
 const ALL: &str = "/v1/documents";
 const ONE: &str = "/v1/documents/{id}";
@@ -46,6 +49,8 @@ const ONE: &str = "/v1/documents/{id}";
 pub(super) const NUMBER_MAX: u64 = (1 << 53) - 1;
 /// Pages of records that one page of a list looks through for a title.
 const PAGES_SCANNED_MAX: usize = 10;
+/// Most bytes of a document in a list, without its metadata.
+const ROW_BYTES_MAX: usize = 2 << 10;
 
 /// The document id in the request path.
 pub(super) type Named = Result<Segments<(DocumentId,)>, Problem>;
@@ -130,13 +135,46 @@ async fn list(
             break;
         }
     }
-    if found.len() > page.limit {
-        found.truncate(page.limit);
+    let mut bytes = 0;
+    let fitting = found.iter().take(page.limit).take_while(|document| {
+        bytes += ROW_BYTES_MAX + document.metadata.map_or(0, |blob| blob.bytes as usize);
+        bytes <= PAGE_BYTES_MAX
+    });
+    let rows = fitting.count();
+    if found.len() > rows {
+        found.truncate(rows);
         after = found.last().map(|last| last.id);
     }
     let next = after.map(|id| page.next(&cursors, &scope, ALL, &id.0.to_be_bytes()));
-    let shown = app.show_documents(caller.tenant, found).await?;
+    let _memory = memory::for_read(caller.tenant, bytes).await?;
+    let blobs = app.system.blobs.of(caller.tenant);
+    let mut shown = Vec::new();
+    for document in found {
+        // Lost metadata is `null`, so that the client can still find and delete the document.
+        let metadata = unless_lost(stored_metadata(&blobs, document.metadata).await)?;
+        shown.push(WithStored::new(
+            StoredDocument::new(document, Value::Null),
+            "metadata",
+            metadata,
+        ));
+    }
     Ok((served.map(Extension), axum::Json(List::new(shown, next))).into_response())
+}
+
+/// The metadata of a document as it is stored.
+pub(super) async fn stored_metadata(
+    blobs: &TenantBlobs,
+    metadata: Option<Blob>,
+) -> Result<Box<RawValue>, BlobError> {
+    match metadata {
+        Some(blob) => blobs.json(blob).await,
+        None => Ok(RawValue::from_string("{}".to_owned()).unwrap_or_default()),
+    }
+}
+
+/// The content of a document that a client has named; 410 if it is lost.
+pub(super) fn content_of<T>(id: DocumentId, read: Result<T, BlobError>) -> Result<T, Problem> {
+    unless_lost(read)?.ok_or_else(|| Problem::content_lost(id))
 }
 
 /// The parameters that choose what is shown of a document.
@@ -159,6 +197,15 @@ impl FromQuery for Parts {
     }
 }
 
+/// A [`StoredDocument`] in a response.
+#[derive(serde::Serialize)]
+struct Shown {
+    #[serde(flatten)]
+    document: WithStored<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    text: Option<String>,
+}
+
 /// One document
 #[utoipa::path(get, path = ONE, tag = "documents", operation_id = "documents_get",
     params(("id" = String, Path, description = "The document"), Query<Read<Parts>>, Conditions),
@@ -174,11 +221,15 @@ pub(super) async fn get(
 ) -> Result<Response, Problem> {
     let (Segments((id,)), tenant) = (path?, caller.tenant);
     let (document, served) = app.document(tenant, id, consistency).await?;
-    let metadata = app.system.blobs.of(tenant).object(document.metadata).await?;
-    let mut shown = StoredDocument::new(document.clone(), metadata);
+    let metadata = stored_metadata(&app.system.blobs.of(tenant), document.metadata).await;
+    let metadata = content_of(id, metadata)?;
+    let mut shown = StoredDocument::new(document.clone(), Value::Null);
+    let mut _memory = None;
     let version = parts.version.unwrap_or(document.version);
     if parts.text || version != document.version {
-        let (text, written_at) = history::text_at(&app, tenant, &document, version).await?;
+        let history::TextAt { text, written_at, memory } =
+            history::text_at(&app, tenant, &document, version).await?;
+        _memory = memory;
         if version != document.version {
             (shown.version, shown.updated_at) = (version, written_at.to_string());
             (shown.characters, shown.sha256) =
@@ -186,6 +237,9 @@ pub(super) async fn get(
         }
         shown.text = parts.text.then_some(text);
     }
+    // Only short fields pass through a `Value`.
+    let text = shown.text.take();
+    let shown = Shown { document: WithStored::new(shown, "metadata", metadata), text };
     conditions.select((Extension(served), axum::Json(shown)).into_response(), version)
 }
 
@@ -272,6 +326,7 @@ pub(super) async fn remove(
 /// All documents of a tenant, for clients that know no pages. More than 10,000 are refused.
 pub(super) async fn all(app: &App, caller: &Caller<JOBS_READ>) -> Result<Vec<Document>, Problem> {
     const MAX: usize = PAGES_SCANNED_MAX * PAGE_LIMIT_MAX;
+    let _memory = memory::for_read(caller.tenant, PAGE_BYTES_MAX).await?;
     let mut all: Vec<Document> = Vec::new();
     while all.len() < MAX {
         let after = all.last().map(|last| Document::record(last.id));
@@ -321,13 +376,4 @@ async fn write_one(
     let document = changed.documents.into_iter().next().ok_or_else(|| internal(()))?;
     let document = StoredDocument { note, ..document };
     Ok(tagged(written.respond(status, &document), document.version))
-}
-
-/// Waits for a place among the requests that compute at a time; 503 if that takes too long.
-pub(super) async fn turn(places: &'static Semaphore) -> Result<SemaphorePermit<'static>, Problem> {
-    let place = tokio::time::timeout(Duration::from_secs(10), places.acquire()).await;
-    place
-        .ok()
-        .and_then(Result::ok)
-        .ok_or_else(|| Problem::new(Code::Overloaded).outcome(Outcome::NotApplied))
 }

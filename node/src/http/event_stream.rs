@@ -1,12 +1,11 @@
 //! Streams of server-sent events. Invariant: no events are queued for a reader; the next event is made when the reader
 //! has room for it.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::str::FromStr;
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use actors::shares::{Permit, Pool};
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderName};
@@ -17,7 +16,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::error::{Code, Limited, Problem};
+use super::error::Problem;
 use super::headers::{mistake, single};
 
 pub const EVENT_STREAM: &str = "text/event-stream";
@@ -108,7 +107,7 @@ impl<S: EventSource> Reader<S> {
             }
             tokio::select! {
                 () = tokio::time::sleep(POLL_INTERVAL) => {}
-                () = self.place.streams.stop.cancelled() => return None,
+                () = self.place.stop.cancelled() => return None,
             }
             self.source.poll().await?;
         }
@@ -116,9 +115,9 @@ impl<S: EventSource> Reader<S> {
 }
 
 /// The open streams on this node. Clones share the count.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Streams {
-    open: Arc<Mutex<BTreeMap<TenantId, usize>>>,
+    open: Pool,
     /// Cancelled when the node stops, so that readers reconnect to another node.
     stop: CancellationToken,
 }
@@ -127,55 +126,20 @@ impl Streams {
     /// No streams yet; all end when `stop` is cancelled.
     #[must_use]
     pub fn until(stop: CancellationToken) -> Self {
-        Self { stop, ..Self::default() }
+        Self { open: Pool::new("event_streams", STREAMS_MAX, STREAMS_OF_TENANT_MAX), stop }
     }
 
     /// A place for one more stream of the tenant.
     pub fn enter(&self, tenant: TenantId) -> Result<StreamPermit, Problem> {
-        let mut open = self.open();
-        if open.values().sum::<usize>() >= STREAMS_MAX {
-            return Err(Problem::new(Code::Overloaded));
-        }
-        let of_tenant = open.entry(tenant).or_default();
-        if *of_tenant >= STREAMS_OF_TENANT_MAX {
-            return Err(Problem::limited(
-                Code::ConcurrencyExceeded,
-                Limited {
-                    policy: "event_streams".to_owned(),
-                    limit: STREAMS_OF_TENANT_MAX as u64,
-                    remaining: 0,
-                    reset_s: 1,
-                    retry_after_ms: 1_000,
-                },
-            ));
-        }
-        *of_tenant += 1;
-        drop(open);
-        Ok(StreamPermit { streams: self.clone(), tenant })
-    }
-
-    fn open(&self) -> MutexGuard<'_, BTreeMap<TenantId, usize>> {
-        self.open.lock().unwrap_or_else(|_| std::process::abort())
+        Ok(StreamPermit { _place: self.open.try_take(tenant, 1)?, stop: self.stop.clone() })
     }
 }
 
 /// The place of an open stream among those of its tenant.
 #[derive(Debug)]
 pub struct StreamPermit {
-    streams: Streams,
-    tenant: TenantId,
-}
-
-impl Drop for StreamPermit {
-    fn drop(&mut self) {
-        let mut open = self.streams.open();
-        if let Some(of_tenant) = open.get_mut(&self.tenant) {
-            *of_tenant -= 1;
-            if *of_tenant == 0 {
-                open.remove(&self.tenant);
-            }
-        }
-    }
+    _place: Permit,
+    stop: CancellationToken,
 }
 
 #[cfg(test)]
@@ -197,12 +161,11 @@ mod tests {
 
     #[test]
     fn streams_are_counted_for_each_tenant_and_for_all() {
-        let streams = Streams::default();
+        let streams = Streams::until(CancellationToken::new());
         let enter = |tenant| streams.enter(TenantId(tenant)).ok();
         let held: Vec<_> = (0..STREAMS_OF_TENANT_MAX).map(|_| enter(1).unwrap()).collect();
         assert!(enter(1).is_none() && enter(2).is_some());
         drop(held);
-        assert!(streams.open().is_empty());
         let each = STREAMS_OF_TENANT_MAX;
         let all: Vec<_> = (0..STREAMS_MAX).map(|at| enter((at / each) as u128).unwrap()).collect();
         assert!(enter(9_999).is_none());

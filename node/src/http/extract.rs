@@ -144,7 +144,7 @@ async fn count_failure(
     page: Result<Extraction, ExtractError>,
     pointer: &'static str,
 ) -> Result<Extraction, Problem> {
-    if page.as_ref().is_err_and(|error| *error != ExtractError::Busy) {
+    if page.as_ref().is_err_and(|error| !error.is_busy()) {
         count_request(app, caller).await?;
     }
     page.map_err(problem_at(pointer))
@@ -195,7 +195,9 @@ async fn count_request(app: &App, caller: &Caller<SCAN>) -> Result<(), Problem> 
 /// The problem for an input at this place in the body.
 pub(super) fn problem_at(pointer: &'static str) -> impl Fn(ExtractError) -> Problem {
     move |error| {
-        if error == ExtractError::Busy {
+        if let ExtractError::ShareUsed { pool, share } = error {
+            Problem::share_used(pool, share)
+        } else if error == ExtractError::Busy {
             Problem::new(Code::Overloaded).detail(error.to_string())
         } else if pointer == "/url" {
             Problem::fetch_failed(error.reason(), error.to_string())

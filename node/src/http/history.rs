@@ -35,7 +35,9 @@ impl Words {
     }
 
     fn are_in(&self, row: &impl Serialize) -> bool {
-        !self.1.occurrences(&row_text(&serde_json::json!(row)), 1).is_empty()
+        self.1
+            .occurrences(&row_text(&serde_json::json!(row)), 1, &|| false)
+            .is_some_and(|found| !found.is_empty())
     }
 }
 

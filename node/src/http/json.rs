@@ -30,26 +30,37 @@ pub mod schema;
 pub mod shape;
 pub mod tree;
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
 
+use actors::shares::{Permit, Pool};
 use axum::extract::{FromRequest, Request};
 use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use bytes::Bytes;
-use protocol::Digest;
 use protocol::hash::Blake3;
+use protocol::{Digest, TenantId};
+use serde::Serialize;
 
 pub(super) use self::schema::request_schemas;
 use self::shape::ValidationErrors;
 pub use self::shape::{FromShape, Item, Object};
 use self::tree::Unreadable;
-use super::body::{self, BufferPermit};
+use super::body;
 use super::context::Context;
 use super::error::{Code, InvalidField, Problem};
 use super::headers::IDEMPOTENCY_KEY;
 
 /// Larger bodies are parsed on a blocking thread, so that they do not hold up an executor thread.
 const INLINE_BYTES_MAX: usize = 128 << 10;
+/// Memory for parsed bodies without their texts: of all tenants, and of one. A smaller tree is not counted.
+const TREES_BYTES_MAX: usize = 320 << 20;
+const TENANT_TREES_BYTES_MAX: usize = 128 << 20;
+const FREE_TREE_BYTES_MAX: usize = 512 << 10;
+
+/// Apart from the memory for bodies, because a request waits for this one while it holds the other.
+static TREES: LazyLock<Pool> =
+    LazyLock::new(|| Pool::new("parsed_bodies", TREES_BYTES_MAX, TENANT_TREES_BYTES_MAX));
 
 /// A body that has the shape of `T`. Put it last among the arguments of a handler.
 #[derive(Debug)]
@@ -58,8 +69,8 @@ pub struct Json<T> {
     pub value: T,
     /// Digests by which this body is recognized.
     pub digests: BodyDigests,
-    /// Keeps the memory of the body reserved until the handler is done.
-    pub permit: BufferPermit,
+    /// Keeps the memory of the body and of its tree reserved until the handler is done.
+    pub permit: [Option<Permit>; 2],
 }
 
 /// Digests of a body.
@@ -103,14 +114,22 @@ impl<S: Sync, T: FromShape> FromRequest<S> for Json<T> {
         if matches!(media, Media::Other) {
             return Err(unsupported().closing());
         }
+        let context = head.extensions.get::<Arc<Context>>().cloned();
+        // The extractor of the caller has run before this one.
+        let caller = context.as_ref().and_then(|context| context.caller());
+        let tenant = caller.map_or(TenantId::CLUSTER, |caller| caller.tenant);
         let body::BufferedBody { bytes, permit } =
-            body::read(&head.headers, body, T::BODY_BYTES_MAX).await?;
+            body::read(tenant, &head.headers, body, T::BODY_BYTES_MAX).await?;
         if matches!(media, Media::Missing) && !bytes.is_empty() {
             return Err(unsupported());
         }
         let length = bytes.len();
         let digest_wanted = head.headers.contains_key(IDEMPOTENCY_KEY);
-        let context = head.extensions.get::<Arc<Context>>().cloned();
+        let tree = match tree::memory_bound(&bytes) {
+            0..=FREE_TREE_BYTES_MAX => None,
+            bound => Some(TREES.take(tenant, bound, body::MEMORY_WAIT).await?),
+        };
+        // The closure holds the permits, because its thread goes on when the client has gone.
         let parse = move || {
             let sha256 = Digest::of(&bytes).0;
             if let Some(context) = context {
@@ -118,15 +137,34 @@ impl<S: Sync, T: FromShape> FromRequest<S> for Json<T> {
                 let _ = context.body.set(Digest(sha256));
             }
             let digests = BodyDigests { parsed: None, sha256, bytes: bytes.len() as u64 };
-            parse(&bytes, digest_wanted, digests)
+            let (value, digests) = parse(&bytes, digest_wanted, digests)?;
+            Ok(Self { value, digests, permit: [permit, tree] })
         };
-        let (value, digests) = if length <= INLINE_BYTES_MAX {
-            parse()?
-        } else {
-            let parsing = tokio::task::spawn_blocking(parse);
-            parsing.await.map_err(|_panic| Problem::new(Code::Internal))??
-        };
-        Ok(Self { value, digests, permit })
+        if length <= INLINE_BYTES_MAX {
+            return parse();
+        }
+        tokio::task::spawn_blocking(parse).await.map_err(|_panic| Problem::new(Code::Internal))?
+    }
+}
+
+/// An object in a response, with a field that holds stored JSON as it is. Parsed, that JSON would take up to a hundred
+/// times its size.
+#[derive(Debug, Serialize)]
+pub struct WithStored<T> {
+    #[serde(flatten)]
+    others: serde_json::Value,
+    #[serde(flatten)]
+    field: BTreeMap<&'static str, T>,
+}
+
+impl<T> WithStored<T> {
+    /// Adds or replaces a field of an object.
+    pub fn new(object: impl Serialize, name: &'static str, stored: T) -> Self {
+        let mut others = serde_json::json!(object);
+        if let Some(fields) = others.as_object_mut() {
+            fields.remove(name);
+        }
+        Self { others, field: [(name, stored)].into() }
     }
 }
 

@@ -23,6 +23,7 @@ use super::conditions::{Conditions, tagged};
 use super::error::{Code, Problem};
 use super::headers::Served;
 use super::idempotency::IdempotentWrite;
+use super::json::WithStored;
 use super::openapi::ProblemResponse;
 use super::query::{Consistency, Order, Page, Query, Read, Segments};
 
@@ -52,13 +53,15 @@ async fn export(
 ) -> Result<Response, Problem> {
     let Segments((tenant,)) = path?;
     let show = |id: RecordId, record: Record| {
-        Some(ExportedRecord {
+        let stored: Box<serde_json::value::RawValue> = record.value().ok()?;
+        let exported = ExportedRecord {
             collection: id.collection.to_string(),
             key: id.key.to_string(),
             personal: record.content.is_personal,
-            value: record.value().ok()?,
+            value: serde_json::Value::Null,
             versioned: record.version().into(),
-        })
+        };
+        Some(WithStored::new(exported, "value", stored))
     };
     app.record_page(tenant, (None, None), page, show).await
 }

@@ -1,6 +1,9 @@
 //! `POST /v1/search`: the passages of a tenant's documents that fit a question, by words and by meaning.
 
-use actors::indexes::SearchResponse;
+use std::sync::LazyLock;
+
+use actors::indexes::{SearchResponse, unless_lost};
+use actors::shares::{CpuTime, Pool, share_of_cores};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -11,19 +14,24 @@ use protocol::documents::Unit;
 use protocol::documents::search::{
     self as owner, DEFAULT_ENCODER, Encoder, Match, Mode, PassageMatch, Passages, Tag,
 };
+use protocol::jobs::Blob;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
+use search::IsLate;
 use search::outline::{Cursor, Outline};
+use serde::Serialize;
+use serde_json::value::RawValue;
 use tokio::task::spawn_blocking;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::app::{App, CommittedWrite};
+use super::app::{App, CommittedWrite, unanswered};
 use super::auth::{Caller, Idempotency, JOBS_READ};
 use super::documents;
 use super::error::{Code, Outcome, Problem};
 use super::headers::Served;
 use super::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
+use super::memory::READ_WAIT;
 use super::query::NoQuery;
 use super::records::internal;
 
@@ -34,6 +42,14 @@ pub(super) const QUESTION_CHARS_MAX: usize = 4_000;
 pub(super) const PASSAGES_MAX: usize = search::ranking::DEPTH;
 const MODES: [(&str, Mode); 3] =
     [("hybrid", Mode::Hybrid), ("text", Mode::Text), ("vector", Mode::Vector)];
+
+/// A longer text is searched on another thread.
+const INLINE_BYTES_MAX: u64 = 8 << 10;
+const LONG_TEXTS_MAX: usize = 12;
+
+/// Long texts that a node holds and searches at a time.
+static LONG_TEXTS: LazyLock<Pool> =
+    LazyLock::new(|| Pool::new("searched_texts", LONG_TEXTS_MAX, share_of_cores()));
 
 /// The routes of all searches.
 pub fn routes() -> OpenApiRouter<App> {
@@ -57,11 +73,26 @@ pub(super) struct Search {
 /// The result of a [`Search`].
 #[derive(Debug)]
 pub(super) struct Retrieved {
-    pub(super) hits: Vec<PassageHit>,
+    pub(super) hits: Vec<Hit>,
     /// That of the first line of each hit.
     pub(super) outlines: Vec<Outline>,
     pub(super) weights: Vec<(String, f32)>,
     pub(super) encoder: Option<Encoder>,
+}
+
+/// A [`PassageHit`] with its metadata as it is stored.
+#[derive(Debug, Serialize)]
+pub(super) struct Hit {
+    pub(super) document_id: String,
+    pub(super) version: u64,
+    pub(super) title: Option<String>,
+    pub(super) metadata: Box<RawValue>,
+    pub(super) start: usize,
+    end: usize,
+    pub(super) text: String,
+    pub(super) score: f32,
+    text_score: Option<f32>,
+    vector_score: Option<f32>,
 }
 
 request_schemas!(Search = "SearchPassages");
@@ -137,42 +168,18 @@ impl Search {
         };
         // Each text is read once.
         passages.sort_by_key(|passage| (passage.of.id, passage.bytes.start));
-        let (blobs, mut hits) = (app.system.blobs.of(tenant), Vec::new());
+        let blobs = app.system.blobs.of(tenant);
+        let mut time = CpuTime::OF_SEARCH;
+        let mut hits = Vec::new();
         for own in passages.chunk_by(is_same_document) {
-            let (whole, metadata) =
-                tokio::try_join!(blobs.text(own[0].of.text), blobs.object(own[0].metadata))?;
-            let starts = own.iter().map(|passage| passage.bytes.start).collect();
-            let (whole, outlines) = if with_outlines {
-                spawn_blocking(move || outlines(whole, starts)).await.map_err(internal)?
-            } else {
-                (whole, vec![Outline::default(); own.len()])
-            };
-            for (passage, outline) in own.iter().zip(outlines) {
-                let PassageMatch {
-                    of: Match { id, version, score, .. },
-                    title,
-                    bytes,
-                    text_score,
-                    vector_score,
-                    ..
-                } = passage.clone();
-                let text = whole.get(bytes.clone()).ok_or_else(|| internal(()))?.to_owned();
-                let start = Unit::Char.count(&whole[..bytes.start]);
-                let (document_id, metadata, end) =
-                    (id.to_string(), metadata.clone(), start + Unit::Char.count(&text));
-                let hit = PassageHit {
-                    document_id,
-                    version,
-                    title,
-                    metadata,
-                    start,
-                    end,
-                    text,
-                    score,
-                    text_score,
-                    vector_score,
-                };
-                hits.push((hit, outline));
+            let metadata = documents::stored_metadata(&blobs, own[0].metadata).await;
+            let Some(metadata) = unless_lost(metadata)? else { continue };
+            let matches = own.to_vec();
+            let read = in_text(app, tenant, own[0].of.text, &mut time, move |text, is_late| {
+                (!is_late()).then(|| hits_in(text, matches, &metadata, with_outlines))
+            });
+            if let Some(found) = read.await? {
+                hits.extend(found.ok_or_else(|| internal(()))?);
             }
         }
         hits.sort_by(|a, b| b.0.score.total_cmp(&a.0.score));
@@ -181,11 +188,62 @@ impl Search {
     }
 }
 
-/// A text, and its outlines at ascending bytes.
-fn outlines(text: String, starts: Vec<usize>) -> (String, Vec<Outline>) {
-    let mut cursor = Cursor::new(&text);
-    let found = starts.into_iter().map(|start| cursor.at(start).clone()).collect();
-    (text, found)
+/// Reads a text and searches it within the time that the request has left. `None` if the text is lost.
+async fn in_text<T: Send + 'static>(
+    app: &App,
+    tenant: TenantId,
+    text: Blob,
+    time: &mut CpuTime,
+    search: impl FnOnce(&str, IsLate<'_>) -> Option<T> + Send + 'static,
+) -> Result<Option<T>, Problem> {
+    let is_long = text.bytes > INLINE_BYTES_MAX;
+    let place = if is_long { Some(LONG_TEXTS.take(tenant, 1, READ_WAIT).await?) } else { None };
+    let Some(text) = unless_lost(app.system.blobs.of(tenant).text(text).await)? else {
+        return Ok(None);
+    };
+    let mut left = *time;
+    let run = move || {
+        let _place = place;
+        let found = left.spend(|is_late| search(&text, is_late));
+        (found, left)
+    };
+    let (found, left) = if is_long { spawn_blocking(run).await.map_err(internal)? } else { run() };
+    *time = left;
+    found.map(Some).ok_or_else(|| unanswered(&actors::OwnerError::Deadline))
+}
+
+/// The hits of one text, from matches with ascending starts. `None` if one is not in the text.
+fn hits_in(
+    whole: &str,
+    matches: Vec<PassageMatch>,
+    metadata: &RawValue,
+    with_outlines: bool,
+) -> Option<Vec<(Hit, Outline)>> {
+    let mut cursor = with_outlines.then(|| Cursor::new(whole));
+    let mut hits = Vec::new();
+    let mut counted = 0;
+    let mut start = 0;
+    for PassageMatch { of, title, bytes, text_score, vector_score, .. } in matches {
+        let Match { id, version, score, .. } = of;
+        let text = whole.get(bytes.clone())?.to_owned();
+        start += Unit::Char.count(whole.get(counted..bytes.start)?);
+        counted = bytes.start;
+        let outline = cursor.as_mut().map(|cursor| cursor.at(bytes.start).clone());
+        let hit = Hit {
+            document_id: id.to_string(),
+            version,
+            title,
+            metadata: metadata.to_owned(),
+            start,
+            end: start + Unit::Char.count(&text),
+            text,
+            score,
+            text_score,
+            vector_score,
+        };
+        hits.push((hit, outline.unwrap_or_default()));
+    }
+    Some(hits)
 }
 
 fn is_same_document(a: &PassageMatch, b: &PassageMatch) -> bool {

@@ -102,4 +102,10 @@ pub struct IndexStatus {
     pub passages: usize,
     /// Recall at 10 against an exact scan, measured at the end of a rebuild.
     pub recall: Option<f32>,
+    /// Documents that are left out, because their content was lost on every replica when the index read them.
+    #[serde(default)]
+    pub lost: usize,
+    /// Why no vectors are computed at the moment, such as a spent quota.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resting: Option<String>,
 }

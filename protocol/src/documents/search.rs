@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::id_as_text;
 use crate::Digest;
+use crate::hash::Blake3;
 use crate::id::DocumentId;
 use crate::jobs::Blob;
 use crate::models::ModelId;
@@ -109,21 +110,36 @@ impl Collection for Vectors {
 }
 
 /// The hash of a property by which searches filter documents.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Tag(u64);
 
 impl Tag {
-    /// The tags of a document, or those that a filter demands. Each item of a list in the metadata is one.
+    /// The tags of a document, or those that a filter demands: sorted, and each once. Each item of a list in the
+    /// metadata is one.
     #[must_use]
     pub fn all(collection: Option<&RecordKey>, metadata: Option<&Value>) -> Vec<Self> {
-        let mut texts: Vec<_> = collection.iter().map(|name| format!("in {name}")).collect();
+        let collection = collection.map(|name| Self(Digest::blake3(format!("in {name}")).prefix()));
+        let mut tags = Vec::from_iter(collection);
         for (name, value) in metadata.and_then(Value::as_object).into_iter().flatten() {
-            let items = value.as_array().map_or_else(|| std::slice::from_ref(value), Vec::as_slice);
-            texts.extend(
-                items.iter().map(|item| serde_json::json!([name, normal(item)]).to_string()),
-            );
+            // The hash is that of the JSON `[name,item]`. A long name is hashed once for all items.
+            let mut named = Blake3::default();
+            named.update(format!("[{},", Value::from(name.as_str())));
+            for item in value.as_array().map_or_else(|| std::slice::from_ref(value), Vec::as_slice)
+            {
+                let mut hasher = named.clone();
+                hasher.update(format!("{}]", normal(item)));
+                tags.push(Self(hasher.finish().prefix()));
+            }
         }
-        texts.iter().map(|text| Self(Digest::blake3(text).prefix())).collect()
+        tags.sort_unstable();
+        tags.dedup();
+        tags
+    }
+
+    /// The tag as a term of an index.
+    #[must_use]
+    pub fn term(&self) -> String {
+        format!("{:x}", self.0)
     }
 }
 
@@ -214,6 +230,12 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_tag_is_the_hash_that_nodes_of_all_releases_compute() {
+        let tags = Tag::all(None, Some(&json!({"a\"": ["b", "b"]})));
+        assert_eq!(tags, [Tag(Digest::blake3(r#"["a\"","b"]"#).prefix())]);
+    }
 
     #[test]
     fn equal_numbers_have_the_same_tag() {

@@ -84,7 +84,7 @@ fn a_passage_is_found_by_its_title_and_its_headings() {
     let mut index =
         TextIndex::open(Arc::new(Store::open(dir.path()).unwrap()), "a".to_owned()).unwrap();
     index.insert(1, Analysed::new("Handbook", RUNBOOK));
-    let found = |word| index.rank(&terms(word)).unwrap().0.len();
+    let found = |word| index.rank(&terms(word), &|| false).unwrap().unwrap().scores.len();
     assert_eq!(["Handbook", "Torley", "logging"].map(found), [2, 2, 1]);
 }
 

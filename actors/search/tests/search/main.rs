@@ -47,7 +47,7 @@ fn a_query_finds_each_occurrence_in_any_case_and_script() {
         ("coop ガス ⭐", &["co\u{ad}op", "ｶﾞｽ", "⭐"]),
     ];
     for (query, expected) in cases {
-        let found = Query::parse(query).unwrap().occurrences(text, 9);
+        let found = Query::parse(query).unwrap().occurrences(text, 9, &|| false).unwrap();
         assert_eq!(
             found.into_iter().map(|bytes| &text[bytes]).collect::<Vec<_>>(),
             expected,
@@ -84,10 +84,11 @@ fn scores_depend_on_neither_history_nor_commits_nor_other_tenants() {
     for query in ["lease", "term* due", "leasd~1", "trem~1", "ret~2", "\"the term\"", "東京 😀"]
         .map(|query| Query::parse(query).unwrap())
     {
-        let matches = |key: &u64| !query.occurrences(&texts[key], 1).is_empty();
+        let matches = |key: &u64| !query.occurrences(&texts[key], 1, &|| false).unwrap().is_empty();
         let [found, expected] = [&index, &fresh].map(|index| {
             index
-                .find(&query)
+                .find(&query, &|| false)
+                .unwrap()
                 .unwrap()
                 .into_iter()
                 .filter(|hit| matches(&hit.0))
@@ -97,7 +98,7 @@ fn scores_depend_on_neither_history_nor_commits_nor_other_tenants() {
         assert_eq!(found.len(), texts.keys().copied().filter(matches).count().max(1), "{query:?}");
     }
     let stems = terms("terms of the lease");
-    assert_eq!(index.rank(&stems).unwrap(), fresh.rank(&stems).unwrap());
+    assert_eq!(index.rank(&stems, &|| false).unwrap(), fresh.rank(&stems, &|| false).unwrap());
     store.remove(vec!["ab".to_owned()]).unwrap();
     assert_eq!((open("ab").passages(), open("a").passages() > 0), (0, true));
 }
@@ -182,7 +183,8 @@ fn a_search_of_changing_rows_skips_most_of_them_and_no_match() {
             index.commit().unwrap();
         }
         let skipped = |query: &str| {
-            let ranges = index.ranges_without(Query::parse(query).unwrap(), 0, true).unwrap();
+            let ranges =
+                index.ranges_without(Query::parse(query).unwrap(), 0, true, &|| false).unwrap();
             ranges
                 .into_iter()
                 .flat_map(|range| rows.range(range))
@@ -195,4 +197,34 @@ fn a_search_of_changing_rows_skips_most_of_them_and_no_match() {
             "{round}"
         );
     }
+}
+
+#[test]
+fn sets_with_all_terms_are_found_before_and_after_a_commit() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Arc::new(Store::open(dir.path()).unwrap());
+    let mut index = TextIndex::open(store, "sets".to_owned()).unwrap();
+    let owned = |terms: &str| terms.split(' ').map(str::to_owned).collect::<Vec<_>>();
+    for (key, terms) in [(1, "a b c"), (2, "a b"), (3, "a c"), (4, "a c d")] {
+        index.insert(key, Analysed::of_terms(owned(terms).into_iter()));
+    }
+    let find = |index: &TextIndex| index.with_all(&owned("c a c"), &|| false).unwrap().unwrap();
+    assert_eq!(find(&index), [1, 3, 4].into());
+    index.commit().unwrap();
+    index.remove(4);
+    assert_eq!(find(&index), [1, 3].into());
+}
+
+#[test]
+fn a_late_search_ends_without_a_result() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Arc::new(Store::open(dir.path()).unwrap());
+    let index = TextIndex::open(store, "late".to_owned()).unwrap();
+    let query = Query::parse("rent due").unwrap();
+    let stems = terms("rent due");
+    assert_eq!(index.find(&query, &|| true).unwrap(), None);
+    assert_eq!(index.rank(&stems, &|| true).unwrap(), None);
+    assert_eq!(index.with_all(&stems, &|| true).unwrap(), None);
+    let has_begun = std::cell::Cell::new(false);
+    assert_eq!(query.occurrences(&"rent ".repeat(10_000), 1, &|| has_begun.replace(true)), None);
 }

@@ -90,7 +90,7 @@ async fn page(
             let bytes = document.content.clone().into();
             extractor.bytes(task.tenant, bytes, media_type, options).await
         };
-        if !matches!(page, Err(ExtractError::Busy)) {
+        if !page.as_ref().is_err_and(ExtractError::is_busy) {
             return Ok(page);
         }
         tokio::time::sleep(BUSY_PAUSE).await;

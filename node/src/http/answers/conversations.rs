@@ -72,7 +72,9 @@ pub(super) async fn read(
     let Some((Conversation { turns, .. }, version)) = app.find(tenant, name.clone()).await? else {
         return Ok((Vec::new(), 0));
     };
-    Ok((app.system.blobs.of(tenant).json(turns).await?, version))
+    // With lost turns, the conversation begins again.
+    let turns = actors::indexes::unless_lost(app.system.blobs.of(tenant).json(turns).await)?;
+    Ok((turns.unwrap_or_default(), version))
 }
 
 pub(super) async fn append(

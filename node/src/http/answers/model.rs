@@ -1,16 +1,14 @@
 //! The client of the operator's language model: streamed chat completions of an OpenAI-compatible API.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use actors::outbound::{Outbound, Request};
+use actors::shares::Pool;
 use futures::StreamExt as _;
 use protocol::TenantId;
 use protocol::api::search::ConversationTurn;
-use quick_cache::sync::Cache;
 use search::answer::Source;
 use serde_json::{Value, json};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::NO_ANSWER;
 use crate::config;
@@ -24,8 +22,6 @@ const KEY_FILE_BYTES_MAX: u64 = 16 << 10;
 /// Answers that a node waits for at a time: of all tenants, and of one.
 const CALLS_MAX: usize = 64;
 const TENANT_CALLS_MAX: usize = 32;
-/// Tenants whose calls are counted.
-const TENANTS_MAX: usize = 4_096;
 
 /// Why the model wrote no answer. Tenants see it, so it names no address.
 #[derive(Debug, thiserror::Error)]
@@ -48,8 +44,7 @@ pub struct LanguageModel {
     name: String,
     key: Option<String>,
     timeout: Duration,
-    calls: Arc<Semaphore>,
-    tenant_calls: Cache<TenantId, Arc<Semaphore>>,
+    calls: Pool,
 }
 
 impl std::fmt::Debug for LanguageModel {
@@ -76,8 +71,7 @@ impl LanguageModel {
             name: model.clone(),
             key: key.map(|key| key.content.trim().to_owned()),
             timeout: Duration::from_secs((*timeout_s).max(1).into()),
-            calls: Arc::new(Semaphore::new(CALLS_MAX)),
-            tenant_calls: Cache::new(TENANTS_MAX),
+            calls: Pool::new("model_calls", CALLS_MAX, TENANT_CALLS_MAX),
         }))
     }
 
@@ -93,7 +87,7 @@ impl LanguageModel {
         if sources.is_empty() {
             return Err(Failure::NoPassages);
         }
-        let _places = self.enter(tenant).ok_or(Failure::Busy)?;
+        let _place = self.calls.try_take(tenant, 1).map_err(|_| Failure::Busy)?;
         let body = json!({"model": self.name, "stream": true, "messages": messages(earlier, question, sources)});
         let mut headers = vec![("content-type", "application/json".to_owned())];
         headers.extend(self.key.as_ref().map(|key| ("authorization", format!("Bearer {key}"))));
@@ -119,13 +113,6 @@ impl LanguageModel {
             }
         }
         completion.end(emit)
-    }
-
-    /// A place among the calls of the tenant, and one among those of the node.
-    fn enter(&self, tenant: TenantId) -> Option<[OwnedSemaphorePermit; 2]> {
-        let new = || Ok::<_, ()>(Arc::new(Semaphore::new(TENANT_CALLS_MAX)));
-        let own = self.tenant_calls.get_or_insert_with(&tenant, new).ok()?;
-        Some([own.try_acquire_owned().ok()?, Arc::clone(&self.calls).try_acquire_owned().ok()?])
     }
 }
 
@@ -270,21 +257,6 @@ mod tests {
             [("Elm", "900"), ("", "700")].map(|(title, text)| Source { title, outline, text });
         let wanted = "[1] \"Elm\\n\\n900\"\n[2] \"700\"\n\nQuestion: Rent?";
         assert_eq!(messages(&[], "Rent?", &sources)[1]["content"], wanted);
-    }
-
-    #[test]
-    fn a_busy_tenant_leaves_calls_for_another() {
-        let model = LanguageModel {
-            url: String::new(),
-            name: String::new(),
-            key: None,
-            timeout: Duration::ZERO,
-            calls: Arc::new(Semaphore::new(CALLS_MAX)),
-            tenant_calls: Cache::new(TENANTS_MAX),
-        };
-        let held: Vec<_> = std::iter::from_fn(|| model.enter(TenantId(1))).collect();
-        assert!(model.enter(TenantId(2)).is_some());
-        assert_eq!(held.len(), TENANT_CALLS_MAX);
     }
 
     #[test]

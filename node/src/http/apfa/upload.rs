@@ -41,7 +41,8 @@ pub(super) async fn upload(
 ) -> Result<Response, Problem> {
     let (head, form) = request.into_parts();
     let boundary = form_boundary(&head.headers)?;
-    let form = body::read(&head.headers, form, body::DOCUMENTS_BODY_BYTES_MAX).await?;
+    let form =
+        body::read(caller.tenant, &head.headers, form, body::DOCUMENTS_BODY_BYTES_MAX).await?;
     let parts = files(&form.bytes, boundary, 1);
     let part = parts.first().ok_or_else(|| Problem::invalid("/file", "is required"))?;
     let (write, _) = checked(&caller, &idempotency, &form.bytes, &parts)?;
@@ -68,7 +69,8 @@ pub(super) async fn batch(
 ) -> Result<Response, Problem> {
     let (head, form) = request.into_parts();
     let boundary = form_boundary(&head.headers)?;
-    let form = body::read(&head.headers, form, body::DOCUMENTS_BODY_BYTES_MAX).await?;
+    let form =
+        body::read(caller.tenant, &head.headers, form, body::DOCUMENTS_BODY_BYTES_MAX).await?;
     let parts = files(&form.bytes, boundary, BATCH_FILES_MAX + 1);
     if !(1..=BATCH_FILES_MAX).contains(&parts.len()) {
         return Err(Problem::invalid("/files", format!("must be 1 to {BATCH_FILES_MAX} files")));
@@ -83,7 +85,7 @@ pub(super) async fn batch(
                 all.push(new);
                 ("accepted", Vec::new())
             }
-            Err(problem) if problem.code() == Code::Overloaded => return Err(problem),
+            Err(problem) if problem.code().meaning().retryable => return Err(problem),
             Err(problem) => ("rejected", vec![problem.message().to_owned()]),
         };
         results.push(

@@ -70,9 +70,7 @@ pub(super) struct Patch(pub(super) Update);
 impl FromShape for Patch {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let title = object.optional("title", |title| title.text(0..=TITLE_CHARS_MAX));
-        if title.as_ref().is_some_and(|title| title.contains(char::is_control)) {
-            object.mistake("title", "must have no control characters");
-        }
+        check_title(object, "title", title.as_deref());
         Some(Self(Update { title, metadata: metadata(object, "metadata"), text: None }))
     }
 }
@@ -93,6 +91,13 @@ pub(in crate::http) fn new_id() -> DocumentId {
     DocumentId(uuid::Uuid::now_v7().as_u128())
 }
 
+/// Checks a field that becomes the title of a document.
+pub(in crate::http) fn check_title(object: &Object<'_, '_>, name: &str, title: Option<&str>) {
+    if title.is_some_and(|title| title.contains(char::is_control)) {
+        object.mistake(name, "must have no control characters");
+    }
+}
+
 /// The name of a file as a title.
 pub(crate) fn title_of(name: &str) -> String {
     name.chars().filter(|letter| !letter.is_control()).take(TITLE_CHARS_MAX).collect()
@@ -108,7 +113,8 @@ pub(in crate::http) fn collection(object: &mut Object<'_, '_>) -> Option<RecordK
 
 /// Reads metadata, or a filter for it.
 pub(in crate::http) fn metadata(object: &mut Object<'_, '_>, name: &str) -> Option<Value> {
-    let value = object.optional(name, |value| value.about("An object of at most 16 KiB").json())?;
+    let value =
+        object.optional(name, |value| value.about("An object of at most 16 KiB").exact_json())?;
     if !value.is_object() || value.to_string().len() > METADATA_BYTES_MAX {
         object.mistake(name, format!("must be an object of at most {METADATA_BYTES_MAX} bytes"));
     } else if !is_readable(&value, METADATA_LEVELS_MAX) {

@@ -1,26 +1,31 @@
 //! The versions of a document: their list, their texts, the difference of two, and the return to one.
 
+use std::sync::LazyLock;
+
 use actors::document_store::edit;
+use actors::shares::{Permit, Pool};
 use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use protocol::api::List;
 use protocol::api::documents::{DocumentDiff, DocumentVersion, StoredDocument};
-use protocol::documents::{Change, Document, Splice, Unit, Update, Version, WHOLE_TEXT_EVERY};
+use protocol::documents::{
+    Change, Document, Splice, TEXT_CHARS_MAX, Unit, Update, Version, WHOLE_TEXT_EVERY,
+};
 use protocol::{TenantId, Time};
-use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::redline::CHANGES_MAX;
-use super::{NUMBER_MAX, Named, store};
+use super::{NUMBER_MAX, Named, content_of, store};
 use crate::http::app::App;
 use crate::http::auth::{Caller, Idempotency, JOBS_READ, JOBS_WRITE};
 use crate::http::conditions::Conditions;
 use crate::http::error::Problem;
 use crate::http::json::{FromShape, Json, Object, request_schemas};
+use crate::http::memory::{self, READ_WAIT};
 use crate::http::openapi::ProblemResponse;
 use crate::http::query::{
     Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Segments,
@@ -28,22 +33,32 @@ use crate::http::query::{
 use crate::http::records::internal;
 
 /// Diffs that a node computes at a time. One of long texts takes a second and many times their memory.
-static DIFFS: Semaphore = Semaphore::const_new(2);
+static DIFFS: LazyLock<Pool> = LazyLock::new(|| Pool::new("diffs", 2, 1));
+
+/// The text of a version.
+pub(in crate::http) struct TextAt {
+    pub(in crate::http) text: String,
+    pub(in crate::http) written_at: Time,
+    /// Counts the text until it is dropped.
+    pub(in crate::http) memory: Option<Permit>,
+}
 
 pub(super) fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new().routes(routes!(versions)).routes(routes!(diff)).routes(routes!(restore))
 }
 
 /// The text of a version and its time; 404 if it is not kept. Edits are undone from the next whole text.
-pub(super) async fn text_at(
+pub(in crate::http) async fn text_at(
     app: &App,
     tenant: TenantId,
     document: &Document,
     version: u64,
-) -> Result<(String, Time), Problem> {
+) -> Result<TextAt, Problem> {
     let blobs = app.system.blobs.of(tenant);
     if version == document.version {
-        return Ok((blobs.text(document.text.blob).await?, document.updated_at));
+        let memory = memory::for_read(tenant, document.text.blob.bytes as usize).await?;
+        let text = content_of(document.id, blobs.text(document.text.blob).await)?;
+        return Ok(TextAt { text, written_at: document.updated_at, memory });
     }
     let whole = version.next_multiple_of(WHOLE_TEXT_EVERY).min(document.version);
     let query = store::query::<Version>(
@@ -55,14 +70,17 @@ pub(super) async fn text_at(
     chain.retain(|link| link.document == document.id && link.version <= whole);
     let wanted =
         chain.first().filter(|first| first.version == version).ok_or_else(Problem::not_found)?;
-    let mut text =
-        blobs.text(chain.last().and_then(|last| last.text).unwrap_or(document.text.blob)).await?;
+    let newest = chain.last().and_then(|last| last.text).unwrap_or(document.text.blob);
+    let undone: u64 = chain[1..].iter().filter_map(|link| link.undo).map(|undo| undo.bytes).sum();
+    let bytes = ((newest.bytes + undone) as usize).min(TEXT_CHARS_MAX * size_of::<char>());
+    let memory = memory::for_read(tenant, bytes).await?;
+    let mut text = content_of(document.id, blobs.text(newest).await)?;
     for link in chain[1..].iter().rev() {
         let Some(undo) = link.undo else { continue };
-        text = edit::apply(&text, &blobs.json::<Vec<Splice>>(undo).await?)
-            .ok_or_else(|| internal(()))?;
+        let splices: Vec<Splice> = content_of(document.id, blobs.json(undo).await)?;
+        text = edit::apply(&text, &splices).ok_or_else(|| internal(()))?;
     }
-    Ok((text, wanted.created_at))
+    Ok(TextAt { text, written_at: wanted.created_at, memory })
 }
 
 /// The kept versions of a document
@@ -132,12 +150,13 @@ async fn diff(
     path: Named,
     Query(Compared { from, to, unit }): Query<Compared>,
 ) -> Result<Response, Problem> {
-    let turn = super::turn(&DIFFS).await?;
+    let turn = DIFFS.take(caller.tenant, 1, READ_WAIT).await?;
     let (document, served) =
         app.document(caller.tenant, path?.0.0, Consistency::Linearizable).await?;
     let to = to.unwrap_or(document.version);
-    let (old, _) = text_at(&app, caller.tenant, &document, from.unwrap_or(to - 1).max(1)).await?;
-    let (new, _) = text_at(&app, caller.tenant, &document, to).await?;
+    // The turn bounds the memory of both texts.
+    let old = text_at(&app, caller.tenant, &document, from.unwrap_or(to - 1).max(1)).await?.text;
+    let new = text_at(&app, caller.tenant, &document, to).await?.text;
     let (changes, _) =
         spawn_blocking(move || (super::diff::diff(&old, &new, unit, CHANGES_MAX), turn))
             .await
@@ -177,13 +196,13 @@ async fn restore(
         Ok((document, _)) => Box::pin(text_at(&app, tenant, &document, version)).await,
         Err(problem) => Err(problem),
     };
-    let change = match earlier {
-        Ok((text, _)) => Change::Update {
-            id,
-            if_version: app.required_version(tenant, id, &conditions).await?,
-            update: Update { text: Some(text), ..Update::default() },
-        },
-        Err(problem) => super::replay_only(problem, &write)?,
+    let (change, _memory) = match earlier {
+        Ok(TextAt { text, memory, .. }) => {
+            let if_version = app.required_version(tenant, id, &conditions).await?;
+            let update = Update { text: Some(text), ..Update::default() };
+            (Change::Update { id, if_version, update }, memory)
+        }
+        Err(problem) => (super::replay_only(problem, &write)?, None),
     };
     super::write_one(&app, &caller, change, &write, StatusCode::OK, None).await
 }

@@ -3,7 +3,6 @@
 use actors::document_store::Changed;
 use axum::http::StatusCode;
 use protocol::TenantId;
-use protocol::api::documents::StoredDocument;
 use protocol::documents::{Change, Document, NotProposed, Payload};
 use protocol::id::DocumentId;
 use protocol::peer::{ChangeRequest, OwnerRequest, OwnerResponse};
@@ -60,20 +59,6 @@ impl App {
     ) -> Result<(Document, Served), Problem> {
         let (record, served) = self.record(tenant, Document::record(id), consistency).await?;
         Ok((record.value().map_err(internal)?, served))
-    }
-
-    /// Documents with their metadata.
-    pub async fn show_documents(
-        &self,
-        tenant: TenantId,
-        documents: Vec<Document>,
-    ) -> Result<Vec<StoredDocument>, Problem> {
-        let (blobs, mut shown) = (self.system.blobs.of(tenant), Vec::new());
-        for document in documents {
-            let metadata = blobs.object(document.metadata).await?;
-            shown.push(StoredDocument::new(document, metadata));
-        }
-        Ok(shown)
     }
 
     /// The version to which the headers of a request bind the change of a document.

@@ -163,7 +163,7 @@ impl<'a> Tasks<'a> {
                     continue;
                 }
                 Ok(Item::Document(document)) => document,
-                Err(error @ ReadError::Unavailable(_)) => {
+                Err(error @ (ReadError::Unavailable(_) | ReadError::ShareUsed(_))) => {
                     return Err(unreadable("/inputs", &error));
                 }
                 Err(error) => {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actors::documents::{self, Document};
+use actors::shares::Pool;
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
@@ -17,7 +18,6 @@ use protocol::jobs::{Job, Status};
 use protocol::peer::OwnerRequest;
 use protocol::{JobId, TenantId};
 use quick_cache::{Weighter, sync::Cache};
-use tokio::sync::Semaphore;
 
 use super::records::Reader;
 use super::{BLOBS_AT_ONCE, Named, job_of, unread, unstored};
@@ -64,8 +64,8 @@ pub(super) async fn report(
 #[derive(Debug)]
 pub struct Reports {
     kept: Arc<Cache<(TenantId, JobId), Bytes, ByLength>>,
-    /// One report at a time: the largest takes a core for seconds, and all documents of its job are in memory.
-    turn: Arc<Semaphore>,
+    /// One report of a tenant at a time, and two in all: the largest takes a core for seconds, and all documents of its job are in memory.
+    turn: Pool,
 }
 
 #[derive(Clone)]
@@ -81,7 +81,7 @@ impl Default for Reports {
     fn default() -> Self {
         Self {
             kept: Arc::new(Cache::with_weighter(32, KEPT_BYTES, ByLength)),
-            turn: Arc::new(Semaphore::new(1)),
+            turn: Pool::new("reports", 2, 1),
         }
     }
 }
@@ -92,13 +92,7 @@ impl Reports {
         if let Some(json) = self.kept.get(&key) {
             return Ok(json);
         }
-        let Ok(Ok(turn)) =
-            tokio::time::timeout(TURN_WITHIN, Arc::clone(&self.turn).acquire_owned()).await
-        else {
-            return Err(
-                Problem::new(Code::Overloaded).detail("this node is computing other reports")
-            );
-        };
+        let turn = self.turn.take(tenant, 1, TURN_WITHIN).await?;
         if let Some(json) = self.kept.get(&key) {
             return Ok(json);
         }

@@ -12,6 +12,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::api::{List, jobs as api};
 use protocol::jobs::Job;
 use protocol::peer::OwnerRequest;
+use serde_json::value::RawValue;
 
 use super::records::{self, Ended, Reader, ResultFilter, ended};
 use super::{BLOBS_AT_ONCE, Named, job_of, unread, unstored};
@@ -19,6 +20,7 @@ use crate::http::app::App;
 use crate::http::auth::{Caller, JOBS_READ};
 use crate::http::error::{InvalidField, Problem};
 use crate::http::headers::prefers;
+use crate::http::memory::{self, PAGE_BYTES_MAX};
 use crate::http::openapi::ProblemResponse;
 use crate::http::query::{FromQuery, Order, Page, Parameters, Query, Read, Segments};
 use crate::http::signed::Signed;
@@ -28,8 +30,6 @@ const NDJSON: &str = "application/x-ndjson";
 const SKEP_COMPLETE: HeaderName = HeaderName::from_static("skep-complete");
 /// Bytes of lines that stay in memory between their check and their sending; later lines are read again.
 const HELD_BYTES_MAX: usize = 4 << 20;
-/// A page ends after this many bytes: the result of a web page or of a long text may have several MiB.
-const PAGE_BYTES_MAX: usize = 32 << 20;
 
 /// Query of `GET /v1/jobs/{id}/results`: a filter and the parameters of every list.
 pub(super) struct Wanted {
@@ -64,6 +64,7 @@ pub(super) async fn results(
     let job = job_of(result)?;
     let complete = if job.status.is_terminal() { "true" } else { "false" };
     let reader = Reader::new(&app, group, caller.tenant, &job);
+    let _memory = memory::for_read(caller.tenant, bytes_held(&job)).await?;
     let mut response = if prefers(&headers, NDJSON) {
         let (length, lines) = lines(reader, &job, filter).await?;
         streamed(NDJSON, length, lines)
@@ -96,6 +97,7 @@ pub(super) async fn download(
     let Segments((id,)) = path?;
     let result = app.request(tenant, OwnerRequest::Job(tenant, id)).await?;
     let (group, job) = (result.group, job_of(result)?);
+    let _memory = memory::for_read(tenant, bytes_held(&job)).await?;
     let (length, lines) =
         lines(Reader::new(&app, group, tenant, &job), &job, ResultFilter::default()).await?;
     if prefers(&headers, NDJSON) {
@@ -116,6 +118,16 @@ pub(super) async fn download(
         length + AROUND.concat().len(),
         begin.chain(items).chain(end).boxed(),
     ))
+}
+
+/// About the bytes of results that a request has in memory before its response begins.
+fn bytes_held(job: &Job) -> usize {
+    let sizes = ended(job).map(|(_, _, ended)| match ended {
+        Ended::Done(blob) | Ended::Failed { input: blob, .. } => blob.bytes as usize,
+    });
+    let sizes: Vec<_> = sizes.collect();
+    let largest = sizes.iter().copied().max().unwrap_or(0);
+    sizes.iter().sum::<usize>().min(PAGE_BYTES_MAX + largest)
 }
 
 /// All committed results that match, one record per line. Every blob is read before the response begins, so that a
@@ -186,7 +198,7 @@ async fn list(
     let after = page.after(&cursors, scope, route)?;
     let from =
         after.and_then(|bytes| bytes.try_into().ok()).map_or(0, |at| u32::from_be_bytes(at) + 1);
-    let mut rows: Vec<(u32, api::Record)> = Vec::new();
+    let mut rows: Vec<(u32, Box<RawValue>)> = Vec::new();
     let (mut limit, mut bytes) = (page.limit, 0);
     let is_due = |(_, end, ended): &(u32, u32, Ended)| *end > from && filter.can_match(ended);
     for (first, _, ended) in ended(job).filter(is_due) {
@@ -200,7 +212,8 @@ async fn list(
                 rows.push((number, serde_json::from_slice(line).map_err(unread)?));
                 bytes += line.len();
                 if bytes > PAGE_BYTES_MAX {
-                    limit = limit.min(rows.len());
+                    // One result alone may be larger than a page.
+                    limit = limit.min((rows.len() - 1).max(1));
                 }
             }
         }

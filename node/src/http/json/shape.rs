@@ -335,7 +335,7 @@ impl<'v> Item<'_, 'v> {
         }
         let (low, high) = (*range.start(), *range.end());
         let Value::Integer(number) = self.value else {
-            if matches!(self.value, Value::Float(_)) {
+            if matches!(self.value, Value::LongInteger(_) | Value::Float(_)) {
                 return self.wrong(format_args!("must be an integer, {low} to {high}"));
             }
             return self.expected("an integer");
@@ -353,7 +353,7 @@ impl<'v> Item<'_, 'v> {
         }
         let number = match self.value {
             Value::Integer(number) => number as f64,
-            Value::Float(number) => number,
+            Value::LongInteger(number) | Value::Float(number) => number,
             Value::Null | Value::Bool(_) | Value::Text(_) | Value::List(_) | Value::Object(_) => {
                 return self.expected("a number");
             }
@@ -435,6 +435,15 @@ impl<'v> Item<'_, 'v> {
             return draft.json();
         }
         Some(self.value.into_json())
+    }
+
+    /// Any value that is stored, and must come back as it was sent.
+    pub fn exact_json(self) -> Option<serde_json::Value> {
+        if self.value.has_long_integer() {
+            return self
+                .wrong("must have no integer beyond 64 bits: send such a number as a string");
+        }
+        self.json()
     }
 
     fn take_text(mut self) -> Option<(Cow<'v, str>, Self)> {

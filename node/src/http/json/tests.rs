@@ -224,7 +224,7 @@ async fn a_body_that_crawls_is_408() {
     });
     let started = std::time::Instant::now();
     let headers = HeaderMap::new();
-    let read = body::read_at_pace(&headers, Body::from_stream(crawl), 1 << 20, window);
+    let read = body::read_at_pace(TenantId(1), &headers, Body::from_stream(crawl), 1 << 20, window);
     assert_eq!(read.await.unwrap_err().code(), Code::RequestTimeout);
     assert!(started.elapsed() >= window);
 }

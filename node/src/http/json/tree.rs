@@ -16,6 +16,9 @@ use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess,
 pub const VALUES_MAX: usize = 500_000;
 /// Objects with more keys look for duplicates by hash instead of by comparing.
 const SMALL_OBJECT_KEYS: usize = 16;
+/// Memory of a value, and further memory of an object, in this tree and in one of `serde_json` together.
+const VALUE_BYTES: usize = 160;
+const OBJECT_BYTES: usize = 800;
 
 /// A JSON value. Objects keep their keys in the order sent, each once.
 #[derive(Debug, Clone, PartialEq)]
@@ -26,6 +29,8 @@ pub enum Value<'v> {
     Bool(bool),
     /// A number without fraction or exponent that fits 64 bits.
     Integer(i128),
+    /// One that does not fit, rounded.
+    LongInteger(f64),
     /// Any other number.
     Float(f64),
     /// Text, unescaped.
@@ -61,10 +66,20 @@ impl Value<'_> {
         match self {
             Self::Null => "null",
             Self::Bool(_) => "a boolean",
-            Self::Integer(_) | Self::Float(_) => "a number",
+            Self::Integer(_) | Self::LongInteger(_) | Self::Float(_) => "a number",
             Self::Text(_) => "a string",
             Self::List(_) => "an array",
             Self::Object(_) => "an object",
+        }
+    }
+
+    /// Whether an integer in it was rounded.
+    pub fn has_long_integer(&self) -> bool {
+        match self {
+            Self::LongInteger(_) => true,
+            Self::List(items) => items.iter().any(Self::has_long_integer),
+            Self::Object(fields) => fields.iter().any(|(_, value)| value.has_long_integer()),
+            Self::Null | Self::Bool(_) | Self::Integer(_) | Self::Float(_) | Self::Text(_) => false,
         }
     }
 
@@ -77,7 +92,7 @@ impl Value<'_> {
                 Ok(number) => number.into(),
                 Err(_) => (number as i64).into(),
             },
-            Self::Float(number) => number.into(),
+            Self::LongInteger(number) | Self::Float(number) => number.into(),
             Self::Text(text) => text.into_owned().into(),
             Self::List(items) => items.into_iter().map(Value::into_json).collect(),
             Self::Object(fields) => {
@@ -97,7 +112,7 @@ impl Value<'_> {
                 hasher.update(b"i");
                 hasher.update(number.to_be_bytes());
             }
-            Self::Float(number) => {
+            Self::LongInteger(number) | Self::Float(number) => {
                 hasher.update(b"f");
                 hasher.update(number.to_bits().to_be_bytes());
             }
@@ -127,9 +142,17 @@ fn hash_text(hasher: &mut Blake3, text: &str) {
     hasher.update(text.as_bytes());
 }
 
+/// About the most memory that the tree of a body takes beside its texts. Signs within texts count, too.
+pub fn memory_bound(bytes: &[u8]) -> usize {
+    let objects = memchr::memchr_iter(b'{', bytes).count();
+    let others =
+        memchr::memchr_iter(b',', bytes).count() + memchr::memchr_iter(b'[', bytes).count();
+    (objects + others).min(VALUES_MAX) * VALUE_BYTES + objects.min(VALUES_MAX) * OBJECT_BYTES
+}
+
 /// Parses exactly one value. `serde_json` checks UTF-8, surrogates, numbers and the maximum depth of 127.
 pub fn parse(bytes: &[u8]) -> Result<Value<'_>, Unreadable> {
-    let progress = Progress::default();
+    let progress = Progress { unread: Cell::new(bytes), ..Progress::default() };
     let mut deserializer = serde_json::Deserializer::from_slice(bytes);
     let parsed = Seed(&progress).deserialize(&mut deserializer);
     let parsed = parsed.and_then(|value| deserializer.end().map(|()| value));
@@ -160,8 +183,11 @@ fn offset(bytes: &[u8], line: usize, column: usize) -> usize {
 /// Position of the parser. The path locates a number that is out of range; it is collected innermost first, while
 /// the error returns.
 #[derive(Default)]
-struct Progress {
+struct Progress<'b> {
     values: Cell<usize>,
+    /// The body from the last number whose digits were looked at, and the numbers that were parsed since.
+    unread: Cell<&'b [u8]>,
+    numbers: Cell<usize>,
     path: RefCell<Vec<Step>>,
 }
 
@@ -171,7 +197,30 @@ enum Step {
     Index(usize),
 }
 
-impl Progress {
+impl Progress<'_> {
+    fn count_number(&self) {
+        self.numbers.set(self.numbers.get() + 1);
+    }
+
+    /// Whether the last number has neither fraction nor exponent. `serde_json` gives a long one as a float.
+    fn is_written_as_integer(&self) -> bool {
+        let mut rest = self.unread.get();
+        let mut number: &[u8] = &[];
+        for _ in 0..self.numbers.take() {
+            let mut is_text = false;
+            while let [first, after @ ..] = rest
+                && (is_text || !first.is_ascii_digit())
+            {
+                is_text ^= *first == b'"';
+                rest = if *first == b'\\' { after.get(1..).unwrap_or_default() } else { after };
+            }
+            let length = rest.iter().take_while(|byte| b"0123456789+-.eE".contains(byte)).count();
+            (number, rest) = rest.split_at(length);
+        }
+        self.unread.set(rest);
+        number.iter().all(u8::is_ascii_digit)
+    }
+
     fn pointer(&self) -> String {
         let mut pointer = String::new();
         for step in self.path.borrow().iter().rev() {
@@ -186,9 +235,9 @@ impl Progress {
 }
 
 /// The serde visitor that builds a [`Value`].
-struct Seed<'p>(&'p Progress);
+struct Seed<'p, 'b>(&'p Progress<'b>);
 
-impl<'de> DeserializeSeed<'de> for Seed<'_> {
+impl<'de> DeserializeSeed<'de> for Seed<'_, '_> {
     type Value = Value<'de>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value<'de>, D::Error> {
@@ -201,7 +250,7 @@ impl<'de> DeserializeSeed<'de> for Seed<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Seed<'_> {
+impl<'de> Visitor<'de> for Seed<'_, '_> {
     type Value = Value<'de>;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -217,15 +266,19 @@ impl<'de> Visitor<'de> for Seed<'_> {
     }
 
     fn visit_i64<E>(self, number: i64) -> Result<Value<'de>, E> {
+        self.0.count_number();
         Ok(Value::Integer(number.into()))
     }
 
     fn visit_u64<E>(self, number: u64) -> Result<Value<'de>, E> {
+        self.0.count_number();
         Ok(Value::Integer(number.into()))
     }
 
     fn visit_f64<E>(self, number: f64) -> Result<Value<'de>, E> {
-        Ok(Value::Float(number))
+        self.0.count_number();
+        let is_long = number.abs() >= i64::MAX as f64 && self.0.is_written_as_integer();
+        Ok(if is_long { Value::LongInteger(number) } else { Value::Float(number) })
     }
 
     fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Value<'de>, E> {
@@ -356,6 +409,18 @@ mod tests {
     fn a_number_beyond_every_type_is_named_by_its_pointer() {
         let pointer = "/a/2/b~1c".to_owned();
         assert_eq!(parse(b"{\"a\":[1,2,{\"b/c\":1e400}]}"), Err(Unreadable::Number { pointer }));
+    }
+
+    #[test]
+    fn a_long_integer_is_told_from_a_large_float() {
+        let is_long = |number: &str| {
+            let text = format!(r#"{{"7\"8":[-1,2.5e3,true,1e30,"9\\"],"n":{number}}}"#);
+            parse(text.as_bytes()).unwrap().has_long_integer()
+        };
+        assert!(["18446744073709551616", "-9223372036854775809"].into_iter().all(is_long));
+        assert!(
+            !["18446744073709551615", "1e30", "99999999999999999999.5"].into_iter().any(is_long)
+        );
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use actors::indexes::SearchResponse;
+use actors::shares::CpuTime;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
@@ -13,15 +14,17 @@ use protocol::documents::search::{self as owner, Match, Tag};
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
 use protocol::{TenantId, codec};
-use tokio::sync::Semaphore;
+use search::IsLate;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::{INLINE_BYTES_MAX, in_text};
 use crate::http::app::App;
 use crate::http::auth::{Caller, JOBS_READ};
-use crate::http::documents::{Named, turn};
+use crate::http::documents::Named;
 use crate::http::error::Problem;
 use crate::http::headers::Served;
+use crate::http::memory::PAGE_BYTES_MAX;
 use crate::http::openapi::ProblemResponse;
 use crate::http::query::{Consistency, FromQuery, Order, PAGE_LIMIT_MAX, Page, Parameters, Query};
 use crate::http::records::internal;
@@ -29,10 +32,8 @@ use crate::http::records::internal;
 const BUFFER_MAX: u64 = 1_000;
 /// A page ends after this many bytes of text were read, each document counting as at least [`INLINE_BYTES_MAX`].
 const READ_BYTES_MAX: u64 = 64 << 20;
-/// A longer text is searched on another thread.
-const INLINE_BYTES_MAX: u64 = 8 << 10;
-/// Long texts that a node searches at a time.
-static LONG_TEXTS: Semaphore = Semaphore::const_new(8);
+/// Most bytes of a hit in JSON, without its context.
+const HIT_BYTES_MAX: usize = 256;
 
 /// The rank of a document and the number of an occurrence in it.
 type Position = (usize, usize);
@@ -66,7 +67,7 @@ impl Found {
             return Ok(self.hits);
         }
         let detail = format!(
-            "the hits are in more than {READ_BYTES_MAX} bytes of text: use /v1/documents/search"
+            "the hits are too long, or in more than {READ_BYTES_MAX} bytes of text: use /v1/documents/search"
         );
         Err(Problem::too_large(READ_BYTES_MAX, READ_BYTES_MAX + 1).detail(detail))
     }
@@ -158,6 +159,8 @@ impl Find {
         limit: usize,
     ) -> Result<Found, Problem> {
         let (mut found, mut read, mut batch) = (Found::default(), 0, limit.min(PAGE_LIMIT_MAX) + 1);
+        let mut time = CpuTime::OF_SEARCH;
+        let mut page_bytes = 0;
         loop {
             let (documents, served) = self.rank(app, tenant, within, rank..rank + batch).await?;
             found.served = Some(served);
@@ -165,11 +168,22 @@ impl Find {
                 if read > READ_BYTES_MAX {
                     return Ok(Found { next: Some((rank, 0)), ..found });
                 }
-                let room = limit - found.hits.len();
-                found.hits.extend(self.read(app, tenant, document, skip..skip + room + 1).await?);
-                if found.hits.len() > limit {
-                    found.hits.pop();
-                    return Ok(Found { next: Some((rank, skip + room)), ..found });
+                let numbers = skip..skip + limit - found.hits.len() + 1;
+                let find = self.clone();
+                let hits = in_text(app, tenant, document.text, &mut time, move |text, is_late| {
+                    find.hits(document, text, numbers, is_late)
+                });
+                let hits = match (hits.await?, within) {
+                    (None, Some(id)) => return Err(Problem::content_lost(id)),
+                    (hits, _) => hits.unwrap_or_default(),
+                };
+                for (number, hit) in (skip..).zip(hits) {
+                    page_bytes += json_bytes(&hit);
+                    let is_full = page_bytes > PAGE_BYTES_MAX && !found.hits.is_empty();
+                    if is_full || found.hits.len() == limit {
+                        return Ok(Found { next: Some((rank, number)), ..found });
+                    }
+                    found.hits.push(hit);
                 }
                 (rank, skip, read) =
                     (rank + 1, 0, read + document.text.bytes.max(INLINE_BYTES_MAX));
@@ -204,33 +218,22 @@ impl Find {
         }
     }
 
-    async fn read(
-        &self,
-        app: &App,
-        tenant: TenantId,
-        document: Match,
-        numbers: Range<usize>,
-    ) -> Result<Vec<Occurrence>, Problem> {
-        let blobs = app.system.blobs.of(tenant);
-        if document.text.bytes <= INLINE_BYTES_MAX {
-            return Ok(self.hits(document, &blobs.text(document.text).await?, numbers));
-        }
-        let (turn, find, text) =
-            (turn(&LONG_TEXTS).await?, self.clone(), blobs.text(document.text).await?);
-        Ok(tokio::task::spawn_blocking(move || (find.hits(document, &text, numbers), turn))
-            .await
-            .map_err(internal)?
-            .0)
-    }
-
+    /// Ends one hit after a page is full.
     fn hits(
         &self,
         Match { id, version, score, .. }: Match,
         text: &str,
         numbers: Range<usize>,
-    ) -> Vec<Occurrence> {
+        is_late: IsLate<'_>,
+    ) -> Option<Vec<Occurrence>> {
+        let mut page_bytes = 0;
         let (mut hits, mut byte, mut end) = (Vec::new(), 0, 0);
-        for bytes in self.query.occurrences(text, numbers.end).into_iter().skip(numbers.start) {
+        for bytes in
+            self.query.occurrences(text, numbers.end, is_late)?.into_iter().skip(numbers.start)
+        {
+            if page_bytes > PAGE_BYTES_MAX && hits.len() > 1 {
+                break;
+            }
             (byte, end) = (bytes.end, end + self.unit.count(&text[byte..bytes.end]));
             let from = bytes.start
                 - text[..bytes.start]
@@ -253,9 +256,16 @@ impl Find {
                 context_start,
                 score,
             });
+            page_bytes += hits.last().map_or(0, json_bytes);
         }
-        hits
+        Some(hits)
     }
+}
+
+/// At least the size of a hit in a response.
+fn json_bytes(hit: &Occurrence) -> usize {
+    let escaped = hit.context.bytes().filter(|byte| matches!(byte, ..b' ' | b'"' | b'\\')).count();
+    HIT_BYTES_MAX + hit.context.len() + escaped * "u0000".len()
 }
 
 #[cfg(test)]

@@ -2,10 +2,12 @@
 //! size and hash were checked.
 
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use actors::backup::{BackupLocation, StoreError, UploadBucket};
 use actors::parsers;
+use actors::shares::{Permit, Pool};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -14,7 +16,6 @@ use protocol::hash::Sha256;
 use protocol::id::FileId;
 use protocol::jobs::Blob;
 use tokio::io::AsyncReadExt as _;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tracing::warn;
 
 use super::file::{ABANDONED_MS, Content, File};
@@ -27,7 +28,7 @@ use crate::http::jobs::unstored;
 /// Size of the blobs of a file. The record of the largest file has room for their hashes.
 const PART_BYTES: u64 = 4 << 20;
 /// Parts of large files in memory at a time.
-static PARTS: Semaphore = Semaphore::const_new(3);
+static PARTS: LazyLock<Pool> = LazyLock::new(|| Pool::new("stored_parts", 5, 3));
 /// Longest wait for a permit of [`PARTS`].
 const PART_WAIT: Duration = Duration::from_secs(60);
 
@@ -82,7 +83,7 @@ pub(super) fn unreachable_bucket(error: StoreError) -> Problem {
 /// pile up in memory.
 struct Part {
     bytes: Vec<u8>,
-    _turn: SemaphorePermit<'static>,
+    _turn: Permit,
 }
 
 impl AsRef<[u8]> for Part {
@@ -122,7 +123,8 @@ impl App {
         file: &File,
         mut pieces: BoxStream<'static, Result<Bytes, Problem>>,
     ) -> Result<Content, Problem> {
-        let (mut spool, mut hasher, mut size) = (Spool::new(&self.uploads.spool), Sha256::new(), 0);
+        let (mut spool, mut hasher, mut size) =
+            (Spool::new(tenant, &self.uploads.spool), Sha256::new(), 0);
         while size <= file.bytes_max
             && let Some(piece) = pieces.try_next().await?
         {
@@ -171,11 +173,7 @@ impl App {
         file.set_max_buf_size(256 << 10);
         let mut parts = Vec::new();
         for start in (0..size).step_by(PART_BYTES as usize) {
-            let Ok(Ok(_turn)) = tokio::time::timeout(PART_WAIT, PARTS.acquire()).await else {
-                return Err(
-                    Problem::new(Code::Overloaded).detail("this node is storing other files")
-                );
-            };
+            let _turn = PARTS.take(tenant, 1, PART_WAIT).await?;
             let mut bytes = vec![0; PART_BYTES.min(size - start) as usize];
             file.read_exact(&mut bytes).await.map_err(disk)?;
             parts.push(put(Bytes::from_owner(Part { bytes, _turn })).await?);

@@ -1,15 +1,16 @@
 //! The bytes, the documents and the text of an uploaded file, for other handlers.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use actors::parsers;
+use actors::shares::Pool;
 use bytes::Bytes;
 use formats::{Document, Format, Item, Options, ReadError};
 use protocol::TenantId;
 use protocol::id::FileId;
 use protocol::jobs::Blob;
 use protocol::records::Collection as _;
-use tokio::sync::Semaphore;
 use tokio::sync::mpsc::Receiver;
 
 use super::file::File;
@@ -22,7 +23,7 @@ use crate::http::jobs::unstored;
 const CHARACTERS_MAX: usize = 5_000_000;
 const POINTER: &str = "/file_id";
 /// Parts that are on their way from the blobs to a parser at a time.
-static PARTS: Semaphore = Semaphore::const_new(4);
+static PARTS: LazyLock<Pool> = LazyLock::new(|| Pool::new("read_parts", 6, 4));
 /// Longest wait for a permit of [`PARTS`].
 const PART_WAIT: Duration = Duration::from_secs(20);
 
@@ -72,11 +73,9 @@ impl App {
         file: &File,
         options: Options,
     ) -> Result<Receiver<Result<Item, ReadError>>, Problem> {
-        let mut spool = Spool::new(&self.uploads.spool);
+        let mut spool = Spool::new(tenant, &self.uploads.spool);
         for part in file.blobs() {
-            let _turn = tokio::time::timeout(PART_WAIT, PARTS.acquire())
-                .await
-                .map_err(|_| Code::Overloaded)?;
+            let _turn = PARTS.take(tenant, 1, PART_WAIT).await?;
             spool.push(&self.part(tenant, part).await?).await?;
         }
         let format = file.name.as_deref().and_then(Format::of_name);
@@ -98,8 +97,11 @@ impl App {
     }
 }
 
-/// 422 with the cause, or 503 if the file is not at fault.
+/// 422 with the cause, or 429 or 503 if the file is not at fault.
 pub fn unreadable(pointer: &str, error: &ReadError) -> Problem {
+    if let ReadError::ShareUsed(share) = error {
+        return Problem::share_used(parsers::POOL, *share);
+    }
     if let ReadError::Unavailable(_) = error {
         return Problem::new(Code::Overloaded)
             .detail(error.to_string())

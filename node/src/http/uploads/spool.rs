@@ -2,32 +2,35 @@
 
 use std::io;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use actors::blobs::BlobError;
 use actors::parsers::Content;
+use actors::shares::{Permit, Pool};
+use protocol::TenantId;
 use tempfile::{NamedTempFile, TempPath};
 use tokio::io::AsyncWriteExt as _;
-use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::http::error::{Code, Problem};
+use crate::http::error::Problem;
 use crate::http::jobs::unstored;
 
 /// Bytes of a file that wait in memory.
 const BUFFER_BYTES: usize = 128 << 10;
-/// Disk space for the files that pass through at a time, in KiB.
-static ROOM_KIB: Semaphore = Semaphore::const_new(8 << 20);
+/// Disk space for the files that pass through at a time, in KiB: of all tenants, and of one.
+static ROOM_KIB: LazyLock<Pool> = LazyLock::new(|| Pool::new("spooled_kib", 8 << 20, 4 << 20));
 
 /// A buffer for one file that moves to disk when it grows large.
 pub(super) struct Spool<'a> {
     dir: &'a Path,
     buffer: Vec<u8>,
     file: Option<(tokio::fs::File, TempPath)>,
-    room: Vec<SemaphorePermit<'static>>,
+    tenant: TenantId,
+    room: Vec<Permit>,
 }
 
 impl<'a> Spool<'a> {
-    pub(super) fn new(dir: &'a Path) -> Self {
-        Self { dir, buffer: Vec::new(), file: None, room: Vec::new() }
+    pub(super) fn new(tenant: TenantId, dir: &'a Path) -> Self {
+        Self { dir, buffer: Vec::new(), file: None, tenant, room: Vec::new() }
     }
 
     pub(super) async fn push(&mut self, piece: &[u8]) -> Result<(), Problem> {
@@ -36,10 +39,7 @@ impl<'a> Spool<'a> {
             self.buffer.extend_from_slice(piece);
             return Ok(());
         }
-        let full = |_| {
-            Problem::new(Code::Overloaded).detail("this node is receiving too many large files")
-        };
-        self.room.push(ROOM_KIB.try_acquire_many((bytes >> 10) as u32).map_err(full)?);
+        self.room.push(ROOM_KIB.try_take(self.tenant, bytes >> 10)?);
         self.write(piece).await.map_err(disk)
     }
 

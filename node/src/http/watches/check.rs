@@ -2,7 +2,7 @@
 //! the fetch. So a tenant over its limits fetches nothing, and a fetch that is repeated after a failover is charged
 //! once.
 
-use actors::extract::{ExtractError, Format, Options};
+use actors::extract::{Format, Options};
 use bytes::Bytes;
 use protocol::Time;
 use protocol::api::outbox::without_query;
@@ -109,7 +109,7 @@ impl Routine for Watch {
                 };
                 reason(&refusal)
             }
-            Err(ExtractError::Busy) => return Err(Problem::new(Code::Overloaded)),
+            Err(error) if error.is_busy() => return Err(Problem::new(Code::Overloaded)),
             Err(error) => error.to_string(),
         };
         record.fail(&step, error).await

@@ -1,0 +1,102 @@
+//! Moves recent texts and tags from memory to the files of the index.
+//!
+//! Invariants: the lock of the files is never held while a lock of a tenant is awaited. The commits of a tenant follow
+//! each other, so an older one never overwrites a newer one.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use search::text::Changes;
+use tokio::sync::{OwnedMutexGuard, RwLockWriteGuard};
+use tokio::task::spawn_blocking;
+
+use super::corpus::{Corpus, State};
+use super::{IndexError, Indexes};
+
+/// Every search scans the uncommitted texts of its tenant, so above this size a commit comes before further texts.
+const TENANT_BYTES_MAX: usize = 4 << 20;
+/// The same for the memory of all tenants.
+const BYTES_MAX: usize = 32 << 20;
+
+/// The part of one tenant in a commit.
+struct Part {
+    corpus: Arc<Corpus>,
+    /// Those of the texts and those of the tags, each with its name in the store.
+    changes: [(String, Changes); 2],
+    bytes: usize,
+    _turn: OwnedMutexGuard<()>,
+}
+
+impl Indexes {
+    /// Commits if too many bytes are in memory.
+    pub(super) async fn commit_if_large(&self, corpus: &Arc<Corpus>) -> Result<(), IndexError> {
+        let is_large = || corpus.uncommitted_bytes.load(Ordering::Relaxed) > TENANT_BYTES_MAX;
+        if self.recent_bytes.load(Ordering::Relaxed) > BYTES_MAX {
+            self.commit_all().await?;
+        }
+        if !is_large() {
+            return Ok(());
+        }
+        let turn = Arc::clone(&corpus.commit_turn).lock_owned().await;
+        if !is_large() {
+            return Ok(());
+        }
+        let part = Part::of(corpus, &*corpus.state.read().await, turn);
+        self.commit(vec![part], self.files.write().await).await
+    }
+
+    /// Commits the changes of all tenants. One whose locks are taken is left for the next commit.
+    pub(super) async fn commit_all(&self) -> Result<(), IndexError> {
+        let files = self.files.write().await;
+        self.recent_bytes.store(0, Ordering::Relaxed);
+        let mut parts = Vec::new();
+        for corpus in self.all() {
+            if corpus.uncommitted_bytes.load(Ordering::Relaxed) > 0
+                && let Ok(turn) = Arc::clone(&corpus.commit_turn).try_lock_owned()
+                && let Ok(state) = corpus.state.try_read()
+            {
+                parts.push(Part::of(&corpus, &state, turn));
+            }
+        }
+        self.commit(parts, files).await
+    }
+
+    async fn commit(
+        &self,
+        mut parts: Vec<Part>,
+        _files: RwLockWriteGuard<'_, ()>,
+    ) -> Result<(), IndexError> {
+        // A tenant may have left the node while its part waited for the files.
+        parts.retain(|Part { corpus, .. }| {
+            self.tenants().get(&corpus.tenant).is_some_and(|known| Arc::ptr_eq(known, corpus))
+        });
+        let all = parts.iter().flat_map(|part| &part.changes);
+        let changes: Vec<_> = all.filter(|(_, changes)| !changes.is_empty()).cloned().collect();
+        if !changes.is_empty() {
+            let store = self.store().await?;
+            spawn_blocking(move || store.commit(&changes)).await??;
+        }
+        for part in parts {
+            tokio::spawn(part.forget());
+        }
+        Ok(())
+    }
+}
+
+impl Part {
+    fn of(corpus: &Arc<Corpus>, state: &State, turn: OwnedMutexGuard<()>) -> Self {
+        let changes = [&state.text, &state.tags]
+            .map(|index| (index.name().to_owned(), index.uncommitted().clone()));
+        let bytes = corpus.uncommitted_bytes.load(Ordering::Relaxed);
+        Self { corpus: Arc::clone(corpus), changes, bytes, _turn: turn }
+    }
+
+    /// Frees the memory of the changes, which the files have now.
+    async fn forget(self) {
+        let [(_, texts), (_, tags)] = &self.changes;
+        let mut state = self.corpus.state.write().await;
+        state.text.committed(texts);
+        state.tags.committed(tags);
+        self.corpus.uncommitted_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
