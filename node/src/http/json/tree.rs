@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_integer_is_told_from_a_large_float() {
+    fn a_long_integer_differs_from_a_large_float() {
         let is_long = |number: &str| {
             let text = format!(r#"{{"7\"8":[-1,2.5e3,true,1e30,"9\\"],"n":{number}}}"#);
             parse(text.as_bytes()).unwrap().has_long_integer()
