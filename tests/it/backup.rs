@@ -11,13 +11,18 @@ use anyhow::{Context, Result, ensure};
 use client::backups::Backup;
 use client::jobs::Job;
 use client::keys::NewKey;
-use client::{Client, ClientError, new_idempotency_key};
+use client::{Client, new_idempotency_key};
 use serde_json::{Value, json};
+use tests::raw::Request;
 use tests::{Cluster, Options, Probe, corpus, free_ports, until};
 
 use crate::stage::{call, operator, same};
 
 mod damage;
+mod everything;
+mod gaps;
+mod hold;
+mod site;
 mod skep;
 
 use skep::restore;
@@ -85,20 +90,28 @@ async fn a_backup_under_load_is_restored_into_one_node_that_grows_to_five() -> R
     same("state", again.state.as_str(), "complete")
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn pruning_keeps_the_files_of_models() -> Result<()> {
-    let to = tempfile::tempdir()?;
-    let cluster = Cluster::start(1, options(to.path())).await?;
-    cluster.admin(0)?.create_model("mood", &new_idempotency_key()).await?;
-    crate::models::upload(&cluster, 0, "mood", "small.tar").await?;
-    let first = back_up(&cluster, 0).await?;
-    let pruned = until("the end of pruning", WITHIN, async || {
-        let log = std::fs::read_to_string(cluster.data(0).join("log/skep.log")).unwrap_or_default();
-        Ok(if log.contains("backups pruned") { Probe::Done(()) } else { Probe::NotYet(log) })
-    });
-    pruned.await?;
+/// Ends a cluster, and starts one node from its newest backup.
+async fn revived(old: Cluster, from: &Path, flags: &[&str], options: Options) -> Result<Cluster> {
+    let (admin, tenant) = (old.admin_key()?.to_owned(), old.tenant()?.clone());
+    drop(old);
     let home = tempfile::tempdir()?;
-    restored(to.path(), Some(&first.id), &home.path().join("data")).await.map(drop)
+    skep::restore_with(from, &home.path().join("node-0/data"), flags).await?;
+    Cluster::revive(home, &admin, &tenant, options).await
+}
+
+/// Sends a request of the tenant, such as `POST /v1/jobs`, that must succeed. `null` is no body.
+async fn send(cluster: &Cluster, line: &str, body: Value) -> Result<Value> {
+    let (method, target) = line.split_once(' ').context("no method")?;
+    let mut request = Request::new(method, target).bearer(&cluster.tenant()?.api_key);
+    if !body.is_null() {
+        request = request.json(body.to_string());
+    }
+    if method == "POST" && target != "/v1/search" {
+        request = request.header("Idempotency-Key", new_idempotency_key());
+    }
+    let response = request.send(&cluster.url(0)).await?;
+    ensure!(response.status < 300, "{line}: {}", response.text());
+    response.json()
 }
 
 /// Waits until the replicas are spread evenly and no move is in progress.
@@ -201,17 +214,7 @@ async fn make_key(client: &Client) -> Result<String> {
 /// Starts a backup at a node, twice with the same Idempotency-Key, and waits until it is complete.
 pub(crate) async fn back_up(cluster: &Cluster, node: usize) -> Result<Backup> {
     let (admin, idempotency_key) = (cluster.admin(node)?, new_idempotency_key());
-    // The previous backup may be complete and still deleting older ones.
-    let begun = until("the end of the backup before", WITHIN, async || {
-        Ok(match admin.begin_backup(&idempotency_key).await {
-            Ok(begun) => Probe::Done(begun.body),
-            Err(ClientError::Problem(problem)) if problem.status == 409 => {
-                Probe::NotYet(problem.to_string())
-            }
-            Err(error) => return Err(refused(&error.into())),
-        })
-    });
-    let begun = begun.await?;
+    let begun = admin.begin_backup(&idempotency_key).await?.body;
     let again = admin.begin_backup(&idempotency_key).await?.body;
     same("the id of the same call", &again.id, &begun.id)?;
     is_over(&cluster.admins()?, &begun.id).await

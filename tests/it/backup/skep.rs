@@ -1,4 +1,4 @@
-//! Runs the command `skep cluster restore`.
+//! Runs the commands of backups and restores.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -34,7 +34,19 @@ async fn run(from: &Path, backup: Option<&str>, how: &[&OsStr]) -> Result<Ended>
     if let Some(backup) = backup {
         command.args(["--backup", backup]);
     }
-    let output = command.output().await.context("skep cluster restore")?;
+    end_of(command).await
+}
+
+/// Runs a command against the first node, with the operator key.
+pub(super) async fn against(cluster: &tests::Cluster, arguments: &[&str]) -> Result<Ended> {
+    let mut command = Command::new(tests::binary()?);
+    command.args(arguments).args(["--output", "table", "--node", &cluster.url(0)]);
+    command.env("SKEP_KEY", cluster.admin_key()?).stdin(Stdio::null());
+    end_of(command).await
+}
+
+async fn end_of(mut command: Command) -> Result<Ended> {
+    let output = command.output().await.context("skep")?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let (stdout, stderr) = (text(&output.stdout), text(&output.stderr));
     Ok(Ended { code: output.status.code(), stdout, stderr })
@@ -44,5 +56,14 @@ async fn run(from: &Path, backup: Option<&str>, how: &[&OsStr]) -> Result<Ended>
 pub(crate) async fn restored(from: &Path, backup: Option<&str>, data: &Path) -> Result<Value> {
     let ended = restore(from, backup, data).await?;
     ensure!(ended.code == Some(0), "{ended:?}");
+    Ok(serde_json::from_str(&ended.stdout)?)
+}
+
+/// Restores the newest backup with these flags, and returns the output.
+pub(super) async fn restore_with(from: &Path, data: &Path, flags: &[&str]) -> Result<Value> {
+    let mut how = vec!["--data".as_ref(), data.as_os_str()];
+    how.extend(flags.iter().map(OsStr::new));
+    let ended = run(from, None, &how).await?;
+    ensure!(ended.code == Some(0) && ended.stderr.contains("skep cluster resume"), "{ended:?}");
     Ok(serde_json::from_str(&ended.stdout)?)
 }

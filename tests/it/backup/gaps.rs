@@ -1,0 +1,162 @@
+//! Backups when content is missing or damaged, in the cluster or in the location.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use client::backups::Backup;
+use client::new_idempotency_key;
+use protocol::TenantId;
+use serde_json::json;
+use tests::Cluster;
+
+use super::skep::{against, check, restore_with};
+use super::{WITHIN, back_up, folder, options, revived, send};
+use crate::models::bundle;
+use crate::search::serve;
+use crate::stage::{call, eventually, same, text};
+
+const TEXT: &str = "The rent of flat 2 is due monthly.";
+
+async fn store(cluster: &Cluster, content: &str) -> Result<String> {
+    text(&send(cluster, "POST /v1/documents", json!({"text": content})).await?, "id")
+}
+
+/// The file in the location that has the text.
+fn copy_of_text(cluster: &Cluster, to: &Path) -> Result<PathBuf> {
+    let digest = protocol::Digest::blake3(TEXT).to_string();
+    Ok(folder(to, "blobs")?.join(&cluster.tenant()?.id).join(digest))
+}
+
+async fn restart_with(cluster: &mut Cluster, failpoint: &str) -> Result<()> {
+    cluster.launcher().set_variables(0, vec![("SKEP_FAILPOINTS".to_owned(), failpoint.to_owned())]);
+    cluster.kill(0).await?;
+    cluster.restart(0).await
+}
+
+async fn has_state(cluster: &Cluster, id: &str, state: &str) -> Result<Backup> {
+    eventually("the state of the backup", WITHIN, async || {
+        let backup = cluster.admin(0)?.backup(id).await?.body;
+        same("state", backup.state.as_str(), state).map(|()| backup.clone())
+    })
+    .await
+}
+
+/// Begins a backup, and waits until a failpoint has suspended the node.
+async fn begin_and_freeze(cluster: &mut Cluster) -> Result<String> {
+    let id = cluster.admin(0)?.begin_backup(&new_idempotency_key()).await?.body.id;
+    let launcher = &*cluster.launcher();
+    eventually("the failpoint", WITHIN, async || same("frozen", launcher.is_frozen(0), true))
+        .await?;
+    Ok(id)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_that_loses_a_blob_after_pruning_fails_and_the_next_one_heals() -> Result<()> {
+    let to = tempfile::tempdir()?;
+    let mut cluster = Cluster::start(1, options(to.path())).await?;
+    store(&cluster, TEXT).await?;
+    restart_with(&mut cluster, "backup-check=stop").await?;
+    let id = begin_and_freeze(&mut cluster).await?;
+    // It keeps its length.
+    fs::write(copy_of_text(&cluster, to.path())?, TEXT.to_uppercase())?;
+    cluster.launcher().thaw(0);
+    let reason = has_state(&cluster, &id, "failed").await?.reason.unwrap_or_default();
+    ensure!(reason.contains("after pruning") && reason.contains("another blob"), "{reason}");
+
+    back_up(&cluster, 0).await?;
+    same("the copy", fs::read_to_string(copy_of_text(&cluster, to.path())?)?.as_str(), TEXT)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_kill_after_pruning_fails_the_backup_and_leaves_the_one_before() -> Result<()> {
+    let to = tempfile::tempdir()?;
+    let mut cluster =
+        Cluster::start(1, options(to.path()).set("backup.retained_backups=1")).await?;
+    store(&cluster, TEXT).await?;
+    let good = back_up(&cluster, 0).await?;
+    restart_with(&mut cluster, "backup-check=stop").await?;
+    let id = begin_and_freeze(&mut cluster).await?;
+    restart_with(&mut cluster, "").await?;
+    has_state(&cluster, &id, "failed").await?;
+    let newest = check(to.path(), None).await?;
+    ensure!(newest.code == Some(0) && newest.stdout.contains(&good.id), "{newest:?}");
+
+    let next = back_up(&cluster, 0).await?;
+    let listed = cluster.admin(0)?.backups().await?.body.data;
+    same("backups", listed.into_iter().map(|backup| backup.id).collect(), vec![next.id])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_without_files_of_models_restores_with_a_flag() -> Result<()> {
+    let to = tempfile::tempdir()?;
+    let old = Cluster::start(1, options(to.path())).await?;
+    serve(&old, "encoder", bundle("vector.tar")?).await?;
+    let id = store(&old, TEXT).await?;
+    back_up(&old, 0).await?;
+    // As pruning did in earlier releases.
+    fs::remove_dir_all(folder(to.path(), "blobs")?.join(TenantId::CLUSTER.to_string()))?;
+    let refused = check(to.path(), None).await?;
+    same("exit code", refused.code, Some(5))?;
+    for part in ["model encoder@1", "--without-models"] {
+        ensure!(refused.stderr.contains(part), "{refused:?}");
+    }
+    let home = tempfile::tempdir()?;
+    let restored =
+        restore_with(to.path(), &home.path().join("data"), &["--without-models"]).await?;
+    same("lost", &restored["lost"], &json!([{"tenant_id": null, "owner": "model encoder@1"}]))?;
+
+    let cluster = revived(old, to.path(), &["--without-models"], options(to.path())).await?;
+    eventually("a search", WITHIN, async || {
+        let found = send(&cluster, "POST /v1/search", json!({"query": "rent"})).await?;
+        same("the hit", &found["data"][0]["document_id"], &json!(id))
+    })
+    .await?;
+    same("lost blobs", back_up(&cluster, 0).await?.lost_blobs, 0)?;
+    same(
+        "the same file again",
+        crate::models::upload(&cluster, 0, "encoder", "vector.tar").await?,
+        2,
+    )
+}
+
+/// Changes a byte of a text in all files below a folder, and returns their number.
+fn damage(folder: &Path, part: &[u8]) -> Result<usize> {
+    let mut damaged = 0;
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        if path.is_dir() {
+            damaged += damage(&path, part)?;
+            continue;
+        }
+        let mut bytes = fs::read(&path)?;
+        if let Some(at) = bytes.windows(part.len()).position(|window| window == part) {
+            bytes[at] ^= 0x20;
+            fs::write(&path, bytes)?;
+            damaged += 1;
+        }
+    }
+    Ok(damaged)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_text_that_is_lost_everywhere_is_named_and_the_rest_is_restored() -> Result<()> {
+    let to = tempfile::tempdir()?;
+    let mut old = Cluster::start(1, options(to.path())).await?;
+    let lost = store(&old, TEXT).await?;
+    let kept = store(&old, "The rent of flat 3 is due weekly.").await?;
+    old.stop(0).await?;
+    same("damaged files", damage(&old.data(0).join("blobs"), b"flat 2")?, 1)?;
+    old.restart(0).await?;
+    let named = format!("document {lost} of {}", old.tenant()?.id);
+    let ended = against(&old, &["cluster", "backup", "--wait"]).await?;
+    ensure!(ended.code == Some(0) && ended.stdout.contains(&format!("lost: {named}")), "{ended:?}");
+    let backup = old.admin(0)?.backups().await?.body.data.pop().context("no backup")?;
+    same("lost", backup.lost.iter().map(ToString::to_string).collect(), vec![named])?;
+
+    let cluster = revived(old, to.path(), &[], options(to.path())).await?;
+    send(&cluster, &format!("GET /v1/documents/{kept}"), json!(null)).await?;
+    same("lost blobs of the next backup", back_up(&cluster, 0).await?.lost_blobs, 1)?;
+    let (key, target) = (&cluster.tenant()?.api_key, format!("/v1/documents/{lost}"));
+    call(&cluster, 0, key, "GET", &target, None).await?.problem(410, "content_lost").map(drop)
+}
