@@ -10,6 +10,8 @@ use tests::{Cluster, Options, Probe, until};
 
 use crate::stage::{Account, account, call, on_three_nodes, operator, same, text};
 
+mod monitor;
+
 const KEYS: &str = "/admin/v1/keys";
 /// A node reports the first use of a key within a second, and the shard may need a new owner.
 const REPORTED_WITHIN: Duration = Duration::from_secs(20);

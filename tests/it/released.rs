@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use client::Client;
 use client::tenants::Tenant;
+use client::{Call, Client};
 use flate2::read::GzDecoder;
 use node::cli::launch::State;
 use protocol::Digest;
@@ -13,19 +13,33 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tests::{Cluster, Options, free_ports};
 
-use crate::backup::{is_as_backed_up, restored};
-use crate::stage::same;
+use crate::backup::{WITHIN, is_as_backed_up, restored};
+use crate::stage::{eventually, same};
 
-/// Data of the build at commit 80c2258. The README beside it describes it.
-const STORED: &[u8] = include_bytes!("../fixtures/released/80c2258.tar.gz");
+mod surface;
+
 /// The API shows the usage of this month and the last one. From this day on, only the digests of the restored shards
 /// cover the usage in the fixture.
 const USAGE_SHOWN_UNTIL: &str = "2027-01-31T00:00:00Z";
+/// The word whose occurrences are the hits in the data of 1b3cb46.
+const SEARCHED: &str = "deposit";
+/// When the schedules in the data of 1b3cb46 first fire.
+const FIRST_TICK: &str = "2027-01-01T02:30:00Z";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_data_and_the_backup_of_a_released_build_open_whole() -> Result<()> {
+async fn the_data_and_the_backup_of_build_80c2258_open_whole() -> Result<()> {
+    opens_whole(include_bytes!("../fixtures/released/80c2258.tar.gz")).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_data_and_the_backup_of_build_1b3cb46_open_whole() -> Result<()> {
+    opens_whole(include_bytes!("../fixtures/released/1b3cb46.tar.gz")).await
+}
+
+/// The README beside the archives describes them.
+async fn opens_whole(archive: &[u8]) -> Result<()> {
     let home = tempfile::tempdir()?;
-    tar::Archive::new(GzDecoder::new(STORED)).unpack(home.path())?;
+    tar::Archive::new(GzDecoder::new(archive)).unpack(home.path())?;
     let truth: Value = read(&home.path().join("truth.json"))?;
     let state: State = read(&home.path().join("dev.keys"))?;
     let admin = state.admin_key.context("no operator key")?;
@@ -76,7 +90,17 @@ async fn is_whole(cluster: &Cluster, truth: &Value) -> Result<()> {
         if found["usage"].is_null() {
             wanted["usage"] = Value::Null;
         }
-        same(tenant, &found, &wanted)?;
+        if let Some(workloads) = truth["truth"]["workloads"].get(tenant) {
+            // The fixture has a yearly schedule, which may have fired since.
+            let is_scheduled = workloads["schedules"] != json!([]);
+            if !is_scheduled || jiff::Timestamp::now() < FIRST_TICK.parse::<jiff::Timestamp>()? {
+                same(tenant, &found, &wanted)?;
+            }
+            let are_equal = async || same(tenant, &workloads_of(&client).await?, workloads);
+            eventually("the workloads", WITHIN, are_equal).await?;
+        } else {
+            same(tenant, &found, &wanted)?;
+        }
     }
     replicas_are_equal(cluster).await
 }
@@ -114,6 +138,40 @@ async fn data_of(client: &Client) -> Result<Value> {
     let audit = client.export_audit().await?.lines().count() - 1;
     let usage = usage(client).await?;
     Ok(json!({"keys": keys, "jobs": jobs, "usage": usage, "results": results, "audit": audit}))
+}
+
+/// The documents and other records of a tenant, in the form of the fixture.
+async fn workloads_of(client: &Client) -> Result<Value> {
+    let get = async |call: Call| anyhow::Ok(client.json::<Value>(call).await?.body);
+    let rows = async |call: Call, fields: &[&str]| {
+        let listed = get(call.query("limit", Some(500))).await?["data"].take();
+        let row = |item: &Value| fields.iter().map(|field| item[field].clone()).collect::<Value>();
+        anyhow::Ok(listed.as_array().context("no list")?.iter().map(row).collect::<Vec<_>>())
+    };
+    let list = |path| Call::get(path).query("order", Some("asc"));
+    let mut documents = Vec::new();
+    for row in rows(list("/v1/documents"), &["id", "title", "version"]).await? {
+        let document = || Call::get("/v1/documents").segment(row[0].as_str().unwrap_or_default());
+        let mut texts = Vec::new();
+        for version in [Some(1), Some(2), None] {
+            let shown = get(document().query("version", version)).await?;
+            texts.push(Digest::of(shown["text"].as_str().context("no text")?).to_string());
+        }
+        documents.push(json!([row[0], row[1], row[2], get(document()).await?["metadata"], texts]));
+    }
+    let search = Call::get("/v1/documents/search").query("q", Some(SEARCHED));
+    let mut hits = rows(search, &["document_id", "start"]).await?;
+    hits.sort_by_key(ToString::to_string);
+    let sources = rows(list("/v1/sources"), &["name"]).await?;
+    Ok(json!({
+        "documents": documents,
+        "hits": hits,
+        "datasets": rows(list("/v1/datasets"), &["name", "description"]).await?,
+        "users": rows(list("/v1/users"), &["name", "role"]).await?,
+        "webhooks": rows(list("/v1/webhooks"), &["id", "events"]).await?,
+        "schedules": rows(list("/v1/schedules"), &["id", "cron"]).await?,
+        "sources": sources.iter().map(|row| &row[0]).collect::<Vec<_>>(),
+    }))
 }
 
 /// Scanned documents of this month and the last one, as long as that includes the months of the fixture.

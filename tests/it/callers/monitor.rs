@@ -1,0 +1,53 @@
+//! An operator key with the right `monitor` reads no content of tenants and changes nothing.
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use tests::raw::Request;
+use tests::{Cluster, Options};
+
+use crate::openapi::operations;
+use crate::stage::call;
+
+const SECRET: &str = "confidential";
+/// The beginnings of all paths that such a key may read.
+const ALLOWED: [&str; 13] = [
+    "/admin/v1/backups",
+    "/admin/v1/cluster",
+    "/admin/v1/events",
+    "/admin/v1/plan",
+    "/admin/v1/shards",
+    "/admin/v1/trust",
+    "/v1/limits",
+    "/v1/models",
+    "/v1/plans",
+    "/v1/queue",
+    "/v1/tenants",
+    "/v1/usage",
+    "/v1/whoami",
+];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_for_monitoring_reads_the_cluster_and_no_content() -> Result<()> {
+    let cluster = Cluster::start(1, Options::default()).await?;
+    let (url, tenant) = (cluster.url(0), cluster.tenant()?);
+    let document = json!({"title": SECRET, "text": SECRET});
+    call(&cluster, 0, &tenant.api_key, "POST", "/v1/documents", Some(&document)).await?.ok(201)?;
+    let (_, key) =
+        super::make(&cluster, 0, json!({"name": "alerts", "rights": ["monitor"]})).await?;
+    for operation in operations(&Request::get("/openapi.json").send(&url).await?.ok(200)?)? {
+        let Some(right) = operation.described["x-operator-right"].as_str() else { continue };
+        let path = operation.path.replace("tenants/{id}", &format!("tenants/{}", tenant.id));
+        let segments = path.split('/').map(|part| if part.starts_with('{') { "1" } else { part });
+        let target = segments.collect::<Vec<_>>().join("/");
+        let request = Request::new(&operation.method, &target).bearer(&key);
+        let response = request.header("X-Tenant-Id", &tenant.id).send(&url).await?;
+        let is_allowed = operation.method == "GET"
+            && ALLOWED.iter().any(|start| path.starts_with(start))
+            && !path.ends_with("/records");
+        let seen =
+            format!("{} {target}: {} {}", operation.method, response.status, response.text());
+        ensure!((right == "monitor") == is_allowed, "the document says {right}: {seen}");
+        ensure!((response.status == 403) != is_allowed && !seen.contains(SECRET), "{seen}");
+    }
+    Ok(())
+}
