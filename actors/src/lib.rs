@@ -3,6 +3,7 @@
 //!
 //! Only this crate uses ractor, `object_store` and sled.
 
+pub mod admission;
 pub mod analyses;
 pub mod audit;
 pub mod backup;

@@ -91,8 +91,11 @@ impl StateQuery<'_> {
                 OwnerResponse::Usage(view.usage.report(tenant, *period, now))
             }),
             OwnerRequest::Limits { tenant, key } => {
-                let limits = view.limits_report(*tenant, *key, stamp(view, *tenant, self.now));
+                let limits = view.all_limits(*tenant, *key, stamp(view, *tenant, self.now));
                 limits.map(|limits| OwnerResponse::Limits(Box::new(limits)))
+            }
+            OwnerRequest::Admit(tenant, demand) => {
+                Some(crate::admission::answer(view, *tenant, demand, self.now))
             }
             OwnerRequest::Audit(wanted) => view.tenants.get(wanted.tenant).map(|_| {
                 let wanted = RecordQuery { limit: bounded(wanted.limit) as u32, ..*wanted };

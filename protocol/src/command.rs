@@ -322,6 +322,8 @@ pub enum Refusal {
     /// The proposer reads again and repeats its request, so this refusal is neither remembered nor audited.
     #[error("another request changed the record at the same time")]
     Changed,
+    #[error("{used} of {limit} stored bytes are used, {requested} more do not fit")]
+    StoredBytes { limit: u64, used: u64, requested: u64 },
 }
 
 /// The kind of item whose fixed maximum was exceeded.

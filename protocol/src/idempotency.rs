@@ -77,6 +77,7 @@ impl Refusal {
             | Self::StaleQuotaRequest
             | Self::TooMany { .. }
             | Self::Changed
+            | Self::StoredBytes { .. }
             | Self::BadToken => false,
         }
     }

@@ -199,6 +199,17 @@ impl Job {
         }
     }
 
+    /// The blobs with its documents and results.
+    pub fn blobs(&self) -> impl Iterator<Item = Blob> {
+        self.tasks.iter().flat_map(|task| {
+            let output = match task.state {
+                TaskState::Done(result) => Some(result.output),
+                TaskState::Queued | TaskState::Leased(_) | TaskState::Failed => None,
+            };
+            std::iter::once(task.input).chain(output)
+        })
+    }
+
     /// Priority of the job.
     #[must_use]
     pub fn priority(&self) -> Priority {
@@ -302,6 +313,10 @@ pub enum Command {
         attempt: u32,
         result: TaskResult,
         next: TaskSpec,
+    },
+    /// Deletes a job that has ended, with its documents and results.
+    Delete {
+        job: JobId,
     },
 }
 

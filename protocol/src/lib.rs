@@ -2,6 +2,7 @@
 //!
 //! Invariant: this crate does no I/O, reads no clock and needs no async runtime.
 
+pub mod admission;
 pub mod api;
 pub mod audit;
 pub mod codec;

@@ -22,11 +22,13 @@ pub enum Policy {
     Concurrency,
     /// Money per calendar month in the tenant's time zone.
     Budget,
+    /// Bytes of the content that the tenant stores.
+    StoredBytes,
 }
 
 impl Policy {
     /// Every policy.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Rate,
         Self::KeyRate,
         Self::PerMinute,
@@ -34,6 +36,7 @@ impl Policy {
         Self::PerMonth,
         Self::Concurrency,
         Self::Budget,
+        Self::StoredBytes,
     ];
 
     /// The name in the API.
@@ -47,6 +50,7 @@ impl Policy {
             Self::PerMonth => "per_month",
             Self::Concurrency => "concurrency",
             Self::Budget => "budget",
+            Self::StoredBytes => "stored_bytes",
         }
     }
 
@@ -65,6 +69,7 @@ impl Policy {
             Self::PerMonth => Some("documents"),
             Self::Concurrency => Some("concurrent-requests"),
             Self::Budget => Some("cents"),
+            Self::StoredBytes => Some("bytes"),
         }
     }
 
@@ -74,7 +79,7 @@ impl Policy {
         match self {
             Self::PerMinute => Some(Span::Minute),
             Self::PerDay => Some(Span::Day),
-            Self::Rate | Self::KeyRate | Self::PerMonth | Self::Concurrency | Self::Budget => None,
+            Self::Rate | Self::KeyRate | Self::PerMonth | Self::Concurrency | Self::Budget | Self::StoredBytes => None,
         }
     }
 }

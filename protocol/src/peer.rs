@@ -155,6 +155,9 @@ pub enum OwnerRequest {
     Outbox(TenantId, outbox::Query),
     ChangeDocuments(TenantId, Box<ChangeRequest>),
     Search(TenantId, Box<documents::search::Request>),
+    /// Asks whether the limits would take some work. The response is [`OwnerResponse::Admitted`], a refusal, or the
+    /// stored outcome of the demand's idempotency key.
+    Admit(TenantId, Box<crate::admission::Demand>),
 }
 
 impl LimitsView {
@@ -227,6 +230,7 @@ pub enum OwnerResponse {
     DocumentsUnchanged(documents::NotProposed),
     /// The result of a search as JSON.
     Found(Vec<u8>),
+    Admitted(crate::admission::Room),
 }
 
 /// Asks the owner of a shard to decide a [`documents::Change`] and to propose it.
@@ -344,7 +348,7 @@ pub fn never_fits(states: &[LimitState], documents: u64) -> Option<Refusal> {
     let takes = |policy| match policy {
         Policy::Rate | Policy::KeyRate | Policy::PerMinute | Policy::PerDay => 1,
         Policy::PerMonth => documents,
-        Policy::Concurrency | Policy::Budget => 0,
+        Policy::Concurrency | Policy::Budget | Policy::StoredBytes => 0,
     };
     let is_small = |state: &&LimitState| !state.shadow && takes(state.policy) > state.most();
     let &state = states.iter().find(is_small)?;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::limits::Policies;
+use crate::versions::ProtocolRange;
 use crate::{Name, Time};
 
 mod stored;
@@ -140,7 +141,22 @@ impl BuiltInPlan {
         }
     }
 
-    /// The plan as it is in a new cluster.
+    /// The plan in a cluster that is founded with a protocol version. Earlier versions have no limit on stored bytes.
+    #[must_use]
+    pub fn plan_at(self, protocol_version: u16) -> Plan {
+        const GB: u64 = 1_000_000_000;
+        let bytes = match self {
+            Self::Trial => GB,
+            Self::Starter => 10 * GB,
+            Self::Professional => 100 * GB,
+            Self::Enterprise => 1_000 * GB,
+        };
+        let mut plan = self.plan();
+        plan.limits.max_stored_bytes = (protocol_version >= ProtocolRange::ADMISSION).then_some(bytes);
+        plan
+    }
+
+    /// The plan without the limits that depend on the protocol version.
     #[must_use]
     pub fn plan(self) -> Plan {
         let (per_month, price_micros) = match self {
@@ -214,6 +230,7 @@ pub struct Overrides {
     pub max_running: Override,
     pub weight: Override,
     pub retention_days: Override,
+    pub max_stored_bytes: Override,
     /// Limits in shadow mode; `None` is as in the plan.
     pub shadow: Option<Policies>,
 }
@@ -251,6 +268,8 @@ pub struct Limits {
     pub weight: Option<u64>,
     /// Days after which finished jobs and their results are deleted.
     pub retention_days: Option<u64>,
+    /// Bytes of all records, blobs and jobs of the tenant, in one copy.
+    pub max_stored_bytes: Option<u64>,
     /// Limits in shadow mode: they count requests and never reject them.
     pub shadow: Policies,
 }
@@ -276,6 +295,7 @@ impl Overrides {
             max_running: self.max_running.over(limits.max_running),
             weight: self.weight.over(limits.weight),
             retention_days: self.retention_days.over(limits.retention_days),
+            max_stored_bytes: self.max_stored_bytes.over(limits.max_stored_bytes),
             shadow: self.shadow.unwrap_or(limits.shadow),
         }
     }

@@ -169,6 +169,8 @@ pub enum Admission {
     Request { billing: BillingContext, units: u64 },
     /// A command for a job, such as a submission with its tasks and its charge. Its reply is that of the transaction.
     Job(jobs::Command),
+    /// Content that was sent to an upload URL.
+    Upload(crate::admission::Upload),
 }
 
 /// One change of a transaction.

@@ -16,6 +16,7 @@ use protocol::{
     Proposal, Refusal, Reply, TenantId, Time,
 };
 
+mod admission;
 pub mod audit;
 pub(crate) mod base;
 mod digest;
@@ -34,6 +35,7 @@ pub mod records;
 mod resident;
 pub(crate) mod schema;
 mod stored;
+mod stored_bytes;
 mod table;
 pub mod tenants;
 pub mod timers;
@@ -75,6 +77,7 @@ pub struct StateMachine {
     pub records: records::Tables,
     pub outbox: outbox::Tables,
     pub timers: timers::Tables,
+    stored: stored_bytes::Tables,
     /// The newest checkpoint, if there is one.
     base: Option<Arc<dyn Base>>,
     /// Digests at the latest [`Command::DigestMarker`]s, with their log index, for comparing replicas. Not
@@ -111,6 +114,7 @@ impl StateMachine {
             records: records::Tables::default(),
             outbox: outbox::Tables::default(),
             timers: timers::Tables::default(),
+            stored: stored_bytes::Tables::default(),
             base: None,
             markers: VecDeque::new(),
         }

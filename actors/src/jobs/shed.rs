@@ -16,19 +16,13 @@ pub(super) fn shed(
 ) -> Option<Refusal> {
     let (tenant, command) = command.job()?;
     let (priority, tasks) = submitted(view, *tenant, command)?;
-    let most = view.tenants.get(*tenant)?.limits().max_backlog?;
+    let tenant = view.tenants.get(*tenant).filter(|_| priority == Priority::Low)?;
     let is_repeated =
         || idempotency.is_some_and(|idempotency| view.idempotency.find(idempotency).is_some());
     let documents: u64 = tasks.iter().map(|task| u64::from(task.documents)).sum();
-    let (waiting, limit) = (view.jobs.waiting(*tenant), for_low(most));
-    let fits_others = waiting + documents <= most;
-    let is_shed = priority == Priority::Low && fits_others && waiting + documents > limit;
-    (is_shed && !is_repeated()).then_some(Refusal::BacklogFull { waiting, limit })
-}
-
-/// Part of a backlog limit that low-priority jobs may fill.
-fn for_low(most: u64) -> u64 {
-    most - most / 4
+    // The state machine itself refuses a job that fits at no priority.
+    view.jobs.check_backlog_of(tenant, Priority::Normal, documents).ok()?;
+    view.jobs.check_backlog_of(tenant, priority, documents).err().filter(|_| !is_repeated())
 }
 
 /// The priority and the tasks of a new job.
@@ -51,6 +45,7 @@ fn submitted<'a>(
         | Command::Fail { .. }
         | Command::Expire { .. }
         | Command::Cancel { .. }
+        | Command::Delete { .. }
         | Command::Pause { .. }
         | Command::Resume { .. } => None,
     }

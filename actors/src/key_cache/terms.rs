@@ -63,7 +63,8 @@ impl TightestLimit {
             | Policy::PerMinute
             | Policy::PerDay
             | Policy::PerMonth
-            | Policy::Budget => whole_ms,
+            | Policy::Budget
+            | Policy::StoredBytes => whole_ms,
         };
         Self { policy, limit, remaining, reset_ms }
     }

@@ -1,10 +1,11 @@
-//! Refuses scans and jobs that can never fit into the limits of a tenant, however long the caller waits.
+//! Refuses requests that can never fit into the limits of a tenant, however long the caller waits.
 //!
 //! The owner checks this before it proposes, because replicas must decide alike whatever build wrote an entry.
 
 use protocol::idempotency::IdempotencyRecord;
 use protocol::jobs::{self, Status, TaskSpec};
 use protocol::peer::never_fits;
+use protocol::records::Admission;
 use protocol::{Command, KeyId, Refusal, TenantId, tenants, usage};
 use raft::state_machine::StateMachine;
 
@@ -48,6 +49,11 @@ fn taken(view: &StateMachine, command: &Command) -> Option<(TenantId, KeyId, u64
     use jobs::Command::{Enqueue, EnqueueWithDetails, Retry, Submit};
     if let Command::Usage(tenant, usage::Command::Scan { documents, billing, .. }) = command {
         return Some((*tenant, billing.key?, u64::from(*documents)));
+    }
+    if let Command::Transact(tenant, transaction) = command
+        && let Admission::Request { billing, units } = transaction.admission
+    {
+        return Some((*tenant, billing.key?, units));
     }
     let (tenant, command) = command.job()?;
     if let Submit { tasks, billing, .. }

@@ -18,6 +18,7 @@ export const LIMITS = {
   max_backlog: 'Documents that wait in jobs',
   max_running: 'Tasks that run at the same time',
   weight: 'Weight beside other tenants',
+  max_stored_bytes: 'Bytes that a tenant stores',
   retention_days: 'Days for which finished jobs are kept',
 };
 export const POLICIES = ['rate', 'key_rate', 'per_minute', 'per_day', 'per_month', 'concurrency', 'budget'];

@@ -17,6 +17,7 @@ const NAMES = {
   budget: 'Money a month',
   concurrency: 'Requests at the same time',
   max_documents: 'Documents in one request',
+  stored_bytes: 'Stored bytes',
   max_backlog: 'Documents that wait in jobs',
 };
 const ROUTES = { scan: '/v1/scan', job: '/v1/jobs', check: '/v1/limits/check' };

@@ -52,6 +52,8 @@ pub(super) enum Command {
     List(List),
     /// Cancel a job; documents without a result are not billed
     Cancel(Named),
+    /// Delete a job that has ended, with its documents and results
+    Delete(Named),
     /// Pause a job: none of its tasks start until it is resumed
     Pause(Named),
     /// Resume a paused job
@@ -197,6 +199,14 @@ pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failu
         Command::Report { job } => results::report(&job, context).await,
         Command::Document { job, document } => results::document(&job, &document, context).await,
         Command::List(args) => list(args, context).await,
+        Command::Delete(named) => {
+            let key = key(named.idempotency_key);
+            let deleted = context.client()?.delete_job(&named.job, &key).await?.body;
+            if context.output.is_json() {
+                return Ok(context.output.json(&deleted)?);
+            }
+            Ok(context.output.line(&format!("{} is deleted", deleted.id))?)
+        }
         Command::Cancel(named) => {
             let (client, key) = (context.client()?, key(named.idempotency_key));
             print(&client.cancel_job(&named.job, &key).await?.body, context.output)

@@ -177,7 +177,7 @@ fn print(plan: &PlanDetails, output: Output) -> Result<(), Failure> {
     Ok(output.table(&["FIELD", "VALUE"], fields(plan))?)
 }
 
-fn fields(PlanDetails { plan, retention_days, .. }: &PlanDetails) -> Vec<Vec<String>> {
+fn fields(PlanDetails { plan, retention_days, max_stored_bytes, .. }: &PlanDetails) -> Vec<Vec<String>> {
     let limits = &plan.limits;
     let listed = |words: &[String]| {
         if words.is_empty() { "none".to_owned() } else { words.join(",") }
@@ -200,6 +200,7 @@ fn fields(PlanDetails { plan, retention_days, .. }: &PlanDetails) -> Vec<Vec<Str
         ("max_running", shown(limits.max_running)),
         ("weight", limits.weight.map_or_else(|| "as shipped".to_owned(), |n| n.to_string())),
         ("retention_days", shown(*retention_days)),
+        ("max_stored_bytes", shown(*max_stored_bytes)),
         ("shadow", listed(&limits.shadow)),
         ("unit price", dollars(plan.unit_price_micros)),
         ("cached price", dollars(plan.cached_price_micros)),

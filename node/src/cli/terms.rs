@@ -80,6 +80,9 @@ pub(super) struct LimitFlags {
     /// Days after which finished jobs and their results are deleted
     #[arg(long, env = "SKEP_RETENTION_DAYS", value_name = "N")]
     retention_days: Option<LimitValue>,
+    /// Bytes of texts, versions, metadata, uploads, jobs and vectors
+    #[arg(long, env = "SKEP_MAX_STORED_BYTES", value_name = "N")]
+    max_stored_bytes: Option<LimitValue>,
     /// Policies that count and never refuse, separated by commas; `none` for none
     #[arg(long, env = "SKEP_SHADOW", value_name = "POLICY", value_delimiter = ',')]
     shadow: Option<Vec<String>>,
@@ -104,6 +107,7 @@ impl LimitFlags {
             ("max_running", self.max_running),
             ("weight", self.weight),
             ("retention_days", self.retention_days),
+            ("max_stored_bytes", self.max_stored_bytes),
         ];
         let limits = limits.into_iter().filter_map(|(name, most)| Some((name, most?.into())));
         let shadow = self.shadow.map(|shadow| ("shadow", words(&shadow)));

@@ -28,7 +28,7 @@ const LIST: &str = "/v1/keys";
 /// Longest time for which a replaced key works beside its successor: a day.
 const OVERLAP_S_MAX: u64 = 86_400;
 /// Limits of the tenant as a whole, which an override for one key cannot set.
-const OF_THE_TENANT: [&str; 11] = [
+const OF_THE_TENANT: [&str; 12] = [
     "rate",
     "burst",
     "per_month",
@@ -40,6 +40,7 @@ const OF_THE_TENANT: [&str; 11] = [
     "max_running",
     "weight",
     "retention_days",
+    "max_stored_bytes",
 ];
 
 /// The routes of this file.

@@ -247,7 +247,7 @@ async fn explain(
             Policy::Concurrency => u64::from(counts_units),
             Policy::PerMonth if counts_units => units,
             Policy::Budget if counts_units => (units * price).div_ceil(10_000),
-            Policy::PerMonth | Policy::Budget => 0,
+            Policy::PerMonth | Policy::Budget | Policy::StoredBytes => 0,
         };
         let states = view.states.iter().filter(|state| takes(state.policy) > 0);
         let size = size.map(|most| rule_of_size("max_documents", most, 0, units, view.at));

@@ -96,8 +96,11 @@ async fn create(
 /// Refuses newer limits until every node of the cluster can read them.
 pub fn check_limits(
     app: &App,
-    [max_running, weight, retention_days]: [bool; 3],
+    [max_running, weight, retention_days, max_stored_bytes]: [bool; 4],
 ) -> Result<(), Problem> {
+    if max_stored_bytes {
+        return app.check_protocol(ProtocolRange::ADMISSION);
+    }
     if retention_days {
         return app.check_protocol(ProtocolRange::RECORDS);
     }
@@ -111,7 +114,12 @@ fn check_overrides(app: &App, overrides: &mut Overrides) -> Result<(), Problem> 
     {
         overrides.retention_days = Override::Plan;
     }
-    let newer = [overrides.max_running, overrides.weight, overrides.retention_days];
+    if overrides.max_stored_bytes == Override::Unlimited
+        && app.check_protocol(ProtocolRange::ADMISSION).is_err()
+    {
+        overrides.max_stored_bytes = Override::Plan;
+    }
+    let newer = [overrides.max_running, overrides.weight, overrides.retention_days, overrides.max_stored_bytes];
     check_limits(app, newer.map(|over| over != Override::Plan))
 }
 
@@ -337,7 +345,7 @@ pub fn shown(tenant: &Tenant, status: Status, group: GroupId) -> api::Tenant {
 pub fn limits(limits: &Limits) -> api::Limits {
     let Limits { rate, burst, key_rate, key_burst, per_minute, per_day, per_month, .. } = *limits;
     let Limits { concurrency, budget, max_documents, max_bytes, max_backlog, .. } = *limits;
-    let Limits { max_running, weight, retention_days, shadow, .. } = *limits;
+    let Limits { max_running, weight, retention_days, max_stored_bytes, shadow, .. } = *limits;
     api::Limits {
         rate,
         burst,
@@ -354,6 +362,7 @@ pub fn limits(limits: &Limits) -> api::Limits {
         max_running,
         weight,
         retention_days,
+        max_stored_bytes,
         shadow: shadow.iter().map(|policy| policy.name().to_owned()).collect(),
     }
 }

@@ -243,6 +243,15 @@ impl Client {
         self.verb(id, "cancel", idempotency_key).await
     }
 
+    /// Deletes a job that has ended, with its documents and results.
+    pub async fn delete_job(
+        &self,
+        id: &str,
+        idempotency_key: &str,
+    ) -> Result<Answer<protocol::api::records::DeletedRecord>, ClientError> {
+        self.json(Call::delete("/v1/jobs").segment(id).idempotency_key(idempotency_key)).await
+    }
+
     /// Pauses a job: running tasks finish, and no others start until the job is resumed.
     pub async fn pause_job(
         &self,

@@ -65,6 +65,8 @@ pub struct PlanDetails {
     pub plan: Plan,
     /// Days after which finished jobs are deleted.
     pub retention_days: Option<u64>,
+    /// Bytes that a tenant may store.
+    pub max_stored_bytes: Option<u64>,
 }
 
 const PLANS: &str = "/v1/plans";

@@ -93,7 +93,7 @@ pub struct RedlineResult {
     pub version: Option<u64>,
     /// The places of the replacements in the new text, in the order of the request.
     pub changes: Vec<TextRange>,
-    /// `not_found`, `target_missing`, `out_of_range`, `overlap`, `version_conflict` or `too_large`.
+    /// `not_found`, `target_missing`, `out_of_range`, `overlap`, `version_conflict`, `too_large` or `content_lost`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }

@@ -34,6 +34,9 @@ pub struct Limits {
     /// Days after which finished jobs and their results are deleted; `null` keeps them.
     #[serde(default)]
     pub retention_days: Option<u64>,
+    /// Bytes of texts, versions, metadata, uploads, jobs and vectors, in one copy.
+    #[serde(default)]
+    pub max_stored_bytes: Option<u64>,
     /// Limits in shadow mode: they count requests and never reject them.
     #[serde(default)]
     #[schema(value_type = Vec<Policy>)]

@@ -15,24 +15,29 @@ enum ExtendedOption<T, L> {
     Two(Option<T>, [L; 2]),
     /// Also with `retention_days`.
     Three(Option<T>, [L; 3]),
+    /// Also with `max_stored_bytes`.
+    Four(Option<T>, [L; 4]),
 }
 
 impl<T, L: Copy + Default + PartialEq> ExtendedOption<T, L> {
-    fn of(value: Option<T>, more: [L; 3]) -> Self {
-        match value {
-            value if more[2] != L::default() => Self::Three(value, more),
-            value if more != [L::default(); 3] => Self::Two(value, [more[0], more[1]]),
-            Some(value) => Self::Just(value),
-            None => Self::Nothing,
+    fn of(value: Option<T>, more: [L; 4]) -> Self {
+        let [first, second, third, _] = more;
+        match more.iter().rposition(|&field| field != L::default()) {
+            None => value.map_or(Self::Nothing, Self::Just),
+            Some(0 | 1) => Self::Two(value, [first, second]),
+            Some(2) => Self::Three(value, [first, second, third]),
+            Some(_) => Self::Four(value, more),
         }
     }
 
-    fn parts(self) -> (Option<T>, [L; 3]) {
+    fn parts(self) -> (Option<T>, [L; 4]) {
+        let none = L::default();
         match self {
-            Self::Nothing => (None, [L::default(); 3]),
-            Self::Just(value) => (Some(value), [L::default(); 3]),
-            Self::Two(value, [first, second]) => (value, [first, second, L::default()]),
-            Self::Three(value, more) => (value, more),
+            Self::Nothing => (None, [none; 4]),
+            Self::Just(value) => (Some(value), [none; 4]),
+            Self::Two(value, [first, second]) => (value, [first, second, none, none]),
+            Self::Three(value, [first, second, third]) => (value, [first, second, third, none]),
+            Self::Four(value, more) => (value, more),
         }
     }
 }
@@ -57,7 +62,7 @@ pub(super) struct Overrides {
 
 impl From<super::Overrides> for Overrides {
     fn from(of: super::Overrides) -> Self {
-        let more = [of.max_running, of.weight, of.retention_days];
+        let more = [of.max_running, of.weight, of.retention_days, of.max_stored_bytes];
         Self {
             rate: of.rate,
             burst: of.burst,
@@ -78,7 +83,7 @@ impl From<super::Overrides> for Overrides {
 
 impl From<Overrides> for super::Overrides {
     fn from(of: Overrides) -> Self {
-        let (shadow, [max_running, weight, retention_days]) = of.shadow.parts();
+        let (shadow, [max_running, weight, retention_days, max_stored_bytes]) = of.shadow.parts();
         Self {
             rate: of.rate,
             burst: of.burst,
@@ -95,6 +100,7 @@ impl From<Overrides> for super::Overrides {
             max_running,
             weight,
             retention_days,
+            max_stored_bytes,
             shadow,
         }
     }
@@ -120,7 +126,7 @@ pub(super) struct Limits {
 
 impl From<super::Limits> for Limits {
     fn from(of: super::Limits) -> Self {
-        let more = [of.max_running, of.weight, of.retention_days];
+        let more = [of.max_running, of.weight, of.retention_days, of.max_stored_bytes];
         Self {
             rate: of.rate,
             burst: of.burst,
@@ -141,7 +147,7 @@ impl From<super::Limits> for Limits {
 
 impl From<Limits> for super::Limits {
     fn from(of: Limits) -> Self {
-        let (max_backlog, [max_running, weight, retention_days]) = of.max_backlog.parts();
+        let (max_backlog, [max_running, weight, retention_days, max_stored_bytes]) = of.max_backlog.parts();
         Self {
             rate: of.rate,
             burst: of.burst,
@@ -158,6 +164,7 @@ impl From<Limits> for super::Limits {
             max_running,
             weight,
             retention_days,
+            max_stored_bytes,
             shadow: of.shadow,
         }
     }

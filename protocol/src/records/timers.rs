@@ -17,6 +17,7 @@ pub enum TimerId {
     JobDeadline(JobId),
     Record(RecordId),
     DeadLetter(MessageId),
+    CountStored,
 }
 
 /// An action and its time.
@@ -42,6 +43,8 @@ pub enum Action {
     DropDeadLetter(MessageId),
     /// The state machine cannot do this work. The timer stays due until the owner has done it and replaces the record.
     Wake(Queue),
+    /// Counts the stored bytes of more records and jobs, after the tenant has got a limit on them.
+    CountStored,
 }
 
 /// A queue of [`Action::Wake`] timers. Slow work in one queue delays no other timer.
@@ -52,6 +55,9 @@ pub enum Queue {
 }
 
 impl Queue {
+    /// The due time of timers that wait until their tenant may work again. It is never reached.
+    pub const RESTING: Time = Time(1 << 55);
+
     /// Each queue has a range of its own in the index of due times, beyond every real time.
     #[must_use]
     pub fn position(self, due: Time) -> Time {

@@ -27,6 +27,17 @@ impl Tables {
         Some(Ok(earlier))
     }
 
+    /// Like [`Self::find`], for a reader: only a log entry removes an outcome that has expired.
+    #[must_use]
+    pub fn find_at(
+        &self,
+        idempotency: &IdempotencyRecord,
+        now: Time,
+    ) -> Option<Result<Applied, Refusal>> {
+        let at = self.outcomes.get(&idempotency.key)?.at;
+        self.find(idempotency).filter(|_| now.ms_since(at) < RETENTION_MS)
+    }
+
     pub(super) fn store(&mut self, now: Time, idempotency: IdempotencyRecord, applied: &Applied) {
         if applied.outcome.as_ref().is_err_and(|refusal| !refusal.is_remembered()) {
             return;

@@ -176,6 +176,7 @@ pub(super) fn apply(
             run::fail(machine, now, tenant, (job, task, attempt), cause)
         }
         Command::Expire { job } => lifecycle::expire(machine, now, tenant, job),
+        Command::Delete { job } => retention::delete(machine, tenant, job),
         Command::Cancel { job } => lifecycle::cancel(machine, now, tenant, job),
         Command::Pause { job } => lifecycle::pause(machine, now, tenant, job),
         Command::Resume { job } => lifecycle::resume(machine, now, tenant, job, effects),

@@ -182,6 +182,36 @@ pub(super) fn charge(
     Ok(())
 }
 
+/// Refuses a request as [`charge`] would, and counts nothing.
+pub(super) fn try_charge(
+    machine: &StateMachine,
+    tenant: TenantId,
+    now: CommandTime,
+    charge: &Charge,
+) -> Result<(), Refusal> {
+    let tenant = machine.tenants.admitted(tenant, now.time)?;
+    let parties = parties(machine, tenant, charge.key)?;
+    // The checks advance the counters and drop old slots, so they get a copy of the tenant's rows.
+    let mut tables = Tables::default();
+    for (row, limits) in &parties.of {
+        let mut counters = machine.limits.ledgers.get(row).copied().unwrap_or_default();
+        counters.advance(limits, now);
+        tables.ledgers.insert(*row, counters);
+    }
+    for (slot, until) in machine.limits.of_tenant(tenant.id) {
+        tables.slots.insert((tenant.id, slot), until);
+    }
+    let reserved = machine.limits.reserved(tenant.id);
+    let units = machine.usage.check(tenant, charge.units, now).err();
+    let money = machine.usage.check_budget(tenant, reserved, charge.micros, now).err();
+    let mut refused = tables.check(&parties, charge, now);
+    refused.extend(units.map(|refusal| (Policy::PerMonth, refusal)));
+    refused.extend(money.map(|refusal| (Policy::Budget, refusal)));
+    refused.extend(tables.check_slots(tenant.id, &parties.limits, charge, now));
+    let first = refused.into_iter().find(|(policy, _)| !parties.limits.shadow.has(*policy));
+    first.map_or(Ok(()), |(_, refusal)| Err(refusal))
+}
+
 fn wanted(charge: &Charge, policy: Policy, amount: u64) -> u64 {
     if charge.only.is_none_or(|only| only == policy) { amount } else { 0 }
 }

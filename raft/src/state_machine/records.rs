@@ -17,7 +17,8 @@ use serde::{Deserialize, Serialize};
 use super::base::Direction;
 use super::limits::{self, Charge};
 use super::paged::Paged;
-use super::{StateMachine, jobs, webhooks};
+use super::stored_bytes::{self, Place};
+use super::{StateMachine, admission, jobs, webhooks};
 
 mod journal;
 
@@ -64,7 +65,7 @@ impl Tables {
         page
     }
 
-    fn select(
+    pub(super) fn select(
         &self,
         tenant: TenantId,
         query: &Query,
@@ -126,6 +127,20 @@ impl Tables {
         Ok(())
     }
 
+    /// The bytes by which writes change each record.
+    fn growth(&self, tenant: TenantId, writes: &[Write]) -> Vec<(Place, i64)> {
+        let mut sizes = BTreeMap::new();
+        for write in writes {
+            match write {
+                Write::Put { id, content, .. } => sizes.insert(id, stored_bytes::of_record(content)),
+                Write::Delete(id) => sizes.insert(id, 0),
+                Write::Send(_) | Write::Publish(_) => None,
+            };
+        }
+        let before = |id| self.get(tenant, id).map_or(0, |old| stored_bytes::of_record(&old.content));
+        sizes.into_iter().map(|(id, size)| (Place::Record(id.clone()), size - before(id))).collect()
+    }
+
     fn put(
         &mut self,
         tenant: TenantId,
@@ -181,9 +196,17 @@ pub(super) fn transact(
     if writes.iter().any(|write| matches!(write, Write::Send(_))) {
         machine.outbox.check_room(tenant)?;
     }
+    let growth = machine.records.growth(tenant, &writes);
+    if is_limited(&admission) {
+        let content = growth.iter().filter(|(row, _)| !row.is_reply()).map(|(_, by)| by);
+        machine.room(tenant).check(content.sum::<i64>().max(0) as u64)?;
+    }
     // Admission is the last step that can refuse, so all writes come after it.
     let reply = admit(machine, now, tenant, admission, effects)?;
     machine.upgrade();
+    for (row, by) in &growth {
+        machine.stored.change(tenant, row, *by);
+    }
     let mut versions = Vec::new();
     for write in writes {
         match write {
@@ -200,6 +223,15 @@ pub(super) fn transact(
         }
     }
     Ok(reply.unwrap_or(Reply::Transacted(versions)))
+}
+
+/// Whether the limit on stored bytes can refuse the records of a transaction. A job checks its own documents.
+fn is_limited(admission: &Admission) -> bool {
+    match admission {
+        Admission::Request { billing, .. } => billing.key.is_some(),
+        Admission::Upload(_) => true,
+        Admission::Free | Admission::Job(_) => false,
+    }
 }
 
 /// Charges the request to the tenant, or applies the job command of the transaction and returns its reply.
@@ -224,6 +256,9 @@ fn admit(
             };
             limits::charge(machine, tenant, now, &charge, effects)?;
             machine.usage.spend(tenant, now, units);
+        }
+        Admission::Upload(upload) => {
+            limits::charge(machine, tenant, now, &admission::charge_of(upload), effects)?;
         }
         Admission::Request { .. } | Admission::Free => {}
     }

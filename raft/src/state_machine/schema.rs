@@ -6,7 +6,7 @@ use protocol::codec::{self, CodecError};
 use protocol::events::Event;
 use protocol::id::MessageId;
 use protocol::idempotency::StoredOutcome;
-use protocol::jobs::{Blob, Job, NodeInstance, TaskState};
+use protocol::jobs::{Blob, Job, NodeInstance};
 use protocol::limits::ConcurrencySlot;
 use protocol::nodes::{ClusterMap, Hold};
 use protocol::outbox::{Delivery, State};
@@ -21,7 +21,7 @@ use protocol::{Digest, JobId, KeyId, MonotonicTime, Name, TenantId, Time};
 use super::table::{AnyTable, Key, Value, encode};
 use super::{
     RowChange, StateMachine, audit, events, idempotency, jobs, keys, limits, nodes, operators,
-    outbox, records, tenants, timers, usage,
+    outbox, records, stored_bytes, tenants, timers, usage,
 };
 
 /// Tables from this number on are indexes that each replica derives from the other tables. They are not part of
@@ -36,7 +36,7 @@ const TIMERS: u8 = 23;
 const OPEN_JOBS: u8 = FIRST_DERIVED;
 const OUTCOMES_BY_AGE: u8 = FIRST_DERIVED + 1;
 const TIMERS_BY_DUE: u8 = FIRST_DERIVED + 2;
-const TABLES: usize = 32;
+const TABLES: usize = 33;
 
 /// All tables with their numbers, which never change. The patterns name every field, so that a new one is an error
 /// until it is listed.
@@ -57,6 +57,7 @@ macro_rules! tables {
             operators: operators::Tables { keys: operator_keys },
             records: records::Tables { records, entries, collections, journal: _ },
             timers: timers::Tables { timers, by_due },
+            stored: stored_bytes::Tables { sums },
             outbox: outbox::Tables { messages, queues, by_due: messages_by_due, counts },
         } = $machine;
         [
@@ -67,7 +68,7 @@ macro_rules! tables {
             (18, operator_keys as _), (19, used as _),
             (20, records as _), (21, entries as _), (22, collections as _), (TIMERS, timers as _),
             (24, messages as _), (25, queues as _), (26, messages_by_due as _), (27, counts as _),
-            (28, hold as _),
+            (28, hold as _), (29, sums as _),
             (OPEN_JOBS, open as _), (OUTCOMES_BY_AGE, by_age as _), (TIMERS_BY_DUE, by_due as _),
         ]
     }};
@@ -229,6 +230,7 @@ values_without_blobs!(
     Delivery,
     MessageId,
     outbox::Counts,
+    stored_bytes::Sums,
     // The record of a timer names the blobs that its action needs.
     Timer
 );
@@ -242,16 +244,7 @@ impl Value for Record {
 }
 
 impl Value for Job {
-    const BLOBS: Option<fn(&Self) -> Vec<Blob>> = Some(|job| {
-        let mut blobs = Vec::new();
-        for task in &job.tasks {
-            blobs.push(task.input);
-            if let TaskState::Done(result) = task.state {
-                blobs.push(result.output);
-            }
-        }
-        blobs
-    });
+    const BLOBS: Option<fn(&Self) -> Vec<Blob>> = Some(|job| job.blobs().collect());
 
     fn is_pinned(&self) -> bool {
         !self.status.is_terminal()

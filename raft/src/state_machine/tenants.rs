@@ -183,6 +183,10 @@ pub(super) fn purge(machine: &mut StateMachine, tenant: TenantId) {
 
 /// Sets the timers that follow from the plan of a tenant.
 fn set_timers(machine: &mut StateMachine, tenant: &Tenant) {
+    if tenant.limits().max_stored_bytes.is_some() {
+        // The count may need a timer. Only nodes that know timers accept the limit.
+        super::stored_bytes::begin(machine, tenant.id);
+    }
     if !machine.is_upgraded() {
         return;
     }

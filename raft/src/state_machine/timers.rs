@@ -9,7 +9,7 @@ use protocol::{CommandTime, Effect, Outcome, Refusal, Reply, TenantId, Time};
 use super::base::Direction;
 use super::paged::Paged;
 use super::table::Rows as _;
-use super::{StateMachine, audit, jobs, records, tenants};
+use super::{StateMachine, audit, jobs, records, stored_bytes, tenants};
 
 /// Due time, tenant and id of a timer.
 pub(super) type Due = (Time, TenantId, TimerId);
@@ -37,8 +37,28 @@ impl Tables {
     /// The records whose timers in a queue are due at `now`, oldest first.
     pub fn woken(&self, queue: Queue, now: Time) -> impl Iterator<Item = (TenantId, RecordId)> {
         let key = |time| (queue.position(time), TenantId(0), TimerId::TrialEnd);
-        let due = self.by_due.range(key(Time(0))..key(now.plus_ms(1)), Direction::Ascending);
-        due.filter_map(|((_, tenant, timer), _)| {
+        self.records_in(key(Time(0))..key(now.plus_ms(1)))
+    }
+
+    /// The first tenant after `after` that has resting timers in a queue.
+    #[must_use]
+    pub fn next_resting(&self, queue: Queue, after: TenantId) -> Option<TenantId> {
+        let first = TenantId(after.0.checked_add(1)?);
+        self.resting_from(queue, first).next().map(|(tenant, _)| tenant)
+    }
+
+    /// The records with resting timers in a queue, by tenant, from `first` on.
+    pub fn resting_from(
+        &self,
+        queue: Queue,
+        first: TenantId,
+    ) -> impl Iterator<Item = (TenantId, RecordId)> {
+        let key = |time, tenant| (queue.position(time), tenant, TimerId::TrialEnd);
+        self.records_in(key(Queue::RESTING, first)..key(Queue::RESTING.plus_ms(1), TenantId(0)))
+    }
+
+    fn records_in(&self, keys: std::ops::Range<Due>) -> impl Iterator<Item = (TenantId, RecordId)> {
+        self.by_due.range(keys, Direction::Ascending).filter_map(|((_, tenant, timer), _)| {
             let TimerId::Record(id) = timer else { return None };
             Some((tenant, id))
         })
@@ -88,6 +108,7 @@ pub(super) fn fire(
         Action::DropDeadLetter(id) => machine.outbox.forget(tenant, id),
         // The state machine never fires these timers: the owner's node polls them with `woken`.
         Action::Wake(_) => {}
+        Action::CountStored => stored_bytes::count(machine, tenant),
         Action::Purge => tenants::purge(machine, tenant),
         Action::Transact(transaction) => {
             return records::transact(machine, now, tenant, *transaction, effects);

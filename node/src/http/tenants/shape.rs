@@ -91,6 +91,7 @@ fn meaning(limit: &str) -> &'static str {
         "budget" => "Cents per calendar month",
         "max_documents" => "Documents in one request",
         "max_bytes" => "Bytes in one request",
+        "max_stored_bytes" => "Bytes of texts, versions, metadata, uploads, jobs and vectors",
         "max_backlog" => "Documents that wait for a result",
         "max_running" => "Tasks that run at the same time",
         "weight" => "Share of inference time, relative to other tenants",
@@ -114,6 +115,7 @@ fn overrides(object: &mut Object<'_, '_>) -> Option<Overrides> {
         max_documents: limit("max_documents"),
         max_bytes: limit("max_bytes"),
         max_backlog: limit("max_backlog"),
+        max_stored_bytes: limit("max_stored_bytes"),
         // With 0, no task of the tenant would ever run.
         max_running: override_within(object, "max_running", 1..=LIMIT_MAX),
         weight: override_within(object, "weight", 1..=WEIGHT_MAX),

@@ -8,6 +8,7 @@ use super::run::{self, Attempt};
 use super::{find, submit};
 use crate::state_machine::StateMachine;
 use crate::state_machine::limits::{self, Charge};
+use crate::state_machine::stored_bytes::Place;
 
 /// Stores a result and adds the next task. If the limits refuse the task, the result stays and the job fails.
 pub(super) fn complete_and_add(
@@ -48,6 +49,7 @@ fn add(
         let payer = machine.usage.days.payer(tenant, id);
         machine.usage.add(tenant, now, (payer, Route::Job), &Usage { units, ..Usage::default() });
     }
+    machine.stored.change(tenant, &Place::Job(id), next.input.bytes as i64);
     *machine.jobs.waiting.entry(tenant).or_default() += units;
     let job = machine.jobs.get_mut(tenant, id).ok_or(Refusal::NotFound)?;
     job.tasks.push(submit::queued(next));

@@ -1,8 +1,10 @@
-//! Deletes finished jobs after the `retention_days` of their tenant. Their blobs go with the next garbage collection.
+//! Deletes finished jobs, on request or after the `retention_days` of their tenant. Their blobs go with the next
+//! garbage collection.
 
 use protocol::records::timers::{Action, Timer, TimerId};
-use protocol::{JobId, TenantId};
+use protocol::{JobId, Outcome, Refusal, Reply, TenantId};
 
+use crate::state_machine::stored_bytes::{self, Place};
 use crate::state_machine::{Direction, StateMachine};
 
 const HOUR_MS: u64 = 60 * 60 * 1000;
@@ -26,11 +28,27 @@ pub(in crate::state_machine) fn delete_old(
         .map(|job| (job.id, job.status.is_terminal() && is_old(job.updated_at)))
         .collect();
     for &(id, _) in jobs.iter().filter(|(_, is_expired)| *is_expired) {
-        machine.jobs.jobs.remove(&(tenant, id));
-        machine.jobs.changes.record((tenant, id));
+        remove(machine, tenant, id);
     }
     let after = jobs.get(JOBS_MAX - 1).map(|&(id, _)| id);
     let due = if after.is_some() { now } else { now.plus_ms(HOUR_MS) };
     let timer = Timer { due, action: Action::DeleteOldJobs { after } };
     machine.timers.set(tenant, TimerId::Retention, Some(timer));
+}
+
+/// Deletes a job that has ended.
+pub(super) fn delete(machine: &mut StateMachine, tenant: TenantId, id: JobId) -> Outcome {
+    let status = super::find(machine, tenant, id)?.status;
+    if !status.is_terminal() {
+        return Err(Refusal::JobEnded(status));
+    }
+    remove(machine, tenant, id);
+    Ok(Reply::Done)
+}
+
+fn remove(machine: &mut StateMachine, tenant: TenantId, id: JobId) {
+    if let Some(job) = machine.jobs.jobs.remove(&(tenant, id)) {
+        machine.stored.change(tenant, &Place::Job(id), -stored_bytes::of_job(&job));
+    }
+    machine.jobs.changes.record((tenant, id));
 }

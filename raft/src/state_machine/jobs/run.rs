@@ -10,6 +10,7 @@ use protocol::{CommandTime, JobId, Outcome, Refusal, Reply, TenantId};
 
 use super::{find, has_ended, release};
 use crate::state_machine::StateMachine;
+use crate::state_machine::stored_bytes::Place;
 
 /// Job id, task number and attempt number.
 pub(super) type Attempt = (JobId, u32, u32);
@@ -96,6 +97,7 @@ pub(super) fn complete(
         finish_if_complete(job);
     }
     let (status, counts) = (job.status, job.counts);
+    machine.stored.change(tenant, &Place::Job(id), result.output.bytes as i64);
     let payer = machine.usage.days.payer(tenant, id);
     release(machine, tenant, id, documents);
     if metered {

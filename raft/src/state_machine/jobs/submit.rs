@@ -2,7 +2,7 @@
 
 use protocol::command::LimitedItem;
 use protocol::jobs::{
-    Counts, JOB_DOCUMENTS_MAX, Job, JobDetails, JobLifecycle, JobSpec, RetrySpec, Status, Task,
+    Counts, JOB_DOCUMENTS_MAX, Job, JobDetails, JobLifecycle, JobSpec, Priority, RetrySpec, Status, Task,
     TaskSpec, TaskState,
 };
 use protocol::limits::BillingContext;
@@ -12,6 +12,7 @@ use protocol::{CommandTime, Effect, JobId, Outcome, Refusal, Reply, TenantId};
 
 use super::{Tables, find};
 use crate::state_machine::limits::{self, Charge};
+use crate::state_machine::stored_bytes::Place;
 use crate::state_machine::{StateMachine, timers};
 
 /// A job to be created, and the API key that pays for it.
@@ -104,7 +105,9 @@ fn admit(
     let [price_micros, cached_price_micros] =
         [row.plan.unit_price_micros(), row.plan.cached_price_micros()]
             .map(|price| (price * percent).div_ceil(100));
+    let bytes = tasks.iter().map(|task| task.input.bytes).sum();
     if metered {
+        machine.room(tenant).check(bytes)?;
         let micros = total * price_micros;
         let BillingContext { key, slot } = billing;
         let charge = Charge { key, requests: 1, units, micros, slot, only: None };
@@ -132,6 +135,7 @@ fn admit(
         machine.timers.by_due.insert(deadline, ());
     }
     machine.jobs.insert(tenant, job.clone());
+    machine.stored.change(tenant, &Place::Job(id), bytes as i64);
     effects.push(Effect::Dispatch);
     Ok(Reply::Job(Box::new(job)))
 }
@@ -160,4 +164,22 @@ fn check_backlog(tables: &Tables, tenant: &Tenant, documents: u64) -> Result<(),
         return Err(Refusal::BacklogFull { waiting, limit });
     }
     Ok(())
+}
+
+impl Tables {
+    /// Refuses documents that do not fit into the backlog. Its last quarter is kept for more than low priority.
+    pub fn check_backlog_of(
+        &self,
+        tenant: &Tenant,
+        priority: Priority,
+        documents: u64,
+    ) -> Result<(), Refusal> {
+        check_backlog(self, tenant, documents)?;
+        let waiting = self.waiting(tenant.id);
+        let most = tenant.limits().max_backlog.filter(|_| priority == Priority::Low);
+        match most.map(|most| most - most / 4) {
+            Some(limit) if waiting + documents > limit => Err(Refusal::BacklogFull { waiting, limit }),
+            Some(_) | None => Ok(()),
+        }
+    }
 }

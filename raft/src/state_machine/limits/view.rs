@@ -95,6 +95,32 @@ impl StateMachine {
     }
 }
 
+impl StateMachine {
+    /// Like [`Self::limits_report`], with the stored bytes. Headers leave them out: they are no rate.
+    #[must_use]
+    pub fn all_limits(
+        &self,
+        tenant: TenantId,
+        key: Option<KeyId>,
+        now: CommandTime,
+    ) -> Option<LimitsView> {
+        let mut view = self.limits_report(tenant, key, now)?;
+        view.states.extend(self.stored_bytes(tenant).map(|stored| LimitState {
+            policy: Policy::StoredBytes,
+            scope: Scope::Tenant,
+            limit: stored.limit,
+            burst: None,
+            window_s: None,
+            used: stored.content,
+            reserved: 0,
+            remaining: stored.limit.saturating_sub(stored.content),
+            reset_ms: 0,
+            shadow: self.room(tenant).stored.is_none(),
+        }));
+        Some(view)
+    }
+}
+
 fn mark_shadows(states: &mut [LimitState], limits: &Limits) {
     for state in states {
         state.shadow = limits.shadow.has(state.policy);
