@@ -6,19 +6,21 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
+use protocol::admission::{Demand, Payer};
 use protocol::documents::{Change, NotProposed, Payload, Receipt};
 use protocol::id::DocumentId;
 use protocol::idempotency::{IdempotencyRecord, RETENTION_MS};
 use protocol::peer::{ChangeRequest, OwnerResponse};
 use protocol::records::{Admission, Transaction, Write};
 use protocol::{Command, Refusal, TenantId, codec};
-use tokio::sync::{OwnedMutexGuard, Semaphore};
-use tracing::warn;
+use tokio::sync::OwnedMutexGuard;
+use tracing::{error, warn};
 
 use crate::blobs::{BlobError, Blobs};
 use crate::indexes::Indexes;
 use crate::owned_shard::OwnedShard;
 use crate::owner_request::{OwnerError, OwnerResult};
+use crate::shares::Pool;
 
 mod decide;
 pub mod edit;
@@ -30,7 +32,7 @@ use decide::{Decider, Decision, Failure};
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 /// A larger result is a blob, because it is stored in the log with the Idempotency-Key.
 const RESULT_INLINE_MAX: usize = 1024;
-/// Bytes of the texts that a node edits at a time.
+/// Bytes of the texts that a node edits for one tenant at a time. All tenants have twice as many.
 const TEXT_BYTES_AT_ONCE: usize = 64 << 20;
 
 /// One lock for each document that is being changed.
@@ -42,7 +44,7 @@ pub(crate) struct DocumentStore {
     blobs: Blobs,
     indexes: Arc<Indexes>,
     locks: Arc<Mutex<Locks>>,
-    memory: Arc<Semaphore>,
+    memory: Pool,
 }
 
 impl DocumentStore {
@@ -51,7 +53,7 @@ impl DocumentStore {
             blobs,
             indexes,
             locks: Arc::default(),
-            memory: Arc::new(Semaphore::new(TEXT_BYTES_AT_ONCE)),
+            memory: Pool::new("edited_bytes", 2 * TEXT_BYTES_AT_ONCE, TEXT_BYTES_AT_ONCE),
         }
     }
 
@@ -70,9 +72,16 @@ impl DocumentStore {
             Err(Failure::Blob(error)) if error.is_full() => NotProposed::DiskFull,
             Err(Failure::Blob(BlobError::TooLarge { .. })) => return Err(OwnerError::TooLarge),
             Err(Failure::Owner(error)) => return Err(error),
-            Err(error) => {
+            Err(Failure::Busy(busy)) => return Err(OwnerError::busy(group, busy)),
+            Err(Failure::Blob(
+                error @ (BlobError::NoQuorum { .. } | BlobError::Missing(_) | BlobError::NoMap),
+            )) => {
                 warn!(%tenant, %error, "documents not changed");
                 return Err(OwnerError::NoQuorum { group });
+            }
+            Err(error) => {
+                error!(%tenant, %error, "documents not changed");
+                return Err(OwnerError::Internal { group });
             }
         };
         Ok(OwnerResponse::DocumentsUnchanged(reason))
@@ -88,6 +97,21 @@ impl DocumentStore {
         let (blobs, busy) =
             (&self.blobs.of(tenant), OwnerError::Overloaded { group: owned.group.id() });
         let change: Change = blobs.unpack(&change).await?;
+        if let Some(bytes) = decide::bytes_needed(&owned.group, tenant, &change)? {
+            let idempotency = idempotency.clone();
+            let demand =
+                Demand { payer: Payer::Request(billing), bytes, idempotency, ..Demand::default() };
+            if let Some(response) = stop_before_work(owned, tenant, &demand).await? {
+                return Ok(response);
+            }
+        }
+        let admission = match change {
+            // No limit refuses a deletion.
+            Change::Delete { .. } => Admission::Free,
+            Change::Create(_) | Change::Update { .. } | Change::Redline { .. } => {
+                Admission::Request { billing, units: 0 }
+            }
+        };
         let _room = self.indexes.wait_for_room(&owned.group, tenant, &change).await?;
         let _locks = tokio::time::timeout(LOCK_TIMEOUT, self.lock(tenant, &change))
             .await
@@ -104,7 +128,6 @@ impl DocumentStore {
         }
         let sealed = Some(codec::encode(&result)?);
         let idempotency = idempotency.map(|key| IdempotencyRecord { sealed, ..key });
-        let admission = Admission::Request { billing, units: 0 };
         let command =
             Command::Transact(tenant, Box::new(Transaction { checks, admission, writes }));
         let mut response =
@@ -149,4 +172,24 @@ impl DocumentStore {
         *known = Arc::downgrade(&lock);
         lock
     }
+}
+
+/// The response to a change that the limits refuse, or that repeats an earlier one.
+async fn stop_before_work(
+    owned: &OwnedShard,
+    tenant: TenantId,
+    demand: &Demand,
+) -> Result<Option<OwnerResponse>, Failure> {
+    let response = crate::admission::decide(owned, tenant, demand).await?;
+    if let OwnerResponse::Admitted(room) = response {
+        let kept = demand.idempotency.as_ref().map(|_| room.check_reply());
+        return Ok(kept.and_then(Result::err).map(OwnerResponse::Refused));
+    }
+    let (OwnerResponse::Applied(first) | OwnerResponse::Counted(first, _)) = &response else {
+        return Ok(Some(response));
+    };
+    // The message of an earlier refusal needs the document, so the usual way finds it.
+    let (Ok(_), Some(Some(sealed))) = (&first.outcome, &first.replayed) else { return Ok(None) };
+    let result = codec::decode(sealed)?;
+    Ok(Some(OwnerResponse::DocumentsChanged(Box::new(response), result)))
 }

@@ -45,6 +45,11 @@ struct Mailboxes {
 impl LocalOwner for Mailboxes {
     fn request<'a>(&'a self, request: &'a OwnerRequest) -> BoxFuture<'a, OwnerResult> {
         Box::pin(async move {
+            if let OwnerRequest::Admit(tenant, demand) = request {
+                let _place =
+                    self.tenants.reserve().ok_or(OwnerError::Overloaded { group: self.group })?;
+                return crate::admission::decide(&self.owned, *tenant, demand).await;
+            }
             if let Some(answered) = self.propose(request).await {
                 return answered;
             }
@@ -146,6 +151,7 @@ impl Mailboxes {
             | OwnerRequest::TaskHeartbeat { .. }
             | OwnerRequest::PollTasks { .. } => self.jobs.try_send(jobs::Message::Request(request)),
             OwnerRequest::LookUpKey { .. }
+            | OwnerRequest::Admit(..)
             | OwnerRequest::Propose { .. }
             | OwnerRequest::Tenant(_)
             | OwnerRequest::Tenants { .. }

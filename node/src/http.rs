@@ -2,6 +2,7 @@
 
 use utoipa_axum::router::OpenApiRouter;
 
+mod admission;
 pub mod analyses;
 pub mod anno;
 pub mod anno_semantic;
@@ -47,6 +48,7 @@ pub mod ready;
 pub mod records;
 pub mod recurring;
 pub mod redline;
+mod replies;
 pub mod report;
 pub mod scan;
 pub mod schedules;

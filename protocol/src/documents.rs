@@ -155,6 +155,23 @@ pub enum NotProposed {
     DiskFull,
 }
 
+impl Change {
+    /// Bytes of the texts that the change brings. A tenant needs room for them, because the old texts stay as versions.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        let bytes: usize = match self {
+            Self::Create(documents) => documents.iter().map(|new| new.text.len()).sum(),
+            Self::Update { update, .. } => update.text.as_ref().map_or(0, String::len),
+            Self::Redline { documents, .. } => {
+                let changes = documents.iter().flat_map(|redline| &redline.changes);
+                changes.map(|(_, replacement)| replacement.len()).sum()
+            }
+            Self::Delete { .. } => 0,
+        };
+        bytes as u64
+    }
+}
+
 /// A change of documents. It is one log entry.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Change {

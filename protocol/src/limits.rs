@@ -79,7 +79,12 @@ impl Policy {
         match self {
             Self::PerMinute => Some(Span::Minute),
             Self::PerDay => Some(Span::Day),
-            Self::Rate | Self::KeyRate | Self::PerMonth | Self::Concurrency | Self::Budget | Self::StoredBytes => None,
+            Self::Rate
+            | Self::KeyRate
+            | Self::PerMonth
+            | Self::Concurrency
+            | Self::Budget
+            | Self::StoredBytes => None,
         }
     }
 }

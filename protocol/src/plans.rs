@@ -152,7 +152,8 @@ impl BuiltInPlan {
             Self::Enterprise => 1_000 * GB,
         };
         let mut plan = self.plan();
-        plan.limits.max_stored_bytes = (protocol_version >= ProtocolRange::ADMISSION).then_some(bytes);
+        plan.limits.max_stored_bytes =
+            (protocol_version >= ProtocolRange::ADMISSION).then_some(bytes);
         plan
     }
 

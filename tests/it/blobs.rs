@@ -68,7 +68,14 @@ async fn unreferenced_blobs_are_deleted_from_every_disk() {
         let vain = "what no job says";
         let refused = call(cluster, 1, &home.key, "POST", "/v1/jobs", Some(&submit(vain))).await?;
         refused.problem(429, "quota_exceeded")?;
-        ensure!(holds(&cluster.data(1).join("blobs"), vain.as_bytes())?, "it was never stored");
+        let document = Some(json!({"text": vain}));
+        let stored =
+            call(cluster, 1, &home.key, "POST", "/v1/documents", document.as_ref()).await?;
+        let document = format!("/v1/documents/{}", text(&stored.ok(201)?, "id")?);
+        let copies =
+            (0..cluster.len()).map(|i| holds(&cluster.data(i).join("blobs"), vain.as_bytes()));
+        ensure!(copies.collect::<Result<Vec<_>>>()?.contains(&true), "it was never stored");
+        call(cluster, 1, &home.key, "DELETE", &document, None).await?.ok(200)?;
         // The documents of the only task, and their results.
         keep(cluster, 2).await?;
         cluster.kill(2).await?;
@@ -118,7 +125,7 @@ async fn full_disks_are_reported(cluster: &mut Cluster) -> Result<()> {
 }
 
 /// Total size of all pack files in a directory.
-fn packed(dir: &Path) -> Result<u64> {
+pub(crate) fn packed(dir: &Path) -> Result<u64> {
     let mut bytes = 0;
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();

@@ -1,5 +1,6 @@
 //! Extraction, fetching, crawls and the facade of Anno. Every URL names a listener of the test.
 
+mod admission;
 mod anno;
 mod crawls;
 mod site;

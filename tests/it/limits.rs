@@ -1,6 +1,7 @@
 //! Limits as clients see them: what responses report, which requests are refused and for how long. Every node must
 //! behave the same on every route, also after a node was killed.
 
+mod admission;
 mod counted;
 mod headers;
 mod lane;
@@ -9,6 +10,7 @@ mod once;
 mod policies;
 mod refusals;
 mod slots;
+mod stored;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

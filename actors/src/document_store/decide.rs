@@ -15,17 +15,21 @@ use protocol::records::{Check, RecordId, Write};
 use protocol::{Digest, TenantId, Time};
 use raft::Group;
 use serde::{Deserialize, Serialize};
-use tokio::sync::Semaphore;
 use tokio::task::{JoinError, spawn_blocking};
 
 use super::edit::{self, Edited};
 use crate::blobs::{BlobError, TenantBlobs};
+use crate::indexes::unless_lost;
 use crate::owner_request::OwnerError;
+use crate::shares::{Busy, Permit, Pool};
 
 /// Bytes of all texts of a redline. It must end before the node of the client stops waiting.
 const REDLINE_BYTES_MAX: u64 = 128 << 20;
 /// Bytes that a redline may read in search of its targets.
 const SEARCHED_BYTES_MAX: u64 = 8 << 30;
+
+/// The least that the records of a new version take.
+const VERSION_BYTES: u64 = 128;
 
 /// Why a change was not committed.
 #[derive(Debug, thiserror::Error)]
@@ -36,6 +40,8 @@ pub(super) enum Failure {
     Blob(#[from] BlobError),
     #[error(transparent)]
     Owner(#[from] OwnerError),
+    #[error(transparent)]
+    Busy(#[from] Busy),
     #[error("a record cannot be encoded or decoded")]
     Record(#[from] serde_json::Error),
     #[error(transparent)]
@@ -86,12 +92,42 @@ impl Decision {
     }
 }
 
+/// The stored bytes that a change needs. `None` for a change that stores nothing: a deletion, or one whose document is
+/// missing or has another version. The log entry answers those, and it names the state before any limit.
+pub(super) fn bytes_needed(
+    group: &Group,
+    tenant: TenantId,
+    change: &Change,
+) -> Result<Option<u64>, Failure> {
+    let changed: Vec<(DocumentId, Option<u64>)> = match change {
+        Change::Delete { .. } => return Ok(None),
+        Change::Create(all) => return Ok(Some(change.bytes() + all.len() as u64 * VERSION_BYTES)),
+        Change::Update { id, if_version, .. } => vec![(*id, *if_version)],
+        Change::Redline { documents, .. } => {
+            let parsed = |one: &Redline| Some((DocumentId::parse(&one.id).ok()?, one.if_version));
+            documents.iter().filter_map(parsed).collect()
+        }
+    };
+    let view = group.view();
+    let mut needed = None;
+    for (id, if_version) in changed {
+        let Some(record) = view.records.get(tenant, &Document::record(id)) else { continue };
+        let document: Document = record.value()?;
+        if if_version.is_none_or(|version| version == document.version) {
+            let keeps_whole = (document.version + 1).is_multiple_of(WHOLE_TEXT_EVERY);
+            let whole = if keeps_whole { document.text.blob.bytes } else { 0 };
+            *needed.get_or_insert(change.bytes()) += VERSION_BYTES + whole;
+        }
+    }
+    Ok(needed)
+}
+
 /// The context of one change.
 pub(super) struct Decider<'a> {
     pub(super) group: &'a Group,
     pub(super) tenant: TenantId,
     pub(super) blobs: &'a TenantBlobs,
-    pub(super) memory: &'a Semaphore,
+    pub(super) memory: &'a Pool,
     pub(super) author: &'a str,
     pub(super) now: Time,
 }
@@ -205,8 +241,9 @@ impl Decider<'_> {
     ) -> Result<(StoredDocument, Vec<Write>), Failure> {
         let NewDocument { id, title, collection, metadata: value, text } = new;
         if let Some(document) = found {
-            let update = Update { title, metadata: value, text: Some(text) };
-            return Box::pin(self.update(Document { metadata: None, ..document }, update)).await;
+            let metadata = value.or_else(|| document.metadata.map(|_| serde_json::json!({})));
+            let update = Update { title, metadata, text: Some(text) };
+            return Box::pin(self.update(document, update)).await;
         }
         let (text, metadata) =
             tokio::try_join!(self.put_text(text), self.put_json(value.as_ref()))?;
@@ -222,16 +259,57 @@ impl Decider<'_> {
         mut document: Document,
         update: Update,
     ) -> Result<(StoredDocument, Vec<Write>), Failure> {
-        let _memory = self.memory.acquire_many(document.text.blob.bytes as u32).await;
+        let _memory = self.hold_text(&document).await?;
+        let before = document.clone();
+        let lost = OwnerError::ContentLost { document: document.id };
+        let metadata = match &update.metadata {
+            Some(metadata) => metadata.clone(),
+            None => unless_lost(self.blobs.object(document.metadata).await)?.ok_or(lost)?,
+        };
+        let is_same_metadata = update.metadata.is_none()
+            || unless_lost(self.blobs.object(document.metadata).await)?.as_ref() == Some(&metadata);
+        if !is_same_metadata {
+            document.metadata = self.put_json(Some(&metadata)).await?;
+        }
         document.title = update.title.or(document.title);
-        document.metadata = self.put_json(update.metadata.as_ref()).await?.or(document.metadata);
-        let old = self.blobs.text(document.text.blob).await?;
-        // An unchanged text is stored again, because the new version may refer to it.
-        let text = update.text.unwrap_or_else(|| old.clone());
-        let (undo, text) = spawn_blocking(move || (edit::difference(&text, &old), text)).await?;
-        let writes = self.set_text(&mut document, text, undo.as_slice()).await?;
-        let metadata = self.blobs.object(document.metadata).await?;
+        let old = unless_lost(self.blobs.text(document.text.blob).await)?;
+        let is_same_text = update.text.is_none() || update.text == old;
+        if is_same_text && is_same_metadata && document.title == before.title {
+            return Ok((StoredDocument::new(before, metadata), Vec::new()));
+        }
+        let writes = match (old, update.text) {
+            (Some(old), text) => {
+                // An unchanged text is stored again, because the new version may refer to it.
+                let text = text.unwrap_or_else(|| old.clone());
+                let (undo, text) =
+                    spawn_blocking(move || (edit::difference(&text, &old), text)).await?;
+                self.set_text(&mut document, text, undo.as_slice()).await?
+            }
+            (None, Some(text)) => self.replace_lost_text(&mut document, text).await?,
+            (None, None) => self.next_version(&mut document, None)?,
+        };
         Ok((StoredDocument::new(document, metadata), writes))
+    }
+
+    /// Replaces a text that no replica has. The versions that are computed from it are deleted, unless the new text is
+    /// the same.
+    async fn replace_lost_text(
+        &self,
+        document: &mut Document,
+        text: String,
+    ) -> Result<Vec<Write>, Failure> {
+        let Document { id, version, text: Text { blob: lost, .. }, .. } = *document;
+        let mut writes = self.set_text(document, text, &[]).await?;
+        if document.text.blob != lost {
+            let last_whole = (version - 1) / WHOLE_TEXT_EVERY * WHOLE_TEXT_EVERY;
+            let gone = (last_whole + 1..=version).map(|version| Version::record(id, version));
+            writes.extend(gone.map(Write::Delete));
+        }
+        Ok(writes)
+    }
+
+    async fn hold_text(&self, document: &Document) -> Result<Permit, Busy> {
+        self.memory.take(self.tenant, document.text.blob.bytes as usize, super::LOCK_TIMEOUT).await
     }
 
     async fn redline(
@@ -260,8 +338,10 @@ impl Decider<'_> {
         if if_version.is_some() && if_version != version {
             return refused("version_conflict");
         }
-        let _memory = self.memory.acquire_many(document.text.blob.bytes as u32).await;
-        let old = self.blobs.text(document.text.blob).await?;
+        let _memory = self.hold_text(&document).await?;
+        let Some(old) = unless_lost(self.blobs.text(document.text.blob).await)? else {
+            return refused("content_lost");
+        };
         let edit =
             move || edit::redline(&old, &changes, unit, base).map(|new| (new.text == old, new));
         match spawn_blocking(edit).await? {

@@ -16,7 +16,6 @@ use protocol::id::DocumentId;
 use protocol::jobs::Blob;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::records::{Check, Collection, RecordId, Transaction, Write};
-use protocol::tenants::Status;
 use protocol::{Command, Digest, Refusal, TenantId};
 use raft::Group;
 use search::passages::passages;
@@ -239,11 +238,7 @@ impl Indexes {
 
 /// Embedding rests while this fails.
 pub(super) fn may_work(group: &Group, tenant: TenantId) -> Result<(), Refusal> {
-    match group.view().tenants.get(tenant).ok_or(Refusal::NoTenant)?.status(crate::clock::wall()) {
-        Status::Trial | Status::Active => Ok(()),
-        Status::Suspended => Err(Refusal::TenantSuspended),
-        Status::Expired => Err(Refusal::TrialExpired),
-    }
+    crate::admission::may_work(&group.view(), tenant)
 }
 
 async fn next_pending(corpus: &Corpus, space: SpaceId) -> Option<Pending> {

@@ -177,7 +177,9 @@ fn print(plan: &PlanDetails, output: Output) -> Result<(), Failure> {
     Ok(output.table(&["FIELD", "VALUE"], fields(plan))?)
 }
 
-fn fields(PlanDetails { plan, retention_days, max_stored_bytes, .. }: &PlanDetails) -> Vec<Vec<String>> {
+fn fields(
+    PlanDetails { plan, retention_days, max_stored_bytes, .. }: &PlanDetails,
+) -> Vec<Vec<String>> {
     let limits = &plan.limits;
     let listed = |words: &[String]| {
         if words.is_empty() { "none".to_owned() } else { words.join(",") }

@@ -35,7 +35,7 @@ use super::idempotency::IdempotentWrite;
 use super::jobs::priorities;
 use super::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use super::openapi::ProblemResponse;
-use super::optimistic::{contended, replacing};
+use super::optimistic::{Cost, contended, replacing};
 use super::query::{FromQuery, Keyed, NoQuery, Page, Parameters, Query, Read, key};
 use super::records::{Resource, internal};
 
@@ -185,7 +185,7 @@ impl Analyze {
             transaction.writes.push(Write::put(&stored).map_err(internal)?);
             Ok((transaction, stored.analysis))
         };
-        app.commit_decision(caller, write, (status, 1), decide).await
+        app.commit_decision(caller, write, (status, Cost::Units(1)), decide).await
     }
 }
 

@@ -12,11 +12,14 @@ use serde_json::{Value, json};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::admission::pages;
 use super::app::App;
 use super::auth::{Caller, Idempotency, SCAN};
 use super::error::Problem;
+use super::idempotency::IdempotentWrite;
 use super::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use super::query::NoQuery;
+use super::replies::Once;
 use super::{extract, health};
 
 mod jobs;
@@ -80,10 +83,19 @@ impl Batch {
         (idempotency, body): (&Idempotency, BodyDigests),
         arrange: impl FnOnce(Vec<Vec<Value>>) -> Vec<Value>,
     ) -> Result<Response, Problem> {
-        let write = caller.idempotent_write(idempotency, body);
         caller.check_size(self.urls.len(), body.bytes)?;
-        // Also for a repeated request, because it fetches again.
-        caller.check_exhausted(app, self.urls.len())?;
+        let write = caller.idempotent_write(idempotency, body);
+        let once = Once::new(app, caller, idempotency, body).demand(pages(self.urls.len()));
+        once.media_type(NDJSON).respond(Box::pin(self.fetch(app, caller, &write, arrange))).await
+    }
+
+    async fn fetch(
+        &self,
+        app: &App,
+        caller: &Caller<SCAN>,
+        write: &IdempotentWrite,
+        arrange: impl FnOnce(Vec<Vec<Value>>) -> Vec<Value>,
+    ) -> Result<Response, Problem> {
         let (format, max_nodes) = (Format::Nodes, Some(self.max_nodes));
         let options = Options { format, max_nodes, confidence: true, all_links: false };
         let pages = futures::stream::iter(self.urls.clone()).map(|url| async move {
@@ -93,7 +105,7 @@ impl Batch {
         });
         let (events, pages): (Vec<_>, Vec<_>) = pages.buffered(self.parallel).unzip().await;
         let pages: Vec<&Extraction> = pages.iter().flatten().collect();
-        let written = extract::charge(app, caller, &write, &pages, true).await?;
+        let written = extract::charge(app, caller, write, &pages).await?;
         let lines: String = arrange(events).iter().map(|line| line.to_string() + "\n").collect();
         let mut response = written.respond_written(StatusCode::OK, lines.into());
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(NDJSON));

@@ -22,6 +22,7 @@ use super::documents::{self, redline};
 use super::error::Problem;
 use super::json::{FromShape, Json, Object, WithStored, request_schemas};
 use super::query::NoQuery;
+use super::replies::Once;
 use super::search::{PASSAGES_MAX, Search, question};
 
 const COLLECTION: &str = "anno";
@@ -125,22 +126,27 @@ async fn find(
     idempotency: Idempotency,
     body: Json<Semantic>,
 ) -> Result<Response, Problem> {
-    let (Semantic(search, least), mut seen) = (body.value, HashSet::new());
-    let (limit, search) = (search.limit, Search { limit: PASSAGES_MAX, ..search });
-    let (admitted, found) = search.run_counted(&app, &caller, &idempotency, body.digests).await?;
-    let hits = found
-        .hits
-        .iter()
-        .filter(|hit| hit.score >= least && seen.insert(&hit.document_id))
-        .take(limit);
-    let results = hits.map(|hit| {
-        let fields = json!({"id": hit.title, "content": hit.text, "score": hit.score});
-        WithStored::new(fields, "metadata", &hit.metadata)
-    });
-    Ok(admitted.respond(
-        StatusCode::OK,
-        &WithStored::new(json!({}), "results", results.collect::<Vec<_>>()),
-    ))
+    let once = Once::new(&app, &caller, &idempotency, body.digests);
+    let compute = async {
+        let (Semantic(search, least), mut seen) = (body.value, HashSet::new());
+        let (limit, search) = (search.limit, Search { limit: PASSAGES_MAX, ..search });
+        let (admitted, found) =
+            search.run_counted(&app, &caller, &idempotency, body.digests).await?;
+        let hits = found
+            .hits
+            .iter()
+            .filter(|hit| hit.score >= least && seen.insert(&hit.document_id))
+            .take(limit);
+        let results = hits.map(|hit| {
+            let fields = json!({"id": hit.title, "content": hit.text, "score": hit.score});
+            WithStored::new(fields, "metadata", &hit.metadata)
+        });
+        Ok(admitted.respond(
+            StatusCode::OK,
+            &WithStored::new(json!({}), "results", results.collect::<Vec<_>>()),
+        ))
+    };
+    once.respond(Box::pin(compute)).await
 }
 
 /// Anno: answer a question

@@ -10,6 +10,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use futures::{StreamExt as _, stream};
 use protocol::TenantId;
+use protocol::admission::Demand;
 use protocol::api::search::{AnswerTimings, Citation, CitedAnswer, ConversationTurn};
 use protocol::documents::Unit;
 use protocol::keys::Scope;
@@ -21,12 +22,15 @@ use tracing::warn;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::admission::storing;
 use super::app::{App, CommittedWrite};
 use super::auth::{Caller, Idempotency, JOBS_READ};
 use super::error::Problem;
 use super::event_stream::{self, StreamPermit, event};
 use super::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use super::query::NoQuery;
+use super::records::internal;
+use super::replies::{Keeper, Once, Step};
 use super::search::{Hit, Retrieved, Search, question, tags};
 
 mod conversations;
@@ -93,25 +97,48 @@ async fn create(
     idempotency: Idempotency,
     body: Json<Request>,
 ) -> Result<Response, Problem> {
-    let place = body.value.is_streamed.then(|| app.streams.enter(caller.tenant)).transpose()?;
-    let (admitted, draft) =
-        Box::pin(body.value.ask.retrieve(&app, &caller, &idempotency, body.digests)).await?;
-    Ok(match place {
-        Some(place) => admitted.complete(streamed(draft, place)),
-        None => admitted.respond(StatusCode::OK, &Box::pin(draft.finish(|_| {})).await),
-    })
+    let Request { ask, is_streamed } = body.value;
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(ask.demand(&caller)?);
+    let retrieved = Box::pin(ask.retrieve(&app, &caller, &idempotency, body.digests));
+    if !is_streamed {
+        let compute = async {
+            let (admitted, draft) = retrieved.await?;
+            Ok(admitted.respond(StatusCode::OK, &Box::pin(draft.finish(|_| {})).await))
+        };
+        return once.respond(Box::pin(compute)).await;
+    }
+    let place = app.streams.enter(caller.tenant)?;
+    match Box::pin(once.admit()).await? {
+        Step::Compute(keeper) => {
+            let (admitted, draft) = retrieved.await?;
+            Ok(admitted.complete(streamed(draft, keeper, place)))
+        }
+        Step::Repeat(first, answer) => {
+            let answer: serde_json::Value = serde_json::from_slice(&answer).map_err(internal)?;
+            let events =
+                [event(1, "delta", &json!({"text": answer["answer"]})), event(2, "done", &answer)];
+            let events = stream::iter(events).map(Ok::<_, Infallible>);
+            Ok(first.complete(event_stream::of(Body::from_stream(events))))
+        }
+    }
 }
 
 /// The answer is computed while the client reads, and ends when the client hangs up.
-fn streamed(draft: Draft, place: StreamPermit) -> Response {
+fn streamed(draft: Draft, keeper: Keeper, place: StreamPermit) -> Response {
     // The length of an answer bounds the channel.
     let (sender, events) = futures::channel::mpsc::unbounded();
     let write = async move {
+        let app = draft.app.clone();
+        let is_first = !draft.is_repeated;
         let answer = Box::pin(
             draft.finish(|text| drop(sender.unbounded_send(("delta", json!({"text": text}))))),
         )
         .await;
-        drop((sender.unbounded_send(("done", json!(answer))), place));
+        let answer = json!(answer);
+        if is_first {
+            Box::pin(keeper.keep(&app, answer.to_string().into())).await;
+        }
+        drop((sender.unbounded_send(("done", answer)), place));
         None
     };
     let events =
@@ -135,6 +162,17 @@ pub(super) struct Draft {
 }
 
 impl Ask {
+    /// A question in a conversation is stored and pushes out an earlier one, so it needs the scope to write.
+    pub(super) fn demand(&self, caller: &Caller<JOBS_READ>) -> Result<Demand, Problem> {
+        if self.conversation.is_none() {
+            return Ok(Demand::default());
+        }
+        if !caller.scopes().has(Scope::JobsWrite) {
+            return Err(Problem::scope_missing(Scope::JobsWrite.name()));
+        }
+        Ok(storing(self.search.question.len() as u64))
+    }
+
     pub(super) async fn retrieve(
         self,
         app: &App,
@@ -143,10 +181,6 @@ impl Ask {
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Draft), Problem> {
         let (Self { search, conversation }, tenant, began) = (self, caller.tenant, Instant::now());
-        // A question in a conversation is stored, and pushes out an earlier one.
-        if conversation.is_some() && !caller.scopes().has(Scope::JobsWrite) {
-            return Err(Problem::scope_missing(Scope::JobsWrite.name()));
-        }
         let earlier = match &conversation {
             Some(name) => conversations::read(app, tenant, name).await?.0,
             None => Vec::new(),

@@ -25,6 +25,7 @@ use super::error::Problem;
 use super::json::{FromShape, Json, Object, WithStored, request_schemas};
 use super::query::{Consistency, FromQuery, NoQuery, Parameters, Query, time};
 use super::records::internal;
+use super::replies::Once;
 use super::search::{Hit, PASSAGES_MAX, Search, indexes};
 
 mod background;
@@ -79,10 +80,15 @@ async fn advice(
     idempotency: Idempotency,
     body: Json<Advice>,
 ) -> Result<Response, Problem> {
-    let (admitted, draft) =
-        Box::pin(body.value.0.retrieve(&app, &caller, &idempotency, body.digests)).await?;
-    let answer = Box::pin(draft.finish(|_| {})).await;
-    Ok(admitted.respond(StatusCode::OK, &advice_of(answer)))
+    let demand = body.value.0.demand(&caller)?;
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(demand);
+    let compute = async {
+        let (admitted, draft) =
+            Box::pin(body.value.0.retrieve(&app, &caller, &idempotency, body.digests)).await?;
+        let answer = Box::pin(draft.finish(|_| {})).await;
+        Ok(admitted.respond(StatusCode::OK, &advice_of(answer)))
+    };
+    once.respond(Box::pin(compute)).await
 }
 
 fn advice_of(answer: CitedAnswer) -> Value {
@@ -265,6 +271,7 @@ async fn find(
     caller: Caller<JOBS_READ>,
     Query(Wanted { search, offset, limit, least, created_ms }): Query<Wanted>,
 ) -> Result<Response, Problem> {
+    caller.count_request(&app).await?;
     let (query, began) = (search.question.clone(), Instant::now());
     let hits = Box::pin(search.run(&app, caller.tenant)).await?.hits;
     let hits = created_in(&app, caller.tenant, hits, created_ms).await?;
@@ -303,6 +310,7 @@ async fn similar(
     Query(Similar { limit, least }): Query<Similar>,
 ) -> Result<Response, Problem> {
     let (document, _) = app.document(caller.tenant, path?.0.0, Consistency::Linearizable).await?;
+    caller.count_request(&app).await?;
     let read =
         documents::history::text_at(&app, caller.tenant, &document, document.version).await?;
     let question = read.text.chars().take(SAMPLE_CHARS).collect();
@@ -345,12 +353,17 @@ async fn semantic(
     idempotency: Idempotency,
     body: Json<Semantic>,
 ) -> Result<Response, Problem> {
-    let Semantic(search, limit) = body.value;
-    let (admitted, found) = search.run_counted(&app, &caller, &idempotency, body.digests).await?;
-    let mut results = results(&found.hits, 0.0);
-    results.truncate(limit);
-    let fields = json!({"total_results": results.len()});
-    Ok(admitted.respond(StatusCode::OK, &WithStored::new(fields, "results", results)))
+    let once = Once::new(&app, &caller, &idempotency, body.digests);
+    let compute = async {
+        let Semantic(search, limit) = body.value;
+        let (admitted, found) =
+            search.run_counted(&app, &caller, &idempotency, body.digests).await?;
+        let mut results = results(&found.hits, 0.0);
+        results.truncate(limit);
+        let fields = json!({"total_results": results.len()});
+        Ok(admitted.respond(StatusCode::OK, &WithStored::new(fields, "results", results)))
+    };
+    once.respond(Box::pin(compute)).await
 }
 
 /// APFA: the status of the index

@@ -11,6 +11,7 @@ use protocol::{JobId, Name};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::admission::Admitted;
 use super::app::{App, CommittedWrite};
 use super::auth::{Caller, Idempotency, JOBS_WRITE};
 use super::error::Problem;
@@ -98,11 +99,14 @@ pub(super) async fn submit(
     job: Submit,
 ) -> Result<CommittedWrite, Problem> {
     let write = caller.idempotent_write(idempotency, body);
+    caller.check_size(job.documents.len(), body.bytes)?;
+    if let Admitted::Repeated(first) = caller.admit(app, &write, job.demand()).await? {
+        return Ok(*first);
+    }
     for document in &job.documents {
         let checked = app.system.outbound.check(&document.id).await;
         checked.map_err(|error| problem_at("/url")(error.into()))?;
     }
-    extract::precheck(app, caller, &write, job.documents.len(), body.bytes)?;
     let id = JobId(uuid::Uuid::now_v7().as_u128());
     Box::pin(job.prepare(app, caller)).await?.propose(app, caller, id, &write).await
 }

@@ -20,6 +20,7 @@ use serde_json::value::RawValue;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::admission::storing;
 use super::app::App;
 use super::auth::{Caller, Idempotency, JOBS_READ, JOBS_WRITE};
 use super::conditions::{Conditions, tagged};
@@ -32,6 +33,7 @@ use super::query::{
     Consistency, FromQuery, NoQuery, Order, PAGE_LIMIT_MAX, Page, Parameters, Query, Read, Segments,
 };
 use super::records::internal;
+use super::replies::Once;
 
 mod diff;
 mod fields;
@@ -73,11 +75,19 @@ pub(super) async fn create(
     body: Json<Create>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let (change, note) = match body.value.into_change(&app, &caller).await {
-        Ok(found) => found,
-        Err(problem) => (replay_only(problem, &write)?, None),
-    };
-    write_one(&app, &caller, change, &write, StatusCode::CREATED, note).await
+    let is_file = body.value.is_file();
+    let create = Box::pin(async {
+        let (change, note) = match body.value.into_change(&app, &caller).await {
+            Ok(found) => found,
+            Err(problem) => (replay_only(problem, &write)?, None),
+        };
+        write_one(&app, &caller, change, &write, StatusCode::CREATED, note).await
+    });
+    if !is_file {
+        return create.await;
+    }
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(storing(1));
+    Ok(tagged(once.status(StatusCode::CREATED).respond(create).await?, 1))
 }
 
 /// Query of `GET /v1/documents`.

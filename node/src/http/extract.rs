@@ -1,25 +1,25 @@
 //! `/v1/extract`: the main content of a page or a file, while the caller waits.
 
 use actors::extract::{ExtractError, Options};
-use actors::key_cache::SpendOutcome;
 use actors::outbound::parse_url;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::api::extract::{Extraction, Format};
+use protocol::keys::Scope;
 use protocol::usage::{Cached, Command};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::app::{App, CommittedWrite, refused};
+use super::admission::pages;
+use super::app::{App, CommittedWrite};
 use super::auth::{Caller, Idempotency, SCAN};
 use super::error::{Code, Problem};
 use super::idempotency::IdempotentWrite;
 use super::json::{FromShape, Item, Json, Object, request_schemas};
 use super::openapi::ProblemResponse;
 use super::query::NoQuery;
-
-mod replay;
+use super::replies::Once;
 
 /// Largest request, and largest file.
 const INPUT_BYTES_MAX: usize = 16 << 20;
@@ -91,50 +91,41 @@ async fn extract(
     idempotency: Idempotency,
     body: Json<Extract>,
 ) -> Result<Response, Problem> {
+    let Extract(input, options) = body.value;
+    if matches!(input, Input::File(_)) && !caller.scopes().has(Scope::JobsRead) {
+        return Err(Problem::scope_missing(Scope::JobsRead.name()));
+    }
+    caller.check_size(1, body.digests.bytes)?;
     let write = caller.idempotent_write(&idempotency, body.digests);
-    precheck(&app, &caller, &write, 1, body.digests.bytes)?;
-    let (Extract(input, options), tenant) = (body.value, caller.tenant);
-    let (mut kept_as, mut is_fetched) = (None, false);
+    let compute = async {
+        let page = page_of(&app, &caller, input, options).await?;
+        Ok(charge(&app, &caller, &write, &[&page]).await?.respond(StatusCode::OK, &page))
+    };
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(pages(1));
+    once.respond(Box::pin(compute)).await
+}
+
+async fn page_of(
+    app: &App,
+    caller: &Caller<SCAN>,
+    input: Input,
+    options: Options,
+) -> Result<Extraction, Problem> {
     let extractor = &app.system.extractor;
-    let page = match input {
-        Input::Url(url) => {
-            kept_as = replay::key(&app, &write, body.digests)?;
-            match replay::find(&app, tenant, kept_as.clone()).await? {
-                Some(first) => first,
-                None => {
-                    is_fetched = true;
-                    Box::pin(fetch(&app, &caller, &url, options)).await?
-                }
-            }
-        }
-        Input::Html(html) => {
-            let page =
-                extractor.bytes(tenant, html.into(), "text/html; charset=utf-8", options).await;
-            Box::pin(count_failure(&app, &caller, page, "/html")).await?
-        }
+    let tenant = caller.tenant;
+    let (page, pointer) = match input {
+        Input::Url(url) => (Box::pin(extractor.url(tenant, &url, options)).await, "/url"),
+        Input::Html(html) => (
+            extractor.bytes(tenant, html.into(), "text/html; charset=utf-8", options).await,
+            "/html",
+        ),
         Input::File(id) => {
             let (file, named) = app.file_bytes(tenant, &id, INPUT_BYTES_MAX).await?;
             let media_type = if named == Some(formats::Format::Html) { "text/html" } else { "" };
-            let page = extractor.bytes(tenant, file, media_type, options).await;
-            Box::pin(count_failure(&app, &caller, page, "/file_id")).await?
+            (extractor.bytes(tenant, file, media_type, options).await, "/file_id")
         }
     };
-    let written = charge(&app, &caller, &write, &[&page], is_fetched).await?;
-    if let Some(key) = kept_as.filter(|_| written.replayed.is_none()) {
-        Box::pin(replay::keep(&app, tenant, key, &page)).await;
-    }
-    Ok(written.respond(StatusCode::OK, &page))
-}
-
-async fn fetch(
-    app: &App,
-    caller: &Caller<SCAN>,
-    url: &str,
-    options: Options,
-) -> Result<Extraction, Problem> {
-    caller.check_exhausted(app, 1)?;
-    let page = app.system.extractor.url(caller.tenant, url, options).await;
-    count_failure(app, caller, page, "/url").await
+    Box::pin(count_failure(app, caller, page, pointer)).await
 }
 
 /// Counts a page that has failed as a request, because it took a fetch or the time of a parser.
@@ -145,22 +136,9 @@ async fn count_failure(
     pointer: &'static str,
 ) -> Result<Extraction, Problem> {
     if page.as_ref().is_err_and(|error| !error.is_busy()) {
-        count_request(app, caller).await?;
+        caller.count_request(app).await?;
     }
     page.map_err(problem_at(pointer))
-}
-
-/// Refuses a request before its work if this node knows that the limits would refuse it afterwards.
-pub(super) fn precheck<const S: u8>(
-    app: &App,
-    caller: &Caller<S>,
-    write: &IdempotentWrite,
-    pages: usize,
-    bytes: u64,
-) -> Result<(), Problem> {
-    caller.check_size(pages, bytes)?;
-    // A repeated request gets its first response, whatever is left.
-    if write.key.is_some() { Ok(()) } else { caller.check_exhausted(app, pages) }
 }
 
 /// Counts a request and its pages like a scan. It follows the work, so that pages which fail cost nothing.
@@ -169,27 +147,13 @@ pub(super) async fn charge(
     caller: &Caller<SCAN>,
     write: &IdempotentWrite,
     pages: &[&Extraction],
-    is_fetched: bool,
 ) -> Result<CommittedWrite, Problem> {
     let (billing, _held) = caller.billing(app);
     let tokens = pages.iter().map(|page| page.tokens.extracted).sum();
     let command =
         Command::Scan { documents: pages.len() as u32, cached: Cached::default(), tokens, billing };
     let command = protocol::Command::Usage(caller.tenant, command);
-    let written = app.propose(caller.tenant, command, write, None, StatusCode::OK).await?.written();
-    if is_fetched && !written.as_ref().is_ok_and(|written| written.replayed.is_none()) {
-        // The response stands; a refusal stops the next fetch.
-        let _ = count_request(app, caller).await;
-    }
-    written
-}
-
-/// Counts work that is not charged. After a refusal this node knows the limit, and refuses before it fetches.
-async fn count_request(app: &App, caller: &Caller<SCAN>) -> Result<(), Problem> {
-    let Some(key) = caller.key() else { return Ok(()) };
-    let outcome = Box::pin(app.system.key_cache.spend_at_owner(key, 1, None)).await;
-    let SpendOutcome::Refused(refusal) = outcome else { return Ok(()) };
-    Err(refused(*refusal))
+    app.propose(caller.tenant, command, write, None, StatusCode::OK).await?.written()
 }
 
 /// The problem for an input at this place in the body.

@@ -53,7 +53,7 @@ type Named = Result<Segments<(JobId,)>, Problem>;
 pub fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()
         .routes(routes!(submission::submit, list))
-        .routes(routes!(get))
+        .routes(routes!(get, life::delete))
         .routes(routes!(tasks::tasks))
         .routes(routes!(results::results))
         .routes(routes!(summary::summary))

@@ -22,6 +22,15 @@ use super::records::{Resource, internal};
 
 pub(super) const ATTEMPTS_MAX: u64 = 40;
 
+/// The amount that a change takes from the limits.
+#[derive(Clone, Copy, Debug)]
+pub enum Cost {
+    /// One request, and so many units of the month.
+    Units(u64),
+    /// A change that stops work. No limit refuses it.
+    Free,
+}
+
 impl App {
     /// The value of a record and its version.
     pub async fn find<C: Collection>(
@@ -42,6 +51,7 @@ impl App {
         caller: &Caller<SCOPE>,
         key: RecordKey,
         write: &IdempotentWrite,
+        cost: Cost,
         change: impl Fn(&mut R),
     ) -> Result<Response, Problem> {
         let decide = || async {
@@ -51,18 +61,18 @@ impl App {
             Ok((replacing(&value, version)?, value))
         };
         let (written, value) =
-            self.commit_decision(caller, write, (StatusCode::OK, 0), decide).await?;
+            self.commit_decision(caller, write, (StatusCode::OK, cost), decide).await?;
         let shown = value.show(written.versioned()?);
         Ok(written.respond(StatusCode::OK, &shown))
     }
 
-    /// Commits the transaction of `decide` as one request with `units`, unless it has an admission of its own. The
+    /// Commits the transaction of `decide` at a cost, unless it has an admission of its own. The
     /// value is stored with the Idempotency-Key, so a repeated request gets the first one.
     pub async fn commit_decision<T, F, const SCOPE: u8>(
         &self,
         caller: &Caller<SCOPE>,
         write: &IdempotentWrite,
-        (status, units): (StatusCode, u64),
+        (status, cost): (StatusCode, Cost),
         decide: impl Fn() -> F,
     ) -> Result<(CommittedWrite, T), Problem>
     where
@@ -70,11 +80,12 @@ impl App {
         F: Future<Output = Result<(Transaction, T), Problem>>,
     {
         self.check_protocol(ProtocolRange::WORKLOADS)?;
-        let (billing, _held) = caller.billing(self);
         for attempt in 1..=ATTEMPTS_MAX {
             let (mut transaction, value) = decide().await?;
-            if transaction.admission == Admission::Free {
-                transaction.admission = Admission::Request { billing, units };
+            let mut _held = None;
+            if let (Admission::Free, Cost::Units(units)) = (&transaction.admission, cost) {
+                (transaction.admission, _held) =
+                    self.admission_of(caller, &transaction.writes, units)?;
             }
             let mut json = serde_json::to_string(&value).map_err(internal)?;
             let command = Command::Transact(caller.tenant, Box::new(transaction));

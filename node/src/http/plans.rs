@@ -87,7 +87,12 @@ async fn put(
 ) -> Result<Response, Problem> {
     let Segments((name,)) = path?;
     let plan = Box::new(body.value.named(name));
-    let newer = [plan.limits.max_running, plan.limits.weight, plan.limits.retention_days, plan.limits.max_stored_bytes];
+    let newer = [
+        plan.limits.max_running,
+        plan.limits.weight,
+        plan.limits.retention_days,
+        plan.limits.max_stored_bytes,
+    ];
     check_limits(&app, newer.map(|limit| limit.is_some()))?;
     let now = async {
         app.sync_map().await?;

@@ -1,6 +1,7 @@
 //! Shared handlers of all collections: reading, listing, writing and deleting records, with cursors, entity tags
 //! and Idempotency-Keys. Also the export of all records of a tenant.
 
+use actors::key_cache::SlotGuard;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -138,7 +139,23 @@ impl App {
         Ok(written.respond(StatusCode::OK, &deleted))
     }
 
-    /// Proposes a transaction that counts as one request of the caller.
+    /// The charge for some writes of a caller, and its concurrency slot. No limit refuses a deletion.
+    pub(super) fn admission_of<const SCOPE: u8>(
+        &self,
+        caller: &Caller<SCOPE>,
+        writes: &[Write],
+        units: u64,
+    ) -> Result<(Admission, Option<SlotGuard>), Problem> {
+        if writes.iter().any(|write| matches!(write, Write::Put { .. })) {
+            self.check_disk(1)?;
+        } else if writes.iter().any(|write| matches!(write, Write::Delete(_))) {
+            return Ok((Admission::Free, None));
+        }
+        let (billing, held) = caller.billing(self);
+        Ok((Admission::Request { billing, units }, held))
+    }
+
+    /// Proposes a transaction that counts as one request of the caller, unless it only deletes.
     pub async fn transact<const SCOPE: u8>(
         &self,
         caller: &Caller<SCOPE>,
@@ -147,8 +164,7 @@ impl App {
         request: &IdempotentWrite,
     ) -> Result<CommittedWrite, Problem> {
         self.check_protocol(ProtocolRange::RECORDS)?;
-        let (billing, _held) = caller.billing(self);
-        let admission = Admission::Request { billing, units: 0 };
+        let (admission, _held) = self.admission_of(caller, &writes, 0)?;
         let command =
             Command::Transact(caller.tenant, Box::new(Transaction { checks, admission, writes }));
         self.propose(caller.tenant, command, request, None, StatusCode::OK).await?.written()

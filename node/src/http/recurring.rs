@@ -21,7 +21,7 @@ use super::auth::{Caller, JOBS_WRITE};
 use super::conditions::Conditions;
 use super::error::Problem;
 use super::idempotency::IdempotentWrite;
-use super::optimistic::replacing;
+use super::optimistic::{Cost, replacing};
 use super::query::{Page, Read};
 use super::records::{Resource, internal};
 
@@ -72,7 +72,19 @@ pub(crate) struct Recurring<R> {
     key: Option<KeyId>,
     /// Entries that the history has ever had.
     entries: u64,
+    /// Set from a refusal by the limits until the work is admitted again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) rest: Option<Rest>,
     pub(super) routine: R,
+}
+
+/// The wait of work that the limits have refused.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Rest {
+    /// The tenant may not work. The record is neither read nor written until it may.
+    WithTenant,
+    /// Another limit has refused. The pauses between attempts grow with the time since the first refusal.
+    Backoff { since: Time, until: Time },
 }
 
 impl<R: Routine> Collection for Recurring<R> {
@@ -89,7 +101,12 @@ impl<R: Routine> Collection for Recurring<R> {
     }
 
     fn timer(&self) -> Option<Timer> {
-        self.due.map(|due| Timer { due, action: Action::Wake(R::QUEUE) })
+        let not_before = match self.rest {
+            None => Time(0),
+            Some(Rest::WithTenant) => Queue::RESTING,
+            Some(Rest::Backoff { until, .. }) => until,
+        };
+        self.due.map(|due| Timer { due: due.max(not_before), action: Action::Wake(R::QUEUE) })
     }
 }
 
@@ -115,11 +132,13 @@ impl<R: Routine> Recurring<R> {
         id: RecordKey,
         routine: R,
     ) -> Result<(CommittedWrite, R::Shown), Problem> {
-        let mut record = Self { id, due: None, is_paused: true, key: None, entries: 0, routine };
+        let mut record =
+            Self { id, due: None, is_paused: true, key: None, entries: 0, rest: None, routine };
         record.resume(caller);
         let decide = || async { Ok((replacing(&record, 0)?, record.clone())) };
-        let (written, created) =
-            app.commit_decision(caller, write, (StatusCode::CREATED, 0), decide).await?;
+        let (written, created) = app
+            .commit_decision(caller, write, (StatusCode::CREATED, Cost::Units(0)), decide)
+            .await?;
         let shown = created.show(written.versioned()?);
         Ok((written, shown))
     }
@@ -146,7 +165,8 @@ impl<R: Routine> Recurring<R> {
             let checks = [&checks[..], &[(id.clone(), Check::Unchanged(version))]].concat();
             Ok((Transaction { checks, writes, ..Transaction::default() }, ()))
         };
-        let (written, ()) = app.commit_decision(caller, write, (StatusCode::OK, 0), decide).await?;
+        let (written, ()) =
+            app.commit_decision(caller, write, (StatusCode::OK, Cost::Units(0)), decide).await?;
         Ok(written.respond(StatusCode::OK, &DeletedRecord { id: key.to_string(), deleted: true }))
     }
 
@@ -168,6 +188,7 @@ impl<R: Routine> Recurring<R> {
     /// Ends a pause. From now on the work counts for the caller's API key, which may replace a revoked one.
     pub(super) fn resume(&mut self, caller: &Caller<JOBS_WRITE>) {
         self.key = caller.key().map(|key| key.key).or(self.key);
+        self.rest = None;
         if std::mem::take(&mut self.is_paused) {
             self.due = self.routine.start(actors::clock::median_wall_clock());
         }

@@ -15,6 +15,7 @@ use protocol::records::{RecordKey, Transaction};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::admission::{Admitted, storing};
 use super::app::App;
 use super::auth::{Caller, Idempotency, JOBS_READ, JOBS_WRITE};
 use super::conditions::Conditions;
@@ -22,8 +23,9 @@ use super::error::Problem;
 use super::jobs::submission::{Prepared, Submit};
 use super::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
 use super::openapi::ProblemResponse;
+use super::optimistic::Cost;
 use super::query::{Keyed, NoQuery, Page, Query, Read, key};
-use super::records::internal;
+use super::records::{Resource as _, internal};
 use super::recurring::Recurring;
 use super::tenants::shape::zone;
 
@@ -113,9 +115,19 @@ async fn create(
     if timetable.after(clock::wall()).next().is_none() {
         return Err(Problem::invalid("/cron", "matches no time in the future"));
     }
+    let callback_secret =
+        app.callback_secret(caller.tenant, job.profile.callback_url.as_deref())?;
+    if let Admitted::Repeated(first) =
+        caller.admit(&app, &write, storing(job.demand().bytes)).await?
+    {
+        let sealed = first.replayed.clone().flatten().ok_or_else(|| internal(()))?;
+        let created: Stored =
+            serde_json::from_str(&app.unseal(&write, &sealed)?).map_err(internal)?;
+        let shown = created.show(first.versioned()?);
+        return Ok(first.respond(StatusCode::CREATED, &api::Schedule { callback_secret, ..shown }));
+    }
     let Prepared { profile, spec, tasks, .. } =
         job.prepare(&app, &caller).await.map_err(|problem| problem.within("/job"))?;
-    let callback_secret = app.callback_secret(caller.tenant, profile.callback_url.as_deref())?;
     let schedule = Schedule { timetable, profile, spec, tasks, submitted: 0, missed: 0 };
     let id = RecordKey::of_id(ScheduleId(uuid::Uuid::now_v7().as_u128()));
     let (written, shown) = Stored::create(&app, &caller, &write, id, schedule).await?;
@@ -149,7 +161,8 @@ async fn trigger(
         transaction.replace(&schedule, version).map_err(internal)?;
         Ok((transaction, run))
     };
-    let (written, run) = app.commit_decision(&caller, &write, (StatusCode::OK, 0), decide).await?;
+    let (written, run) =
+        app.commit_decision(&caller, &write, (StatusCode::OK, Cost::Units(0)), decide).await?;
     Ok(written.respond(StatusCode::OK, &run))
 }
 
@@ -231,7 +244,7 @@ async fn pause(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    app.change_record(&caller, key(path)?, &write, Stored::pause).await
+    app.change_record(&caller, key(path)?, &write, Cost::Free, Stored::pause).await
 }
 
 /// Resume a schedule; from now on it counts for the key of this request
@@ -249,6 +262,8 @@ async fn resume(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    app.change_record(&caller, key(path)?, &write, |schedule: &mut Stored| schedule.resume(&caller))
-        .await
+    app.change_record(&caller, key(path)?, &write, Cost::Units(0), |schedule: &mut Stored| {
+        schedule.resume(&caller)
+    })
+    .await
 }

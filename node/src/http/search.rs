@@ -34,6 +34,7 @@ use super::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use super::memory::READ_WAIT;
 use super::query::NoQuery;
 use super::records::internal;
+use super::replies::Once;
 
 pub(super) mod indexes;
 pub(super) mod occurrences;
@@ -132,9 +133,13 @@ async fn passages(
     idempotency: Idempotency,
     body: Json<Search>,
 ) -> Result<Response, Problem> {
-    let (admitted, found) =
-        body.value.run_counted(&app, &caller, &idempotency, body.digests).await?;
-    Ok(admitted.respond(StatusCode::OK, &List::new(found.hits, None)))
+    let once = Once::new(&app, &caller, &idempotency, body.digests);
+    let compute = async {
+        let (admitted, found) =
+            body.value.run_counted(&app, &caller, &idempotency, body.digests).await?;
+        Ok(admitted.respond(StatusCode::OK, &List::new(found.hits, None)))
+    };
+    once.respond(Box::pin(compute)).await
 }
 
 impl Search {
@@ -142,7 +147,7 @@ impl Search {
         Self { question, tags, mode: Mode::Hybrid, limit, with_outlines: false }
     }
 
-    /// Searches, and counts a request of the caller if that succeeded.
+    /// Searches, and counts a request of the caller if that succeeded. The handler has admitted the request.
     pub(super) async fn run_counted(
         self,
         app: &App,
@@ -150,9 +155,6 @@ impl Search {
         idempotency: &Idempotency,
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Retrieved), Problem> {
-        if idempotency.key().is_none() {
-            caller.check_exhausted(app, 0)?;
-        }
         let found = Box::pin(self.run(app, caller.tenant)).await?;
         let write = caller.idempotent_write(idempotency, body);
         Ok((Box::pin(app.transact(caller, Vec::new(), Vec::new(), &write)).await?, found))

@@ -119,7 +119,12 @@ fn check_overrides(app: &App, overrides: &mut Overrides) -> Result<(), Problem> 
     {
         overrides.max_stored_bytes = Override::Plan;
     }
-    let newer = [overrides.max_running, overrides.weight, overrides.retention_days, overrides.max_stored_bytes];
+    let newer = [
+        overrides.max_running,
+        overrides.weight,
+        overrides.retention_days,
+        overrides.max_stored_bytes,
+    ];
     check_limits(app, newer.map(|over| over != Override::Plan))
 }
 

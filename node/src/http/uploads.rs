@@ -12,7 +12,8 @@ use protocol::api::records::DeletedRecord;
 use protocol::api::{List, uploads as api};
 use protocol::id::FileId;
 use protocol::peer::OwnerRequest;
-use protocol::records::{Check, Transaction};
+use protocol::records::{Admission, Check, Transaction};
+use protocol::versions::ProtocolRange;
 use protocol::{Command, Reply};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -41,6 +42,7 @@ pub use changes::{Changes, Contents};
 pub use content::Uploads;
 pub use file::{FILES_MAX, File};
 pub use read::{FileText, unreadable, whole_text};
+pub(super) use spool::{Spool, disk};
 
 const ONE: &str = "/v1/uploads/{id}";
 const SIGNED: &str = "/signed/files/{id}";
@@ -88,11 +90,17 @@ async fn put(
     let (mut file, mut version) = open().await?;
     // Content that is longer than its announced size is wrong, not too large.
     let bytes_max = if file.size.is_some() { usize::MAX } else { file.bytes_max as usize };
-    let pieces = futures::stream::try_unfold(
-        BodyStream::begin(&headers, body, bytes_max)?,
-        |mut body| async { Ok(body.next().await?.map(|piece| (piece, body))) },
-    );
-    let content = app.receive(tenant, &file, Box::pin(pieces)).await?;
+    let length = axum::body::HttpBody::size_hint(&body).exact().or(file.size);
+    let body = BodyStream::begin(&headers, body, bytes_max)?;
+    let room = app.admit_content(tenant, &file, length).await.map_err(Problem::closing)?;
+    let admission = match app.check_protocol(ProtocolRange::ADMISSION) {
+        Ok(()) => Admission::Upload(file.next_upload()),
+        Err(_) => Admission::Free,
+    };
+    let pieces = futures::stream::try_unfold(body, |mut body| async {
+        Ok(body.next().await?.map(|piece| (piece, body)))
+    });
+    let content = app.receive(tenant, room, &file, Box::pin(pieces)).await?;
     let mut info = context.request_info(ACTOR.to_owned(), None, content.sha256, StatusCode::OK);
     // The signature is a credential.
     info.path.truncate(info.path.find('?').unwrap_or(info.path.len()));
@@ -100,7 +108,7 @@ async fn put(
     for _ in 0..ATTEMPTS_MAX {
         let checks = vec![(File::record(id), Check::Unchanged(version))];
         let transaction =
-            Transaction { checks, writes: vec![file.write()?], ..Transaction::default() };
+            Transaction { checks, admission: admission.clone(), writes: vec![file.write()?] };
         let command = Box::new(Command::Transact(tenant, Box::new(transaction)));
         let request = OwnerRequest::Propose {
             command,

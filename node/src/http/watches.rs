@@ -18,6 +18,7 @@ use super::conditions::Conditions;
 use super::error::Problem;
 use super::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
 use super::openapi::ProblemResponse;
+use super::optimistic::Cost;
 use super::query::{Keyed, NoQuery, Page, Query, Read, key};
 use super::recurring::Recurring;
 
@@ -166,7 +167,7 @@ async fn pause(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    app.change_record(&caller, key(path)?, &write, Stored::pause).await
+    app.change_record(&caller, key(path)?, &write, Cost::Free, Stored::pause).await
 }
 
 /// Resume a watch; from now on it counts for the key of this request
@@ -184,5 +185,8 @@ async fn resume(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    app.change_record(&caller, key(path)?, &write, |watch: &mut Stored| watch.resume(&caller)).await
+    app.change_record(&caller, key(path)?, &write, Cost::Units(0), |watch: &mut Stored| {
+        watch.resume(&caller)
+    })
+    .await
 }

@@ -27,7 +27,7 @@ use super::error::{Code, Problem};
 use super::idempotency::IdempotentWrite;
 use super::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
 use super::openapi::ProblemResponse;
-use super::optimistic::replacing;
+use super::optimistic::{Cost, replacing};
 use super::outbox::{list_messages, retry_message};
 use super::query::{FromSegment, NoQuery, Page, Query, Read, Segments};
 use super::records::{Resource, internal};
@@ -141,7 +141,7 @@ async fn create(
         Ok((transaction, (webhook, outbox::secret_text(&key))))
     };
     let (written, (webhook, secret)) =
-        app.commit_decision(&caller, &write, (StatusCode::CREATED, 0), decide).await?;
+        app.commit_decision(&caller, &write, (StatusCode::CREATED, Cost::Units(0)), decide).await?;
     let shown = api::Webhook { secret: Some(secret), ..webhook.show(written.versioned()?) };
     Ok(written.respond(StatusCode::CREATED, &shown))
 }
@@ -215,7 +215,7 @@ async fn pause(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
     let pause = |webhook: &mut Webhook| webhook.paused = Some("paused on request".to_owned());
-    app.change_record(&caller, key(path)?, &write, pause).await
+    app.change_record(&caller, key(path)?, &write, Cost::Free, pause).await
 }
 
 /// Resume a paused webhook
@@ -233,8 +233,10 @@ async fn resume(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    app.change_record(&caller, key(path)?, &write, |webhook: &mut Webhook| webhook.paused = None)
-        .await
+    app.change_record(&caller, key(path)?, &write, Cost::Units(0), |webhook: &mut Webhook| {
+        webhook.paused = None
+    })
+    .await
 }
 
 /// Deliveries of a webhook, in the order of their events

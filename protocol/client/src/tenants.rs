@@ -32,7 +32,7 @@ pub const LIMITS: [&str; 14] = [
 
 /// Overrides that make every limit unlimited.
 pub fn unlimited() -> Overrides {
-    LIMITS.iter().map(|name| ((*name).to_owned(), None)).collect()
+    LIMITS.into_iter().chain(["max_stored_bytes"]).map(|name| (name.to_owned(), None)).collect()
 }
 
 /// A tenant. `api_key` is only present in the response that created it.

@@ -147,7 +147,8 @@ impl From<super::Limits> for Limits {
 
 impl From<Limits> for super::Limits {
     fn from(of: Limits) -> Self {
-        let (max_backlog, [max_running, weight, retention_days, max_stored_bytes]) = of.max_backlog.parts();
+        let (max_backlog, [max_running, weight, retention_days, max_stored_bytes]) =
+            of.max_backlog.parts();
         Self {
             rate: of.rate,
             burst: of.burst,

@@ -22,7 +22,8 @@ impl StateMachine {
             Payer::Request(billing) => {
                 self.tenants.admitted(tenant, now.time)?;
                 let units = demand.units;
-                let report = self.limits_report(tenant, billing.key, now).ok_or(Refusal::NotFound)?;
+                let report =
+                    self.limits_report(tenant, billing.key, now).ok_or(Refusal::NotFound)?;
                 never_fits(&report.states, units).map_or(Ok(()), Err)?;
                 if let Some(priority) = demand.priority {
                     self.jobs.check_backlog_of(row, priority, units)?;

@@ -184,7 +184,10 @@ fn bootstrap(
         operators: std::collections::BTreeMap::new(),
         next_node: 2,
         next_replica: u64::from(SHARDS) + 2,
-        plans: BuiltInPlan::ALL.map(|plan| plan.plan_at(protocol_version)).map(|plan| (plan.name.clone(), plan)).into(),
+        plans: BuiltInPlan::ALL
+            .map(|plan| plan.plan_at(protocol_version))
+            .map(|plan| (plan.name.clone(), plan))
+            .into(),
         protocol_version,
         models: Registry::default(),
     };

@@ -132,12 +132,15 @@ impl Tables {
         let mut sizes = BTreeMap::new();
         for write in writes {
             match write {
-                Write::Put { id, content, .. } => sizes.insert(id, stored_bytes::of_record(content)),
+                Write::Put { id, content, .. } => {
+                    sizes.insert(id, stored_bytes::of_record(content))
+                }
                 Write::Delete(id) => sizes.insert(id, 0),
                 Write::Send(_) | Write::Publish(_) => None,
             };
         }
-        let before = |id| self.get(tenant, id).map_or(0, |old| stored_bytes::of_record(&old.content));
+        let before =
+            |id| self.get(tenant, id).map_or(0, |old| stored_bytes::of_record(&old.content));
         sizes.into_iter().map(|(id, size)| (Place::Record(id.clone()), size - before(id))).collect()
     }
 

@@ -23,7 +23,8 @@ pub(super) fn publish(machine: &mut StateMachine, tenant: TenantId, event: &Even
         // Earlier releases keep every failure, and they know no limit on stored bytes.
         let has_just_overflowed = machine.stored_bytes(tenant).is_some()
             && last.as_ref().is_some_and(|last| {
-                last.error.as_deref() == Some(OVERFLOW) && now.ms_since(last.created_at) < OVERFLOW_PAUSE_MS
+                last.error.as_deref() == Some(OVERFLOW)
+                    && now.ms_since(last.created_at) < OVERFLOW_PAUSE_MS
             });
         let last = last.map(|last| last.message.id);
         let id = webhook.next_message(tenant, last, now);

@@ -59,10 +59,15 @@ impl Cluster {
         if let Some(tenant) = &self.state.tenant {
             return Ok(tenant.clone());
         }
+        let mut overrides = unlimited();
+        // The nodes may run an earlier release, which does not know this limit.
+        if self.admin()?.plan_details("enterprise").await?.body.max_stored_bytes.is_none() {
+            overrides.remove("max_stored_bytes");
+        }
         let tenant = NewTenant {
             name: name.to_owned(),
             plan: Some("enterprise".to_owned()),
-            overrides: Some(unlimited()),
+            overrides: Some(overrides),
         };
         // Derived from the cluster id: if the launcher is killed before it has saved the response, the next run
         // gets the same tenant with the same key.

@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use tracing::warn;
 
 use super::{Advice, advice_of};
+use crate::http::admission::storing;
 use crate::http::answers::Draft;
 use crate::http::app::App;
 use crate::http::auth::{Caller, Idempotency, JOBS_READ};
@@ -24,6 +25,7 @@ use crate::http::error::{Code, Problem};
 use crate::http::json::Json;
 use crate::http::query::{Keyed, NoQuery, key};
 use crate::http::records::internal;
+use crate::http::replies::Once;
 
 const KEPT_MS: u64 = 86_400_000;
 /// Longest wait for the language model. After it, the extractive answer is the result.
@@ -68,39 +70,47 @@ pub(super) async fn start(
     idempotency: Idempotency,
     body: Json<Advice>,
 ) -> Result<Response, Problem> {
-    let (tenant, place) = (caller.tenant, app.streams.enter(caller.tenant)?);
-    let id = match (idempotency.key(), body.digests.parsed) {
-        (Some(key), Some(parsed)) => {
-            RecordKey::of_id(app.digest("advice", &[key.as_bytes(), &parsed])?)
-        }
-        _ => RecordKey::of_id(uuid::Uuid::now_v7()),
-    };
-    let (admitted, draft) =
-        Box::pin(body.value.0.retrieve(&app, &caller, &idempotency, body.digests)).await?;
-    let shown = json!({"request_id": id.as_str(), "status_url": format!("/generate-advice/status/{id}"),
-        "estimated_duration_seconds": if app.language_model.is_some() { 15 } else { 1 }});
-    if admitted.replayed.is_none() || app.find::<AdviceRequest>(tenant, id.clone()).await?.is_none()
-    {
-        let (answer, pending) = if app.language_model.is_some() {
-            let extractive = Box::pin(draft.extract()).await;
-            (extractive, Some(draft))
-        } else {
-            (Box::pin(draft.finish(|_| {})).await, None)
+    body.value.0.demand(&caller)?;
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(storing(1));
+    let compute = async {
+        let (tenant, place) = (caller.tenant, app.streams.enter(caller.tenant)?);
+        let id = match (idempotency.key(), body.digests.parsed) {
+            (Some(key), Some(parsed)) => {
+                RecordKey::of_id(app.digest("advice", &[key.as_bytes(), &parsed])?)
+            }
+            _ => RecordKey::of_id(uuid::Uuid::now_v7()),
         };
-        let answer = app.system.blobs.of(tenant).put_json(&advice_of(answer)).await?;
-        let (now, awaits_model) = (clock::wall(), pending.is_some());
-        let request = AdviceRequest { id, created_at: now, updated_at: now, answer, awaits_model };
-        request.store(&app, tenant).await?;
-        if let Some(draft) = pending {
-            tokio::spawn(async move {
-                if let Err(problem) = Box::pin(request.finish(&app, tenant, draft)).await {
-                    warn!(%tenant, code = ?problem.code(), "advice of the model not stored");
-                }
-                drop(place);
-            });
+        let (admitted, draft) =
+            Box::pin(body.value.0.retrieve(&app, &caller, &idempotency, body.digests)).await?;
+        let shown = json!({"request_id": id.as_str(), "status_url": format!("/generate-advice/status/{id}"),
+        "estimated_duration_seconds": if app.language_model.is_some() { 15 } else { 1 }});
+        if admitted.replayed.is_none()
+            || app.find::<AdviceRequest>(tenant, id.clone()).await?.is_none()
+        {
+            let (answer, pending) = if app.language_model.is_some() {
+                let extractive = Box::pin(draft.extract()).await;
+                (extractive, Some(draft))
+            } else {
+                (Box::pin(draft.finish(|_| {})).await, None)
+            };
+            let answer = app.system.blobs.of(tenant).put_json(&advice_of(answer)).await?;
+            let (now, awaits_model) = (clock::wall(), pending.is_some());
+            let request =
+                AdviceRequest { id, created_at: now, updated_at: now, answer, awaits_model };
+            request.store(&app, tenant).await?;
+            if let Some(draft) = pending {
+                let app = app.clone();
+                tokio::spawn(async move {
+                    if let Err(problem) = Box::pin(request.finish(&app, tenant, draft)).await {
+                        warn!(%tenant, code = ?problem.code(), "advice of the model not stored");
+                    }
+                    drop(place);
+                });
+            }
         }
-    }
-    Ok(admitted.respond(StatusCode::OK, &shown))
+        Ok(admitted.respond(StatusCode::OK, &shown))
+    };
+    once.respond(Box::pin(compute)).await
 }
 
 /// APFA: the state of a question, and its answer

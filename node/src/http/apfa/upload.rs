@@ -12,12 +12,13 @@ use protocol::documents::{Change, NewDocument, TEXT_CHARS_MAX};
 use protocol::{Digest, TenantId};
 use serde_json::json;
 
+use crate::http::admission::storing;
 use crate::http::app::App;
 use crate::http::auth::{Caller, Idempotency, JOBS_WRITE};
 use crate::http::error::{Code, Problem};
-use crate::http::idempotency::IdempotentWrite;
 use crate::http::json::BodyDigests;
 use crate::http::query::NoQuery;
+use crate::http::replies::Once;
 use crate::http::{body, documents, uploads};
 
 const BATCH_FILES_MAX: usize = 20;
@@ -45,15 +46,22 @@ pub(super) async fn upload(
         body::read(caller.tenant, &head.headers, form, body::DOCUMENTS_BODY_BYTES_MAX).await?;
     let parts = files(&form.bytes, boundary, 1);
     let part = parts.first().ok_or_else(|| Problem::invalid("/file", "is required"))?;
-    let (write, _) = checked(&caller, &idempotency, &form.bytes, &parts)?;
-    let (title, bytes) = (documents::title_of(&part.name), part.content.len());
-    let new = part.document(caller.tenant, TEXT_CHARS_MAX).await?;
-    let (written, changed) = app
-        .change_documents(&caller, Change::Create(vec![new]), &write, StatusCode::CREATED)
-        .await?;
-    let body = json!({"document_id": changed.documents.first().map(|document| &document.id), "filename": title,
+    let (digests, _) = checked(&caller, &form.bytes, &parts)?;
+    let write = caller.idempotent_write(&idempotency, digests);
+    let once = Once::new(&app, &caller, &idempotency, digests)
+        .demand(storing(1))
+        .status(StatusCode::CREATED);
+    let compute = async {
+        let (title, bytes) = (documents::title_of(&part.name), part.content.len());
+        let new = part.document(caller.tenant, TEXT_CHARS_MAX).await?;
+        let (written, changed) = app
+            .change_documents(&caller, Change::Create(vec![new]), &write, StatusCode::CREATED)
+            .await?;
+        let body = json!({"document_id": changed.documents.first().map(|document| &document.id), "filename": title,
         "file_size_bytes": bytes, "upload_status": "accepted", "message": "Document uploaded successfully"});
-    Ok(written.respond(StatusCode::CREATED, &body))
+        Ok(written.respond(StatusCode::CREATED, &body))
+    };
+    once.respond(Box::pin(compute)).await
 }
 
 /// APFA: store the texts of several files; an unreadable one is rejected alone
@@ -75,43 +83,49 @@ pub(super) async fn batch(
     if !(1..=BATCH_FILES_MAX).contains(&parts.len()) {
         return Err(Problem::invalid("/files", format!("must be 1 to {BATCH_FILES_MAX} files")));
     }
-    let (write, digest) = checked(&caller, &idempotency, &form.bytes, &parts)?;
-    // All texts travel in one blob, so together they have the limit of one.
-    let (mut all, mut results, mut room) = (Vec::new(), Vec::new(), TEXT_CHARS_MAX);
-    for part in &parts {
-        let (status, errors) = match part.document(caller.tenant, room).await {
-            Ok(new) => {
-                room = room.saturating_sub(new.text.chars().count());
-                all.push(new);
-                ("accepted", Vec::new())
-            }
-            Err(problem) if problem.code().meaning().retryable => return Err(problem),
-            Err(problem) => ("rejected", vec![problem.message().to_owned()]),
-        };
-        results.push(
+    let (digests, digest) = checked(&caller, &form.bytes, &parts)?;
+    let write = caller.idempotent_write(&idempotency, digests);
+    let once = Once::new(&app, &caller, &idempotency, digests)
+        .demand(storing(1))
+        .status(StatusCode::CREATED);
+    let compute = async {
+        // All texts travel in one blob, so together they have the limit of one.
+        let (mut all, mut results, mut room) = (Vec::new(), Vec::new(), TEXT_CHARS_MAX);
+        for part in &parts {
+            let (status, errors) = match part.document(caller.tenant, room).await {
+                Ok(new) => {
+                    room = room.saturating_sub(new.text.chars().count());
+                    all.push(new);
+                    ("accepted", Vec::new())
+                }
+                Err(problem) if problem.code().meaning().retryable => return Err(problem),
+                Err(problem) => ("rejected", vec![problem.message().to_owned()]),
+            };
+            results.push(
             json!({"filename": documents::title_of(&part.name), "upload_id": null, "status": status,
             "file_size_bytes": part.content.len(), "validation_errors": errors}),
         );
-    }
-    let count = all.len();
-    let (written, changed) =
-        app.change_documents(&caller, Change::Create(all), &write, StatusCode::CREATED).await?;
-    let accepted = results.iter_mut().filter(|result| result["status"] == "accepted");
-    for (result, document) in accepted.zip(&changed.documents) {
-        result["upload_id"] = json!(document.id);
-    }
-    let body = json!({"batch_upload_id": format!("batch_{digest}"), "total_files": parts.len(), "accepted_files": count,
+        }
+        let count = all.len();
+        let (written, changed) =
+            app.change_documents(&caller, Change::Create(all), &write, StatusCode::CREATED).await?;
+        let accepted = results.iter_mut().filter(|result| result["status"] == "accepted");
+        for (result, document) in accepted.zip(&changed.documents) {
+            result["upload_id"] = json!(document.id);
+        }
+        let body = json!({"batch_upload_id": format!("batch_{digest}"), "total_files": parts.len(), "accepted_files": count,
         "rejected_files": parts.len() - count, "completion_percentage": 100, "upload_results": results});
-    Ok(written.respond(StatusCode::CREATED, &body))
+        Ok(written.respond(StatusCode::CREATED, &body))
+    };
+    once.respond(Box::pin(compute)).await
 }
 
 /// Checks the size of the files. Their hash identifies the write, because a repeated request has another boundary.
 fn checked(
     caller: &Caller<JOBS_WRITE>,
-    idempotency: &Idempotency,
     form: &[u8],
     parts: &[Part],
-) -> Result<(IdempotentWrite, Digest), Problem> {
+) -> Result<(BodyDigests, Digest), Problem> {
     let bytes = parts.iter().map(|part| part.content.len() as u64).sum();
     caller.check_size(parts.len(), bytes)?;
     let each =
@@ -119,7 +133,7 @@ fn checked(
     let all =
         each.reduce(|all, next| Digest::keyed_blake3(&all.0, next.0)).ok_or(Code::Internal)?;
     let digests = BodyDigests { parsed: Some(all.0), sha256: Digest::of(form).0, bytes };
-    Ok((caller.idempotent_write(idempotency, digests), all))
+    Ok((digests, all))
 }
 
 impl Part {

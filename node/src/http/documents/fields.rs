@@ -41,6 +41,10 @@ impl FromShape for Create {
 }
 
 impl Create {
+    pub(in crate::http) fn is_file(&self) -> bool {
+        self.file_id.is_some() && self.fields.text.is_none()
+    }
+
     /// The change that stores the document, and the guesses with which its file was read.
     pub(in crate::http) async fn into_change(
         self,

@@ -2,13 +2,14 @@
 
 use actors::document_store::Changed;
 use axum::http::StatusCode;
-use protocol::TenantId;
 use protocol::documents::{Change, Document, NotProposed, Payload};
 use protocol::id::DocumentId;
 use protocol::peer::{ChangeRequest, OwnerRequest, OwnerResponse};
 use protocol::records::{self, Collection, RecordId, RecordKey};
 use protocol::versions::ProtocolRange;
+use protocol::{TenantId, codec};
 
+use crate::http::admission::{Admitted, storing};
 use crate::http::app::{App, CommittedWrite, RoutedResponse};
 use crate::http::auth::{Caller, JOBS_WRITE};
 use crate::http::conditions::Conditions;
@@ -86,12 +87,24 @@ impl App {
         status: StatusCode,
     ) -> Result<(CommittedWrite, Changed), Problem> {
         self.check_protocol(ProtocolRange::WORKLOADS)?;
-        // A repeated request gets its first response, whatever is left of the limits.
-        if write.key.is_none() {
-            caller.check_exhausted(self, 0)?;
-        }
         let blobs = self.system.blobs.of(caller.tenant);
-        let change = blobs.pack(&change, CHANGE_INLINE_MAX).await?;
+        let json = serde_json::to_vec(&change).map_err(internal)?;
+        let demand = storing(change.bytes());
+        let is_deletion = matches!(change, Change::Delete { .. });
+        drop(change);
+        let change = if json.len() <= CHANGE_INLINE_MAX {
+            // The owner admits the change before it stores anything.
+            if !is_deletion {
+                self.check_disk(demand.bytes)?;
+            }
+            Payload::Inline(json)
+        } else if let Admitted::Repeated(first) = caller.admit(self, write, demand).await? {
+            let sealed = first.replayed.clone().flatten().ok_or_else(|| internal(()))?;
+            let changed = blobs.unpack(&codec::decode(&sealed).map_err(internal)?).await?;
+            return Ok((*first, changed));
+        } else {
+            Payload::Stored(blobs.put(json).await?)
+        };
         let (billing, _held) = caller.billing(self);
         let idempotency = self.idempotency_record(write, None)?;
         let request_info = *write.audit_info(status).ok_or_else(|| internal(()))?;
@@ -133,9 +146,12 @@ impl App {
 fn explained(problem: Problem, result: &Payload) -> Problem {
     let (Code::Conflict, Payload::Inline(json)) = (problem.code(), result) else { return problem };
     let changed = serde_json::from_slice::<Changed>(json).unwrap_or_default();
-    match changed.redlines.into_iter().find_map(|redline| redline.reason) {
-        Some(reason) => Problem::malformed(format!("the document is unchanged: {reason}")),
-        None => problem,
+    let refused =
+        changed.redlines.into_iter().find_map(|redline| Some((redline.reason?, redline.id)));
+    let Some((reason, id)) = refused else { return problem };
+    match DocumentId::parse(&id) {
+        Ok(id) if reason == "content_lost" => Problem::content_lost(id),
+        Ok(_) | Err(_) => Problem::malformed(format!("the document is unchanged: {reason}")),
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use actors::documents::{self, Document};
+use actors::parsers::Content;
 use actors::windows;
 use formats::{Item, Options, ReadError};
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -12,12 +13,13 @@ use protocol::id::FileId;
 use protocol::jobs::{JOB_DOCUMENTS_MAX, JobType, TaskSpec};
 use protocol::versions::ProtocolRange;
 use protocol::{JobId, TenantId};
+use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-use super::{LABEL_CHARACTERS_MAX, unstored};
+use super::LABEL_CHARACTERS_MAX;
 use crate::http::app::App;
 use crate::http::error::{Code, Outcome, Problem};
 use crate::http::json;
-use crate::http::uploads::{Changes, FILES_MAX, File, unreadable};
+use crate::http::uploads::{Changes, FILES_MAX, File, Spool, disk, unreadable};
 
 const LOOKUPS_AT_ONCE: usize = 16;
 /// Text in one task, unless a single document has more.
@@ -59,11 +61,16 @@ impl Inputs {
         Some(Self { ids, ..Self::default() })
     }
 
-    pub(super) async fn store(
+    pub(super) fn count(&self) -> usize {
+        self.ids.len()
+    }
+
+    /// Reads the files into tasks, which are not stored yet.
+    pub(super) async fn read_all<'a>(
         self,
-        mut tasks: Tasks<'_>,
+        mut tasks: Tasks<'a>,
         kind: JobType,
-    ) -> Result<(Vec<TaskSpec>, ReadFiles), Problem> {
+    ) -> Result<(Tasks<'a>, ReadFiles), Problem> {
         tasks.app.check_protocol(ProtocolRange::WORKLOADS)?;
         tasks.expected = self.ids.len();
         let (with_hidden, keeps_html) = (kind == JobType::Scan, kind == JobType::Extract);
@@ -80,7 +87,7 @@ impl Inputs {
                 }
             }
             tasks.flush().await?;
-            Ok((tasks.stored, read))
+            Ok((tasks, read))
         };
         tokio::time::timeout(READ_WITHIN, Box::pin(all)).await.map_err(|_| {
             let detail = format!(
@@ -121,8 +128,16 @@ pub(super) struct Tasks<'a> {
     /// The job has at least so many documents.
     expected: usize,
     total: u32,
-    stored: Vec<TaskSpec>,
+    /// The tasks wait here until the job is admitted with its true size.
+    spool: Spool<'a>,
+    spooled: Vec<Spooled>,
     next: Batch,
+}
+
+/// The size of a task in the spool.
+struct Spooled {
+    units: u32,
+    bytes: usize,
 }
 
 /// The documents that were collected for the next task.
@@ -148,7 +163,8 @@ impl<'a> Tasks<'a> {
             total_max,
             expected: 0,
             total: 0,
-            stored: Vec::new(),
+            spool: Spool::new(app, tenant),
+            spooled: Vec::new(),
             next: Batch::default(),
         }
     }
@@ -205,14 +221,35 @@ impl<'a> Tasks<'a> {
     async fn flush(&mut self) -> Result<(), Problem> {
         let Batch { documents, units, .. } = std::mem::take(&mut self.next);
         if units > 0 {
-            let group = self.app.map()?.shard_of(self.tenant);
-            let input =
-                self.app.system.blobs.put(group, self.tenant, documents::lines(documents)).await;
-            self.stored.push(TaskSpec {
-                input: input.map_err(|error| unstored(&error))?,
-                documents: units,
-            });
+            let lines = documents::lines(documents);
+            self.spool.push(&lines).await?;
+            self.spooled.push(Spooled { units, bytes: lines.len() });
         }
         Ok(())
+    }
+
+    pub(super) fn units(&self) -> u64 {
+        self.total.into()
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.spooled.iter().map(|task| task.bytes as u64).sum()
+    }
+
+    /// Stores each task as a blob.
+    pub(super) async fn store(mut self) -> Result<Vec<TaskSpec>, Problem> {
+        let content = self.spool.content().await?;
+        let mut source: Box<dyn AsyncRead + Send + Unpin> = match &content {
+            Content::Memory(bytes) => Box::new(std::io::Cursor::new(bytes.clone())),
+            Content::Disk(path) => Box::new(tokio::fs::File::open(path).await.map_err(disk)?),
+        };
+        let blobs = self.app.system.blobs.of(self.tenant);
+        let mut tasks = Vec::new();
+        for Spooled { units, bytes } in self.spooled {
+            let mut lines = vec![0; bytes];
+            source.read_exact(&mut lines).await.map_err(disk)?;
+            tasks.push(TaskSpec { input: blobs.put(lines).await?, documents: units });
+        }
+        Ok(tasks)
     }
 }

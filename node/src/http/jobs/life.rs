@@ -1,10 +1,11 @@
-//! Cancel, pause, resume and retry jobs; the queue of a tenant.
+//! Cancel, pause, resume, retry and delete jobs; the queue of a tenant.
 
 use actors::{documents, windows};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::api::jobs as api;
+use protocol::api::records::DeletedRecord;
 use protocol::jobs::{Command, Job, RetrySpec, TaskResult, TaskSpec, TaskState};
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
@@ -13,11 +14,12 @@ use protocol::{GroupId, JobId, Reply, TenantId};
 use super::records::lines;
 use super::submission::submitted;
 use super::{Named, job_of, unread, unstored};
+use crate::http::admission::{Admitted, storing};
 use crate::http::app::App;
 use crate::http::auth::{Caller, Idempotency, JOBS_READ, JOBS_WRITE};
 use crate::http::error::{Code, Problem};
 use crate::http::idempotency::IdempotentWrite;
-use crate::http::json::{Empty, Json};
+use crate::http::json::{BodyDigests, Empty, Json};
 use crate::http::openapi::ProblemResponse;
 use crate::http::query::{NoQuery, Segments};
 
@@ -91,6 +93,28 @@ async fn change(
     Ok(written.respond(StatusCode::OK, &body))
 }
 
+/// Delete a job that has ended, with its documents and results
+#[utoipa::path(delete, path = "/v1/jobs/{id}", tag = "jobs",
+    operation_id = "jobs_delete",
+    params(("id" = String, Path, description = "The job")),
+    responses((status = 200, description = "It is deleted", body = DeletedRecord),
+        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+pub(super) async fn delete(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    let Segments((job,)) = path?;
+    app.check_protocol(ProtocolRange::ADMISSION)?;
+    let command = protocol::Command::Job(caller.tenant, Command::Delete { job });
+    let written =
+        app.propose(caller.tenant, command, &write, None, StatusCode::OK).await?.written()?;
+    Ok(written.respond(StatusCode::OK, &DeletedRecord { id: job.to_string(), deleted: true }))
+}
+
 /// Retry the failed documents of a job, as a new job
 #[utoipa::path(post, path = "/v1/jobs/{id}/retry", tag = "jobs",
     operation_id = "jobs_retry",
@@ -112,6 +136,13 @@ pub(super) async fn retry(
     let response = app.request(caller.tenant, OwnerRequest::Job(caller.tenant, of)).await?;
     let group = response.group;
     let job = job_of(response)?;
+    if job.status.is_terminal()
+        && job.counts.failed > 0
+        && job.lifecycle.retried_as.is_none()
+        && let Admitted::Repeated(first) = caller.admit(&app, &write, storing(1)).await?
+    {
+        return submitted(&app, caller.tenant, *first);
+    }
     // Only the owner refuses a job that may not be retried: it has the latest state and the first response.
     let tasks = failed_part(&app, group, caller.tenant, &job).await?;
     let (billing, _held) = caller.billing(&app);
@@ -132,7 +163,9 @@ async fn failed_part(
     job: &Job,
 ) -> Result<Vec<TaskSpec>, Problem> {
     let mut part = Vec::new();
-    for task in job.tasks.iter().filter(|_| job.status.is_terminal()) {
+    for task in
+        job.tasks.iter().filter(|_| job.status.is_terminal() && job.lifecycle.retried_as.is_none())
+    {
         match task.state {
             TaskState::Failed => {
                 part.push(TaskSpec { input: task.input, documents: task.documents });

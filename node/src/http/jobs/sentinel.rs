@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::inputs::Inputs;
 use super::submission::{Submit, callback_secret, callback_url};
 use super::{Named, job_of, kept_until, priorities, records, results, unread};
+use crate::http::admission::Admitted;
 use crate::http::app::{App, CommittedWrite};
 use crate::http::auth::{Caller, Idempotency, JOBS_READ, JOBS_WRITE};
 use crate::http::error::{Code, Problem};
@@ -96,11 +97,11 @@ pub(super) async fn scan(
     let write = caller.idempotent_write(&idempotency, body.digests);
     let ScanFiles { job: job_id, mut inputs, mut submit } = body.value;
     let id = JobId::parse(&job_id).map_err(|_| Problem::not_found())?;
-    if write.key.is_none() {
-        caller.check_exhausted(&app, 1)?;
-    }
     inputs.upload = Some(id);
     submit.inputs = Some(inputs);
+    if let Admitted::Repeated(first) = caller.admit(&app, &write, submit.demand()).await? {
+        return accepted(&app, caller.tenant, job_id, *first);
+    }
     let mut prepared = match submit.prepare(&app, &caller).await {
         Ok(prepared) => prepared,
         Err(problem) => {

@@ -10,6 +10,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
 use futures::StreamExt as _;
+use protocol::admission::Demand;
 use protocol::api::jobs as api;
 use protocol::jobs::{
     Command, JOB_DOCUMENTS_MAX, Job, JobProfile, JobSpec, JobType, TASK_ATTEMPTS_MAX, TaskSpec,
@@ -23,6 +24,7 @@ use protocol::{JobId, Name, Reply, TenantId, Time};
 use super::inputs::{Inputs, ReadFiles, Tasks};
 use super::unique::UniqueKey;
 use super::{BLOBS_AT_ONCE, LABEL_CHARACTERS_MAX, LIST, priorities, unstored};
+use crate::http::admission::Admitted;
 use crate::http::app::{App, CommittedWrite};
 use crate::http::auth::{Caller, Idempotency, JOBS_WRITE};
 use crate::http::error::{Code, Limited, Problem};
@@ -177,8 +179,8 @@ pub(super) async fn submit(
     {
         return replayed(&app, caller.tenant, &write, problem).await;
     }
-    if write.key.is_none() {
-        caller.check_exhausted(&app, documents)?;
+    if let Admitted::Repeated(first) = caller.admit(&app, &write, checked.demand()).await? {
+        return submitted(&app, caller.tenant, *first);
     }
     let prepared = match checked.store(&app, &caller).await {
         Ok(prepared) => prepared,
@@ -214,7 +216,21 @@ impl Submit {
         }
     }
 
-    /// Checks the job and stores its documents.
+    /// The least that the job takes. The documents of files are known only when they were read.
+    pub fn demand(&self) -> Demand {
+        let files = self.inputs.as_ref().map_or(0, Inputs::count);
+        let texts =
+            self.documents.iter().map(|document| document.id.len() + document.content.len());
+        Demand {
+            units: (self.documents.len() + files) as u64,
+            price_percent: self.profile.price_percent.into(),
+            priority: Some(self.spec.priority),
+            bytes: texts.sum::<usize>() as u64,
+            ..Demand::default()
+        }
+    }
+
+    /// Checks the job and stores its documents. The caller has admitted its [`Self::demand`].
     pub async fn prepare<const S: u8>(
         self,
         app: &App,
@@ -245,6 +261,7 @@ impl Submit {
     }
 
     async fn store<const S: u8>(self, app: &App, caller: &Caller<S>) -> Result<Prepared, Problem> {
+        let demand = self.demand();
         let Self { profile, documents, inputs, spec, unique_key, .. } = self;
         let Some(inputs) = inputs else {
             let tasks = store(app, caller, documents, &spec, profile.kind).await?;
@@ -254,7 +271,15 @@ impl Submit {
             |documents| task_size(app, &spec, documents).min(profile.kind.task_documents_max());
         let of_plan = caller.key().and_then(|key| key.tenant.limits().max_documents);
         let tasks = Tasks::new(app, caller.tenant, of_plan, &size);
-        let (tasks, files) = inputs.store(tasks, profile.kind).await?;
+        let (read, files) = inputs.read_all(tasks, profile.kind).await?;
+        let demand =
+            Demand { payer: caller.payer(), units: read.units(), bytes: read.bytes(), ..demand };
+        if let Err(problem) = app.admit(caller.tenant, demand).await {
+            // The files took the time of a parser.
+            caller.count_request(app).await?;
+            return Err(problem);
+        }
+        let tasks = Box::pin(read.store()).await?;
         Ok(Prepared { profile, spec, tasks, unique_key, files })
     }
 }

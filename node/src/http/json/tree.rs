@@ -13,7 +13,7 @@ use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess,
 
 /// Most values in one body: enough for ten thousand documents with metadata, too few for an attack with small
 /// numbers.
-pub const VALUES_MAX: usize = 500_000;
+pub const VALUES_MAX: usize = 510_000;
 /// Objects with more keys look for duplicates by hash instead of by comparing.
 const SMALL_OBJECT_KEYS: usize = 16;
 /// Memory of a value, and further memory of an object, in this tree and in one of `serde_json` together.

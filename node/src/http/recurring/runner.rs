@@ -6,14 +6,16 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
+use actors::admission::may_work;
 use actors::clock::median_wall_clock;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::records::{Admission, RecordId, Transaction, Write};
+use protocol::versions::ProtocolRange;
 use protocol::{Command, Outcome, Refusal, TenantId, Time};
 use tokio::task::JoinSet;
 use tracing::debug;
 
-use super::{Recurring, Routine};
+use super::{Recurring, Rest, Routine};
 use crate::http::app::{App, refused};
 use crate::http::error::Problem;
 use crate::http::query::Consistency;
@@ -25,6 +27,8 @@ const INTERVAL: Duration = Duration::from_millis(400);
 const PAUSE: Duration = Duration::from_millis(20);
 /// Wait before a failed step may run again.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
+/// Longest pause between two attempts that a limit refuses while the tenant may work.
+const BACKOFF_MS_MAX: u64 = 60_000;
 /// Most due timers that one search reads from a shard. This exceeds a tenant's limit of schedules or watches, so one
 /// tenant cannot fill the list.
 const DUE_MAX: usize = 4096;
@@ -70,7 +74,12 @@ fn due<R: Routine>(app: &App, running: &Running) -> Vec<(TenantId, RecordId)> {
         if view.timers.next_due().is_none() {
             continue;
         }
-        let due = view.timers.woken(R::QUEUE, now).take(DUE_MAX);
+        let next = |after: &TenantId| view.timers.next_resting(R::QUEUE, *after);
+        let resting = std::iter::successors(next(&TenantId::CLUSTER), next);
+        let rested = resting.filter(|&tenant| may_work(&view, tenant).is_ok()).flat_map(|tenant| {
+            view.timers.resting_from(R::QUEUE, tenant).take_while(move |(of, _)| *of == tenant)
+        });
+        let due = view.timers.woken(R::QUEUE, now).chain(rested).take(DUE_MAX);
         for (age, record) in due.filter(|record| !running.contains(record)).enumerate() {
             let count = counts.entry(record.0).or_insert(0);
             *count += 1;
@@ -133,10 +142,32 @@ impl Step<'_> {
         };
         match outcome {
             Err(
-                refusal @ (Refusal::Changed | Refusal::Rate { .. } | Refusal::Concurrency { .. }),
+                refusal @ (Refusal::Changed
+                | Refusal::Rate { limit: 1.., .. }
+                | Refusal::Concurrency { limit: 1.., .. }),
             ) => Err(refused(refusal)),
             outcome => Ok(outcome),
         }
+    }
+
+    /// The wait of a record after a refusal.
+    pub(crate) fn rest_after(&self, before: Option<Rest>) -> Rest {
+        if self.tenant_rests() {
+            return Rest::WithTenant;
+        }
+        let since = if let Some(Rest::Backoff { since, .. }) = before { since } else { self.now };
+        Rest::Backoff {
+            since,
+            until: self.now.plus_ms(self.now.ms_since(since).min(BACKOFF_MS_MAX)),
+        }
+    }
+
+    /// Whether the tenant may not work. Owners of earlier releases would never wake its records.
+    pub(crate) fn tenant_rests(&self) -> bool {
+        let shard = self.app.map().ok().map(|map| map.shard_of(self.tenant));
+        let group = shard.and_then(|shard| self.app.system.host.group(shard));
+        self.app.check_protocol(ProtocolRange::ADMISSION).is_ok()
+            && group.is_some_and(|group| may_work(&group.view(), self.tenant).is_err())
     }
 
     /// Like [`Self::commit`], but free of charge, and every refusal is an `Err`.

@@ -66,13 +66,17 @@ impl Routine for Schedule {
     async fn step(step: Step<'_>, mut record: Recurring<Self>) -> Result<(), Problem> {
         let missed = record.routine.timetable.missed(step.due, step.now);
         record.due = record.routine.timetable.after(step.due).nth(missed.saturating_sub(1));
+        // Only the first refusal is reported, not each tick after it.
+        let is_reported = record.rest.is_none();
         let run = if missed > 0 {
             ScheduleRun { ticks: missed as u64, ..record.run("missed", step.due, step.now) }
         } else {
             let mut fired = record.clone();
+            fired.rest = None;
             let (admission, run) = fired.submit(record.billing(), step.due, step.now);
             let writes = fired.log(run)?;
             let Err(refusal) = step.commit(&fired, admission, writes).await? else { return Ok(()) };
+            record.rest = Some(step.rest_after(record.rest));
             ScheduleRun {
                 error: Some(reason(&refusal)),
                 ..record.run("refused", step.due, step.now)
@@ -80,8 +84,8 @@ impl Routine for Schedule {
         };
         record.routine.missed += run.ticks;
         let event = Event::new(SCHEDULE_MISSED, &run).map_err(internal)?;
-        let mut writes = record.log(run)?;
-        writes.push(Write::Publish(event));
+        let mut writes = if is_reported || missed > 0 { record.log(run)? } else { Vec::new() };
+        writes.extend(is_reported.then_some(Write::Publish(event)));
         step.store(&record, writes).await
     }
 }

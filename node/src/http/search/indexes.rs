@@ -17,7 +17,7 @@ use crate::http::error::{Code, Outcome, Problem};
 use crate::http::idempotency::IdempotentWrite;
 use crate::http::json::{Empty, FromShape, Json, Object, request_schemas};
 use crate::http::models;
-use crate::http::optimistic::replacing;
+use crate::http::optimistic::{Cost, replacing};
 use crate::http::query::NoQuery;
 use crate::http::records::internal;
 
@@ -128,7 +128,7 @@ async fn start(
         Ok((replacing(&Generations::rebuild(now, model, encoder), read.unwrap_or(0))?, ()))
     };
     let (written, ()) =
-        app.commit_decision(caller, write, (StatusCode::ACCEPTED, 0), decide).await?;
+        app.commit_decision(caller, write, (StatusCode::ACCEPTED, Cost::Units(0)), decide).await?;
     let all =
         status(app, caller.tenant).await.map_err(|problem| problem.outcome(Outcome::Unknown))?;
     Ok(written.respond(StatusCode::ACCEPTED, &List::new(all, None)))

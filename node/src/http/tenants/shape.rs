@@ -18,6 +18,7 @@ const LIMIT_MAX: u64 = 1_000_000_000_000;
 /// Largest price of a document: a thousand dollars. A larger one is a mistake.
 const PRICE_MICROS_MAX: u64 = 1_000_000_000;
 const TRIAL_DAYS_MAX: u32 = 3_650;
+const STORED_BYTES_MAX: u64 = 1_000_000_000_000_000;
 const RETENTION_DAYS_MAX: u64 = 36_500;
 
 /// Body of `POST /v1/tenants`.
@@ -115,11 +116,11 @@ fn overrides(object: &mut Object<'_, '_>) -> Option<Overrides> {
         max_documents: limit("max_documents"),
         max_bytes: limit("max_bytes"),
         max_backlog: limit("max_backlog"),
-        max_stored_bytes: limit("max_stored_bytes"),
         // With 0, no task of the tenant would ever run.
         max_running: override_within(object, "max_running", 1..=LIMIT_MAX),
         weight: override_within(object, "weight", 1..=WEIGHT_MAX),
         retention_days: override_within(object, "retention_days", 1..=RETENTION_DAYS_MAX),
+        max_stored_bytes: override_within(object, "max_stored_bytes", 0..=STORED_BYTES_MAX),
         shadow: None,
     };
     let shadow = object.nullable("shadow", |limits| {

@@ -21,6 +21,7 @@ use super::SIGNED;
 use super::changes::Changes;
 use super::content::unreachable_bucket;
 use super::file::{Content, FILES_MAX, File, by_hash};
+use crate::http::admission::{Admitted, storing};
 use crate::http::app::{App, CommittedWrite};
 use crate::http::auth::{Caller, Idempotency, JOBS_WRITE};
 use crate::http::error::{Code, Problem};
@@ -37,6 +38,8 @@ const NAME_CHARACTERS_MAX: usize = 255;
 const LOOKUPS_AT_ONCE: usize = 16;
 /// Most parts of earlier files that one upload shares, because their hashes go into the log.
 const SHARED_PARTS_MAX: usize = 2_000;
+/// The least size of the record of a file.
+const RECORD_BYTES: u64 = 128;
 const MINUTE_MS: u64 = 60_000;
 
 /// Body of `POST /v1/uploads`. Each list is empty or has an entry for each file.
@@ -147,17 +150,22 @@ pub(super) async fn announce(
     let (write, tenant) = (caller.idempotent_write(&idempotency, body.digests), caller.tenant);
     caller.check_size(0, body.value.sizes.iter().copied().max().unwrap_or_default())?;
     app.check_protocol(ProtocolRange::WORKLOADS)?;
-    if write.key.is_none() {
-        caller.check_exhausted(&app, 0)?;
-    }
-    let (decided, changes) = body.value.decide(&app, &caller).await?;
-    let mut upload = body.value.urls(&app, &origin, tenant, &decided).await?;
-    let written = decided.commit(&app, &caller, changes, &write).await?;
-    if let Some(Some(sealed)) = &written.replayed {
+    let demand = storing(body.value.count as u64 * RECORD_BYTES);
+    let (written, upload) = match caller.admit(&app, &write, demand).await? {
+        Admitted::Repeated(first) => (*first, None),
+        Admitted::Work(_) => {
+            let (decided, changes) = body.value.decide(&app, &caller).await?;
+            let upload = body.value.urls(&app, &origin, tenant, &decided).await?;
+            (decided.commit(&app, &caller, changes, &write).await?, Some(upload))
+        }
+    };
+    let upload = if let Some(Some(sealed)) = &written.replayed {
         let first =
             serde_json::from_str(&app.unseal(&write, sealed)?).map_err(|_| Code::Internal)?;
-        upload = body.value.urls(&app, &origin, tenant, &first).await?;
-    }
+        body.value.urls(&app, &origin, tenant, &first).await?
+    } else {
+        upload.ok_or(Code::Internal)?
+    };
     Ok(written.respond(StatusCode::OK, &upload))
 }
 

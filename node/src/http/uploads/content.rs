@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::TenantId;
+use protocol::admission::{Demand, Payer, Room};
 use protocol::hash::Sha256;
 use protocol::id::FileId;
 use protocol::jobs::Blob;
@@ -21,9 +22,11 @@ use tracing::warn;
 use super::file::{ABANDONED_MS, Content, File};
 use super::spool::{Spool, disk};
 use crate::config::Config;
-use crate::http::app::App;
+use crate::http::admission::{Admitted, storing};
+use crate::http::app::{App, refused};
 use crate::http::error::{Code, Outcome, Problem};
 use crate::http::jobs::unstored;
+use crate::http::records::internal;
 
 /// Size of the blobs of a file. The record of the largest file has room for their hashes.
 const PART_BYTES: u64 = 4 << 20;
@@ -105,7 +108,8 @@ impl App {
                 Err(StoreError::Gone(_)) => (file, version) = self.file(tenant, id).await?,
                 pieces => {
                     let pieces = pieces.map_err(unreachable_bucket)?.map_err(unreachable_bucket);
-                    file.content = Some(self.receive(tenant, &file, pieces.boxed()).await?);
+                    let room = self.admit_content(tenant, &file, file.size).await?;
+                    file.content = Some(self.receive(tenant, room, &file, pieces.boxed()).await?);
                 }
             }
         }
@@ -116,19 +120,35 @@ impl App {
         Ok((file, version))
     }
 
+    /// Admits content for a file before it is read. `size` is its length, if that is known.
+    pub(super) async fn admit_content(
+        &self,
+        tenant: TenantId,
+        file: &File,
+        size: Option<u64>,
+    ) -> Result<Room, Problem> {
+        let bytes = size.unwrap_or(0).min(file.bytes_max).saturating_sub(file.stored_bytes());
+        let demand = Demand { payer: Payer::Upload(file.next_upload()), ..storing(bytes) };
+        let Admitted::Work(room) = self.admit(tenant, demand).await? else {
+            return Err(internal(()));
+        };
+        Ok(room)
+    }
+
     /// Checks content against the announcement of its file, and stores it on a quorum.
     pub(super) async fn receive(
         &self,
         tenant: TenantId,
+        room: Room,
         file: &File,
         mut pieces: BoxStream<'static, Result<Bytes, Problem>>,
     ) -> Result<Content, Problem> {
-        let (mut spool, mut hasher, mut size) =
-            (Spool::new(tenant, &self.uploads.spool), Sha256::new(), 0);
+        let (mut spool, mut hasher, mut size) = (Spool::new(self, tenant), Sha256::new(), 0);
         while size <= file.bytes_max
             && let Some(piece) = pieces.try_next().await?
         {
             size += piece.len() as u64;
+            room.check(size.saturating_sub(file.stored_bytes())).map_err(refused)?;
             hasher.update(&piece);
             spool.push(&piece).await?;
         }

@@ -1,5 +1,6 @@
 //! The record of an uploaded file.
 
+use protocol::admission::Upload;
 use protocol::api::records::Versioned;
 use protocol::api::uploads as api;
 use protocol::id::FileId;
@@ -66,6 +67,15 @@ impl File {
     /// The write that stores this record.
     pub fn write(&self) -> Result<Write, Problem> {
         Write::put(self).map_err(|_| Code::Internal.into())
+    }
+
+    /// How the next content counts.
+    pub(super) fn next_upload(&self) -> Upload {
+        if self.content.is_some() { Upload::Repeated } else { Upload::First }
+    }
+
+    pub(super) fn stored_bytes(&self) -> u64 {
+        self.content.as_ref().map_or(0, |content| content.size)
     }
 
     pub(super) fn expires_at(&self) -> Time {

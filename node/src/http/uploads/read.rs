@@ -73,7 +73,7 @@ impl App {
         file: &File,
         options: Options,
     ) -> Result<Receiver<Result<Item, ReadError>>, Problem> {
-        let mut spool = Spool::new(tenant, &self.uploads.spool);
+        let mut spool = Spool::new(self, tenant);
         for part in file.blobs() {
             let _turn = PARTS.take(tenant, 1, PART_WAIT).await?;
             spool.push(&self.part(tenant, part).await?).await?;

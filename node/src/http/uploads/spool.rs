@@ -1,7 +1,6 @@
 //! A file on its way through this node: in memory while it is small, else in a temporary file.
 
 use std::io;
-use std::path::Path;
 use std::sync::LazyLock;
 
 use actors::blobs::BlobError;
@@ -11,6 +10,7 @@ use protocol::TenantId;
 use tempfile::{NamedTempFile, TempPath};
 use tokio::io::AsyncWriteExt as _;
 
+use crate::http::app::App;
 use crate::http::error::Problem;
 use crate::http::jobs::unstored;
 
@@ -20,8 +20,8 @@ const BUFFER_BYTES: usize = 128 << 10;
 static ROOM_KIB: LazyLock<Pool> = LazyLock::new(|| Pool::new("spooled_kib", 8 << 20, 4 << 20));
 
 /// A buffer for one file that moves to disk when it grows large.
-pub(super) struct Spool<'a> {
-    dir: &'a Path,
+pub(in crate::http) struct Spool<'a> {
+    app: &'a App,
     buffer: Vec<u8>,
     file: Option<(tokio::fs::File, TempPath)>,
     tenant: TenantId,
@@ -29,22 +29,23 @@ pub(super) struct Spool<'a> {
 }
 
 impl<'a> Spool<'a> {
-    pub(super) fn new(tenant: TenantId, dir: &'a Path) -> Self {
-        Self { dir, buffer: Vec::new(), file: None, tenant, room: Vec::new() }
+    pub(in crate::http) fn new(app: &'a App, tenant: TenantId) -> Self {
+        Self { app, buffer: Vec::new(), file: None, tenant, room: Vec::new() }
     }
 
-    pub(super) async fn push(&mut self, piece: &[u8]) -> Result<(), Problem> {
+    pub(in crate::http) async fn push(&mut self, piece: &[u8]) -> Result<(), Problem> {
         let bytes = self.buffer.len() + piece.len();
         if bytes <= BUFFER_BYTES {
             self.buffer.extend_from_slice(piece);
             return Ok(());
         }
+        self.app.check_disk(bytes as u64)?;
         self.room.push(ROOM_KIB.try_take(self.tenant, bytes >> 10)?);
         self.write(piece).await.map_err(disk)
     }
 
     /// Takes the content. Its disk space counts until the spool is dropped.
-    pub(super) async fn content(&mut self) -> Result<Content, Problem> {
+    pub(in crate::http) async fn content(&mut self) -> Result<Content, Problem> {
         let rest = std::mem::take(&mut self.buffer);
         let Some((mut file, path)) = self.file.take() else {
             return Ok(Content::Memory(rest.into()));
@@ -58,9 +59,10 @@ impl<'a> Spool<'a> {
         let (file, _) = match &mut self.file {
             Some(open) => open,
             none => {
+                let dir = &self.app.uploads.spool;
                 // The cache directory may be deleted at any time.
-                tokio::fs::DirBuilder::new().recursive(true).mode(0o700).create(self.dir).await?;
-                let (file, path) = NamedTempFile::new_in(self.dir)?.into_parts();
+                tokio::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).await?;
+                let (file, path) = NamedTempFile::new_in(dir)?.into_parts();
                 none.insert((file.into(), path))
             }
         };
@@ -69,6 +71,6 @@ impl<'a> Spool<'a> {
     }
 }
 
-pub(super) fn disk(error: io::Error) -> Problem {
+pub(in crate::http) fn disk(error: io::Error) -> Problem {
     unstored(&BlobError::Disk(error))
 }

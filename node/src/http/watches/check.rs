@@ -5,6 +5,7 @@
 use actors::extract::{Format, Options};
 use bytes::Bytes;
 use protocol::Time;
+use protocol::admission::Demand;
 use protocol::api::outbox::without_query;
 use protocol::api::schedules::Recurrence;
 use protocol::api::watches::{self as api, WatchEvent};
@@ -17,10 +18,11 @@ use protocol::webhooks::{WATCH_CHANGED, WATCH_FAILED};
 use serde::{Deserialize, Serialize};
 
 use super::difference::Difference;
+use crate::http::admission::Admitted;
 use crate::http::error::{Code, Problem};
 use crate::http::jobs::unstored;
 use crate::http::records::internal;
-use crate::http::recurring::{Recurring, Routine, Step, reason};
+use crate::http::recurring::{Recurring, Rest, Routine, Step, reason};
 
 /// Longest text that is compared.
 const TEXT_BYTES_MAX: usize = 2 << 20;
@@ -78,14 +80,27 @@ impl Routine for Watch {
     }
 
     async fn step(step: Step<'_>, mut record: Recurring<Self>) -> Result<(), Problem> {
+        record.rest = None;
         if !record.routine.progress.is_admitted {
             record.routine.progress.is_admitted = true;
             let admission = Admission::Request { billing: record.billing(), units: 1 };
             let Err(refusal) = step.commit(&record, admission, Vec::new()).await? else {
                 return Ok(());
             };
+            record.rest = step.tenant_rests().then_some(Rest::WithTenant);
             return record.fail(&step, reason(&refusal)).await;
         }
+        let room = match step.app.admit(step.tenant, Demand::default()).await {
+            Ok(Admitted::Work(room)) => room,
+            Ok(Admitted::Repeated(_)) => return Err(internal(())),
+            Err(problem)
+                if matches!(problem.code(), Code::TenantSuspended | Code::TrialExpired) =>
+            {
+                record.rest = step.tenant_rests().then_some(Rest::WithTenant);
+                return record.fail(&step, problem.message().to_owned()).await;
+            }
+            Err(problem) => return Err(problem),
+        };
         let options = Options { format: Format::Text, ..Options::default() };
         let page =
             Box::pin(step.app.system.extractor.url(step.tenant, &record.routine.url, options))
@@ -93,6 +108,9 @@ impl Routine for Watch {
         let error = match page.map(|page| page.content.unwrap_or_default()) {
             Ok(text) if text.len() > TEXT_BYTES_MAX => {
                 "the text of the page is longer than 2 MiB".to_owned()
+            }
+            Ok(text) if room.check(record.routine.growth(&text)).is_err() => {
+                "the tenant has no room for the text: see max_stored_bytes".to_owned()
             }
             Ok(text) => {
                 let mut checked = record.clone();
@@ -113,6 +131,13 @@ impl Routine for Watch {
             Err(error) => error.to_string(),
         };
         record.fail(&step, error).await
+    }
+}
+
+impl Watch {
+    /// The bytes by which a text is longer than the stored one.
+    fn growth(&self, text: &str) -> u64 {
+        (text.len() as u64).saturating_sub(self.progress.text.map_or(0, |blob| blob.bytes))
     }
 }
 
@@ -150,6 +175,8 @@ impl Recurring<Watch> {
             writes = self.report(event, None)?;
         }
         self.finish(step.now, Some(error));
+        // The check is due as soon as the rest ends.
+        self.due = self.rest.and(Some(step.now)).or(self.due);
         step.store(&self, writes).await
     }
 

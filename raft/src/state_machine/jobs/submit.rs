@@ -2,8 +2,8 @@
 
 use protocol::command::LimitedItem;
 use protocol::jobs::{
-    Counts, JOB_DOCUMENTS_MAX, Job, JobDetails, JobLifecycle, JobSpec, Priority, RetrySpec, Status, Task,
-    TaskSpec, TaskState,
+    Counts, JOB_DOCUMENTS_MAX, Job, JobDetails, JobLifecycle, JobSpec, Priority, RetrySpec, Status,
+    Task, TaskSpec, TaskState,
 };
 use protocol::limits::BillingContext;
 use protocol::tenants::Tenant;
@@ -178,7 +178,9 @@ impl Tables {
         let waiting = self.waiting(tenant.id);
         let most = tenant.limits().max_backlog.filter(|_| priority == Priority::Low);
         match most.map(|most| most - most / 4) {
-            Some(limit) if waiting + documents > limit => Err(Refusal::BacklogFull { waiting, limit }),
+            Some(limit) if waiting + documents > limit => {
+                Err(Refusal::BacklogFull { waiting, limit })
+            }
             Some(_) | None => Ok(()),
         }
     }
