@@ -54,6 +54,28 @@ async fn a_text_that_is_lost_everywhere_is_named_until_its_document_is_deleted()
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_text_is_refused_by_redlines_and_can_be_replaced() {
+    on_three_nodes(options(), async |cluster| {
+        let id = store(cluster).await?;
+        cluster.stop_all().await?;
+        (0..NODES).try_for_each(|i| flip(cluster, i))?;
+        cluster.restart_all().await?;
+        let send = async |line: &str, body| crate::shares::send(cluster, line, body).await;
+        let change = json!({"range": {"start": 0, "end": 0}, "replacement": "x"});
+        let redline = json!({"documents": [{"id": id, "changes": [change]}]});
+        let refused = send("POST /v1/documents/redline", redline).await?.ok(200)?;
+        same("reason", &refused["documents"][0]["reason"], &json!("content_lost"))?;
+        send(&format!("PUT /v1/documents/{id}/text"), json!({"text": "new"})).await?.ok(200)?;
+        let read =
+            send(&format!("GET /v1/documents/{id}?text=true"), Value::Null).await?.ok(200)?;
+        same("text", &read["text"], &json!("new"))?;
+        let old = send(&format!("GET /v1/documents/{id}?text=true&version=1"), Value::Null).await?;
+        old.problem(404, "not_found").map(drop)
+    })
+    .await;
+}
+
 /// Stores the text, waits until every node has it, and returns the id of its document.
 async fn store(cluster: &Cluster) -> Result<String> {
     let (key, body) = (&cluster.tenant()?.api_key, json!({"text": TEXT}));
