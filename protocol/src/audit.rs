@@ -270,5 +270,6 @@ fn refused(refusal: &Refusal) -> (u16, &'static str) {
         Refusal::Concurrency { .. } => (429, "concurrency_exceeded"),
         Refusal::Budget { .. } => (402, "plan_limit"),
         Refusal::BacklogFull { .. } => (429, "queue_full"),
+        Refusal::StoredBytes { .. } => (402, "plan_limit"),
     }
 }
