@@ -89,7 +89,9 @@ pub struct Indexes {
     dir: PathBuf,
     store: OnceCell<Arc<Store>>,
     tenants: Mutex<BTreeMap<TenantId, Arc<Corpus>>>,
-    /// Held exclusively during a commit, and shared while the index of a tenant is opened.
+    /// Held during a commit or a removal.
+    writer: tokio::sync::Mutex<()>,
+    /// Held exclusively during a removal, and shared while the index of a tenant is opened.
     files: tokio::sync::RwLock<()>,
     /// Bytes that were indexed since the last commit of all tenants began.
     recent_bytes: AtomicUsize,
@@ -120,6 +122,7 @@ impl Indexes {
             dir,
             store: OnceCell::new(),
             tenants: Mutex::default(),
+            writer: tokio::sync::Mutex::default(),
             files: tokio::sync::RwLock::default(),
             recent_bytes: AtomicUsize::new(0),
             backlogs: Backlogs::default(),
@@ -199,6 +202,7 @@ impl Indexes {
                 group.age().is_some() && group.view().tenants.get(tenant).is_none()
             })
         };
+        let _writer = self.writer.lock().await;
         let (store, _files) = (self.store().await?, self.files.write().await);
         let mut names = Vec::from_iter(store.tenants()?);
         let stored = names.iter().filter_map(|name| TenantId::parse(name).ok());

@@ -1,13 +1,13 @@
 //! Moves recent texts and tags from memory to the files of the index.
 //!
-//! Invariants: the lock of the files is never held while a lock of a tenant is awaited. The commits of a tenant follow
+//! Invariants: the lock of the writer is never held while a lock of a tenant is awaited. The commits of a tenant follow
 //! each other, so an older one never overwrites a newer one.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use search::text::Changes;
-use tokio::sync::{OwnedMutexGuard, RwLockWriteGuard};
+use tokio::sync::{MutexGuard, OwnedMutexGuard};
 use tokio::task::spawn_blocking;
 
 use super::corpus::{Corpus, State};
@@ -15,6 +15,9 @@ use super::{IndexError, Indexes};
 
 /// Every search scans the uncommitted texts of its tenant, so above this size a commit comes before further texts.
 const TENANT_BYTES_MAX: usize = 4 << 20;
+/// The same before a few short texts, for which a search may be waiting. A commit of long texts takes seconds.
+const TENANT_BYTES_BEFORE_SHORT_MAX: usize = 24 << 20;
+const SHORT_BYTES_MAX: u64 = 16 << 10;
 /// The same for the memory of all tenants.
 const BYTES_MAX: usize = 32 << 20;
 
@@ -28,9 +31,18 @@ struct Part {
 }
 
 impl Indexes {
-    /// Commits if too many bytes are in memory.
-    pub(super) async fn commit_if_large(&self, corpus: &Arc<Corpus>) -> Result<(), IndexError> {
-        let is_large = || corpus.uncommitted_bytes.load(Ordering::Relaxed) > TENANT_BYTES_MAX;
+    /// Commits if too many bytes are in memory to add texts of this size.
+    pub(super) async fn commit_if_large(
+        &self,
+        corpus: &Arc<Corpus>,
+        added_bytes: u64,
+    ) -> Result<(), IndexError> {
+        let bytes_max = if added_bytes <= SHORT_BYTES_MAX {
+            TENANT_BYTES_BEFORE_SHORT_MAX
+        } else {
+            TENANT_BYTES_MAX
+        };
+        let is_large = || corpus.uncommitted_bytes.load(Ordering::Relaxed) > bytes_max;
         if self.recent_bytes.load(Ordering::Relaxed) > BYTES_MAX {
             self.commit_all().await?;
         }
@@ -42,12 +54,12 @@ impl Indexes {
             return Ok(());
         }
         let part = Part::of(corpus, &*corpus.state.read().await, turn);
-        self.commit(vec![part], self.files.write().await).await
+        self.commit(vec![part], self.writer.lock().await).await
     }
 
     /// Commits the changes of all tenants. One whose locks are taken is left for the next commit.
     pub(super) async fn commit_all(&self) -> Result<(), IndexError> {
-        let files = self.files.write().await;
+        let writer = self.writer.lock().await;
         self.recent_bytes.store(0, Ordering::Relaxed);
         let mut parts = Vec::new();
         for corpus in self.all() {
@@ -58,15 +70,15 @@ impl Indexes {
                 parts.push(Part::of(&corpus, &state, turn));
             }
         }
-        self.commit(parts, files).await
+        self.commit(parts, writer).await
     }
 
     async fn commit(
         &self,
         mut parts: Vec<Part>,
-        _files: RwLockWriteGuard<'_, ()>,
+        _writer: MutexGuard<'_, ()>,
     ) -> Result<(), IndexError> {
-        // A tenant may have left the node while its part waited for the files.
+        // A tenant may have left the node while its part waited for the writer.
         parts.retain(|Part { corpus, .. }| {
             self.tenants().get(&corpus.tenant).is_some_and(|known| Arc::ptr_eq(known, corpus))
         });

@@ -149,7 +149,9 @@ impl Indexes {
         batch: Vec<Changed>,
     ) -> Result<(), IndexError> {
         let tenant = corpus.tenant;
-        if let Err(error) = self.commit_if_large(corpus).await {
+        if let Err(error) =
+            self.commit_if_large(corpus, batch.iter().map(Changed::bytes).sum()).await
+        {
             warn!(%tenant, %error, "search index not written");
             return Err(IndexError::Behind);
         }
