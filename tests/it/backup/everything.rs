@@ -135,8 +135,9 @@ async fn fill(cluster: &Cluster, site: &Site) -> Result<Ids> {
     ids.insert("uploads", upload.upload_urls[0].file_id.clone());
     ids.insert("status", upload.job_id);
     let question = "When is the rent due?";
-    let answer = send(cluster, "POST /v1/answers", json!({"question": question})).await?;
-    ids.insert("conversations", text(&answer, "conversation_id")?);
+    let turn = json!({"question": question, "conversation_id": "talk"});
+    send(cluster, "POST /v1/answers", turn).await?;
+    ids.insert("conversations", "talk".to_owned());
     let advice = send(cluster, "POST /apfa/generate-advice/async", json!({"query": question}));
     let advice = text(&advice.await?, "status_url")?;
     ids.insert("advice", advice.rsplit('/').next().context("no id")?.to_owned());
@@ -211,6 +212,7 @@ fn target(path: &str, ids: &Ids) -> Result<String> {
     }
     let query = match path {
         "/apfa/documents/search" => "?query=rent",
+        "/v1/documents/{id}" => "?text=true",
         "/v1/tenants/{id}/records" => "?limit=500",
         _ if path.ends_with("/search") => "?q=rent",
         _ if path.ends_with("/diff") => "?from=1&to=3",

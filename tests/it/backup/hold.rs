@@ -55,7 +55,8 @@ async fn a_restored_cluster_sends_and_schedules_nothing_until_it_is_resumed() ->
     attempts(2).await?;
     site.fail(false);
     eventually("the rest", WITHIN, async || {
-        ensure!(site.requests("/page") > 0, "the watch rests");
+        // A check begins with this file, and ends there while the site fails.
+        ensure!(site.requests("/robots.txt") > 0, "the watch rests");
         let now = send(&cluster, &schedule, json!(null)).await?["submitted"].take();
         ensure!(now != submitted, "the schedule rests");
         Ok(())

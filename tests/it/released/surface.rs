@@ -52,7 +52,9 @@ fn has_field(document: &Value, schema: &Value, path: &[&str]) -> bool {
     let named = schema["$ref"].as_str().and_then(|to| document.pointer(&to[1..]));
     let listed = ["allOf", "oneOf", "anyOf"].into_iter().filter_map(|kind| schema[kind].as_array());
     let inner = if name == "[]" { schema.get("items") } else { schema["properties"].get(name) };
-    inner.is_some_and(|inner| has_field(document, inner, rest))
+    // The names of settings contain dots.
+    schema["properties"].get(path.join(".")).is_some()
+        || inner.is_some_and(|inner| has_field(document, inner, rest))
         || listed.flatten().chain(named).any(|other| has_field(document, other, path))
 }
 
