@@ -20,8 +20,8 @@ use node::cli::signals::stop_requested;
 
 use report::Report;
 use scenarios::{
-    Run, concurrency, crash_all, crash_one, damage, events, fair, fsync_order, grow, job_owner,
-    month, move_kills, once, partition, rate, restart_all, revoke, rolling, uneven,
+    Run, concurrency, crash_all, crash_one, damage, events, fair, fsync_order, greedy, grow,
+    job_owner, month, move_kills, once, partition, rate, restart_all, revoke, rolling, uneven,
 };
 
 /// Number of rounds for CI, which has only minutes.
@@ -170,6 +170,11 @@ enum Command {
         #[arg(long, default_value_t = FAIR.secs)]
         secs: u64,
     },
+    /// Send every route its largest input as one tenant: no node ends, and a second tenant is not disturbed
+    Greedy {
+        #[arg(long, default_value = "quick")]
+        size: greedy::Size,
+    },
     /// Run 1, 3, 5 and again 3 nodes under a steady load of clients that retry once
     Grow {
         #[arg(long, default_value_t = GROW_S)]
@@ -268,6 +273,7 @@ async fn run_scenario(run: &Run, command: Command) -> Result<()> {
         Command::Events { cuts } => events::run(run, cuts).await,
         Command::Uneven { secs } => uneven::run(run, secs).await,
         Command::Fair { tasks, secs } => fair::run(run, tasks, secs).await,
+        Command::Greedy { size } => greedy::run(run, size).await,
         Command::Grow { secs } => grow::run(run, secs).await,
         Command::Rolling => rolling::run(run).await,
         Command::MoveKills { rounds, from } => move_kills::run(run, from..from + rounds).await,

@@ -7,6 +7,7 @@ pub(crate) mod damage;
 pub(crate) mod events;
 pub(crate) mod fair;
 pub(crate) mod fsync_order;
+pub(crate) mod greedy;
 pub(crate) mod grow;
 pub(crate) mod job_owner;
 pub(crate) mod month;

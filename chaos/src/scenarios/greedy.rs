@@ -1,0 +1,315 @@
+//! One tenant sends every route its largest valid input, 32 at a time: within its plan, over its quota, and suspended.
+//! No node ends or needs more than 2 GiB of memory or disk. A second tenant gets no error, and its p99 stays within
+//! three times that of the quiet cluster plus 100 ms. In the last two phases nothing is stored or fetched.
+//!
+//! Memory and disks are observed, not limited: the peak of each node's own process, and its files after each route.
+
+mod routes;
+mod samples;
+mod watch;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use futures::future::join_all;
+use serde_json::{Value, json};
+use tests::raw::{Request, Response};
+
+use super::{Run, TestTenant, put_plan};
+use crate::live::Live;
+use routes::{Ids, Input, Route};
+use watch::{Neighbour, Site};
+
+const NODES: usize = 3;
+const AT_ONCE: usize = 32;
+const PLAN: &str = "greedy";
+const STORED_BYTES_MAX: u64 = 200 << 20;
+const MEMORY_BYTES_MAX: u64 = 2 << 30;
+const DISK_BYTES_MAX: u64 = 2 << 30;
+/// What a request may add to a disk without storing anything: its audit record in the log and in a checkpoint.
+const AUDIT_BYTES: u64 = 4 << 10;
+/// What a write of the second tenant may add to the blobs of a node.
+const NEIGHBOUR_BYTES: u64 = 256;
+/// The log and the checkpoints grow in steps.
+const STEP_BYTES: u64 = 64 << 20;
+/// The size of a request in which nothing has grown.
+const SMALL_BYTES: usize = 64;
+/// Time in which the second tenant's p99 on a quiet cluster is measured.
+const QUIET: Duration = Duration::from_secs(5);
+/// Admitted work has ended when nothing was stored or fetched for this long.
+const SETTLED: Duration = Duration::from_secs(3);
+const SETTLES_WITHIN: Duration = Duration::from_secs(120);
+
+/// How large requests get.
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+pub(crate) enum Size {
+    /// Up to 32 KiB
+    Quick,
+    /// Up to the limit of each route
+    Full,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    WithinPlan,
+    OverQuota,
+    Suspended,
+}
+
+/// A running scenario.
+struct Game<'a> {
+    run: &'a Run,
+    live: &'a Live,
+    site: &'a Site,
+    greedy: TestTenant,
+    neighbour: Neighbour,
+    /// The promises that were broken so far.
+    broken: Vec<String>,
+}
+
+pub(crate) async fn run(run: &Run, size: Size) -> Result<()> {
+    let began = Instant::now();
+    let bytes = match size {
+        Size::Quick => 32 << 10,
+        Size::Full => 64 << 20,
+    };
+    let site = Site::start(bytes.min(1 << 20)).await?;
+    let live = Live::start(NODES, &[format!("fetch.allow={}", site.address)]).await?;
+    let done = play(run, &live, &site, bytes).await;
+    let verdict = if done.is_ok() { "held" } else { "did not hold" };
+    run.report.summary(&format!("greedy: {verdict} in {} s", began.elapsed().as_secs()));
+    live.end(done, run.keep, run.report).await
+}
+
+async fn play(run: &Run, live: &Live, site: &Site, bytes: usize) -> Result<()> {
+    let urls = live.cluster.urls();
+    let document = Request::get("/openapi.json").send(&urls[0]).await?.ok(200)?;
+    let routes = routes::all(&document)?;
+    let plan = json!({"max_stored_bytes": STORED_BYTES_MAX});
+    let greedy = TestTenant::create_on(live, PLAN, &plan).await?;
+    let neighbour = Neighbour { urls, key: TestTenant::create(live, "neighbour", &[]).await?.key };
+    let mut game = Game { run, live, site, greedy, neighbour, broken: Vec::new() };
+
+    let ((), mut quiet) = game.neighbour.during(tokio::time::sleep(QUIET)).await;
+    let quiet_p99 = watch::p99(&mut quiet.times);
+    run.report.summary(&format!("greedy: {} routes; quiet p99 {quiet_p99:.1?}", routes.len()));
+    let ids = game.fixtures(&routes).await?;
+    let mut inputs = Vec::new();
+    for route in &routes {
+        inputs.push(game.largest(route, &ids, bytes).await?);
+    }
+    for phase in [Phase::WithinPlan, Phase::OverQuota, Phase::Suspended] {
+        game.enter(phase).await?;
+        game.phase(phase, routes.iter().zip(&inputs), 3 * quiet_p99 + Duration::from_millis(100))
+            .await?;
+    }
+    ensure!(game.broken.is_empty(), "broken promises:\n{}", game.broken.join("\n"));
+    Ok(())
+}
+
+impl Game<'_> {
+    async fn send(&self, request: Request) -> Result<Response> {
+        request.send(&self.live.cluster.url(0)).await
+    }
+
+    /// Creates one small thing of each kind, for the routes that name one.
+    async fn fixtures(&self, routes: &[Route<'_>]) -> Result<Ids> {
+        let mut ids = Ids::from([("site", format!("http://{}", self.site.address))]);
+        ids.extend(["users", "datasets", "sources"].map(|kind| (kind, "web".to_owned())));
+        let create = async |name: &str, ids: &Ids| {
+            let route = routes.iter().find(|route| route.name() == name).context("no route")?;
+            let response =
+                self.send(route.input(ids, SMALL_BYTES).request(&self.greedy.key)).await?;
+            ensure!(response.status < 300, "{name}: {}", response.text());
+            response.json()
+        };
+        for (kind, name) in samples::FIXTURES {
+            let id = id_of(&create(name, &ids).await?);
+            ids.entry(kind).or_insert(id.unwrap_or_default());
+        }
+        let upload = create("POST /v1/uploads", &ids).await?;
+        let text = |pointer| upload.pointer(pointer).and_then(Value::as_str).context("no upload");
+        let url = text("/upload_urls/0/upload_url")?;
+        ids.insert("signed", url[url.find("/signed/").context("another URL")?..].to_owned());
+        ids.insert("uploads", text("/upload_urls/0/file_id")?.to_owned());
+        ids.insert("upload", text("/job_id")?.to_owned());
+        Ok(ids)
+    }
+
+    /// Makes the input of a route smaller by a quarter until the route takes it.
+    async fn largest(&mut self, route: &Route<'_>, ids: &Ids, mut bytes: usize) -> Result<Input> {
+        loop {
+            let input = route.input(ids, bytes);
+            if route.is_endless() {
+                return Ok(input);
+            }
+            let response = self.send(input.request(&self.greedy.key)).await?;
+            self.clean_up(route, &response).await;
+            if ![400, 413, 415, 422].contains(&response.status) {
+                return Ok(input);
+            }
+            if bytes <= SMALL_BYTES {
+                self.broken.push(format!(
+                    "{} has no valid sample: {}",
+                    route.name(),
+                    response.text()
+                ));
+                return Ok(input);
+            }
+            bytes = bytes.min(input.bytes()) * 3 / 4;
+        }
+    }
+
+    /// Deletes what a request has created, so that the next route finds the tenant within its plan.
+    async fn clean_up(&self, route: &Route<'_>, response: &Response) {
+        let is_new = [201, 202].contains(&response.status) && !route.path.contains('{');
+        let Some(id) = response.json().ok().filter(|_| is_new).as_ref().and_then(id_of) else {
+            return;
+        };
+        let path = if id.starts_with("job_") { "/v1/jobs" } else { route.path };
+        // Not everything can be cancelled or deleted.
+        for request in [
+            Request::post(&format!("{path}/{id}/cancel")),
+            Request::new("DELETE", &format!("{path}/{id}")),
+        ] {
+            drop(self.send(request.bearer(&self.greedy.key)).await);
+        }
+    }
+
+    /// Changes the tenant for a phase, and waits for the end of the work that was admitted before.
+    async fn enter(&self, phase: Phase) -> Result<()> {
+        match phase {
+            Phase::WithinPlan => return Ok(()),
+            Phase::OverQuota => {
+                let spent =
+                    json!({"max_stored_bytes": STORED_BYTES_MAX, "per_day": 0, "per_month": 0});
+                put_plan(self.live, PLAN, &spent).await?;
+            }
+            Phase::Suspended => {
+                let admin =
+                    self.live.cluster.state().admin_key.as_deref().context("no operator key")?;
+                let suspend = Request::post(&format!("/v1/tenants/{}/suspend", self.greedy.id));
+                self.send(suspend.bearer(admin)).await?.ok(200)?;
+                put_plan(self.live, PLAN, &json!({"max_stored_bytes": STORED_BYTES_MAX})).await?;
+            }
+        }
+        let began = Instant::now();
+        while began.elapsed() < SETTLES_WITHIN {
+            let before = (self.site.requests(), self.disk_bytes("blobs"));
+            tokio::time::sleep(SETTLED).await;
+            if before == (self.site.requests(), self.disk_bytes("blobs")) {
+                return Ok(());
+            }
+        }
+        bail!("{phase:?}: the tenant's work goes on after {SETTLES_WITHIN:?}")
+    }
+
+    async fn phase(
+        &mut self,
+        phase: Phase,
+        routes: impl Iterator<Item = (&Route<'_>, &Input)>,
+        p99_max: Duration,
+    ) -> Result<()> {
+        let disk_before = self.disk_bytes("");
+        let (mut times, mut slowest, mut requests) = (Vec::new(), Vec::new(), 0);
+        for (route, input) in routes {
+            let name = format!("{phase:?}, {}", route.name());
+            let (fetched, stored) = (self.site.requests(), self.disk_bytes("blobs"));
+            let (statuses, seen) = self.neighbour.during(self.volley(route, input)).await;
+            self.run.report.line(&format!("{name}, {} bytes: {statuses:?}", input.bytes()));
+            self.live
+                .ensure_alive()
+                .with_context(|| format!("{name}; before: {:?}", self.broken))?;
+            self.check_room(&name)?;
+            if let Some(first) = seen.failures.first() {
+                let count = seen.failures.len();
+                self.broken
+                    .push(format!("{name}: {count} requests of the second tenant failed: {first}"));
+            }
+            let fetched = self.site.requests() - fetched;
+            let stored = self.disk_bytes("blobs").saturating_sub(stored);
+            let of_neighbour = NEIGHBOUR_BYTES * (seen.times.len() as u64 + 1);
+            if phase != Phase::WithinPlan && (fetched > 0 || stored > of_neighbour) {
+                self.broken.push(format!("{name}: {fetched} fetches, {stored} bytes of blobs"));
+            }
+            requests += (AT_ONCE + seen.times.len()) as u64;
+            slowest.extend(seen.times.iter().max().map(|&time| (time, route.name())));
+            times.extend(seen.times);
+        }
+        let (p99, grown) =
+            (watch::p99(&mut times), self.disk_bytes("").saturating_sub(disk_before));
+        let figures = format!(
+            "p99 {p99:.1?} of {} requests; a disk grew by {} MiB",
+            times.len(),
+            grown >> 20
+        );
+        self.run.report.summary(&format!(
+            "greedy: {phase:?}: {figures}; peak memory {} MiB",
+            self.memory_bytes()? >> 20
+        ));
+        if p99 > p99_max {
+            slowest.sort_unstable_by(|a, b| b.cmp(a));
+            slowest.truncate(5);
+            self.broken.push(format!(
+                "{phase:?}: p99 {p99:.1?} is above {p99_max:.1?}; slowest during {slowest:.1?}"
+            ));
+        }
+        if phase != Phase::WithinPlan && grown > requests * AUDIT_BYTES + STEP_BYTES {
+            self.broken
+                .push(format!("{phase:?}: a disk grew by {grown} bytes in {requests} requests"));
+        }
+        Ok(())
+    }
+
+    /// Sends an input many times at once, and counts the statuses. 0 is no response.
+    async fn volley(&self, route: &Route<'_>, input: &Input) -> BTreeMap<u16, usize> {
+        let within = if route.is_endless() { Duration::from_secs(1) } else { Duration::MAX };
+        let sent = (0..AT_ONCE).map(|number| {
+            let (request, url) =
+                (input.request(&self.greedy.key), self.live.cluster.url(number % NODES));
+            tokio::spawn(async move { tokio::time::timeout(within, request.send(&url)).await })
+        });
+        let mut statuses = BTreeMap::new();
+        for outcome in join_all(sent).await {
+            let response = if let Ok(Ok(Ok(response))) = outcome { Some(response) } else { None };
+            *statuses
+                .entry(response.as_ref().map_or(0, |response| response.status))
+                .or_insert(0) += 1;
+            if let Some(response) = response {
+                self.clean_up(route, &response).await;
+            }
+        }
+        statuses
+    }
+
+    /// A node that needs more than it may have would have ended, so the scenario ends too.
+    fn check_room(&self, name: &str) -> Result<()> {
+        let (memory, disk) = (self.memory_bytes()?, self.disk_bytes(""));
+        ensure!(
+            memory <= MEMORY_BYTES_MAX && disk <= DISK_BYTES_MAX,
+            "{name}: a node has used {} MiB of memory and {} MiB of disk; before: {:#?}",
+            memory >> 20,
+            disk >> 20,
+            self.broken
+        );
+        Ok(())
+    }
+
+    /// The highest peak of any node.
+    fn memory_bytes(&self) -> Result<u64> {
+        let mut pids = (0..NODES).filter_map(|node| self.live.cluster.pid(node));
+        pids.try_fold(0, |most, pid| Ok(watch::peak_memory_bytes(pid)?.max(most)))
+    }
+
+    /// The size of a folder in the data directory, on the node where it is largest.
+    fn disk_bytes(&self, folder: &str) -> u64 {
+        let folders = (0..NODES).map(|node| self.live.cluster.data(node).join(folder));
+        folders.map(|folder| watch::disk_bytes(&folder)).max().unwrap_or(0)
+    }
+}
+
+fn id_of(created: &Value) -> Option<String> {
+    let id = created.get("id").or_else(|| created.get("key_id"))?;
+    Some(id.as_str().map_or_else(|| id.to_string(), str::to_owned))
+}
