@@ -2,7 +2,7 @@
 
 use utoipa_axum::router::OpenApiRouter;
 
-mod admission;
+pub mod admission;
 pub mod analyses;
 pub mod anno;
 pub mod anno_semantic;
@@ -48,7 +48,7 @@ pub mod ready;
 pub mod records;
 pub mod recurring;
 pub mod redline;
-mod replies;
+pub mod replies;
 pub mod report;
 pub mod scan;
 pub mod schedules;

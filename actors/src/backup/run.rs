@@ -199,9 +199,6 @@ async fn back_up(
         return Err(RunError::Changed(names::group(label)));
     }
     let named = check::named(&state).await?;
-    if !named.is_empty() {
-        raft::failpoint::hit("backup-blobs");
-    }
     let lost = back_up_blobs(inner, store, label, &named).await?;
     if !lost.is_subset(vanished) {
         return Err(RunError::Vanished { group: label.group, blobs: lost });

@@ -50,16 +50,3 @@ fn submitted<'a>(
         | Command::Resume { .. } => None,
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_quarter_is_kept_where_there_is_one() {
-        assert_eq!(
-            [0, 1, 3, 4, 100, u64::MAX].map(for_low),
-            [0, 1, 3, 3, 75, u64::MAX / 4 * 3 + 3]
-        );
-    }
-}

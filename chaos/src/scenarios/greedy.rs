@@ -205,10 +205,10 @@ impl Game<'_> {
         bail!("{phase:?}: the tenant's work goes on after {SETTLES_WITHIN:?}")
     }
 
-    async fn phase(
+    async fn phase<'a>(
         &mut self,
         phase: Phase,
-        routes: impl Iterator<Item = (&Route<'_>, &Input)>,
+        routes: impl Iterator<Item = (&'a Route<'a>, &'a Input)>,
         p99_max: Duration,
     ) -> Result<()> {
         let disk_before = self.disk_bytes("");

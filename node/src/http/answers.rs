@@ -117,7 +117,7 @@ async fn create(
             let answer: serde_json::Value = serde_json::from_slice(&answer).map_err(internal)?;
             let events =
                 [event(1, "delta", &json!({"text": answer["answer"]})), event(2, "done", &answer)];
-            let events = stream::iter(events).map(Ok::<_, Infallible>);
+            let events = stream::iter(events.into_iter().flatten()).map(Ok::<_, Infallible>);
             Ok(first.complete(event_stream::of(Body::from_stream(events))))
         }
     }

@@ -224,6 +224,16 @@ fn golden_bytes_stay() {
         }),
         Command::Transact(tenant, Box::new(recurring_step())),
         Command::Node(nodes::Command::Resume),
+        of_job(jobs::Command::Delete { job: JobId(9) }),
+        Command::Plan(Box::new(BuiltInPlan::Trial.plan_at(ProtocolRange::ADMISSION))),
+        Command::FireTimer(tenant, records::timers::TimerId::CountStored),
+        Command::Transact(
+            tenant,
+            Box::new(records::Transaction {
+                admission: records::Admission::Upload(crate::admission::Upload::Repeated),
+                ..records::Transaction::default()
+            }),
+        ),
     ];
     let written: Vec<String> =
         commands.into_iter().map(|command| hex(&encode(&entry(command)).unwrap())).collect();

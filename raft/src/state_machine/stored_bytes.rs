@@ -20,7 +20,7 @@ const ROWS_MAX: usize = 256;
 
 /// The sums by tenant.
 #[derive(Debug, Clone, Default)]
-pub struct Tables {
+pub(super) struct Tables {
     pub(super) sums: Table<TenantId, Sums>,
 }
 

@@ -177,11 +177,29 @@ impl Tables {
         check_backlog(self, tenant, documents)?;
         let waiting = self.waiting(tenant.id);
         let most = tenant.limits().max_backlog.filter(|_| priority == Priority::Low);
-        match most.map(|most| most - most / 4) {
+        match most.map(for_low) {
             Some(limit) if waiting + documents > limit => {
                 Err(Refusal::BacklogFull { waiting, limit })
             }
             Some(_) | None => Ok(()),
         }
+    }
+}
+
+/// Part of a backlog limit that low-priority jobs may fill.
+fn for_low(most: u64) -> u64 {
+    most - most / 4
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quarter_is_kept_where_there_is_one() {
+        assert_eq!(
+            [0, 1, 3, 4, 100, u64::MAX].map(for_low),
+            [0, 1, 3, 3, 75, u64::MAX / 4 * 3 + 3]
+        );
     }
 }
