@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::admission::{Demand, Payer};
+use protocol::admission::Demand;
 use protocol::peer::OwnerResponse;
 use protocol::{CommandTime, Refusal, TenantId};
 use raft::state_machine::StateMachine;
@@ -16,37 +16,13 @@ const RELEASE_WAIT: Duration = Duration::from_millis(50);
 
 /// Decides a demand on the owner. Only a refusal needs a quorum, because the log entry checks admitted work again.
 pub(crate) async fn decide(owned: &OwnedShard, tenant: TenantId, demand: &Demand) -> OwnerResult {
-    let first = answer(&owned.group.view(), tenant, demand, owned.clock.stamp());
+    let first = state_query::admit(&owned.group.view(), tenant, demand, owned.clock.stamp());
     let OwnerResponse::Refused(refusal) = first else { return Ok(first) };
     if matches!(refusal, Refusal::Concurrency { limit: 1.., .. }) {
         tokio::time::sleep(RELEASE_WAIT).await;
     }
     let view = Box::pin(owned.group.read()).await?;
-    Ok(answer(&view, tenant, demand, owned.clock.stamp()))
-}
-
-/// Decides a demand from a state. A repeated request gets its first outcome, whatever is left of the limits.
-pub(crate) fn answer(
-    view: &StateMachine,
-    tenant: TenantId,
-    demand: &Demand,
-    now: CommandTime,
-) -> OwnerResponse {
-    let now = state_query::stamp(view, tenant, now);
-    let first = demand.idempotency.as_ref().and_then(|key| view.idempotency.find_at(key, now.time));
-    let first = match first {
-        Some(Ok(first)) => Box::new(first),
-        Some(Err(refusal)) => return OwnerResponse::Refused(refusal),
-        None => {
-            let room = view.admit(tenant, demand, now);
-            return room.map_or_else(OwnerResponse::Refused, OwnerResponse::Admitted);
-        }
-    };
-    let key = if let Payer::Request(billing) = demand.payer { billing.key } else { None };
-    match key.and_then(|key| view.limits_report(tenant, Some(key), now)) {
-        Some(left) => OwnerResponse::Counted(first, Box::new(left)),
-        None => OwnerResponse::Applied(first),
-    }
+    Ok(state_query::admit(&view, tenant, demand, owned.clock.stamp()))
 }
 
 /// [`StateMachine::may_work`] at the present time.

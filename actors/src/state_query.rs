@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use protocol::admission::{Demand, Payer};
 use protocol::audit::RecordQuery;
 use protocol::jobs::Job;
 use protocol::keys::Key;
@@ -94,9 +95,7 @@ impl StateQuery<'_> {
                 let limits = view.all_limits(*tenant, *key, stamp(view, *tenant, self.now));
                 limits.map(|limits| OwnerResponse::Limits(Box::new(limits)))
             }
-            OwnerRequest::Admit(tenant, demand) => {
-                Some(crate::admission::answer(view, *tenant, demand, self.now))
-            }
+            OwnerRequest::Admit(tenant, demand) => Some(admit(view, *tenant, demand, self.now)),
             OwnerRequest::Audit(wanted) => view.tenants.get(wanted.tenant).map(|_| {
                 let wanted = RecordQuery { limit: bounded(wanted.limit) as u32, ..*wanted };
                 OwnerResponse::Audit(view.audit.page(&wanted, self.applied))
@@ -161,6 +160,30 @@ impl StateQuery<'_> {
             | OwnerRequest::PollTasks { .. } => return None,
         };
         Some(found.unwrap_or(OwnerResponse::Refused(Refusal::NotFound)))
+    }
+}
+
+/// Decides a demand from a state. A repeated request gets its first outcome, whatever is left of the limits.
+pub(crate) fn admit(
+    view: &StateMachine,
+    tenant: TenantId,
+    demand: &Demand,
+    now: CommandTime,
+) -> OwnerResponse {
+    let now = stamp(view, tenant, now);
+    let first = demand.idempotency.as_ref().and_then(|key| view.idempotency.find_at(key, now.time));
+    let first = match first {
+        Some(Ok(first)) => Box::new(first),
+        Some(Err(refusal)) => return OwnerResponse::Refused(refusal),
+        None => {
+            let room = view.admit(tenant, demand, now);
+            return room.map_or_else(OwnerResponse::Refused, OwnerResponse::Admitted);
+        }
+    };
+    let key = if let Payer::Request(billing) = demand.payer { billing.key } else { None };
+    match key.and_then(|key| view.limits_report(tenant, Some(key), now)) {
+        Some(left) => OwnerResponse::Counted(first, Box::new(left)),
+        None => OwnerResponse::Applied(first),
     }
 }
 

@@ -2,7 +2,6 @@
 //!
 //! Invariant: this crate does no I/O, reads no clock and needs no async runtime.
 
-pub mod admission;
 pub mod api;
 pub mod audit;
 pub mod codec;
@@ -34,4 +33,5 @@ pub mod webhooks;
 pub use command::{Applied, Command, Effect, Entry, Outcome, Proposal, Refusal, Reply};
 pub use id::{BackupId, ClusterId, Digest, GroupId, JobId, KeyId, NodeId, ReplicaId, TenantId};
 pub use name::Name;
+pub use peer::admission;
 pub use time::{CommandTime, MonotonicTime, Time};

@@ -21,6 +21,8 @@ use crate::{
     outbox, tenants,
 };
 
+pub mod admission;
+
 /// A request to the owner of a Raft group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OwnerRequest {
@@ -157,7 +159,7 @@ pub enum OwnerRequest {
     Search(TenantId, Box<documents::search::Request>),
     /// Asks whether the limits would take some work. The response is [`OwnerResponse::Admitted`], a refusal, or the
     /// stored outcome of the demand's idempotency key.
-    Admit(TenantId, Box<crate::admission::Demand>),
+    Admit(TenantId, Box<admission::Demand>),
 }
 
 impl LimitsView {
@@ -230,7 +232,7 @@ pub enum OwnerResponse {
     DocumentsUnchanged(documents::NotProposed),
     /// The result of a search as JSON.
     Found(Vec<u8>),
-    Admitted(crate::admission::Room),
+    Admitted(admission::Room),
 }
 
 /// Asks the owner of a shard to decide a [`documents::Change`] and to propose it.

@@ -170,7 +170,14 @@ pub enum Admission {
     /// A command for a job, such as a submission with its tasks and its charge. Its reply is that of the transaction.
     Job(jobs::Command),
     /// Content that was sent to an upload URL.
-    Upload(crate::admission::Upload),
+    Upload(Upload),
+}
+
+/// The announcement of a file pays for its first content. Content that replaces it counts as a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Upload {
+    First,
+    Repeated,
 }
 
 /// One change of a transaction.

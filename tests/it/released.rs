@@ -154,7 +154,7 @@ async fn workloads_of(client: &Client) -> Result<Value> {
         let document = || Call::get("/v1/documents").segment(row[0].as_str().unwrap_or_default());
         let mut texts = Vec::new();
         for version in [Some(1), Some(2), None] {
-            let shown = get(document().query("version", version)).await?;
+            let shown = get(document().query("text", Some(true)).query("version", version)).await?;
             texts.push(Digest::of(shown["text"].as_str().context("no text")?).to_string());
         }
         documents.push(json!([row[0], row[1], row[2], get(document()).await?["metadata"], texts]));

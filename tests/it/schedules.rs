@@ -128,7 +128,7 @@ async fn limits_and_the_zone_of_the_tenant_apply(cluster: &Cluster) -> Result<()
     let home = account(
         cluster,
         "home",
-        json!({"time_zone": "Asia/Kolkata", "overrides": {"per_month": 1}}),
+        json!({"time_zone": "Asia/Kolkata", "overrides": {"per_month": 3}}),
     )
     .await?;
     let client = cluster.clients_of(&home.key)?;
@@ -144,8 +144,14 @@ async fn limits_and_the_zone_of_the_tenant_apply(cluster: &Cluster) -> Result<()
     let key = call(cluster, 0, &home.key, "POST", "/v1/keys", Some(&json!({"name": "b"})))
         .await?
         .ok(201)?;
-    let creator = cluster.clients_of(&text(&key, "api_key")?)?;
-    let id = creator.create_schedule(&every(1, "last")).await?.body.recurrence.id;
+    // The second job does not fit. The month is not spent, so the schedule does not rest and meets the revocation.
+    let documents = ["a", "b"].map(|id| json!({"id": id, "content": "hello"}));
+    let schedule = json!({"every_s": 1, "job": {"type": "scan", "documents": documents}});
+    let creator = text(&key, "api_key")?;
+    let id = text(
+        &call(cluster, 0, &creator, "POST", "/v1/schedules", Some(&schedule)).await?.ok(201)?,
+        "id",
+    )?;
     ensure!(cluster.clients()?.trigger_schedule(&id).await.is_err(), "another tenant");
     let is_refused = async |reason: &str| {
         let last = all_pages(async |cursor| client.schedule_runs(&id, cursor).await).await?.pop();

@@ -199,8 +199,11 @@ pub(super) async fn stage(
     cluster: ClusterId,
     backup: BackupId,
 ) -> Result<Stage, StoreError> {
-    if store.size(&names::manifest(cluster, backup)).await?.is_none() {
-        return Ok(Stage::Begun);
+    // Not `size`: a bucket names the cause of a refusal only in a body, which the answer to `HEAD` lacks.
+    match store.read(&names::manifest(cluster, backup)).await {
+        Ok(_) => {}
+        Err(StoreError::Gone(_)) => return Ok(Stage::Begun),
+        Err(error) => return Err(error),
     }
     match store.get(&names::check(cluster, backup), PASSED.len() as u64).await {
         Ok(check) if check == PASSED => Ok(Stage::Complete),

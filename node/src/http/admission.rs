@@ -97,6 +97,7 @@ impl<const S: u8> Caller<S> {
     /// Counts a request that no log entry charges, such as a search by `GET` or a fetch that has failed.
     pub async fn count_request(&self, app: &App) -> Result<(), Problem> {
         let Some(key) = self.key() else { return Ok(()) };
+        self.check_exhausted(app, 0)?;
         let outcome = Box::pin(app.system.key_cache.spend_at_owner(key, 1, None)).await;
         let actors::key_cache::SpendOutcome::Refused(refusal) = outcome else { return Ok(()) };
         Err(super::app::refused(*refusal))

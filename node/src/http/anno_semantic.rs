@@ -160,16 +160,19 @@ async fn rag(
     body: Json<Rag>,
 ) -> Result<Response, Problem> {
     let Rag(ask, least) = body.value;
-    let (admitted, mut draft) =
-        Box::pin(ask.retrieve(&app, &caller, &idempotency, body.digests)).await?;
-    draft.found.hits.retain(|hit| hit.score >= least);
-    let answer = Box::pin(draft.finish(|_| {})).await;
-    let citations: Value = answer
-        .citations
-        .iter()
-        .map(|it| json!({"id": it.title, "score": it.score, "text": it.text}))
-        .collect();
-    let body =
-        json!({"answer": answer.answer, "citations": citations, "summaries": {}, "_cached": false});
-    Ok(admitted.respond(StatusCode::OK, &body))
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(ask.demand(&caller)?);
+    let compute = async {
+        let (admitted, mut draft) =
+            Box::pin(ask.retrieve(&app, &caller, &idempotency, body.digests)).await?;
+        draft.found.hits.retain(|hit| hit.score >= least);
+        let answer = Box::pin(draft.finish(|_| {})).await;
+        let citations: Value = answer
+            .citations
+            .iter()
+            .map(|it| json!({"id": it.title, "score": it.score, "text": it.text}))
+            .collect();
+        let body = json!({"answer": answer.answer, "citations": citations, "summaries": {}, "_cached": false});
+        Ok(admitted.respond(StatusCode::OK, &body))
+    };
+    once.respond(Box::pin(compute)).await
 }

@@ -398,7 +398,6 @@ pub fn refused(refusal: Refusal) -> Problem {
         Refusal::Budget { limit, requested, .. } if requested > limit => {
             beyond_plan(Policy::Budget, limit / CENT_MICROS, requested.div_ceil(CENT_MICROS))
         }
-        Refusal::Rate { policy, limit: 0, .. } => beyond_plan(policy, 0, 1),
         Refusal::Concurrency { limit: 0, .. } => beyond_plan(Policy::Concurrency, 0, 1),
         Refusal::BacklogFull { limit: 0, .. } => Problem::beyond_plan("max_backlog", 0, 1),
         Refusal::StoredBytes { limit, used, requested } => {

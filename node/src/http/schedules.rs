@@ -128,7 +128,8 @@ async fn create(
     }
     let Prepared { profile, spec, tasks, .. } =
         job.prepare(&app, &caller).await.map_err(|problem| problem.within("/job"))?;
-    let schedule = Schedule { timetable, profile, spec, tasks, submitted: 0, missed: 0 };
+    let schedule =
+        Schedule { timetable, profile, spec, tasks, submitted: 0, missed: 0, last_refusal: None };
     let id = RecordKey::of_id(ScheduleId(uuid::Uuid::now_v7().as_u128()));
     let (written, shown) = Stored::create(&app, &caller, &write, id, schedule).await?;
     Ok(written.respond(StatusCode::CREATED, &api::Schedule { callback_secret, ..shown }))

@@ -129,7 +129,8 @@ async fn fill(cluster: &Cluster, site: &Site) -> Result<Ids> {
     create("POST /v1/extract", json!({"url": site.url("/once")})).await?;
 
     let client = cluster.clients()?;
-    let upload = crate::uploads::upload(&client, &[("a.txt", ATTACK.into())]).await?;
+    let rows = format!("{0}\n{0}\n", json!({"text": ATTACK}));
+    let upload = crate::uploads::upload(&client, &[("a.jsonl", rows.into())]).await?;
     client.scan_upload(&upload).await?;
     job_ends(cluster, &upload.job_id).await?;
     ids.insert("uploads", upload.upload_urls[0].file_id.clone());

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::timetable::{CatchUp, Rhythm, Timetable};
 use crate::http::error::Problem;
 use crate::http::records::internal;
-use crate::http::recurring::{Recurring, Routine, Step, reason};
+use crate::http::recurring::{Recurring, Rest, Routine, Step, reason};
 
 /// A timetable and a job whose documents are stored. The record is JSON, so the field names of these types are data.
 #[derive(Clone, Serialize, Deserialize)]
@@ -25,6 +25,9 @@ pub(crate) struct Schedule {
     pub(super) tasks: Vec<TaskSpec>,
     pub(super) submitted: u64,
     pub(super) missed: u64,
+    /// The message of the last refusal without its numbers, which tells a new cause from the same one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) last_refusal: Option<String>,
 }
 
 impl Routine for Schedule {
@@ -66,8 +69,9 @@ impl Routine for Schedule {
     async fn step(step: Step<'_>, mut record: Recurring<Self>) -> Result<(), Problem> {
         let missed = record.routine.timetable.missed(step.due, step.now);
         record.due = record.routine.timetable.after(step.due).nth(missed.saturating_sub(1));
-        // Only the first refusal is reported, not each tick after it.
-        let is_reported = record.rest.is_none();
+        let rest = record.rest;
+        // A refusal is reported once, not for each tick after it.
+        let mut is_news = rest.is_none();
         let run = if missed > 0 {
             ScheduleRun { ticks: missed as u64, ..record.run("missed", step.due, step.now) }
         } else {
@@ -76,16 +80,18 @@ impl Routine for Schedule {
             let (admission, run) = fired.submit(record.billing(), step.due, step.now);
             let writes = fired.log(run)?;
             let Err(refusal) = step.commit(&fired, admission, writes).await? else { return Ok(()) };
-            record.rest = Some(step.rest_after(record.rest));
-            ScheduleRun {
-                error: Some(reason(&refusal)),
-                ..record.run("refused", step.due, step.now)
-            }
+            let error = reason(&refusal);
+            let cause = Some(error.replace(char::is_numeric, ""));
+            is_news |= record.routine.last_refusal != cause;
+            record.routine.last_refusal = cause;
+            record.rest = Some(step.rest_after(rest));
+            ScheduleRun { error: Some(error), ..record.run("refused", step.due, step.now) }
         };
         record.routine.missed += run.ticks;
         let event = Event::new(SCHEDULE_MISSED, &run).map_err(internal)?;
-        let mut writes = if is_reported || missed > 0 { record.log(run)? } else { Vec::new() };
-        writes.extend(is_reported.then_some(Write::Publish(event)));
+        let ends_rest = matches!(rest, Some(Rest::WithTenant));
+        let mut writes = if is_news || ends_rest { record.log(run)? } else { Vec::new() };
+        writes.extend(is_news.then_some(Write::Publish(event)));
         step.store(&record, writes).await
     }
 }

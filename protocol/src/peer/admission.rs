@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::idempotency::IdempotencyRecord;
 use crate::jobs::Priority;
 use crate::limits::BillingContext;
+pub use crate::records::Upload;
 
 /// The collections that keep responses for repeated requests. A tenant cannot delete them, so they count apart from
 /// its content.
@@ -36,13 +37,6 @@ pub enum Payer {
     /// An earlier log entry has charged the work. The tenant must still be active.
     #[default]
     Paid,
-}
-
-/// The announcement of a file pays for its first content. Content that replaces it counts as a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Upload {
-    First,
-    Repeated,
 }
 
 /// The answer to a [`Demand`] that fits.
