@@ -126,15 +126,6 @@ impl Store {
         got.bytes().await.map_err(|cause| self.error(name, cause))
     }
 
-    /// The length of an object; `None` if it does not exist.
-    pub(super) async fn size(&self, name: &str) -> Result<Option<u64>, StoreError> {
-        match self.objects.head(&Path::from(name)).await {
-            Ok(found) => Ok(Some(found.size)),
-            Err(object_store::Error::NotFound { .. }) => Ok(None),
-            Err(cause) => Err(self.error(name, cause)),
-        }
-    }
-
     /// Names of the folders directly in a folder, sorted.
     pub(super) async fn folders(&self, under: &str) -> Result<Vec<String>, StoreError> {
         let listed = self.objects.list_with_delimiter(Some(&Path::from(under))).await;

@@ -178,12 +178,11 @@ async fn a_busy_service_is_asked_again_and_not_for_ever() {
 }
 
 #[tokio::test]
-async fn a_missing_object_is_reported_as_gone_and_has_no_size() {
+async fn a_missing_object_is_reported_as_gone() {
     let store = store(&Fake::default()).await;
     assert!(
         matches!(store.get("nothing", 10).await, Err(StoreError::Gone(name)) if name == "nothing")
     );
-    assert_eq!(store.size("nothing").await.unwrap(), None);
 }
 
 #[test]
