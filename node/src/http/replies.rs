@@ -54,6 +54,7 @@ impl Collection for KeptReply {
 }
 
 /// A request whose response is computed once.
+#[derive(Debug)]
 pub struct Once<'a, const S: u8> {
     app: &'a App,
     caller: &'a Caller<S>,
@@ -65,6 +66,7 @@ pub struct Once<'a, const S: u8> {
 }
 
 /// The next step of an admitted request.
+#[derive(Debug)]
 pub enum Step {
     Compute(Keeper),
     /// The outcome and the response body of the first request.
@@ -72,6 +74,7 @@ pub enum Step {
 }
 
 /// The place for the response of a request. It has no key if the response is not kept.
+#[derive(Debug)]
 pub struct Keeper {
     tenant: TenantId,
     key: Option<RecordKey>,

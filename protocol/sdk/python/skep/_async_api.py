@@ -115,6 +115,7 @@ from .types import (
     Restart,
     RestoreDocument,
     ResultSummary,
+    Resumed,
     ReviewDocument,
     ReviewSummary,
     RotateKey,
@@ -241,6 +242,11 @@ class AsyncClusterApi(AsyncResource):
         """The cluster as this node sees it."""
         call = Call("GET", "/admin/v1/cluster")
         return await self._client.json(Cluster, call)
+
+    async def resume(self, *, idempotency_key: str | None = None) -> Resumed:
+        """Let a restored cluster send webhooks and callbacks and run schedules and watches."""
+        call = Call("POST", "/admin/v1/cluster/resume", key=idempotency_key or new_key())
+        return await self._client.json(Resumed, call)
 
     def events(self, **query: Unpack[ClusterEventsQuery]) -> AsyncPages[ClusterEvent]:
         """Events in the life of the cluster."""
@@ -651,6 +657,11 @@ class AsyncJobsApi(AsyncJobHelpers):
         """Submit documents."""
         call = Call("POST", "/v1/jobs", body=body, key=idempotency_key or new_key())
         return await self._client.json(Submitted, call)
+
+    async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a job that has ended, with its documents and results."""
+        call = Call("DELETE", f"/v1/jobs/{segment(id)}", key=idempotency_key or new_key())
+        return await self._client.json(DeletedRecord, call)
 
     async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Job:
         """One job."""

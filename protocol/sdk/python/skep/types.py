@@ -25,6 +25,7 @@ LimitName = Literal[
     "per_month",
     "concurrency",
     "budget",
+    "stored_bytes",
     "max_documents",
     "max_backlog",
 ]
@@ -38,9 +39,18 @@ Period = Literal["current_month", "last_month", "ytd"]
 PlacementChange = Literal["add_replica", "remove_replica", "lead", "remove_node"]
 PlannedNodeState = Literal["active", "draining", "drained", "removing"]
 PoisoningKind = Literal["backdoor", "flipped_labels", "flood"]
-Policy = Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget"]
+Policy = Literal[
+    "rate",
+    "key_rate",
+    "per_minute",
+    "per_day",
+    "per_month",
+    "concurrency",
+    "budget",
+    "stored_bytes",
+]
 Priority = Literal["low", "normal", "high", "urgent"]
-Right = Literal["read", "tenants", "cluster", "all"]
+Right = Literal["monitor", "read", "tenants", "cluster", "all"]
 Scope = Literal[
     "scan",
     "jobs:read",
@@ -255,6 +265,10 @@ class Backup:
     groups: list[BackupGroup]
     """The Raft groups in the backup; only if it is complete."""
     id: str
+    lost: list[BackupLoss] | None = None
+    """The owners of these blobs, at most 1,000."""
+    lost_blobs: int | None = None
+    """Number of blobs that the backup lacks, because they were lost on every replica."""
     node: str | None = None
     """The node that made the backup."""
     reason: str | None = None
@@ -264,7 +278,7 @@ class Backup:
     """Start time in RFC 3339, from the clock of the node that made the backup."""
     state: BackupState
     """`running`, `complete`, `failed`, `cut_off` (its node stopped) or `damaged` (its description
-    cannot be read). Only a complete backup can be restored.
+    cannot be read). A backup is complete after it has passed the check of a restore.
     """
 
 
@@ -285,6 +299,16 @@ class BackupGroup:
     shard: int
     """Number of the shard; 0 is the meta group."""
     term: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class BackupLoss:
+    """Something whose content a backup lacks."""
+
+    owner: str
+    """`document doc_…`, `job job_…`, `model NAME@VERSION` or `record COLLECTION/KEY`."""
+    tenant_id: str | None = None
+    """`null` for a model."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -387,8 +411,16 @@ class Cluster:
     """Response of `GET /admin/v1/cluster`: the cluster as the reporting node sees it."""
 
     cluster_id: str
+    held_since: str | None = None
+    """When the cluster was restored, as long as its webhooks, callbacks, schedules and watches wait
+    for `POST /admin/v1/cluster/resume`.
+    """
     leader: str | None = None
     """The leader of the meta group."""
+    lost_content: list[str] | None = None
+    """Content of the reporting node's replicas that no node has, such as `document doc_… of tenant
+    …`.
+    """
     moves: list[Move]
     """Replicas that are being added or removed."""
     nodes: list[Node]
@@ -526,7 +558,7 @@ class CreateModel(TypedDict):
 class CreateOperatorKey(TypedDict):
     expires_at: NotRequired[str]
     name: str
-    rights: Sequence[Literal["read", "tenants", "cluster", "all"]]
+    rights: Sequence[Literal["monitor", "read", "tenants", "cluster", "all"]]
 
 
 class CreateSchedule(TypedDict):
@@ -626,6 +658,20 @@ class DeletedWebhook:
 
     deleted: bool
     id: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class DiskReport:
+    """The disk of the data directory. A node stays ready with a full disk and with lost content."""
+
+    damaged_blobs: int
+    """Damaged blobs that were found since the process started."""
+    free_bytes: int
+    full: bool
+    """Whether less than the reserve is free, so that new content is refused."""
+    lost_content: int
+    """References to blobs that no replica has. `GET /admin/v1/cluster` names them."""
+    reserve_bytes: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -877,6 +923,10 @@ class IndexStatus:
     """Counts the builds of the vector index."""
     kind: str
     """`text` or `vector`."""
+    lost: int | None = None
+    """Documents that are left out, because their content was lost on every replica when the index
+    read them.
+    """
     model: str | None = None
     """The encoder and its version."""
     passages: int
@@ -884,6 +934,8 @@ class IndexStatus:
     """Documents that still wait for it."""
     recall: float | None = None
     """Recall at 10 against an exact scan, measured at the end of a rebuild."""
+    resting: str | None = None
+    """Why no vectors are computed at the moment, such as a spent quota."""
     status: str
     """`active`, `building`, `rejected` or `previous`."""
 
@@ -1141,6 +1193,8 @@ class LimitOverrides(TypedDict, total=False):
     """Documents in one request"""
     max_running: int | None
     """Tasks that run at the same time"""
+    max_stored_bytes: int | None
+    """Bytes of texts, versions, metadata, uploads, jobs and vectors"""
     per_day: int | None
     """Requests per calendar day in the tenant's time zone"""
     per_minute: int | None
@@ -1151,7 +1205,7 @@ class LimitOverrides(TypedDict, total=False):
     """Requests of the tenant per second"""
     retention_days: int | None
     """Days after which finished jobs and their results are deleted"""
-    shadow: Sequence[Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget"]] | None
+    shadow: Sequence[Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget", "stored_bytes"]] | None
     """Limits that count requests and never refuse them"""
     weight: int | None
     """Share of inference time, relative to other tenants"""
@@ -1184,6 +1238,8 @@ class Limits:
     max_documents: int | None = None
     max_running: int | None = None
     """Most tasks that run at the same time."""
+    max_stored_bytes: int | None = None
+    """Bytes of texts, versions, metadata, uploads, jobs and vectors, in one copy."""
     per_day: int | None = None
     per_minute: int | None = None
     per_month: int | None = None
@@ -1525,7 +1581,7 @@ class OperatorKey:
     """The masked key."""
     name: str
     rights: list[Right]
-    """`all`, or `read` with any of `tenants` and `cluster`."""
+    """`all`, `monitor`, or `read` with any of `tenants` and `cluster`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1671,6 +1727,8 @@ class Problem:
     """Stable machine-readable reason."""
     detail: str
     """What happened this time."""
+    document_id: str | None = None
+    """The document whose content is lost (410)."""
     errors: list[Mistake] | None = None
     """All mistakes in the request, at most 20."""
     got: int | None = None
@@ -1786,6 +1844,8 @@ class PutPlan(TypedDict, total=False):
     """Documents in one request"""
     max_running: int | None
     """Tasks that run at the same time"""
+    max_stored_bytes: int | None
+    """Bytes of texts, versions, metadata, uploads, jobs and vectors"""
     models: Sequence[str] | None
     """Models that jobs may name beside the built-in one; `null` is all"""
     per_day: int | None
@@ -1798,7 +1858,7 @@ class PutPlan(TypedDict, total=False):
     """Requests of the tenant per second"""
     retention_days: int | None
     """Days after which finished jobs and their results are deleted"""
-    shadow: Sequence[Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget"]] | None
+    shadow: Sequence[Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget", "stored_bytes"]] | None
     """Limits that count requests and never refuse them"""
     trial_days: int | None
     unit_price_micros: int
@@ -1839,7 +1899,7 @@ class QuarantinedDocument:
 class Question(TypedDict):
     collection: NotRequired[str]
     conversation_id: NotRequired[str]
-    """A name of your choice. Questions with the same one share their context"""
+    """A name of your choice. Questions with the same one share their context. Needs `jobs:write`"""
     filter: NotRequired[Any]
     """An object of at most 16 KiB"""
     k: NotRequired[int]
@@ -1890,6 +1950,7 @@ class Ready:
     """Milliseconds by which the clocks of other nodes are ahead of this node's clock."""
     damage: list[str] | None = None
     """Damaged data that was found since the process started and is restored from peers."""
+    disk: DiskReport | None = None
     documents: int | None = None
     """Documents that wait for the inference slots or are being scored."""
     groups: list[GroupReport] | None = None
@@ -1954,7 +2015,8 @@ class RedlineResult:
     """The places of the replacements in the new text, in the order of the request."""
     id: str
     reason: str | None = None
-    """`not_found`, `target_missing`, `out_of_range`, `overlap`, `version_conflict` or `too_large`.
+    """`not_found`, `target_missing`, `out_of_range`, `overlap`, `version_conflict`, `too_large` or
+    `content_lost`.
     """
     status: str
     """`changed`, `unchanged` or `refused`."""
@@ -2006,6 +2068,7 @@ class Report:
     """Milliseconds by which the clocks of other nodes are ahead of this node's clock."""
     damage: list[str]
     """Damaged data that was found since the process started and is restored from peers."""
+    disk: DiskReport
     documents: int
     """Documents that wait for the inference slots or are being scored."""
     groups: list[GroupReport]
@@ -2050,6 +2113,14 @@ class ResultSummary:
     """Documents by risk, in bands of equal width from 0 to 100."""
     status: JobStatus
     """Status of the job. While it is not final, the totals grow."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Resumed:
+    """Response of `POST /admin/v1/cluster/resume`."""
+
+    resumed: bool
+    """Always `true`."""
 
 
 class ReviewDocument(TypedDict, total=False):

@@ -108,6 +108,7 @@ import type {
   Restart,
   RestoreDocument,
   ResultSummary,
+  Resumed,
   ReviewDocument,
   ReviewSummary,
   RotateKey,
@@ -218,6 +219,11 @@ export class ClusterApi extends Resource {
   /** The cluster as this node sees it. */
   get(options?: CallOptions): Promise<Cluster> {
     return this.client.json({ method: 'GET', path: '/admin/v1/cluster', options });
+  }
+
+  /** Let a restored cluster send webhooks and callbacks and run schedules and watches. */
+  resume(options?: CallOptions): Promise<Resumed> {
+    return this.client.json({ method: 'POST', path: '/admin/v1/cluster/resume', options });
   }
 
   /** Events in the life of the cluster. */
@@ -486,6 +492,11 @@ export class JobsApi extends JobHelpers {
   /** Submit documents. */
   submit(body: SubmitJob, options?: CallOptions): Promise<Submitted> {
     return this.client.json({ method: 'POST', path: '/v1/jobs', body, options });
+  }
+
+  /** Delete a job that has ended, with its documents and results. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/jobs/${id}`, options });
   }
 
   /** One job. */

@@ -204,6 +204,10 @@ export interface Backup {
   /** The Raft groups in the backup; only if it is complete. */
   groups: BackupGroup[];
   id: string;
+  /** The owners of these blobs, at most 1,000. */
+  lost?: BackupLoss[];
+  /** Number of blobs that the backup lacks, because they were lost on every replica. */
+  lost_blobs?: number;
   /** The node that made the backup. */
   node?: string | null;
   /** Why the backup is not complete. */
@@ -213,7 +217,7 @@ export interface Backup {
   started_at: string;
   /**
    * `running`, `complete`, `failed`, `cut_off` (its node stopped) or `damaged` (its description
-   * cannot be read). Only a complete backup can be restored.
+   * cannot be read). A backup is complete after it has passed the check of a restore.
    */
   state: BackupState;
 }
@@ -233,6 +237,14 @@ export interface BackupGroup {
   /** Number of the shard; 0 is the meta group. */
   shard: number;
   term: number;
+}
+
+/** Something whose content a backup lacks. */
+export interface BackupLoss {
+  /** `document doc_…`, `job job_…`, `model NAME@VERSION` or `record COLLECTION/KEY`. */
+  owner: string;
+  /** `null` for a model. */
+  tenant_id?: string | null;
 }
 
 export type BackupState = 'running' | 'complete' | 'failed' | 'cut_off' | 'damaged';
@@ -321,8 +333,18 @@ export interface CitedAnswer {
 /** Response of `GET /admin/v1/cluster`: the cluster as the reporting node sees it. */
 export interface Cluster {
   cluster_id: string;
+  /**
+   * When the cluster was restored, as long as its webhooks, callbacks, schedules and watches wait
+   * for `POST /admin/v1/cluster/resume`.
+   */
+  held_since?: string | null;
   /** The leader of the meta group. */
   leader?: string | null;
+  /**
+   * Content of the reporting node's replicas that no node has, such as `document doc_… of tenant
+   * …`.
+   */
+  lost_content?: string[];
   /** Replicas that are being added or removed. */
   moves: Move[];
   nodes: Node[];
@@ -453,7 +475,7 @@ export interface CreateModel {
 export interface CreateOperatorKey {
   expires_at?: string;
   name: string;
-  rights: ('read' | 'tenants' | 'cluster' | 'all')[];
+  rights: ('monitor' | 'read' | 'tenants' | 'cluster' | 'all')[];
 }
 
 export interface CreateSchedule {
@@ -565,6 +587,18 @@ export interface DeletedWebhook {
 }
 
 export type Depth = 'fast' | 'thorough';
+
+/** The disk of the data directory. A node stays ready with a full disk and with lost content. */
+export interface DiskReport {
+  /** Damaged blobs that were found since the process started. */
+  damaged_blobs: number;
+  free_bytes: number;
+  /** Whether less than the reserve is free, so that new content is refused. */
+  full: boolean;
+  /** References to blobs that no replica has. `GET /admin/v1/cluster` names them. */
+  lost_content: number;
+  reserve_bytes: number;
+}
 
 /** The redline that turns one version into another. */
 export interface DocumentDiff {
@@ -842,6 +876,11 @@ export interface IndexStatus {
   generation?: number | null;
   /** `text` or `vector`. */
   kind: string;
+  /**
+   * Documents that are left out, because their content was lost on every replica when the index
+   * read them.
+   */
+  lost?: number;
   /** The encoder and its version. */
   model?: string | null;
   passages: number;
@@ -849,6 +888,8 @@ export interface IndexStatus {
   pending: number;
   /** Recall at 10 against an exact scan, measured at the end of a rebuild. */
   recall?: number | null;
+  /** Why no vectors are computed at the moment, such as a spent quota. */
+  resting?: string | null;
   /** `active`, `building`, `rejected` or `previous`. */
   status: string;
 }
@@ -1070,6 +1111,7 @@ export type LimitName =
   | 'per_month'
   | 'concurrency'
   | 'budget'
+  | 'stored_bytes'
   | 'max_documents'
   | 'max_backlog';
 
@@ -1092,6 +1134,8 @@ export interface LimitOverrides {
   max_documents?: number | null;
   /** Tasks that run at the same time */
   max_running?: number | null;
+  /** Bytes of texts, versions, metadata, uploads, jobs and vectors */
+  max_stored_bytes?: number | null;
   /** Requests per calendar day in the tenant's time zone */
   per_day?: number | null;
   /** Requests per minute */
@@ -1103,7 +1147,7 @@ export interface LimitOverrides {
   /** Days after which finished jobs and their results are deleted */
   retention_days?: number | null;
   /** Limits that count requests and never refuse them */
-  shadow?: ('rate' | 'key_rate' | 'per_minute' | 'per_day' | 'per_month' | 'concurrency' | 'budget')[] | null;
+  shadow?: ('rate' | 'key_rate' | 'per_minute' | 'per_day' | 'per_month' | 'concurrency' | 'budget' | 'stored_bytes')[] | null;
   /** Share of inference time, relative to other tenants */
   weight?: number | null;
 }
@@ -1133,6 +1177,8 @@ export interface Limits {
   max_documents?: number | null;
   /** Most tasks that run at the same time. */
   max_running?: number | null;
+  /** Bytes of texts, versions, metadata, uploads, jobs and vectors, in one copy. */
+  max_stored_bytes?: number | null;
   per_day?: number | null;
   per_minute?: number | null;
   per_month?: number | null;
@@ -1465,7 +1511,7 @@ export interface OperatorKey {
   /** The masked key. */
   key_prefix: string;
   name: string;
-  /** `all`, or `read` with any of `tenants` and `cluster`. */
+  /** `all`, `monitor`, or `read` with any of `tenants` and `cluster`. */
   rights: Right[];
 }
 
@@ -1596,7 +1642,8 @@ export type Policy =
   | 'per_day'
   | 'per_month'
   | 'concurrency'
-  | 'budget';
+  | 'budget'
+  | 'stored_bytes';
 
 export type Priority = 'low' | 'normal' | 'high' | 'urgent';
 
@@ -1610,6 +1657,8 @@ export interface Problem {
   code: string;
   /** What happened this time. */
   detail: string;
+  /** The document whose content is lost (410). */
+  document_id?: string | null;
   /** All mistakes in the request, at most 20. */
   errors?: Mistake[];
   /** Size of the request, as far as it was read (413), or what it would use of the limit (402). */
@@ -1690,6 +1739,8 @@ export interface PutPlan {
   max_documents?: number | null;
   /** Tasks that run at the same time */
   max_running?: number | null;
+  /** Bytes of texts, versions, metadata, uploads, jobs and vectors */
+  max_stored_bytes?: number | null;
   /** Models that jobs may name beside the built-in one; `null` is all */
   models?: string[] | null;
   /** Requests per calendar day in the tenant's time zone */
@@ -1703,7 +1754,7 @@ export interface PutPlan {
   /** Days after which finished jobs and their results are deleted */
   retention_days?: number | null;
   /** Limits that count requests and never refuse them */
-  shadow?: ('rate' | 'key_rate' | 'per_minute' | 'per_day' | 'per_month' | 'concurrency' | 'budget')[] | null;
+  shadow?: ('rate' | 'key_rate' | 'per_minute' | 'per_day' | 'per_month' | 'concurrency' | 'budget' | 'stored_bytes')[] | null;
   trial_days?: number | null;
   /** Price of a document in millionths of a US dollar */
   unit_price_micros?: number;
@@ -1740,7 +1791,7 @@ export interface QuarantinedDocument {
 
 export interface Question {
   collection?: string;
-  /** A name of your choice. Questions with the same one share their context */
+  /** A name of your choice. Questions with the same one share their context. Needs `jobs:write` */
   conversation_id?: string;
   /** An object of at most 16 KiB */
   filter?: unknown;
@@ -1790,6 +1841,7 @@ export interface Ready {
   clocks_ahead_ms?: Record<string, number>;
   /** Damaged data that was found since the process started and is restored from peers. */
   damage?: string[];
+  disk?: DiskReport;
   /** Documents that wait for the inference slots or are being scored. */
   documents?: number;
   groups?: GroupReport[];
@@ -1858,7 +1910,8 @@ export interface RedlineResult {
   changes: TextRange[];
   id: string;
   /**
-   * `not_found`, `target_missing`, `out_of_range`, `overlap`, `version_conflict` or `too_large`.
+   * `not_found`, `target_missing`, `out_of_range`, `overlap`, `version_conflict`, `too_large` or
+   * `content_lost`.
    */
   reason?: string | null;
   /** `changed`, `unchanged` or `refused`. */
@@ -1903,6 +1956,7 @@ export interface Report {
   clocks_ahead_ms: Record<string, number>;
   /** Damaged data that was found since the process started and is restored from peers. */
   damage: string[];
+  disk: DiskReport;
   /** Documents that wait for the inference slots or are being scored. */
   documents: number;
   groups: GroupReport[];
@@ -1945,6 +1999,12 @@ export interface ResultSummary {
   status: JobStatus;
 }
 
+/** Response of `POST /admin/v1/cluster/resume`. */
+export interface Resumed {
+  /** Always `true`. */
+  resumed: boolean;
+}
+
 export interface ReviewDocument {
   note?: string;
 }
@@ -1963,7 +2023,7 @@ export interface ReviewThreshold {
   risk_from: number;
 }
 
-export type Right = 'read' | 'tenants' | 'cluster' | 'all';
+export type Right = 'monitor' | 'read' | 'tenants' | 'cluster' | 'all';
 
 /** Number of documents whose risk is in a band. */
 export interface RiskBand {
