@@ -7,11 +7,12 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use protocol::admission::{Demand, Payer};
-use protocol::documents::{Change, NotProposed, Payload, Receipt};
+use protocol::audit::RequestInfo;
+use protocol::documents::{Change, Document, NotProposed, Payload, Receipt};
 use protocol::id::DocumentId;
 use protocol::idempotency::{IdempotencyRecord, RETENTION_MS};
 use protocol::peer::{ChangeRequest, OwnerResponse};
-use protocol::records::{Admission, Transaction, Write};
+use protocol::records::{Admission, Check, Transaction, Write};
 use protocol::{Command, Refusal, TenantId, codec};
 use tokio::sync::OwnedMutexGuard;
 use tracing::{error, warn};
@@ -101,7 +102,7 @@ impl DocumentStore {
             let idempotency = idempotency.clone();
             let demand =
                 Demand { payer: Payer::Request(billing), bytes, idempotency, ..Demand::default() };
-            if let Some(response) = stop_before_work(owned, tenant, &demand).await? {
+            if let Some(response) = stop_before_work(owned, tenant, &demand, &request_info).await? {
                 return Ok(response);
             }
         }
@@ -179,6 +180,7 @@ async fn stop_before_work(
     owned: &OwnedShard,
     tenant: TenantId,
     demand: &Demand,
+    request_info: &RequestInfo,
 ) -> Result<Option<OwnerResponse>, Failure> {
     let response = crate::admission::decide(owned, tenant, demand).await?;
     if let OwnerResponse::Admitted(room) = response {
@@ -191,5 +193,13 @@ async fn stop_before_work(
     // The message of an earlier refusal needs the document, so the usual way finds it.
     let (Ok(_), Some(Some(sealed))) = (&first.outcome, &first.replayed) else { return Ok(None) };
     let result = codec::decode(sealed)?;
-    Ok(Some(OwnerResponse::DocumentsChanged(Box::new(response), result)))
+    // The log audits the repetition and gives the first outcome. If that has just expired, the check fails.
+    let checks = vec![(Document::record(DocumentId(0)), Check::Unchanged(u64::MAX))];
+    let command =
+        Command::Transact(tenant, Box::new(Transaction { checks, ..Transaction::default() }));
+    let logged =
+        owned.propose_idempotent(&command, demand.idempotency.as_ref(), Some(request_info)).await?;
+    let is_replay =
+        matches!(&logged, OwnerResponse::Applied(applied) if applied.replayed.is_some());
+    Ok(is_replay.then(|| OwnerResponse::DocumentsChanged(Box::new(logged), result)))
 }

@@ -116,7 +116,7 @@ pub(super) fn bytes_needed(
         if if_version.is_none_or(|version| version == document.version) {
             let keeps_whole = (document.version + 1).is_multiple_of(WHOLE_TEXT_EVERY);
             let whole = if keeps_whole { document.text.blob.bytes } else { 0 };
-            *needed.get_or_insert(change.bytes()) += VERSION_BYTES + whole;
+            *needed.get_or_insert_with(|| change.bytes()) += VERSION_BYTES + whole;
         }
     }
     Ok(needed)

@@ -32,6 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[expect(clippy::disallowed_methods, reason = "the test is about time without computing")]
     fn computing_spends_the_time_of_all_later_steps_and_waiting_does_not() {
         let mut time = CpuTime(Duration::from_millis(20));
         time.spend(|_| std::thread::sleep(Duration::from_millis(40)));

@@ -126,7 +126,7 @@ impl Game<'_> {
         };
         for (kind, name) in samples::FIXTURES {
             let id = id_of(&create(name, &ids).await?);
-            ids.entry(kind).or_insert(id.unwrap_or_default());
+            ids.entry(kind).or_insert_with(|| id.unwrap_or_default());
         }
         let upload = create("POST /v1/uploads", &ids).await?;
         let text = |pointer| upload.pointer(pointer).and_then(Value::as_str).context("no upload");

@@ -91,6 +91,17 @@ async fn one_refuses(cluster: &Cluster, policy: &str, limit: u64) -> Result<()> 
         explained(cluster, &home, route, counts.then_some(policy)).await?;
         for node in (0..cluster.len()).filter(|_| counts) {
             let answer = spend(cluster, node, &home.key, route, DOCUMENTS).await?;
+            if policy == "concurrency" {
+                // No waiting frees a slot of none.
+                let problem = answer.problem(402, "plan_limit")?;
+                same(
+                    "the limit",
+                    (&problem["policy"], &problem["limit"]),
+                    (&json!(policy), &json!(0)),
+                )?;
+                same("retryable", &problem["retryable"], &json!(false))?;
+                continue;
+            }
             let text = refused(&answer, refusal_of(policy), policy, limit);
             let text = text.with_context(|| format!("{route} on node {node}"))?;
             same("remaining", text.remaining, 0)?;
