@@ -81,7 +81,8 @@ async fn limits_are_reported_and_enforced_alike_on_every_node_and_survive_its_lo
 
 /// Creates a tenant with these limits and no others.
 async fn limited_to(cluster: &Cluster, name: &str, limits: Value) -> Result<Account> {
-    let mut overrides = json!({"rate": null, "burst": null, "key_rate": null, "key_burst": null, "per_month": null});
+    let mut overrides = json!({"rate": null, "burst": null, "key_rate": null, "key_burst": null, "per_month": null,
+        "max_stored_bytes": null});
     let fields = overrides.as_object_mut().context("an object")?;
     fields.extend(limits.as_object().cloned().unwrap_or_default());
     account(cluster, name, json!({"overrides": overrides})).await
