@@ -26,7 +26,7 @@ pub enum ModelFiles {
     Optional,
 }
 
-/// What a backup lacks, although it has passed its check.
+/// The content that a backup lacks, although it has passed its check.
 #[derive(Debug, Clone, Default)]
 pub struct Gaps {
     /// The owners of the blobs that it lacks.

@@ -27,9 +27,9 @@ const PLAN: &str = "greedy";
 const STORED_BYTES_MAX: u64 = 200 << 20;
 const MEMORY_BYTES_MAX: u64 = 2 << 30;
 const DISK_BYTES_MAX: u64 = 2 << 30;
-/// What a request may add to a disk without storing anything: its audit record in the log and in a checkpoint.
+/// Bytes that a request may add to a disk without storing content: its audit record in the log and a checkpoint.
 const AUDIT_BYTES: u64 = 4 << 10;
-/// What a write of the second tenant may add to the blobs of a node.
+/// Bytes that a write of the second tenant may add to the blobs of a node.
 const NEIGHBOUR_BYTES: u64 = 256;
 /// The log and the checkpoints grow in steps.
 const STEP_BYTES: u64 = 64 << 20;

@@ -5,7 +5,7 @@
 
 use serde_json::{Value, json};
 
-/// What the tenant creates first: the name of its id, and the route.
+/// The resources that the tenant creates first: the name of its id, and the route.
 pub(super) const FIXTURES: [(&str, &str); 10] = [
     ("documents", "POST /v1/documents"),
     ("jobs", "POST /v1/jobs"),

@@ -1,4 +1,4 @@
-//! What the scenario observes: a second tenant, the requests that nodes send, and their memory and disks.
+//! The scenario observes a second tenant, the requests that nodes send, and their memory and disks.
 
 use std::path::Path;
 use std::sync::Arc;
