@@ -236,7 +236,7 @@ async fn results_are_whole_or_an_error(
     for i in 0..cluster.len() {
         damage(&cluster.data(i).join("blobs"), last.as_bytes())?;
     }
-    results(NDJSON).await?.problem(503, "no_quorum").map(drop)
+    results(NDJSON).await?.problem(410, "content_lost").map(drop)
 }
 
 /// Changes one byte of every occurrence of a text in the files of a directory.
