@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::admission::Grant;
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
 use protocol::jobs::Blob;
@@ -146,13 +147,14 @@ impl Blobs {
         self.disk.held()
     }
 
-    /// Stores content for a tenant. On return, a majority of the shard's replicas has synced it.
-    pub async fn put(
+    /// Stores content in a group. On return, a majority of its replicas has synced it.
+    pub(crate) async fn put_in(
         &self,
         group: GroupId,
-        tenant: TenantId,
+        grant: Grant,
         content: Bytes,
     ) -> Result<Blob, BlobError> {
+        let tenant = grant.tenant();
         if content.len() > BLOB_BYTES_MAX {
             return Err(BlobError::TooLarge { bytes: content.len() });
         }

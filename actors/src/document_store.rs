@@ -3,6 +3,7 @@
 //! an earlier proposal may be unknown.
 
 use std::collections::{BTreeSet, HashMap};
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use protocol::{Command, Refusal, TenantId, codec};
 use tokio::sync::OwnedMutexGuard;
 use tracing::{error, warn};
 
+use crate::admission::{self, Answer, Grant};
 use crate::blobs::{BlobError, Blobs};
 use crate::indexes::Indexes;
 use crate::owned_shard::OwnedShard;
@@ -95,15 +97,17 @@ impl DocumentStore {
         request: ChangeRequest,
     ) -> Result<OwnerResponse, Failure> {
         let ChangeRequest { change, billing, idempotency, request_info } = request;
-        let (blobs, busy) =
-            (&self.blobs.of(tenant), OwnerError::Overloaded { group: owned.group.id() });
-        let change: Change = blobs.unpack(&change).await?;
+        let blobs = &self.blobs;
+        let busy = OwnerError::Overloaded { group: owned.group.id() };
+        let change: Change = blobs.of(tenant).unpack(&change).await?;
+        let mut grant = None;
         if let Some(bytes) = decide::bytes_needed(&owned.group, tenant, &change)? {
             let idempotency = idempotency.clone();
             let demand =
                 Demand { payer: Payer::Request(billing), bytes, idempotency, ..Demand::default() };
-            if let Some(response) = stop_before_work(owned, tenant, &demand, &request_info).await? {
-                return Ok(response);
+            match admit(owned, tenant, demand, &request_info).await? {
+                Continue(granted) => grant = Some(granted),
+                Break(response) => return Ok(response),
             }
         }
         let admission = match change {
@@ -118,12 +122,23 @@ impl DocumentStore {
             .await
             .map_err(|_| busy.clone())?;
         let (now, author) = (owned.clock.now(), &request_info.actor);
-        let decider =
-            Decider { group: &owned.group, tenant, blobs, memory: &self.memory, author, now };
+        let decider = Decider {
+            group: &owned.group,
+            tenant,
+            grant,
+            blobs,
+            memory: &self.memory,
+            author,
+            now,
+        };
         let Decision { checks, mut writes, changed, current_version, is_unfit } =
             decider.decide(change).await?;
 
-        let mut result = blobs.pack(&changed, RESULT_INLINE_MAX).await?;
+        let json = serde_json::to_vec(&changed)?;
+        let mut result = match grant.filter(|_| json.len() > RESULT_INLINE_MAX) {
+            Some(grant) => Payload::Stored(blobs.put(grant, json).await?),
+            None => Payload::Inline(json),
+        };
         if let (Payload::Stored(blob), Some(_)) = (&result, &idempotency) {
             writes.push(Write::put(&Receipt { blob: *blob, until: now.plus_ms(RETENTION_MS) })?);
         }
@@ -175,31 +190,51 @@ impl DocumentStore {
     }
 }
 
-/// The response to a change that the limits refuse, or that repeats an earlier one.
-async fn stop_before_work(
+/// Admits a change. Breaks with the response if the limits refuse it, or if it repeats an earlier one.
+async fn admit(
     owned: &OwnedShard,
     tenant: TenantId,
-    demand: &Demand,
+    mut demand: Demand,
+    request_info: &RequestInfo,
+) -> Result<ControlFlow<OwnerResponse, Grant>, Failure> {
+    loop {
+        let response = match admission::ask_here(owned, tenant, &demand).await? {
+            Answer::Withheld { response, .. } => response,
+            Answer::Granted(grant) => {
+                return Ok(match grant.room().check_reply() {
+                    Err(full) if demand.idempotency.is_some() => {
+                        Break(OwnerResponse::Refused(full))
+                    }
+                    _ => Continue(grant),
+                });
+            }
+        };
+        let (OwnerResponse::Applied(first) | OwnerResponse::Counted(first, _)) = &response else {
+            return Ok(Break(response));
+        };
+        // The message of an earlier refusal needs the document, so the change is decided again, and admitted for that.
+        let Some(key) = demand.idempotency.take() else { return Ok(Break(response)) };
+        if let (Ok(_), Some(Some(sealed))) = (&first.outcome, &first.replayed)
+            && let Some(logged) = log_repetition(owned, tenant, &key, request_info).await?
+        {
+            let result = codec::decode(sealed)?;
+            return Ok(Break(OwnerResponse::DocumentsChanged(Box::new(logged), result)));
+        }
+    }
+}
+
+/// Lets the log audit a repeated change and give its first outcome. `None` if that has just expired.
+async fn log_repetition(
+    owned: &OwnedShard,
+    tenant: TenantId,
+    key: &IdempotencyRecord,
     request_info: &RequestInfo,
 ) -> Result<Option<OwnerResponse>, Failure> {
-    let response = crate::admission::decide(owned, tenant, demand).await?;
-    if let OwnerResponse::Admitted(room) = response {
-        let kept = demand.idempotency.as_ref().map(|_| room.check_reply());
-        return Ok(kept.and_then(Result::err).map(OwnerResponse::Refused));
-    }
-    let (OwnerResponse::Applied(first) | OwnerResponse::Counted(first, _)) = &response else {
-        return Ok(Some(response));
-    };
-    // The message of an earlier refusal needs the document, so the usual way finds it.
-    let (Ok(_), Some(Some(sealed))) = (&first.outcome, &first.replayed) else { return Ok(None) };
-    let result = codec::decode(sealed)?;
-    // The log audits the repetition and gives the first outcome. If that has just expired, the check fails.
     let checks = vec![(Document::record(DocumentId(0)), Check::Unchanged(u64::MAX))];
     let command =
         Command::Transact(tenant, Box::new(Transaction { checks, ..Transaction::default() }));
-    let logged =
-        owned.propose_idempotent(&command, demand.idempotency.as_ref(), Some(request_info)).await?;
+    let logged = owned.propose_idempotent(&command, Some(key), Some(request_info)).await?;
     let is_replay =
         matches!(&logged, OwnerResponse::Applied(applied) if applied.replayed.is_some());
-    Ok(is_replay.then(|| OwnerResponse::DocumentsChanged(Box::new(logged), result)))
+    Ok(is_replay.then_some(logged))
 }

@@ -11,6 +11,7 @@ pub use protocol::api::extract::Format;
 use protocol::api::extract::{ContentNode, Extraction, PageLink, PageSource, TokenCounts};
 use protocol::{Digest, TenantId};
 
+use crate::admission::Grant;
 use crate::outbound::{Outbound, OutboundError, parse_url};
 use crate::shares::{Busy, Permit, Pool};
 use crate::{clock, parsers};
@@ -107,12 +108,12 @@ impl Extractor {
     /// Fetches a page and extracts it.
     pub async fn url(
         &self,
-        tenant: TenantId,
+        grant: Grant,
         url: &str,
         options: Options,
     ) -> Result<Extraction, ExtractError> {
-        let _places = self.enter(tenant).await?;
-        let page = match self.fetcher.get(tenant, parse_url(url)?).await {
+        let _places = self.enter(grant.tenant()).await?;
+        let page = match self.fetcher.get(grant, parse_url(url)?).await {
             Err(ExtractError::Outbound(OutboundError::Rate)) => return Err(ExtractError::Busy),
             page => page?,
         };
@@ -125,7 +126,7 @@ impl Extractor {
             not_modified: page.not_modified,
             ..PageSource::default()
         };
-        let mut extraction = parse(tenant, page.body, media_type, source, options).await?;
+        let mut extraction = parse(grant, page.body, media_type, source, options).await?;
         if options.all_links && page.is_nofollow {
             extraction.links.clear();
         }
@@ -135,13 +136,13 @@ impl Extractor {
     /// Extracts a page or a file. With an empty media type, the format is recognized by the content.
     pub async fn bytes(
         &self,
-        tenant: TenantId,
+        grant: Grant,
         content: Bytes,
         media_type: &str,
         options: Options,
     ) -> Result<Extraction, ExtractError> {
-        let _places = self.enter(tenant).await?;
-        parse(tenant, content, media_type.to_owned(), PageSource::default(), options).await
+        let _places = self.enter(grant.tenant()).await?;
+        parse(grant, content, media_type.to_owned(), PageSource::default(), options).await
     }
 
     async fn enter(&self, tenant: TenantId) -> Result<Permit, ExtractError> {
@@ -153,7 +154,7 @@ impl Extractor {
 }
 
 async fn parse(
-    tenant: TenantId,
+    grant: Grant,
     content: Bytes,
     media_type: String,
     mut source: PageSource,
@@ -168,7 +169,7 @@ async fn parse(
         confidence,
         all_links,
     };
-    match parsers::call(tenant, Request::Page { media_type, options }, content).await {
+    match parsers::call(grant, Request::Page { media_type, options }, content).await {
         Ok(page) => Ok(extraction(page, format, source)),
         Err(ReadError::Unavailable(_)) => Err(ExtractError::Busy),
         Err(ReadError::ShareUsed(share)) => {

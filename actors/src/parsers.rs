@@ -7,11 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use formats::process::{Parser, Request, Source};
 use formats::{Item, Options, ReadError};
-use protocol::TenantId;
 use serde::de::DeserializeOwned;
 use tempfile::TempPath;
 use tokio::sync::mpsc;
 
+use crate::admission::Grant;
 use crate::shares::{Busy, Pool, share_of_cores};
 
 /// Longest wait for a free process.
@@ -34,11 +34,11 @@ pub enum Content {
 
 /// Runs a request that has one answer.
 pub async fn call<T: DeserializeOwned + Send + 'static>(
-    tenant: TenantId,
+    grant: Grant,
     request: Request,
     content: Bytes,
 ) -> Result<T, ReadError> {
-    with_parser(tenant, move |parser| {
+    with_parser(grant, move |parser| {
         parser.call(request, Source::Bytes(&content), &mut |_| ControlFlow::Continue(()))
     })
     .await
@@ -47,13 +47,13 @@ pub async fn call<T: DeserializeOwned + Send + 'static>(
 /// Reads the documents of a file, as fast as the receiver takes them. An error is the last message.
 #[must_use]
 pub fn read(
-    tenant: TenantId,
+    grant: Grant,
     content: Content,
     options: Options,
 ) -> mpsc::Receiver<Result<Item, ReadError>> {
     let (items, receiver) = mpsc::channel(1);
     let errors = items.clone();
-    let read = with_parser(tenant, move |parser| {
+    let read = with_parser(grant, move |parser| {
         let source = match &content {
             Content::Memory(bytes) => Source::Bytes(bytes),
             Content::Disk(path) => Source::Path(path),
@@ -73,10 +73,10 @@ pub fn read(
 }
 
 async fn with_parser<T: Send + 'static>(
-    tenant: TenantId,
+    grant: Grant,
     work: impl FnOnce(&mut Parser) -> Result<T, ReadError> + Send + 'static,
 ) -> Result<T, ReadError> {
-    let turn = TURNS.take(tenant, 1, WAIT_MAX).await.map_err(|busy| match busy {
+    let turn = TURNS.take(grant.tenant(), 1, WAIT_MAX).await.map_err(|busy| match busy {
         Busy::Share { share, .. } => ReadError::ShareUsed(share),
         Busy::Pool { .. } => ReadError::Unavailable("all are busy".to_owned()),
     })?;

@@ -17,6 +17,7 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
+use crate::admission::Grant;
 use crate::blobs::Blobs;
 use crate::cache::{CacheScope, ModelCacheKeys, ResultCache, ScopedCacheKeys, ScoredText};
 use crate::documents;
@@ -262,7 +263,7 @@ impl Worker {
         content: Bytes,
     ) -> Result<Blob, TaskError> {
         loop {
-            match self.inner.blobs.put(group, task.tenant, content.clone()).await {
+            match self.inner.blobs.put_in(group, Grant::of_task(task), content.clone()).await {
                 Err(error) if error.is_full() => tokio::time::sleep(FULL_PAUSE).await,
                 stored => return stored.map_err(text),
             }

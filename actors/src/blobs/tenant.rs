@@ -11,8 +11,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{BlobError, Blobs};
+use crate::admission::Grant;
 
-/// Reads and writes blobs in the shard of a tenant.
+/// Reads blobs in the shard of a tenant.
 #[derive(Clone, Debug)]
 pub struct TenantBlobs {
     blobs: Blobs,
@@ -24,14 +25,19 @@ impl Blobs {
     pub fn of(&self, tenant: TenantId) -> TenantBlobs {
         TenantBlobs { blobs: self.clone(), tenant }
     }
+
+    /// Stores content for a tenant. On return, a majority of the shard's replicas has synced it.
+    pub async fn put(&self, grant: Grant, content: impl Into<Bytes>) -> Result<Blob, BlobError> {
+        let group = self.map()?.shard_of(grant.tenant());
+        Box::pin(self.put_in(group, grant, content.into())).await
+    }
+
+    pub async fn put_json(&self, grant: Grant, value: &impl Serialize) -> Result<Blob, BlobError> {
+        self.put(grant, serde_json::to_vec(value).map_err(invalid)?).await
+    }
 }
 
 impl TenantBlobs {
-    pub async fn put(&self, content: impl Into<Bytes>) -> Result<Blob, BlobError> {
-        let group = self.blobs.map()?.shard_of(self.tenant);
-        Box::pin(self.blobs.put(group, self.tenant, content.into())).await
-    }
-
     pub async fn get(&self, blob: Blob) -> Result<Bytes, BlobError> {
         let group = self.blobs.map()?.shard_of(self.tenant);
         Box::pin(self.blobs.get(group, self.tenant, blob)).await
@@ -39,10 +45,6 @@ impl TenantBlobs {
 
     pub async fn text(&self, blob: Blob) -> Result<String, BlobError> {
         String::from_utf8(self.get(blob).await?.into()).map_err(invalid)
-    }
-
-    pub async fn put_json(&self, value: &impl Serialize) -> Result<Blob, BlobError> {
-        self.put(serde_json::to_vec(value).map_err(invalid)?).await
     }
 
     pub async fn json<T: DeserializeOwned>(&self, blob: Blob) -> Result<T, BlobError> {
@@ -55,19 +57,6 @@ impl TenantBlobs {
             Some(blob) => self.json(blob).await,
             None => Ok(json!({})),
         }
-    }
-
-    /// Prepares a value for a message. Above `inline_max` bytes it is stored.
-    pub async fn pack(
-        &self,
-        value: &impl Serialize,
-        inline_max: usize,
-    ) -> Result<Payload, BlobError> {
-        let json = serde_json::to_vec(value).map_err(invalid)?;
-        if json.len() <= inline_max {
-            return Ok(Payload::Inline(json));
-        }
-        self.put(json).await.map(Payload::Stored)
     }
 
     pub async fn unpack<T: DeserializeOwned>(&self, payload: &Payload) -> Result<T, BlobError> {

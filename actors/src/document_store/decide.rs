@@ -1,7 +1,7 @@
 //! Turns a change of documents into a transaction, and stores the blobs to which it refers. A change that must fail
 //! becomes a check that fails, so that the log audits it and a repeated request gets its first response.
 
-use futures::future::{OptionFuture, try_join_all};
+use futures::future::try_join_all;
 use protocol::api::documents::{RedlineResult, StoredDocument};
 use protocol::codec::CodecError;
 use protocol::documents::search::Vectors;
@@ -18,7 +18,8 @@ use serde::{Deserialize, Serialize};
 use tokio::task::{JoinError, spawn_blocking};
 
 use super::edit::{self, Edited};
-use crate::blobs::{BlobError, TenantBlobs};
+use crate::admission::Grant;
+use crate::blobs::{BlobError, Blobs};
 use crate::indexes::unless_lost;
 use crate::owner_request::OwnerError;
 use crate::shares::{Busy, Permit, Pool};
@@ -92,8 +93,8 @@ impl Decision {
     }
 }
 
-/// The stored bytes that a change needs. `None` for a change that stores nothing: a deletion, or one whose document is
-/// missing or has another version. The log entry answers those, and it names the state before any limit.
+/// The stored bytes that a change needs. `None` for a change that stores nothing: a deletion, or one whose only
+/// document is missing or has another version. The log entry answers those, and it names the state before any limit.
 pub(super) fn bytes_needed(
     group: &Group,
     tenant: TenantId,
@@ -109,7 +110,9 @@ pub(super) fn bytes_needed(
         }
     };
     let view = group.view();
-    let mut needed = None;
+    // The result of a batch may be a blob, even if it changes no document.
+    let is_batch = matches!(change, Change::Redline { documents, .. } if documents.len() > 1);
+    let mut needed = is_batch.then(|| change.bytes());
     for (id, if_version) in changed {
         let Some(record) = view.records.get(tenant, &Document::record(id)) else { continue };
         let document: Document = record.value()?;
@@ -126,7 +129,9 @@ pub(super) fn bytes_needed(
 pub(super) struct Decider<'a> {
     pub(super) group: &'a Group,
     pub(super) tenant: TenantId,
-    pub(super) blobs: &'a TenantBlobs,
+    /// `None` for a change that was found to store nothing.
+    pub(super) grant: Option<Grant>,
+    pub(super) blobs: &'a Blobs,
     pub(super) memory: &'a Pool,
     pub(super) author: &'a str,
     pub(super) now: Time,
@@ -264,15 +269,17 @@ impl Decider<'_> {
         let lost = OwnerError::ContentLost { document: document.id };
         let metadata = match &update.metadata {
             Some(metadata) => metadata.clone(),
-            None => unless_lost(self.blobs.object(document.metadata).await)?.ok_or(lost)?,
+            None => unless_lost(self.blobs.of(self.tenant).object(document.metadata).await)?
+                .ok_or(lost)?,
         };
         let is_same_metadata = update.metadata.is_none()
-            || unless_lost(self.blobs.object(document.metadata).await)?.as_ref() == Some(&metadata);
+            || unless_lost(self.blobs.of(self.tenant).object(document.metadata).await)?.as_ref()
+                == Some(&metadata);
         if !is_same_metadata {
             document.metadata = self.put_json(Some(&metadata)).await?;
         }
         document.title = update.title.or(document.title);
-        let old = unless_lost(self.blobs.text(document.text.blob).await)?;
+        let old = unless_lost(self.blobs.of(self.tenant).text(document.text.blob).await)?;
         let is_same_text = update.text.is_none() || update.text == old;
         if is_same_text && is_same_metadata && document.title == before.title {
             return Ok((StoredDocument::new(before, metadata), Vec::new()));
@@ -339,7 +346,8 @@ impl Decider<'_> {
             return refused("version_conflict");
         }
         let _memory = self.hold_text(&document).await?;
-        let Some(old) = unless_lost(self.blobs.text(document.text.blob).await)? else {
+        let Some(old) = unless_lost(self.blobs.of(self.tenant).text(document.text.blob).await)?
+        else {
             return refused("content_lost");
         };
         let edit =
@@ -396,10 +404,17 @@ impl Decider<'_> {
         let hashed = content.clone();
         // The hash is computed while the disks sync.
         let sha256 = spawn_blocking(move || Digest::of(hashed).to_string());
-        Ok(Text { blob: self.blobs.put(content).await?, characters, sha256: sha256.await? })
+        let blob = self.blobs.put(self.grant()?, content).await?;
+        Ok(Text { blob, characters, sha256: sha256.await? })
     }
 
     async fn put_json(&self, value: Option<&impl Serialize>) -> Result<Option<Blob>, Failure> {
-        Ok(OptionFuture::from(value.map(|value| self.blobs.put_json(value))).await.transpose()?)
+        let Some(value) = value else { return Ok(None) };
+        Ok(Some(self.blobs.put_json(self.grant()?, value).await?))
+    }
+
+    /// Fails if the document got the required version while the change waited for its lock. The client repeats it.
+    fn grant(&self) -> Result<Grant, Failure> {
+        self.grant.ok_or_else(|| OwnerError::Overloaded { group: self.group.id() }.into())
     }
 }

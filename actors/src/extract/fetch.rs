@@ -15,6 +15,7 @@ use url::Url;
 
 use super::robots::Robots;
 use super::{ExtractError, Format, Options};
+use crate::admission::Grant;
 use crate::outbound::{Outbound, OutboundError, REDIRECTS_MAX, Request, parse_url};
 
 const PAGES_BYTES_MAX: u64 = 32 << 20;
@@ -59,18 +60,18 @@ impl Fetcher {
     }
 
     /// One time limit covers robots.txt, the redirects and the page.
-    pub(super) async fn get(&self, tenant: TenantId, url: Url) -> Result<Fetched, ExtractError> {
+    pub(super) async fn get(&self, grant: Grant, url: Url) -> Result<Fetched, ExtractError> {
         let limit = self.outbound.timeout();
-        let fetched = timeout(limit, Box::pin(self.follow(tenant, url))).await;
+        let fetched = timeout(limit, Box::pin(self.follow(grant, url))).await;
         fetched.map_err(|_| OutboundError::Timeout(limit))?
     }
 
-    async fn follow(&self, tenant: TenantId, mut url: Url) -> Result<Fetched, ExtractError> {
+    async fn follow(&self, grant: Grant, mut url: Url) -> Result<Fetched, ExtractError> {
         for _ in 0..=REDIRECTS_MAX {
-            if !self.robots(tenant, &url).await?.allows(&url) {
+            if !self.robots(grant, &url).await?.allows(&url) {
                 return Err(ExtractError::Robots);
             }
-            let key = (tenant, url.clone());
+            let key = (grant.tenant(), url.clone());
             let cached = self.pages.get(&key);
             let mut request = Request::get(url.as_str());
             request.headers.push(("accept", ACCEPT.to_owned()));
@@ -113,13 +114,13 @@ impl Fetcher {
         page
     }
 
-    async fn robots(&self, tenant: TenantId, page: &Url) -> Result<Arc<Robots>, ExtractError> {
-        let key = (tenant, page.join("/robots.txt").map_err(|_| OutboundError::Url)?);
+    async fn robots(&self, grant: Grant, page: &Url) -> Result<Arc<Robots>, ExtractError> {
+        let key = (grant.tenant(), page.join("/robots.txt").map_err(|_| OutboundError::Url)?);
         self.robots.remove_if(&key, |(_, read_at)| read_at.elapsed() > ROBOTS_AGE_MAX);
         let read = async {
             let response = self.outbound.send(&Request::get(key.1.as_str())).await;
             let robots = match response.map(|response| (response.status, response.body)) {
-                Ok((200..300, file)) => Robots::parse(&unpacked(tenant, file).await?),
+                Ok((200..300, file)) => Robots::parse(&unpacked(grant, file).await?),
                 Ok((status @ (429 | 500..), _)) => return Err(ExtractError::RobotsStatus(status)),
                 Ok(_) | Err(OutboundError::Redirects) => Robots::default(),
                 Err(error) => return Err(error.into()),
@@ -131,12 +132,12 @@ impl Fetcher {
 }
 
 /// Object stores send a file in gzip if it was stored so. A parser process unpacks it, within its limits.
-async fn unpacked(tenant: TenantId, file: Bytes) -> Result<Bytes, ExtractError> {
+async fn unpacked(grant: Grant, file: Bytes) -> Result<Bytes, ExtractError> {
     if !file.starts_with(b"\x1f\x8b") {
         return Ok(file);
     }
     let options = Options { format: Format::Text, ..Options::default() };
-    let text = super::parse(tenant, file, "text/plain".to_owned(), PageSource::default(), options);
+    let text = super::parse(grant, file, "text/plain".to_owned(), PageSource::default(), options);
     Ok(Bytes::from(Box::pin(text).await?.content.unwrap_or_default()))
 }
 

@@ -9,6 +9,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::admission::Grant;
 use futures::future::try_join_all;
 use protocol::documents::Document;
 use protocol::documents::search::{DEFAULT_ENCODER, Generation, Generations, Vectors};
@@ -77,9 +78,9 @@ impl Indexes {
             }
         }
         let mut worked = false;
-        if may_work(group, corpus.tenant).is_ok() {
+        if let Ok(grant) = may_work(group, corpus.tenant) {
             for &space in &usable {
-                worked |= self.embed_some(group, corpus, space).await?;
+                worked |= self.embed_some(grant, group, corpus, space).await?;
             }
         }
         let changed = if usable.is_empty() {
@@ -100,6 +101,7 @@ impl Indexes {
 
     async fn embed_some(
         &self,
+        grant: Grant,
         group: &Group,
         corpus: &Corpus,
         space: SpaceId,
@@ -115,7 +117,8 @@ impl Indexes {
                 break;
             }
             seen.push(document);
-            let Some(progress) = self.embed(group, corpus, space, pending, &mut time_left).await?
+            let Some(progress) =
+                self.embed(grant, group, corpus, space, pending, &mut time_left).await?
             else {
                 self.change(corpus, 0, move |state| state.lose_text(document, text)).await?;
                 has_advanced = true;
@@ -134,7 +137,7 @@ impl Indexes {
                 continue;
             }
             writes.push(async move {
-                let blob = self.blobs.of(corpus.tenant).put(file).await?;
+                let blob = self.blobs.put(grant, file).await?;
                 let vectors = Vectors {
                     document,
                     generation: space.0,
@@ -154,6 +157,7 @@ impl Indexes {
     /// text is lost.
     async fn embed(
         &self,
+        grant: Grant,
         group: &Group,
         corpus: &Corpus,
         (number, encoder): SpaceId,
@@ -189,7 +193,7 @@ impl Indexes {
         let new: Vec<_> = parts.iter().filter(|(hash, _)| is_new(hash)).collect();
         for batch in new.chunks(BATCH) {
             let texts: Vec<&str> = batch.iter().map(|(_, bytes)| &text[bytes.clone()]).collect();
-            let vectors = self.encoders.embed(corpus.tenant, encoder, &texts).await?;
+            let vectors = self.encoders.embed(grant, encoder, &texts).await?;
             unstored.extend(
                 batch.iter().zip(vectors).map(|((hash, _), vector)| (*hash, quantise(&vector))),
             );
@@ -237,7 +241,7 @@ impl Indexes {
 }
 
 /// Embedding rests while this fails.
-pub(super) fn may_work(group: &Group, tenant: TenantId) -> Result<(), Refusal> {
+pub(super) fn may_work(group: &Group, tenant: TenantId) -> Result<Grant, Refusal> {
     crate::admission::may_work(&group.view(), tenant)
 }
 

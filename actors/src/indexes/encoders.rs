@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use protocol::TenantId;
 use protocol::documents::search::Encoder;
 
 use super::IndexError;
+use crate::admission::Grant;
 use crate::cache::{CacheScope, ModelCacheKeys, ModelOutput, ResultCache, ScoredText};
 use crate::models::{Models, NotReady};
 use crate::router::Router;
@@ -24,14 +24,14 @@ impl Encoders {
     /// One vector for each text. It is empty if the encoder refuses the text.
     pub async fn embed(
         &self,
-        tenant: TenantId,
+        grant: Grant,
         encoder: Encoder,
         texts: &[&str],
     ) -> Result<Vec<Arc<[f32]>>, IndexError> {
         let model = Box::pin(self.models.ready(encoder)).await?;
         let pepper = self.router.pepper().ok_or(NotReady::Gone)?;
-        let names =
-            ModelCacheKeys::new(&pepper, model.identity()).of(CacheScope::of(tenant, false));
+        let names = ModelCacheKeys::new(&pepper, model.identity())
+            .of(CacheScope::of(grant.tenant(), false));
         let texts: Vec<String> = texts.iter().map(ToString::to_string).collect();
         let mut lookup = self.cache.look_up(&names, texts.into(), model.pace()).await;
         while let Some(missing) = lookup.missing().await {

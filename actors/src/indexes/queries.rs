@@ -23,6 +23,7 @@ use tracing::warn;
 
 use super::corpus::{Corpus, SpaceId, State};
 use super::{IndexError, Indexes};
+use crate::admission::Grant;
 use crate::blobs::BlobError;
 use crate::models::NotReady;
 use crate::owner_request::{OwnerError, OwnerResult};
@@ -180,7 +181,7 @@ impl Indexes {
         let began = Instant::now();
         while self.load_vectors(group, corpus).await? && began.elapsed() < VECTORS_WAIT {}
         let Some(space) = corpus.state.read().await.active() else { return Ok(None) };
-        match self.encoders.embed(corpus.tenant, space.1, &[question]).await {
+        match self.encoders.embed(Grant::of_search(corpus.tenant), space.1, &[question]).await {
             Err(IndexError::Model(NotReady::Gone)) => Ok(None),
             vectors => Ok(vectors?.pop().map(|vector| (space, vector))),
         }

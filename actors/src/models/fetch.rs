@@ -14,6 +14,7 @@ use protocol::models::{Artefact, Version};
 use protocol::{GroupId, TenantId};
 
 use super::{Models, dir_of};
+use crate::admission::Grant;
 use crate::blobs::BlobError;
 
 /// File in which the parts of an artefact are joined.
@@ -43,7 +44,7 @@ impl From<BundleError> for FetchError {
 impl Models {
     /// Stores a part of an artefact. On return a majority of the nodes has synced it.
     pub async fn store_part(&self, content: Bytes) -> Result<Blob, BlobError> {
-        self.inner.blobs.put(GroupId::META, TenantId::CLUSTER, content).await
+        self.inner.blobs.put_in(GroupId::META, Grant::of_cluster(), content).await
     }
 
     /// Checks that an artefact with stored parts is a model that runs on this node, and returns its manifest.

@@ -72,7 +72,7 @@ async fn get(client: &Outbound, url: &str) -> Result<Bytes, OutboundError> {
 
 async fn page_error(client: &Outbound, url: &str) -> ExtractError {
     let extractor = Extractor::new(client.clone());
-    extractor.url(protocol::TenantId(1), url, Options::default()).await.unwrap_err()
+    extractor.url(crate::admission::Grant::of_cluster(), url, Options::default()).await.unwrap_err()
 }
 
 #[tokio::test]

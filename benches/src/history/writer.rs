@@ -90,7 +90,8 @@ async fn write(
         return propose(Command::Audit(tenant, audit::Command::Append(rows.map(call).collect())))
             .await;
     }
-    let blob = node.system.blobs.put(group.id(), tenant, rows.start.to_string().into()).await?;
+    let grant = actors::admission::may_work(&group.view(), tenant)?;
+    let blob = node.system.blobs.put(grant, rows.start.to_string()).await?;
     // The coordinator would take a task from a worker that does not run.
     let identity = node.host.peers().identity();
     let worker = NodeInstance { node: identity.node, incarnation: identity.start.incarnation };

@@ -1,28 +1,20 @@
 //! Admit, then work: a handler asks here before it stores, fetches, parses or searches for a tenant.
 
-use std::time::Duration;
-
+use actors::admission::{self, Answer, Grant};
 use protocol::TenantId;
-use protocol::admission::{Demand, Payer, Room};
+use protocol::admission::{Demand, Payer};
 use protocol::jobs::NodeInstance;
 use protocol::limits::{BillingContext, ConcurrencySlot};
-use protocol::peer::{OwnerRequest, OwnerResponse};
-use protocol::versions::ProtocolRange;
 
-use super::app::{App, CommittedWrite};
+use super::app::{App, CommittedWrite, RoutedResponse, unanswered};
 use super::auth::Caller;
 use super::error::{Code, Problem};
 use super::idempotency::IdempotentWrite;
 
-/// A job up to this size may be admitted by the replica on this node, which saves a call to the owner. If the replica
-/// is behind, so few bytes are stored in vain.
-const SMALL_BYTES_MAX: u64 = 4 << 10;
-const REPLICA_AGE_MAX: Duration = Duration::from_secs(1);
-
 /// The result of an admission that no limit has refused.
 #[derive(Debug)]
 pub enum Admitted {
-    Work(Room),
+    Work(Grant),
     /// The request repeats an earlier one, and this is its outcome.
     Repeated(Box<CommittedWrite>),
 }
@@ -31,11 +23,29 @@ impl App {
     /// Asks whether the limits would take some work. The answer spends nothing.
     pub async fn admit(&self, tenant: TenantId, demand: Demand) -> Result<Admitted, Problem> {
         let bytes = demand.bytes;
-        let admitted = Box::pin(self.ask_limits(tenant, demand)).await?;
-        if bytes > 0 && matches!(admitted, Admitted::Work(_)) {
-            self.check_disk(bytes)?;
+        let map = self.map()?;
+        let answer = Box::pin(admission::ask(&self.system.router, &map, tenant, demand)).await;
+        match answer.map_err(|error| unanswered(&error))? {
+            Answer::Granted(grant) => {
+                if bytes > 0 {
+                    self.check_disk(bytes)?;
+                }
+                Ok(Admitted::Work(grant))
+            }
+            Answer::Withheld { response, owner } => {
+                let group = map.shard_of(tenant);
+                let first = RoutedResponse { response, group, owner, staleness: None }.written()?;
+                Ok(Admitted::Repeated(Box::new(first)))
+            }
         }
-        Ok(admitted)
+    }
+
+    /// [`Self::admit`] for a demand without an Idempotency-Key, which repeats no request.
+    pub async fn grant(&self, tenant: TenantId, demand: Demand) -> Result<Grant, Problem> {
+        match self.admit(tenant, demand).await? {
+            Admitted::Work(grant) => Ok(grant),
+            Admitted::Repeated(_) => Err(Code::Internal.into()),
+        }
     }
 
     /// 507 if new content would use the reserve of this node's disk.
@@ -45,29 +55,6 @@ impl App {
         }
         Err(Problem::new(Code::DiskFull)
             .detail("the disk of this node has no room for new content"))
-    }
-
-    async fn ask_limits(&self, tenant: TenantId, demand: Demand) -> Result<Admitted, Problem> {
-        let map = self.map()?;
-        // Owners of earlier releases check the limits only in the log entry.
-        if map.protocol_version < ProtocolRange::ADMISSION {
-            return Ok(Admitted::Work(Room::default()));
-        }
-        let is_small_job =
-            demand.priority.is_some() && (1..=SMALL_BYTES_MAX).contains(&demand.bytes);
-        let request = OwnerRequest::Admit(tenant, Box::new(demand));
-        if is_small_job
-            && let Some(read) = self.system.router.stale_read(map.shard_of(tenant), &request)
-            && let OwnerResponse::Admitted(room) = read.response
-            && read.age <= REPLICA_AGE_MAX
-        {
-            return Ok(Admitted::Work(room));
-        }
-        let routed = self.request(tenant, request).await?;
-        if let OwnerResponse::Admitted(room) = routed.response {
-            return Ok(Admitted::Work(room));
-        }
-        routed.written().map(|first| Admitted::Repeated(Box::new(first)))
     }
 }
 
@@ -94,7 +81,15 @@ impl<const S: u8> Caller<S> {
         Payer::Request(BillingContext { key: self.key().map(|key| key.key), slot })
     }
 
-    /// Counts a request that no log entry charges, such as a search by `GET` or a fetch that has failed.
+    /// Admits and counts a request that no log entry charges.
+    pub async fn admit_counted(&self, app: &App) -> Result<Grant, Problem> {
+        let grant =
+            app.grant(self.tenant, Demand { payer: self.payer(), ..Demand::default() }).await?;
+        self.count_request(app).await?;
+        Ok(grant)
+    }
+
+    /// Counts a request that no log entry charges, such as a fetch that has failed.
     pub async fn count_request(&self, app: &App) -> Result<(), Problem> {
         let Some(key) = self.key() else { return Ok(()) };
         self.check_exhausted(app, 0)?;

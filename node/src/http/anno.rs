@@ -1,5 +1,6 @@
 //! `/anno`: extraction, crawls and search in the shapes that clients of Anno expect.
 
+use actors::admission::Grant;
 use actors::extract::{ExtractError, Format, Options};
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
@@ -86,13 +87,16 @@ impl Batch {
         caller.check_size(self.urls.len(), body.bytes)?;
         let write = caller.idempotent_write(idempotency, body);
         let once = Once::new(app, caller, idempotency, body).demand(pages(self.urls.len()));
-        once.media_type(NDJSON).respond(Box::pin(self.fetch(app, caller, &write, arrange))).await
+        once.media_type(NDJSON)
+            .respond(|grant| self.fetch(app, caller, grant, &write, arrange))
+            .await
     }
 
     async fn fetch(
         &self,
         app: &App,
         caller: &Caller<SCAN>,
+        grant: Grant,
         write: &IdempotentWrite,
         arrange: impl FnOnce(Vec<Vec<Value>>) -> Vec<Value>,
     ) -> Result<Response, Problem> {
@@ -100,7 +104,7 @@ impl Batch {
         let options = Options { format, max_nodes, confidence: true, all_links: false };
         let pages = futures::stream::iter(self.urls.clone()).map(|url| async move {
             let began = actors::clock::wall().0;
-            let page = app.system.extractor.url(caller.tenant, &url, options).await;
+            let page = app.system.extractor.url(grant, &url, options).await;
             (page.as_ref().map_or_else(failure, |page| events(page, began)), page.ok())
         });
         let (events, pages): (Vec<_>, Vec<_>) = pages.buffered(self.parallel).unzip().await;

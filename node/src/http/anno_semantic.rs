@@ -127,11 +127,11 @@ async fn find(
     body: Json<Semantic>,
 ) -> Result<Response, Problem> {
     let once = Once::new(&app, &caller, &idempotency, body.digests);
-    let compute = async {
+    let compute = async |grant| {
         let (Semantic(search, least), mut seen) = (body.value, HashSet::new());
         let (limit, search) = (search.limit, Search { limit: PASSAGES_MAX, ..search });
         let (admitted, found) =
-            search.run_counted(&app, &caller, &idempotency, body.digests).await?;
+            search.run_counted(&app, &caller, grant, &idempotency, body.digests).await?;
         let hits = found
             .hits
             .iter()
@@ -146,7 +146,7 @@ async fn find(
             &WithStored::new(json!({}), "results", results.collect::<Vec<_>>()),
         ))
     };
-    once.respond(Box::pin(compute)).await
+    once.respond(compute).await
 }
 
 /// Anno: answer a question
@@ -161,9 +161,9 @@ async fn rag(
 ) -> Result<Response, Problem> {
     let Rag(ask, least) = body.value;
     let once = Once::new(&app, &caller, &idempotency, body.digests).demand(ask.demand(&caller)?);
-    let compute = async {
+    let compute = async |grant| {
         let (admitted, mut draft) =
-            Box::pin(ask.retrieve(&app, &caller, &idempotency, body.digests)).await?;
+            Box::pin(ask.retrieve(&app, &caller, grant, &idempotency, body.digests)).await?;
         draft.found.hits.retain(|hit| hit.score >= least);
         let answer = Box::pin(draft.finish(|_| {})).await;
         let citations: Value = answer
@@ -174,5 +174,5 @@ async fn rag(
         let body = json!({"answer": answer.answer, "citations": citations, "summaries": {}, "_cached": false});
         Ok(admitted.respond(StatusCode::OK, &body))
     };
-    once.respond(Box::pin(compute)).await
+    once.respond(compute).await
 }

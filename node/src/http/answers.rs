@@ -4,12 +4,12 @@
 use std::convert::Infallible;
 use std::time::Instant;
 
+use actors::admission::Grant;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use futures::{StreamExt as _, stream};
-use protocol::TenantId;
 use protocol::admission::Demand;
 use protocol::api::search::{AnswerTimings, Citation, CitedAnswer, ConversationTurn};
 use protocol::documents::Unit;
@@ -99,18 +99,18 @@ async fn create(
 ) -> Result<Response, Problem> {
     let Request { ask, is_streamed } = body.value;
     let once = Once::new(&app, &caller, &idempotency, body.digests).demand(ask.demand(&caller)?);
-    let retrieved = Box::pin(ask.retrieve(&app, &caller, &idempotency, body.digests));
+    let retrieve = |grant| Box::pin(ask.retrieve(&app, &caller, grant, &idempotency, body.digests));
     if !is_streamed {
-        let compute = async {
-            let (admitted, draft) = retrieved.await?;
+        let compute = async |grant| {
+            let (admitted, draft) = retrieve(grant).await?;
             Ok(admitted.respond(StatusCode::OK, &Box::pin(draft.finish(|_| {})).await))
         };
-        return once.respond(Box::pin(compute)).await;
+        return once.respond(compute).await;
     }
     let place = app.streams.enter(caller.tenant)?;
     match Box::pin(once.admit()).await? {
         Step::Compute(keeper) => {
-            let (admitted, draft) = retrieved.await?;
+            let (admitted, draft) = retrieve(keeper.grant).await?;
             Ok(admitted.complete(streamed(draft, keeper, place)))
         }
         Step::Repeat(first, answer) => {
@@ -150,7 +150,7 @@ fn streamed(draft: Draft, keeper: Keeper, place: StreamPermit) -> Response {
 /// An admitted question with its passages.
 pub(super) struct Draft {
     app: App,
-    tenant: TenantId,
+    grant: Grant,
     question: String,
     /// The question, or the earlier one that it follows up.
     subject: String,
@@ -177,12 +177,14 @@ impl Ask {
         self,
         app: &App,
         caller: &Caller<JOBS_READ>,
+        grant: Grant,
         idempotency: &Idempotency,
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Draft), Problem> {
-        let (Self { search, conversation }, tenant, began) = (self, caller.tenant, Instant::now());
+        let Self { search, conversation } = self;
+        let began = Instant::now();
         let earlier = match &conversation {
-            Some(name) => conversations::read(app, tenant, name).await?.0,
+            Some(name) => conversations::read(app, caller.tenant, name).await?.0,
             None => Vec::new(),
         };
         let question = search.question.clone();
@@ -190,7 +192,7 @@ impl Ask {
         let subject = answer::subject(asked.chain([question.as_str()]));
         let query = answer::in_context(&question, &subject);
         let (admitted, found) = Search { question: query, with_outlines: true, ..search }
-            .run_counted(app, caller, idempotency, body)
+            .run_counted(app, caller, grant, idempotency, body)
             .await?;
         let is_repeated = admitted.replayed.is_some();
         let conversation = conversation.filter(|_| !is_repeated);
@@ -198,7 +200,7 @@ impl Ask {
             admitted,
             Draft {
                 app: app.clone(),
-                tenant,
+                grant,
                 question,
                 subject,
                 earlier,
@@ -239,7 +241,7 @@ impl Draft {
         if let Some(name) = &self.conversation {
             let turn =
                 ConversationTurn { question: self.question.clone(), answer: answer.answer.clone() };
-            if let Err(problem) = conversations::append(&self.app, self.tenant, name, turn).await {
+            if let Err(problem) = conversations::append(&self.app, self.grant, name, turn).await {
                 warn!(code = ?problem.code(), "turn of a conversation not stored");
             }
         }
@@ -255,7 +257,7 @@ impl Draft {
         if let &Some(encoder) = encoder {
             let texts = candidates.texts();
             let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
-            match self.app.system.indexes.encoders.embed(self.tenant, encoder, &texts).await {
+            match self.app.system.indexes.encoders.embed(self.grant, encoder, &texts).await {
                 Ok(vectors) => {
                     cosines.extend(vectors.iter().skip(1).map(|it| cosine(&vectors[0], it)))
                 }
@@ -302,7 +304,14 @@ impl Draft {
         let earlier: Vec<ConversationTurn> =
             turns.filter(|(at, _)| is_harmless(*at)).map(|(_, turn)| turn.clone()).collect();
         let text = model
-            .write(&self.app.system.outbound, self.tenant, &earlier, &self.question, &sources, emit)
+            .write(
+                &self.app.system.outbound,
+                self.grant.tenant(),
+                &earlier,
+                &self.question,
+                &sources,
+                emit,
+            )
             .await?;
         answer.citations.clear();
         for (claim, support) in answer::check_claims(&text, &sources) {

@@ -82,13 +82,14 @@ async fn advice(
 ) -> Result<Response, Problem> {
     let demand = body.value.0.demand(&caller)?;
     let once = Once::new(&app, &caller, &idempotency, body.digests).demand(demand);
-    let compute = async {
+    let compute = async |grant| {
         let (admitted, draft) =
-            Box::pin(body.value.0.retrieve(&app, &caller, &idempotency, body.digests)).await?;
+            Box::pin(body.value.0.retrieve(&app, &caller, grant, &idempotency, body.digests))
+                .await?;
         let answer = Box::pin(draft.finish(|_| {})).await;
         Ok(admitted.respond(StatusCode::OK, &advice_of(answer)))
     };
-    once.respond(Box::pin(compute)).await
+    once.respond(compute).await
 }
 
 fn advice_of(answer: CitedAnswer) -> Value {
@@ -271,9 +272,9 @@ async fn find(
     caller: Caller<JOBS_READ>,
     Query(Wanted { search, offset, limit, least, created_ms }): Query<Wanted>,
 ) -> Result<Response, Problem> {
-    caller.count_request(&app).await?;
+    let grant = caller.admit_counted(&app).await?;
     let (query, began) = (search.question.clone(), Instant::now());
-    let hits = Box::pin(search.run(&app, caller.tenant)).await?.hits;
+    let hits = Box::pin(search.run(&app, grant)).await?.hits;
     let hits = created_in(&app, caller.tenant, hits, created_ms).await?;
     let all = results(&hits, least);
     let page: Vec<_> = all.iter().skip(offset).take(limit).collect();
@@ -310,7 +311,7 @@ async fn similar(
     Query(Similar { limit, least }): Query<Similar>,
 ) -> Result<Response, Problem> {
     let (document, _) = app.document(caller.tenant, path?.0.0, Consistency::Linearizable).await?;
-    caller.count_request(&app).await?;
+    let grant = caller.admit_counted(&app).await?;
     let read =
         documents::history::text_at(&app, caller.tenant, &document, document.version).await?;
     let question = read.text.chars().take(SAMPLE_CHARS).collect();
@@ -318,7 +319,7 @@ async fn similar(
     let id = document.id.to_string();
     let search =
         Search { mode: Mode::Vector, ..Search::hybrid(question, Vec::new(), PASSAGES_MAX) };
-    let mut hits = Box::pin(search.run(&app, caller.tenant)).await?.hits;
+    let mut hits = Box::pin(search.run(&app, grant)).await?.hits;
     hits.retain(|hit| hit.document_id != id);
     let mut found = results(&hits, least);
     found.truncate(limit);
@@ -354,16 +355,16 @@ async fn semantic(
     body: Json<Semantic>,
 ) -> Result<Response, Problem> {
     let once = Once::new(&app, &caller, &idempotency, body.digests);
-    let compute = async {
+    let compute = async |grant| {
         let Semantic(search, limit) = body.value;
         let (admitted, found) =
-            search.run_counted(&app, &caller, &idempotency, body.digests).await?;
+            search.run_counted(&app, &caller, grant, &idempotency, body.digests).await?;
         let mut results = results(&found.hits, 0.0);
         results.truncate(limit);
         let fields = json!({"total_results": results.len()});
         Ok(admitted.respond(StatusCode::OK, &WithStored::new(fields, "results", results)))
     };
-    once.respond(Box::pin(compute)).await
+    once.respond(compute).await
 }
 
 /// APFA: the status of the index

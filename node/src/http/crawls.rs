@@ -100,13 +100,14 @@ pub(super) async fn submit(
 ) -> Result<CommittedWrite, Problem> {
     let write = caller.idempotent_write(idempotency, body);
     caller.check_size(job.documents.len(), body.bytes)?;
-    if let Admitted::Repeated(first) = caller.admit(app, &write, job.demand()).await? {
-        return Ok(*first);
-    }
+    let grant = match caller.admit(app, &write, job.demand()).await? {
+        Admitted::Work(grant) => grant,
+        Admitted::Repeated(first) => return Ok(*first),
+    };
     for document in &job.documents {
         let checked = app.system.outbound.check(&document.id).await;
         checked.map_err(|error| problem_at("/url")(error.into()))?;
     }
     let id = JobId(uuid::Uuid::now_v7().as_u128());
-    Box::pin(job.prepare(app, caller)).await?.propose(app, caller, id, &write).await
+    Box::pin(job.prepare(app, caller, grant)).await?.propose(app, caller, id, &write).await
 }

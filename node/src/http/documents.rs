@@ -76,18 +76,18 @@ pub(super) async fn create(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
     let is_file = body.value.is_file();
-    let create = Box::pin(async {
-        let (change, note) = match body.value.into_change(&app, &caller).await {
+    let create = async |grant| {
+        let (change, note) = match body.value.into_change(&app, &caller, grant).await {
             Ok(found) => found,
             Err(problem) => (replay_only(problem, &write)?, None),
         };
         write_one(&app, &caller, change, &write, StatusCode::CREATED, note).await
-    });
+    };
     if !is_file {
-        return create.await;
+        return Box::pin(create(None)).await;
     }
     let once = Once::new(&app, &caller, &idempotency, body.digests).demand(storing(1));
-    Ok(tagged(once.status(StatusCode::CREATED).respond(create).await?, 1))
+    Ok(tagged(once.status(StatusCode::CREATED).respond(|grant| create(Some(grant))).await?, 1))
 }
 
 /// Query of `GET /v1/documents`.

@@ -1,5 +1,6 @@
 //! `/v1/extract`: the main content of a page or a file, while the caller waits.
 
+use actors::admission::Grant;
 use actors::extract::{ExtractError, Options};
 use actors::outbound::parse_url;
 use axum::extract::State;
@@ -97,32 +98,32 @@ async fn extract(
     }
     caller.check_size(1, body.digests.bytes)?;
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let compute = async {
-        let page = page_of(&app, &caller, input, options).await?;
+    let compute = async |grant| {
+        let page = page_of(&app, &caller, grant, input, options).await?;
         Ok(charge(&app, &caller, &write, &[&page]).await?.respond(StatusCode::OK, &page))
     };
     let once = Once::new(&app, &caller, &idempotency, body.digests).demand(pages(1));
-    once.respond(Box::pin(compute)).await
+    once.respond(compute).await
 }
 
 async fn page_of(
     app: &App,
     caller: &Caller<SCAN>,
+    grant: Grant,
     input: Input,
     options: Options,
 ) -> Result<Extraction, Problem> {
     let extractor = &app.system.extractor;
-    let tenant = caller.tenant;
     let (page, pointer) = match input {
-        Input::Url(url) => (Box::pin(extractor.url(tenant, &url, options)).await, "/url"),
+        Input::Url(url) => (Box::pin(extractor.url(grant, &url, options)).await, "/url"),
         Input::Html(html) => (
-            extractor.bytes(tenant, html.into(), "text/html; charset=utf-8", options).await,
+            extractor.bytes(grant, html.into(), "text/html; charset=utf-8", options).await,
             "/html",
         ),
         Input::File(id) => {
-            let (file, named) = app.file_bytes(tenant, &id, INPUT_BYTES_MAX).await?;
+            let (file, named) = app.file_bytes(caller.tenant, &id, INPUT_BYTES_MAX).await?;
             let media_type = if named == Some(formats::Format::Html) { "text/html" } else { "" };
-            (extractor.bytes(tenant, file, media_type, options).await, "/file_id")
+            (extractor.bytes(grant, file, media_type, options).await, "/file_id")
         }
     };
     Box::pin(count_failure(app, caller, page, pointer)).await

@@ -4,6 +4,7 @@
 //! A response is kept after its request was charged. If it is missing, because the node stopped in between or there
 //! was no room, the repeated request computes it again and counts as a request without units.
 
+use actors::admission::Grant;
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
@@ -15,7 +16,7 @@ use protocol::jobs::Blob;
 use protocol::peer::OwnerRequest;
 use protocol::records::timers::Timer;
 use protocol::records::{Collection, RecordId, RecordKey, Transaction, Write};
-use protocol::{Command, TenantId, Time};
+use protocol::{Command, Time};
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
@@ -76,7 +77,7 @@ pub enum Step {
 /// The place for the response of a request. It has no key if the response is not kept.
 #[derive(Debug)]
 pub struct Keeper {
-    tenant: TenantId,
+    pub grant: Grant,
     key: Option<RecordKey>,
 }
 
@@ -113,9 +114,9 @@ impl<'a, const S: u8> Once<'a, S> {
     }
 
     /// Admits the request and runs `compute`, which charges it and returns its response.
-    pub async fn respond(
+    pub async fn respond<F: Future<Output = Result<Response, Problem>>>(
         self,
-        compute: impl Future<Output = Result<Response, Problem>>,
+        compute: impl FnOnce(Grant) -> F,
     ) -> Result<Response, Problem> {
         let Self { app, status, media_type, .. } = self;
         let keeper = match Box::pin(self.admit()).await? {
@@ -126,7 +127,7 @@ impl<'a, const S: u8> Once<'a, S> {
                 return Ok(response);
             }
         };
-        let response = compute.await?;
+        let response = Box::pin(compute(keeper.grant)).await?;
         if keeper.key.is_none() || response.headers().contains_key(IDEMPOTENT_REPLAYED) {
             return Ok(response);
         }
@@ -150,14 +151,13 @@ impl<'a, const S: u8> Once<'a, S> {
         let write = caller.idempotent_write(idempotency, body);
         let first = match caller.admit(app, &write, demand).await? {
             Admitted::Repeated(first) => first,
-            Admitted::Work(room) => {
-                let has_room = room.check_reply().map_err(refused).and_then(|()| app.check_disk(1));
+            Admitted::Work(grant) => {
+                let has_room =
+                    grant.room().check_reply().map_err(refused).and_then(|()| app.check_disk(1));
                 return match has_room {
                     // Without the kept response, repeating the request would give its units for free.
                     Err(problem) if takes_units && key.is_some() => Err(problem),
-                    _ => {
-                        Ok(Step::Compute(Keeper { tenant, key: key.filter(|_| has_room.is_ok()) }))
-                    }
+                    _ => Ok(Step::Compute(Keeper { grant, key: key.filter(|_| has_room.is_ok()) })),
                 };
             }
         };
@@ -166,8 +166,7 @@ impl<'a, const S: u8> Once<'a, S> {
         {
             return Ok(Step::Repeat(first, app.system.blobs.of(tenant).get(kept.body).await?));
         }
-        caller.count_request(app).await?;
-        Ok(Step::Compute(Keeper { tenant, key: None }))
+        Ok(Step::Compute(Keeper { grant: caller.admit_counted(app).await?, key: None }))
     }
 }
 
@@ -175,9 +174,10 @@ impl Keeper {
     /// A failure is only logged, because the request is already charged.
     pub async fn keep(self, app: &App, body: Bytes) {
         debug_assert!(REPLY_COLLECTIONS.contains(&KeptReply::NAME));
-        let Self { tenant, key: Some(key) } = self else { return };
+        let Self { grant, key: Some(key) } = self else { return };
+        let tenant = grant.tenant();
         let kept = async {
-            let body = app.system.blobs.of(tenant).put(body).await?;
+            let body = app.system.blobs.put(grant, body).await?;
             let expires_at = actors::clock::wall().plus_ms(RETENTION_MS);
             let writes = vec![Write::put(&KeptReply { key, body, expires_at }).map_err(internal)?];
             let transaction = Box::new(Transaction { writes, ..Transaction::default() });

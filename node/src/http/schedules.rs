@@ -117,17 +117,20 @@ async fn create(
     }
     let callback_secret =
         app.callback_secret(caller.tenant, job.profile.callback_url.as_deref())?;
-    if let Admitted::Repeated(first) =
-        caller.admit(&app, &write, storing(job.demand().bytes)).await?
-    {
-        let sealed = first.replayed.clone().flatten().ok_or_else(|| internal(()))?;
-        let created: Stored =
-            serde_json::from_str(&app.unseal(&write, &sealed)?).map_err(internal)?;
-        let shown = created.show(first.versioned()?);
-        return Ok(first.respond(StatusCode::CREATED, &api::Schedule { callback_secret, ..shown }));
-    }
+    let grant = match caller.admit(&app, &write, storing(job.demand().bytes)).await? {
+        Admitted::Work(grant) => grant,
+        Admitted::Repeated(first) => {
+            let sealed = first.replayed.clone().flatten().ok_or_else(|| internal(()))?;
+            let created: Stored =
+                serde_json::from_str(&app.unseal(&write, &sealed)?).map_err(internal)?;
+            let shown = created.show(first.versioned()?);
+            return Ok(
+                first.respond(StatusCode::CREATED, &api::Schedule { callback_secret, ..shown })
+            );
+        }
+    };
     let Prepared { profile, spec, tasks, .. } =
-        job.prepare(&app, &caller).await.map_err(|problem| problem.within("/job"))?;
+        job.prepare(&app, &caller, grant).await.map_err(|problem| problem.within("/job"))?;
     let schedule =
         Schedule { timetable, profile, spec, tasks, submitted: 0, missed: 0, last_refusal: None };
     let id = RecordKey::of_id(ScheduleId(uuid::Uuid::now_v7().as_u128()));

@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use actors::admission::Grant;
 use actors::indexes::{SearchResponse, unless_lost};
 use actors::shares::{CpuTime, Pool, share_of_cores};
 use axum::extract::State;
@@ -134,12 +135,12 @@ async fn passages(
     body: Json<Search>,
 ) -> Result<Response, Problem> {
     let once = Once::new(&app, &caller, &idempotency, body.digests);
-    let compute = async {
+    let compute = async |grant| {
         let (admitted, found) =
-            body.value.run_counted(&app, &caller, &idempotency, body.digests).await?;
+            body.value.run_counted(&app, &caller, grant, &idempotency, body.digests).await?;
         Ok(admitted.respond(StatusCode::OK, &List::new(found.hits, None)))
     };
-    once.respond(Box::pin(compute)).await
+    once.respond(compute).await
 }
 
 impl Search {
@@ -147,20 +148,22 @@ impl Search {
         Self { question, tags, mode: Mode::Hybrid, limit, with_outlines: false }
     }
 
-    /// Searches, and counts a request of the caller if that succeeded. The handler has admitted the request.
+    /// Searches, and counts a request of the caller if that succeeded.
     pub(super) async fn run_counted(
         self,
         app: &App,
         caller: &Caller<JOBS_READ>,
+        grant: Grant,
         idempotency: &Idempotency,
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Retrieved), Problem> {
-        let found = Box::pin(self.run(app, caller.tenant)).await?;
+        let found = Box::pin(self.run(app, grant)).await?;
         let write = caller.idempotent_write(idempotency, body);
         Ok((Box::pin(app.transact(caller, Vec::new(), Vec::new(), &write)).await?, found))
     }
 
-    pub(super) async fn run(self, app: &App, tenant: TenantId) -> Result<Retrieved, Problem> {
+    pub(super) async fn run(self, app: &App, grant: Grant) -> Result<Retrieved, Problem> {
+        let tenant = grant.tenant();
         let Self { question, tags, mode, limit, with_outlines } = self;
         let (response, _) =
             ask_owner(app, tenant, owner::Request::Passages { question, tags, mode, limit })

@@ -92,7 +92,7 @@ async fn put(
     let bytes_max = if file.size.is_some() { usize::MAX } else { file.bytes_max as usize };
     let length = axum::body::HttpBody::size_hint(&body).exact().or(file.size);
     let body = BodyStream::begin(&headers, body, bytes_max)?;
-    let room = app.admit_content(tenant, &file, length).await.map_err(Problem::closing)?;
+    let grant = app.admit_content(tenant, &file, length).await.map_err(Problem::closing)?;
     let admission = match app.check_protocol(ProtocolRange::ADMISSION) {
         Ok(()) => Admission::Upload(file.next_upload()),
         Err(_) => Admission::Free,
@@ -100,7 +100,7 @@ async fn put(
     let pieces = futures::stream::try_unfold(body, |mut body| async {
         Ok(body.next().await?.map(|piece| (piece, body)))
     });
-    let content = app.receive(tenant, room, &file, Box::pin(pieces)).await?;
+    let content = app.receive(grant, &file, Box::pin(pieces)).await?;
     let mut info = context.request_info(ACTOR.to_owned(), None, content.sha256, StatusCode::OK);
     // The signature is a credential.
     info.path.truncate(info.path.find('?').unwrap_or(info.path.len()));

@@ -12,6 +12,7 @@ use protocol::jobs::{Assignment, TaskResult};
 use tokio::time::Instant;
 
 use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload};
+use crate::admission::Grant;
 use crate::blobs::BLOB_BYTES_MAX;
 use crate::cache::ScoredText;
 use crate::documents::{self, ResultSource};
@@ -85,10 +86,10 @@ async fn page(
             return Err(TaskError::Unwanted);
         }
         let page = if is_url {
-            extractor.url(task.tenant, content, options).await
+            extractor.url(Grant::of_task(task), content, options).await
         } else {
             let bytes = document.content.clone().into();
-            extractor.bytes(task.tenant, bytes, media_type, options).await
+            extractor.bytes(Grant::of_task(task), bytes, media_type, options).await
         };
         if !page.as_ref().is_err_and(ExtractError::is_busy) {
             return Ok(page);

@@ -1,5 +1,6 @@
 //! `/v1/conversations`: the last questions and answers under a name that the client chooses.
 
+use actors::admission::Grant;
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
@@ -79,19 +80,16 @@ pub(super) async fn read(
 
 pub(super) async fn append(
     app: &App,
-    tenant: TenantId,
+    grant: Grant,
     name: &RecordKey,
     turn: ConversationTurn,
 ) -> Result<(), Problem> {
+    let tenant = grant.tenant();
     for _ in 0..ATTEMPTS_MAX {
         let (mut turns, version) = read(app, tenant, name).await?;
         turns.push(turn.clone());
-        let turns = app
-            .system
-            .blobs
-            .of(tenant)
-            .put_json(&&turns[turns.len().saturating_sub(TURNS_KEPT)..])
-            .await?;
+        let kept = &turns[turns.len().saturating_sub(TURNS_KEPT)..];
+        let turns = app.system.blobs.put_json(grant, &kept).await?;
         let until = actors::clock::wall().plus_ms(KEPT_MS);
         let transaction = replacing(&Conversation { name: name.clone(), turns, until }, version)?;
         let request =

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use actors::admission::Grant;
 use actors::clock;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -72,7 +73,7 @@ pub(super) async fn start(
 ) -> Result<Response, Problem> {
     body.value.0.demand(&caller)?;
     let once = Once::new(&app, &caller, &idempotency, body.digests).demand(storing(1));
-    let compute = async {
+    let compute = async |grant| {
         let (tenant, place) = (caller.tenant, app.streams.enter(caller.tenant)?);
         let id = match (idempotency.key(), body.digests.parsed) {
             (Some(key), Some(parsed)) => {
@@ -81,7 +82,8 @@ pub(super) async fn start(
             _ => RecordKey::of_id(uuid::Uuid::now_v7()),
         };
         let (admitted, draft) =
-            Box::pin(body.value.0.retrieve(&app, &caller, &idempotency, body.digests)).await?;
+            Box::pin(body.value.0.retrieve(&app, &caller, grant, &idempotency, body.digests))
+                .await?;
         let shown = json!({"request_id": id.as_str(), "status_url": format!("/generate-advice/status/{id}"),
         "estimated_duration_seconds": if app.language_model.is_some() { 15 } else { 1 }});
         if admitted.replayed.is_none()
@@ -93,7 +95,7 @@ pub(super) async fn start(
             } else {
                 (Box::pin(draft.finish(|_| {})).await, None)
             };
-            let answer = app.system.blobs.of(tenant).put_json(&advice_of(answer)).await?;
+            let answer = app.system.blobs.put_json(grant, &advice_of(answer)).await?;
             let (now, awaits_model) = (clock::wall(), pending.is_some());
             let request =
                 AdviceRequest { id, created_at: now, updated_at: now, answer, awaits_model };
@@ -101,7 +103,7 @@ pub(super) async fn start(
             if let Some(draft) = pending {
                 let app = app.clone();
                 tokio::spawn(async move {
-                    if let Err(problem) = Box::pin(request.finish(&app, tenant, draft)).await {
+                    if let Err(problem) = Box::pin(request.finish(&app, grant, draft)).await {
                         warn!(%tenant, code = ?problem.code(), "advice of the model not stored");
                     }
                     drop(place);
@@ -110,7 +112,7 @@ pub(super) async fn start(
         }
         Ok(admitted.respond(StatusCode::OK, &shown))
     };
-    once.respond(Box::pin(compute)).await
+    once.respond(compute).await
 }
 
 /// APFA: the state of a question, and its answer
@@ -144,14 +146,14 @@ impl AdviceRequest {
     }
 
     /// Replaces the extractive answer by that of the language model.
-    async fn finish(mut self, app: &App, tenant: TenantId, draft: Draft) -> Result<(), Problem> {
+    async fn finish(mut self, app: &App, grant: Grant, draft: Draft) -> Result<(), Problem> {
         let within = Duration::from_millis(ANSWER_WITHIN_MS);
         let answer = tokio::time::timeout(within, Box::pin(draft.finish(|_| {}))).await;
         let advice = advice_of(answer.map_err(|_| Code::Deadline)?);
-        self.answer = app.system.blobs.of(tenant).put_json(&advice).await?;
+        self.answer = app.system.blobs.put_json(grant, &advice).await?;
         self.awaits_model = false;
         self.updated_at = clock::wall();
-        self.store(app, tenant).await
+        self.store(app, grant.tenant()).await
     }
 
     async fn store(&self, app: &App, tenant: TenantId) -> Result<(), Problem> {

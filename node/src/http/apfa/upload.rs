@@ -1,5 +1,6 @@
 //! APFA's uploads of documents as `multipart/form-data`.
 
+use actors::admission::Grant;
 use actors::parsers::{self, Content};
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
@@ -8,8 +9,8 @@ use axum::response::Response;
 use bytes::Bytes;
 use formats::{Format, Options};
 use memchr::memmem;
+use protocol::Digest;
 use protocol::documents::{Change, NewDocument, TEXT_CHARS_MAX};
-use protocol::{Digest, TenantId};
 use serde_json::json;
 
 use crate::http::admission::storing;
@@ -51,9 +52,9 @@ pub(super) async fn upload(
     let once = Once::new(&app, &caller, &idempotency, digests)
         .demand(storing(1))
         .status(StatusCode::CREATED);
-    let compute = async {
+    let compute = async |grant| {
         let (title, bytes) = (documents::title_of(&part.name), part.content.len());
-        let new = part.document(caller.tenant, TEXT_CHARS_MAX).await?;
+        let new = part.document(grant, TEXT_CHARS_MAX).await?;
         let (written, changed) = app
             .change_documents(&caller, Change::Create(vec![new]), &write, StatusCode::CREATED)
             .await?;
@@ -61,7 +62,7 @@ pub(super) async fn upload(
         "file_size_bytes": bytes, "upload_status": "accepted", "message": "Document uploaded successfully"});
         Ok(written.respond(StatusCode::CREATED, &body))
     };
-    once.respond(Box::pin(compute)).await
+    once.respond(compute).await
 }
 
 /// APFA: store the texts of several files; an unreadable one is rejected alone
@@ -88,11 +89,11 @@ pub(super) async fn batch(
     let once = Once::new(&app, &caller, &idempotency, digests)
         .demand(storing(1))
         .status(StatusCode::CREATED);
-    let compute = async {
+    let compute = async |grant| {
         // All texts travel in one blob, so together they have the limit of one.
         let (mut all, mut results, mut room) = (Vec::new(), Vec::new(), TEXT_CHARS_MAX);
         for part in &parts {
-            let (status, errors) = match part.document(caller.tenant, room).await {
+            let (status, errors) = match part.document(grant, room).await {
                 Ok(new) => {
                     room = room.saturating_sub(new.text.chars().count());
                     all.push(new);
@@ -117,7 +118,7 @@ pub(super) async fn batch(
         "rejected_files": parts.len() - count, "completion_percentage": 100, "upload_results": results});
         Ok(written.respond(StatusCode::CREATED, &body))
     };
-    once.respond(Box::pin(compute)).await
+    once.respond(compute).await
 }
 
 /// Checks the size of the files. Their hash identifies the write, because a repeated request has another boundary.
@@ -137,15 +138,11 @@ fn checked(
 }
 
 impl Part {
-    async fn document(
-        &self,
-        tenant: TenantId,
-        characters_max: usize,
-    ) -> Result<NewDocument, Problem> {
+    async fn document(&self, grant: Grant, characters_max: usize) -> Result<NewDocument, Problem> {
         let (format, title) = (Format::of_name(&self.name), documents::title_of(&self.name));
         let options =
             Options { format, characters_max: Some(characters_max), ..Options::default() };
-        let items = parsers::read(tenant, Content::Memory(self.content.clone()), options);
+        let items = parsers::read(grant, Content::Memory(self.content.clone()), options);
         let (text, _) = uploads::whole_text(items, "/file").await?;
         let metadata = Some(json!({"filename": title}));
         Ok(NewDocument {

@@ -1,5 +1,6 @@
 //! The fields of a document in request bodies.
 
+use actors::admission::Grant;
 use protocol::documents::{Change, NewDocument, TEXT_CHARS_MAX, Update};
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
@@ -45,17 +46,18 @@ impl Create {
         self.file_id.is_some() && self.fields.text.is_none()
     }
 
-    /// The change that stores the document, and the guesses with which its file was read.
+    /// The change that stores the document, and the guesses with which its file was read. Only a file needs a grant.
     pub(in crate::http) async fn into_change(
         self,
         app: &App,
         caller: &Caller<JOBS_WRITE>,
+        grant: Option<Grant>,
     ) -> Result<(Change, Option<String>), Problem> {
         let Self { fields: Update { mut title, metadata, text }, file_id, collection } = self;
-        let (text, note) = match (text, file_id) {
-            (Some(text), None) => (text, None),
-            (None, Some(id)) => {
-                let file = Box::pin(app.file_text(caller.tenant, &id)).await?;
+        let (text, note) = match (text, file_id, grant) {
+            (Some(text), None, _) => (text, None),
+            (None, Some(id), Some(grant)) => {
+                let file = Box::pin(app.file_text(grant, &id)).await?;
                 title = title.or_else(|| file.name.as_deref().map(title_of));
                 (file.text, file.note)
             }

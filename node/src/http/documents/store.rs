@@ -98,12 +98,15 @@ impl App {
                 self.check_disk(demand.bytes)?;
             }
             Payload::Inline(json)
-        } else if let Admitted::Repeated(first) = caller.admit(self, write, demand).await? {
-            let sealed = first.replayed.clone().flatten().ok_or_else(|| internal(()))?;
-            let changed = blobs.unpack(&codec::decode(&sealed).map_err(internal)?).await?;
-            return Ok((*first, changed));
         } else {
-            Payload::Stored(blobs.put(json).await?)
+            match caller.admit(self, write, demand).await? {
+                Admitted::Work(grant) => Payload::Stored(self.system.blobs.put(grant, json).await?),
+                Admitted::Repeated(first) => {
+                    let sealed = first.replayed.clone().flatten().ok_or_else(|| internal(()))?;
+                    let changed = blobs.unpack(&codec::decode(&sealed).map_err(internal)?).await?;
+                    return Ok((*first, changed));
+                }
+            }
         };
         let (billing, _held) = caller.billing(self);
         let idempotency = self.idempotency_record(write, None)?;

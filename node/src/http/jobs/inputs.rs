@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use actors::admission::Grant;
 use actors::documents::{self, Document};
 use actors::parsers::Content;
 use actors::windows;
@@ -78,7 +79,7 @@ impl Inputs {
             Options { column: self.column.clone(), with_hidden, keeps_html, ..Options::default() };
         let all = async {
             let mut read = ReadFiles::default();
-            for (id, (file, version)) in self.files(tasks.app, tasks.tenant).await? {
+            for (id, (file, version)) in self.files(tasks.app, tasks.grant.tenant()).await? {
                 tasks.add_file(&file, options.clone()).await?;
                 read.ends.push(tasks.total);
                 if !file.is_complete {
@@ -121,7 +122,8 @@ impl Inputs {
 /// The tasks of a job while its files are read. A long text counts as several documents.
 pub(super) struct Tasks<'a> {
     app: &'a App,
-    tenant: TenantId,
+    /// For reading the files.
+    grant: Grant,
     /// Documents of one task in a job with so many documents.
     size: &'a (dyn Fn(usize) -> usize + Sync),
     total_max: u64,
@@ -151,26 +153,26 @@ struct Batch {
 impl<'a> Tasks<'a> {
     pub(super) fn new(
         app: &'a App,
-        tenant: TenantId,
+        grant: Grant,
         of_plan: Option<u64>,
         size: &'a (dyn Fn(usize) -> usize + Sync),
     ) -> Self {
         let total_max = of_plan.unwrap_or(u64::MAX).min(JOB_DOCUMENTS_MAX.into());
         Self {
             app,
-            tenant,
+            grant,
             size,
             total_max,
             expected: 0,
             total: 0,
-            spool: Spool::new(app, tenant),
+            spool: Spool::new(app, grant.tenant()),
             spooled: Vec::new(),
             next: Batch::default(),
         }
     }
 
     async fn add_file(&mut self, file: &File, options: Options) -> Result<(), Problem> {
-        let mut items = self.app.read_file(self.tenant, file, options).await?;
+        let mut items = self.app.read_file(self.grant, file, options).await?;
         let mut notes = Vec::new();
         while let Some(item) = items.recv().await {
             let formats::Document { row, label, text, error, .. } = match item {
@@ -236,19 +238,19 @@ impl<'a> Tasks<'a> {
         self.spooled.iter().map(|task| task.bytes as u64).sum()
     }
 
-    /// Stores each task as a blob.
-    pub(super) async fn store(mut self) -> Result<Vec<TaskSpec>, Problem> {
+    /// Stores each task as a blob. The grant is for the true size of the job.
+    pub(super) async fn store(mut self, grant: Grant) -> Result<Vec<TaskSpec>, Problem> {
         let content = self.spool.content().await?;
         let mut source: Box<dyn AsyncRead + Send + Unpin> = match &content {
             Content::Memory(bytes) => Box::new(std::io::Cursor::new(bytes.clone())),
             Content::Disk(path) => Box::new(tokio::fs::File::open(path).await.map_err(disk)?),
         };
-        let blobs = self.app.system.blobs.of(self.tenant);
+        let blobs = &self.app.system.blobs;
         let mut tasks = Vec::new();
         for Spooled { units, bytes } in self.spooled {
             let mut lines = vec![0; bytes];
             source.read_exact(&mut lines).await.map_err(disk)?;
-            tasks.push(TaskSpec { input: blobs.put(lines).await?, documents: units });
+            tasks.push(TaskSpec { input: blobs.put(grant, lines).await?, documents: units });
         }
         Ok(tasks)
     }

@@ -1,5 +1,6 @@
 //! Cancel, pause, resume, retry and delete jobs; the queue of a tenant.
 
+use actors::admission::Grant;
 use actors::{documents, windows};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -9,11 +10,11 @@ use protocol::api::records::DeletedRecord;
 use protocol::jobs::{Command, Job, RetrySpec, TaskResult, TaskSpec, TaskState};
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
-use protocol::{GroupId, JobId, Reply, TenantId};
+use protocol::{JobId, Reply, TenantId};
 
 use super::records::lines;
 use super::submission::submitted;
-use super::{Named, job_of, unread, unstored};
+use super::{Named, job_of, unread};
 use crate::http::admission::{Admitted, storing};
 use crate::http::app::App;
 use crate::http::auth::{Caller, Idempotency, JOBS_READ, JOBS_WRITE};
@@ -134,17 +135,18 @@ pub(super) async fn retry(
     let Segments((of,)) = path?;
     app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
     let response = app.request(caller.tenant, OwnerRequest::Job(caller.tenant, of)).await?;
-    let group = response.group;
     let job = job_of(response)?;
-    if job.status.is_terminal()
-        && job.counts.failed > 0
-        && job.lifecycle.retried_as.is_none()
-        && let Admitted::Repeated(first) = caller.admit(&app, &write, storing(1)).await?
-    {
-        return submitted(&app, caller.tenant, *first);
-    }
-    // Only the owner refuses a job that may not be retried: it has the latest state and the first response.
-    let tasks = failed_part(&app, group, caller.tenant, &job).await?;
+    let may_be_retried =
+        job.status.is_terminal() && job.counts.failed > 0 && job.lifecycle.retried_as.is_none();
+    let tasks = if may_be_retried {
+        match caller.admit(&app, &write, storing(1)).await? {
+            Admitted::Work(grant) => failed_part(&app, grant, &job).await?,
+            Admitted::Repeated(first) => return submitted(&app, caller.tenant, *first),
+        }
+    } else {
+        // Only the owner refuses such a job: it has the latest state and the first response.
+        Vec::new()
+    };
     let (billing, _held) = caller.billing(&app);
     let retry_spec = RetrySpec { id: JobId(uuid::Uuid::now_v7().as_u128()), tasks };
     let command = protocol::Command::Job(
@@ -156,23 +158,16 @@ pub(super) async fn retry(
 }
 
 /// The documents of a finished job that have no result, as tasks.
-async fn failed_part(
-    app: &App,
-    group: GroupId,
-    tenant: TenantId,
-    job: &Job,
-) -> Result<Vec<TaskSpec>, Problem> {
+async fn failed_part(app: &App, grant: Grant, job: &Job) -> Result<Vec<TaskSpec>, Problem> {
     let mut part = Vec::new();
-    for task in
-        job.tasks.iter().filter(|_| job.status.is_terminal() && job.lifecycle.retried_as.is_none())
-    {
+    for task in job.tasks.iter() {
         match task.state {
             TaskState::Failed => {
                 part.push(TaskSpec { input: task.input, documents: task.documents });
             }
             TaskState::Done(result) if result.failed > 0 => {
                 let whole = TaskSpec { input: task.input, documents: task.documents };
-                part.push(failed_of(app, group, tenant, whole, result).await?);
+                part.push(failed_of(app, grant, whole, result).await?);
             }
             TaskState::Done(_) | TaskState::Queued | TaskState::Leased(_) => {}
         }
@@ -183,21 +178,19 @@ async fn failed_part(
 /// The documents that failed in a task with results for other documents.
 async fn failed_of(
     app: &App,
-    group: GroupId,
-    tenant: TenantId,
+    grant: Grant,
     whole: TaskSpec,
     result: TaskResult,
 ) -> Result<TaskSpec, Problem> {
-    let blobs = &app.system.blobs;
-    let get = async |blob| blobs.get(group, tenant, blob).await.map_err(|error| unstored(&error));
-    let (input, output) = (get(whole.input).await?, get(result.output).await?);
+    let blobs = app.system.blobs.of(grant.tenant());
+    let input = blobs.get(whole.input).await?;
+    let output = blobs.get(result.output).await?;
     let mut left = documents::read(&input).map_err(unread)?;
     let records = lines(&output).map(serde_json::from_slice::<api::Record>);
     let records: Vec<api::Record> = records.collect::<Result<_, _>>().map_err(unread)?;
     let mut failed = records.iter().map(|record| record.status == "failed");
     left.retain(|_| failed.next().unwrap_or(false));
-    let input = blobs.put(group, tenant, documents::lines(&left)).await;
-    let input = input.map_err(|error| unstored(&error))?;
+    let input = app.system.blobs.put(grant, documents::lines(&left)).await?;
     Ok(TaskSpec {
         input,
         documents: left.iter().map(|document| windows::units(&document.content)).sum(),

@@ -99,10 +99,11 @@ pub(super) async fn scan(
     let id = JobId::parse(&job_id).map_err(|_| Problem::not_found())?;
     inputs.upload = Some(id);
     submit.inputs = Some(inputs);
-    if let Admitted::Repeated(first) = caller.admit(&app, &write, submit.demand()).await? {
-        return accepted(&app, caller.tenant, job_id, *first);
-    }
-    let mut prepared = match submit.prepare(&app, &caller).await {
+    let grant = match caller.admit(&app, &write, submit.demand()).await? {
+        Admitted::Work(grant) => grant,
+        Admitted::Repeated(first) => return accepted(&app, caller.tenant, job_id, *first),
+    };
+    let mut prepared = match submit.prepare(&app, &caller, grant).await {
         Ok(prepared) => prepared,
         Err(problem) => {
             let first = Box::pin(app.replay_or(problem, caller.tenant, &write)).await?;

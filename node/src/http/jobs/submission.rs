@@ -1,5 +1,6 @@
 //! Submission of jobs: the body, its checks, and the command. Handlers of other routes submit jobs with it, too.
 
+use actors::admission::Grant;
 use actors::blobs::BlobError;
 use actors::documents::{self, Document};
 use actors::jobs::{WorkerLoad, task_documents};
@@ -179,10 +180,11 @@ pub(super) async fn submit(
     {
         return replayed(&app, caller.tenant, &write, problem).await;
     }
-    if let Admitted::Repeated(first) = caller.admit(&app, &write, checked.demand()).await? {
-        return submitted(&app, caller.tenant, *first);
-    }
-    let prepared = match checked.store(&app, &caller).await {
+    let grant = match caller.admit(&app, &write, checked.demand()).await? {
+        Admitted::Work(grant) => grant,
+        Admitted::Repeated(first) => return submitted(&app, caller.tenant, *first),
+    };
+    let prepared = match checked.store(&app, &caller, grant).await {
         Ok(prepared) => prepared,
         Err(problem) => return replayed(&app, caller.tenant, &write, problem).await,
     };
@@ -230,14 +232,15 @@ impl Submit {
         }
     }
 
-    /// Checks the job and stores its documents. The caller has admitted its [`Self::demand`].
+    /// Checks the job and stores its documents. The grant is for its [`Self::demand`].
     pub async fn prepare<const S: u8>(
         self,
         app: &App,
         caller: &Caller<S>,
+        grant: Grant,
     ) -> Result<Prepared, Problem> {
         caller.check_size(self.documents.len(), 0)?;
-        self.checked(app, caller).await?.store(app, caller).await
+        self.checked(app, caller).await?.store(app, caller, grant).await
     }
 
     /// Chooses the model, and refuses a job that cannot run.
@@ -260,26 +263,31 @@ impl Submit {
         Ok(self)
     }
 
-    async fn store<const S: u8>(self, app: &App, caller: &Caller<S>) -> Result<Prepared, Problem> {
+    async fn store<const S: u8>(
+        self,
+        app: &App,
+        caller: &Caller<S>,
+        grant: Grant,
+    ) -> Result<Prepared, Problem> {
         let demand = self.demand();
         let Self { profile, documents, inputs, spec, unique_key, .. } = self;
         let Some(inputs) = inputs else {
-            let tasks = store(app, caller, documents, &spec, profile.kind).await?;
+            let tasks = store(app, grant, documents, &spec, profile.kind).await?;
             return Ok(Prepared { profile, spec, tasks, unique_key, files: ReadFiles::default() });
         };
         let size =
             |documents| task_size(app, &spec, documents).min(profile.kind.task_documents_max());
         let of_plan = caller.key().and_then(|key| key.tenant.limits().max_documents);
-        let tasks = Tasks::new(app, caller.tenant, of_plan, &size);
+        let tasks = Tasks::new(app, grant, of_plan, &size);
         let (read, files) = inputs.read_all(tasks, profile.kind).await?;
         let demand =
             Demand { payer: caller.payer(), units: read.units(), bytes: read.bytes(), ..demand };
-        if let Err(problem) = app.admit(caller.tenant, demand).await {
+        let admitted = app.grant(caller.tenant, demand).await;
+        if admitted.is_err() {
             // The files took the time of a parser.
             caller.count_request(app).await?;
-            return Err(problem);
         }
-        let tasks = Box::pin(read.store()).await?;
+        let tasks = Box::pin(read.store(admitted?)).await?;
         Ok(Prepared { profile, spec, tasks, unique_key, files })
     }
 }
@@ -433,20 +441,19 @@ pub(super) fn callback_secret(
 
 /// Splits the documents into tasks and stores each as a blob. Content never enters the log, and the job is
 /// acknowledged only when a quorum has its blobs.
-async fn store<const S: u8>(
+async fn store(
     app: &App,
-    caller: &Caller<S>,
+    grant: Grant,
     documents: Vec<Document>,
     spec: &JobSpec,
     kind: JobType,
 ) -> Result<Vec<TaskSpec>, Problem> {
-    let group = app.map()?.shard_of(caller.tenant);
     let size = task_size(app, spec, documents.len()).min(kind.task_documents_max());
     let inputs: Vec<(u32, Bytes)> =
         documents.chunks(size).map(|chunk| (chunk.len() as u32, documents::lines(chunk))).collect();
     drop(documents);
     let puts = inputs.into_iter().map(|(documents, content)| async move {
-        let input = app.system.blobs.put(group, caller.tenant, content).await?;
+        let input = app.system.blobs.put(grant, content).await?;
         Ok::<_, BlobError>(TaskSpec { input, documents })
     });
     let mut stored = futures::stream::iter(puts).buffered(BLOBS_AT_ONCE);

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use actors::admission::Grant;
 use actors::backup::{BackupLocation, StoreError, UploadBucket};
 use actors::parsers;
 use actors::shares::{Permit, Pool};
@@ -12,7 +13,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::TenantId;
-use protocol::admission::{Demand, Payer, Room};
+use protocol::admission::{Demand, Payer};
 use protocol::hash::Sha256;
 use protocol::id::FileId;
 use protocol::jobs::Blob;
@@ -22,11 +23,9 @@ use tracing::warn;
 use super::file::{ABANDONED_MS, Content, File};
 use super::spool::{Spool, disk};
 use crate::config::Config;
-use crate::http::admission::{Admitted, storing};
+use crate::http::admission::storing;
 use crate::http::app::{App, refused};
 use crate::http::error::{Code, Outcome, Problem};
-use crate::http::jobs::unstored;
-use crate::http::records::internal;
 
 /// Size of the blobs of a file. The record of the largest file has room for their hashes.
 const PART_BYTES: u64 = 4 << 20;
@@ -108,8 +107,8 @@ impl App {
                 Err(StoreError::Gone(_)) => (file, version) = self.file(tenant, id).await?,
                 pieces => {
                     let pieces = pieces.map_err(unreachable_bucket)?.map_err(unreachable_bucket);
-                    let room = self.admit_content(tenant, &file, file.size).await?;
-                    file.content = Some(self.receive(tenant, room, &file, pieces.boxed()).await?);
+                    let grant = self.admit_content(tenant, &file, file.size).await?;
+                    file.content = Some(self.receive(grant, &file, pieces.boxed()).await?);
                 }
             }
         }
@@ -126,29 +125,27 @@ impl App {
         tenant: TenantId,
         file: &File,
         size: Option<u64>,
-    ) -> Result<Room, Problem> {
+    ) -> Result<Grant, Problem> {
         let bytes = size.unwrap_or(0).min(file.bytes_max).saturating_sub(file.stored_bytes());
         let demand = Demand { payer: Payer::Upload(file.next_upload()), ..storing(bytes) };
-        let Admitted::Work(room) = self.admit(tenant, demand).await? else {
-            return Err(internal(()));
-        };
-        Ok(room)
+        self.grant(tenant, demand).await
     }
 
     /// Checks content against the announcement of its file, and stores it on a quorum.
     pub(super) async fn receive(
         &self,
-        tenant: TenantId,
-        room: Room,
+        grant: Grant,
         file: &File,
         mut pieces: BoxStream<'static, Result<Bytes, Problem>>,
     ) -> Result<Content, Problem> {
-        let (mut spool, mut hasher, mut size) = (Spool::new(self, tenant), Sha256::new(), 0);
+        let mut spool = Spool::new(self, grant.tenant());
+        let mut hasher = Sha256::new();
+        let mut size = 0;
         while size <= file.bytes_max
             && let Some(piece) = pieces.try_next().await?
         {
             size += piece.len() as u64;
-            room.check(size.saturating_sub(file.stored_bytes())).map_err(refused)?;
+            grant.room().check(size.saturating_sub(file.stored_bytes())).map_err(refused)?;
             hasher.update(&piece);
             spool.push(&piece).await?;
         }
@@ -169,7 +166,7 @@ impl App {
             ));
         }
         Ok(Content {
-            parts: self.store_parts(tenant, spool.content().await?, size).await?,
+            parts: self.store_parts(grant, spool.content().await?, size).await?,
             size,
             sha256,
         })
@@ -177,14 +174,11 @@ impl App {
 
     async fn store_parts(
         &self,
-        tenant: TenantId,
+        grant: Grant,
         content: parsers::Content,
         size: u64,
     ) -> Result<Vec<Blob>, Problem> {
-        let group = self.map()?.shard_of(tenant);
-        let put = async |part| {
-            self.system.blobs.put(group, tenant, part).await.map_err(|error| unstored(&error))
-        };
+        let put = async |part: Bytes| self.system.blobs.put(grant, part).await;
         let mut file = match &content {
             parsers::Content::Memory(bytes) if bytes.is_empty() => return Ok(Vec::new()),
             parsers::Content::Memory(bytes) => return Ok(vec![put(bytes.clone()).await?]),
@@ -193,7 +187,7 @@ impl App {
         file.set_max_buf_size(256 << 10);
         let mut parts = Vec::new();
         for start in (0..size).step_by(PART_BYTES as usize) {
-            let _turn = PARTS.take(tenant, 1, PART_WAIT).await?;
+            let _turn = PARTS.take(grant.tenant(), 1, PART_WAIT).await?;
             let mut bytes = vec![0; PART_BYTES.min(size - start) as usize];
             file.read_exact(&mut bytes).await.map_err(disk)?;
             parts.push(put(Bytes::from_owner(Part { bytes, _turn })).await?);

@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use actors::admission::Grant;
 use actors::parsers;
 use actors::shares::Pool;
 use bytes::Bytes;
@@ -39,9 +40,9 @@ pub struct FileText {
 
 impl App {
     /// The text that a reader of the file sees.
-    pub async fn file_text(&self, tenant: TenantId, id: &str) -> Result<FileText, Problem> {
-        let file = self.named_file(tenant, id).await?;
-        let items = self.read_file(tenant, &file, Options::default()).await?;
+    pub async fn file_text(&self, grant: Grant, id: &str) -> Result<FileText, Problem> {
+        let file = self.named_file(grant.tenant(), id).await?;
+        let items = self.read_file(grant, &file, Options::default()).await?;
         let (text, note) = whole_text(items, POINTER).await?;
         Ok(FileText { name: file.name, text, note })
     }
@@ -69,10 +70,11 @@ impl App {
     /// Gives a file to a parser. The format follows from its name.
     pub async fn read_file(
         &self,
-        tenant: TenantId,
+        grant: Grant,
         file: &File,
         options: Options,
     ) -> Result<Receiver<Result<Item, ReadError>>, Problem> {
+        let tenant = grant.tenant();
         let mut spool = Spool::new(self, tenant);
         for part in file.blobs() {
             let _turn = PARTS.take(tenant, 1, PART_WAIT).await?;
@@ -80,7 +82,7 @@ impl App {
         }
         let format = file.name.as_deref().and_then(Format::of_name);
         Ok(parsers::read(
-            tenant,
+            grant,
             spool.content().await?,
             Options { format, characters_max: Some(CHARACTERS_MAX), ..options },
         ))

@@ -2,6 +2,7 @@
 //! the fetch. So a tenant over its limits fetches nothing, and a fetch that is repeated after a failover is charged
 //! once.
 
+use actors::admission::Grant;
 use actors::extract::{Format, Options};
 use bytes::Bytes;
 use protocol::Time;
@@ -18,9 +19,7 @@ use protocol::webhooks::{WATCH_CHANGED, WATCH_FAILED};
 use serde::{Deserialize, Serialize};
 
 use super::difference::Difference;
-use crate::http::admission::Admitted;
 use crate::http::error::{Code, Problem};
-use crate::http::jobs::unstored;
 use crate::http::records::internal;
 use crate::http::recurring::{Recurring, Rest, Routine, Step, reason};
 
@@ -90,9 +89,8 @@ impl Routine for Watch {
             record.rest = step.tenant_rests().then_some(Rest::WithTenant);
             return record.fail(&step, reason(&refusal)).await;
         }
-        let room = match step.app.admit(step.tenant, Demand::default()).await {
-            Ok(Admitted::Work(room)) => room,
-            Ok(Admitted::Repeated(_)) => return Err(internal(())),
+        let grant = match step.app.grant(step.tenant, Demand::default()).await {
+            Ok(grant) => grant,
             Err(problem)
                 if matches!(problem.code(), Code::TenantSuspended | Code::TrialExpired) =>
             {
@@ -103,19 +101,18 @@ impl Routine for Watch {
         };
         let options = Options { format: Format::Text, ..Options::default() };
         let page =
-            Box::pin(step.app.system.extractor.url(step.tenant, &record.routine.url, options))
-                .await;
+            Box::pin(step.app.system.extractor.url(grant, &record.routine.url, options)).await;
         let error = match page.map(|page| page.content.unwrap_or_default()) {
             Ok(text) if text.len() > TEXT_BYTES_MAX => {
                 "the text of the page is longer than 2 MiB".to_owned()
             }
-            Ok(text) if room.check(record.routine.growth(&text)).is_err() => {
+            Ok(text) if grant.room().check(record.routine.growth(&text)).is_err() => {
                 "the tenant has no room for the text: see max_stored_bytes".to_owned()
             }
             Ok(text) => {
                 let mut checked = record.clone();
                 // An error would repeat the step, and fetch the page every second while a disk is full.
-                let Ok(writes) = checked.compare(&step, text.into()).await else {
+                let Ok(writes) = checked.compare(&step, grant, text.into()).await else {
                     return record
                         .fail(&step, "the texts cannot be stored or read".to_owned())
                         .await;
@@ -143,12 +140,16 @@ impl Watch {
 
 impl Recurring<Watch> {
     /// Stores a first or a changed text, and returns the writes that report a change.
-    async fn compare(&mut self, step: &Step<'_>, text: Bytes) -> Result<Vec<Write>, Problem> {
-        let (blobs, group) = (&step.app.system.blobs, step.app.map()?.shard_of(step.tenant));
+    async fn compare(
+        &mut self,
+        step: &Step<'_>,
+        grant: Grant,
+        text: Bytes,
+    ) -> Result<Vec<Write>, Problem> {
+        let blobs = &step.app.system.blobs;
         let mut writes = Vec::new();
         if let Some(before) = self.routine.progress.text {
-            let before = blobs.get(group, step.tenant, before).await;
-            let texts = [before.map_err(|error| unstored(&error))?, text.clone()];
+            let texts = [blobs.of(step.tenant).get(before).await?, text.clone()];
             let compared = tokio::task::spawn_blocking(move || {
                 let [old, new] = texts.each_ref().map(|text| String::from_utf8_lossy(text));
                 Difference::between(&old, &new)
@@ -161,8 +162,7 @@ impl Recurring<Watch> {
             let event = WatchEvent { change: Some(change), diff: Some(diff), truncated, ..event };
             writes = self.report(event, self.routine.callback_url.clone())?;
         }
-        let stored = blobs.put(group, step.tenant, text).await;
-        self.routine.progress.text = Some(stored.map_err(|error| unstored(&error))?);
+        self.routine.progress.text = Some(blobs.put(grant, text).await?);
         Ok(writes)
     }
 
