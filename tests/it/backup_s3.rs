@@ -310,7 +310,7 @@ async fn restores_are_refused(setting: &Setting, backup: &Backup) -> Result<()> 
     tokio::try_join!(
         setting.refuses(&wrong, 1, "refused with 403 SignatureDoesNotMatch"),
         setting.refuses(&bucket, 1, "refused with 404 NoSuchBucket"),
-        setting.refuses(&empty, 5, "has no complete a backup"),
+        setting.refuses(&empty, 5, "has no complete backup"),
         setting.refuses(&untrusting, 1, "certificate"),
     )?;
     let server = &setting.server;

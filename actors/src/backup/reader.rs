@@ -110,13 +110,19 @@ impl BackupReader {
             }
         }
         let clusters: BTreeSet<ClusterId> = found.iter().map(|&(.., cluster)| cluster).collect();
-        if clusters.len() > 1 {
-            let what = format!("{location} has backups of {} clusters: name one", clusters.len());
-            return Err(BackupReadError::None(what));
+        if let Some((.., newest)) = found.iter().max().filter(|_| clusters.len() > 1) {
+            let all: Vec<String> = clusters.iter().map(ClusterId::to_string).collect();
+            return Err(BackupReadError::None(format!(
+                "{location} has backups of the clusters {}: name one with --cluster; \
+                 the newest backup is of {newest}",
+                all.join(", ")
+            )));
         }
         let Some(&(_, made, id)) = found.iter().max() else {
-            let what = backup.map_or_else(|| "a backup".to_owned(), |backup| backup.to_string());
-            return Err(BackupReadError::None(format!("{location} has no complete {what}")));
+            let what = backup.map_or_else(|| "backup".to_owned(), |id| format!("backup {id}"));
+            return Err(BackupReadError::None(format!(
+                "{location} has no complete {what}; backups are in its folders named clu_…"
+            )));
         };
         let manifest = manifest(&store, id, made).await?;
         Ok(Self { store, manifest })

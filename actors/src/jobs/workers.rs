@@ -132,7 +132,8 @@ impl Workers {
     }
 
     /// Whether another node says that its disk is full.
-    pub(crate) fn is_full(&self, node: NodeId) -> bool {
+    #[must_use]
+    pub fn is_full(&self, node: NodeId) -> bool {
         let full = self.inner.full.lock().unwrap_or_else(|_| std::process::abort());
         full.get(&node).is_some_and(|at| at.elapsed() < FULL_FOR)
     }

@@ -81,7 +81,12 @@ impl App {
     {
         self.check_protocol(ProtocolRange::WORKLOADS)?;
         for attempt in 1..=ATTEMPTS_MAX {
-            let (mut transaction, value) = decide().await?;
+            let (mut transaction, value) = match decide().await {
+                Ok(decided) => decided,
+                Err(problem) => {
+                    return Box::pin(self.first_decision(problem, caller.tenant, write)).await;
+                }
+            };
             let mut _held = None;
             if let (Admission::Free, Cost::Units(units)) = (&transaction.admission, cost) {
                 (transaction.admission, _held) =
@@ -103,6 +108,22 @@ impl App {
             return Ok((written, serde_json::from_str(&json).map_err(internal)?));
         }
         Err(contended())
+    }
+
+    /// The value of the first request, if the record of a repeated one has gone since. Otherwise the problem.
+    async fn first_decision<T: DeserializeOwned>(
+        &self,
+        problem: Problem,
+        tenant: TenantId,
+        write: &IdempotentWrite,
+    ) -> Result<(CommittedWrite, T), Problem> {
+        if problem.code() != Code::NotFound {
+            return Err(problem);
+        }
+        let first = self.replay_or(problem, tenant, write).await?;
+        let sealed = first.replayed.clone().flatten().ok_or_else(|| internal(()))?;
+        let value = serde_json::from_str(&self.unseal(write, &sealed)?).map_err(internal)?;
+        Ok((first, value))
     }
 
     /// For a submission that a read has refused with 404 or 409: the first response under its Idempotency-Key, because

@@ -28,6 +28,9 @@ pub struct ClusterView {
     /// Content of the reporting node's replicas that no node has.
     #[serde(default)]
     pub lost_content: Vec<String>,
+    /// The nodes that refuse new content, because their disks are full.
+    #[serde(default)]
+    pub full_nodes: Vec<String>,
     /// When the cluster was restored, as long as it waits for [`Client::resume_cluster`].
     #[serde(default)]
     pub held_since: Option<String>,

@@ -205,6 +205,9 @@ pub struct Cluster {
     /// Content of the reporting node's replicas that no node has, such as `document doc_… of tenant …`.
     #[serde(default)]
     pub lost_content: Vec<String>,
+    /// The nodes that refuse new content, because their disks are full.
+    #[serde(default)]
+    pub full_nodes: Vec<String>,
     /// When the cluster was restored, as long as its webhooks, callbacks, schedules and watches wait for
     /// `POST /admin/v1/cluster/resume`.
     #[serde(default)]

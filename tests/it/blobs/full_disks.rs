@@ -80,6 +80,12 @@ async fn a_cluster_takes_writes_while_the_disk_of_an_owner_is_full() {
         let stored = async || store(cluster, (full + 1) % NODES, 0).await?.ok(201);
         eventually("a write", WITHIN, stored).await?;
         same("full", is_full(cluster, full).await?, true)?;
+        eventually("the full node in the view of another", WITHIN, async || {
+            let view = cluster.admin((full + 1) % NODES)?.cluster().await?.body;
+            let named: Vec<_> = view.full_nodes.iter().map(|id| cluster.index_of(id)).collect();
+            same("full nodes", named, vec![Some(full)])
+        })
+        .await?;
         cluster.disks()[full].free()?;
         eventually("the missed text", WITHIN, async || {
             same("held", super::packed(&cluster.data(full).join("blobs"))? > 500_000, true)

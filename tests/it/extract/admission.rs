@@ -6,7 +6,8 @@ use tests::Cluster;
 use tests::raw::Request;
 
 use super::site::Site;
-use crate::stage::{account, same};
+use crate::shares::{WAIT, send_as};
+use crate::stage::{account, eventually, same, text};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn refused_and_repeated_requests_fetch_nothing() -> Result<()> {
@@ -27,4 +28,20 @@ async fn refused_and_repeated_requests_fetch_nothing() -> Result<()> {
         same("fetches", site.requests("/tagged") - before, 1)?;
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_crawl_ends_when_its_pages_pass_the_stored_bytes() -> Result<()> {
+    let site = Site::start().await?;
+    let cluster = Cluster::start(1, site.options()).await?;
+    let limits = json!({"overrides": {"max_stored_bytes": 500}});
+    let key = account(&cluster, "small", limits).await?.key;
+    let crawl = json!({"url": site.url("/0/"), "max_depth": 10, "max_pages": 40});
+    let id = text(&send_as(&cluster, &key, "POST /v1/crawls", crawl).await?.ok(202)?, "id")?;
+    let job = eventually("the end of the crawl", WAIT, async || {
+        let job =
+            send_as(&cluster, &key, &format!("GET /v1/jobs/{id}"), json!(null)).await?.ok(200)?;
+        same("status", &job["status"], &json!("failed")).map(|()| job)
+    });
+    same("pages", &job.await?["counts"]["done"], &json!(1))
 }

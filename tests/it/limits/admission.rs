@@ -251,3 +251,34 @@ async fn a_redline_takes_100_documents_with_1000_changes_each() -> Result<()> {
         send(&cluster, "POST /v1/documents/redline", json!({"documents": documents})).await?;
     same("results", done.ok(200)?["documents"].as_array().map(Vec::len), Some(100))
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_change_gets_its_first_response_after_its_schedule_was_deleted() -> Result<()> {
+    let cluster = Cluster::start(1, Options::default()).await?;
+    let key = &cluster.tenant()?.api_key;
+    let job = json!({"type": "scan", "documents": [{"id": "a", "content": "A letter."}]});
+    for verb in ["trigger", "pause"] {
+        let body = json!({"every_s": 3_600, "job": job});
+        let id = text(&send(&cluster, "POST /v1/schedules", body).await?.ok(201)?, "id")?;
+        let path = format!("/v1/schedules/{id}/{verb}");
+        let first = once(&cluster, key, &path, &json!({})).await?.ok(200)?;
+        send(&cluster, &format!("DELETE /v1/schedules/{id}"), Value::Null).await?.ok(200)?;
+        same(verb, once(&cluster, key, &path, &json!({})).await?.ok(200)?, first)?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_redline_of_unknown_documents_stores_no_result() -> Result<()> {
+    let cluster = Cluster::start(1, Options::default()).await?;
+    let tenant = limited(&cluster, json!({"per_day": 0})).await?;
+    let unknown = |number| {
+        let id = protocol::id::DocumentId(number).to_string();
+        json!({"id": id, "changes": [{"range": {"start": 0, "end": 0}, "replacement": "a"}]})
+    };
+    let body = json!({"documents": (1..=100).map(unknown).collect::<Vec<_>>()});
+    let before = packed(&cluster)?;
+    let refused = send_as(&cluster, &tenant.key, "POST /v1/documents/redline", body).await?;
+    refused.problem(402, "plan_limit")?;
+    same("bytes in packs", packed(&cluster)?, before)
+}

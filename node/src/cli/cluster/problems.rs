@@ -79,11 +79,13 @@ pub(crate) enum ProblemTopic {
     Clocks,
     Versions,
     Hold,
+    Disks,
+    Content,
 }
 
 impl ProblemTopic {
     /// All topics, in the order in which they are shown.
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 13] = [
         Self::Nodes,
         Self::Quorum,
         Self::Leaders,
@@ -95,6 +97,8 @@ impl ProblemTopic {
         Self::Clocks,
         Self::Versions,
         Self::Hold,
+        Self::Disks,
+        Self::Content,
     ];
 
     /// The name for people.
@@ -111,6 +115,8 @@ impl ProblemTopic {
             Self::Clocks => "clocks",
             Self::Versions => "versions",
             Self::Hold => "hold",
+            Self::Disks => "disks",
+            Self::Content => "content",
         }
     }
 }
@@ -129,6 +135,8 @@ pub(crate) fn problems(view: &ClusterView) -> Vec<Problem> {
     found.extend(clocks(view));
     found.extend(versions(view));
     found.extend(hold(view));
+    found.extend(view.full_nodes.iter().map(|node| full(node)));
+    found.extend(lost_content(view));
     // The sort is stable, so a cause stays before its consequences.
     found.sort_by_key(|problem| problem.grade);
     found
@@ -305,6 +313,21 @@ fn hold(view: &ClusterView) -> Option<Problem> {
         format!("webhooks, callbacks, schedules and watches wait since the restore at {since}");
     let advice = "stop the old cluster, then run `skep cluster resume`";
     Some(problem(ProblemSeverity::Warn, ProblemTopic::Hold, detail, advice))
+}
+
+fn full(node: &str) -> Problem {
+    let detail = format!("the disk of {node} is full, so it refuses new content");
+    let advice = "delete some content, or enlarge the disk";
+    problem(ProblemSeverity::Fail, ProblemTopic::Disks, detail, advice)
+}
+
+fn lost_content(view: &ClusterView) -> Option<Problem> {
+    let (first, others) = view.lost_content.split_first()?;
+    let more =
+        if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+    let detail = format!("lost on every replica: {first}{more}");
+    let advice = "`skep doctor` names all of it; store it again or delete it, or restore a backup";
+    Some(problem(ProblemSeverity::Fail, ProblemTopic::Content, detail, advice))
 }
 
 fn groups(ids: &[&str]) -> String {

@@ -73,11 +73,13 @@ fn is_away(node: &NodeView) -> bool {
     ["down", "lost"].contains(&node.state.as_str())
 }
 
-/// One finding per topic, with or without a problem. Clocks are left out, because this command reads them itself.
+/// One finding per topic, with or without a problem. Clocks, disks and content are left out, because this command asks
+/// each node for them.
 fn seen(view: &ClusterView) -> Vec<Finding> {
     let problems = problems::problems(view);
     let mut findings = Vec::new();
-    for about in ProblemTopic::ALL.into_iter().filter(|about| *about != ProblemTopic::Clocks) {
+    let asked = [ProblemTopic::Clocks, ProblemTopic::Disks, ProblemTopic::Content];
+    for about in ProblemTopic::ALL.into_iter().filter(|about| !asked.contains(about)) {
         let mut wrong = problems.iter().filter(|problem| problem.about == about).peekable();
         if wrong.peek().is_none() {
             findings.push(Finding::ok(about.name(), well(view, about)));
@@ -110,7 +112,7 @@ fn well(view: &ClusterView, about: ProblemTopic) -> String {
             format!("the first ends at {}", ends.min().unwrap_or("an unknown time"))
         }
         ProblemTopic::Hold => "webhooks, callbacks, schedules and watches run".to_owned(),
-        ProblemTopic::Clocks => String::new(),
+        ProblemTopic::Clocks | ProblemTopic::Disks | ProblemTopic::Content => String::new(),
         ProblemTopic::Versions => {
             let version = view.nodes.first().map_or("none", |node| &node.version);
             format!("{version} everywhere, protocol version {}", view.wire)

@@ -59,6 +59,7 @@ impl<'a> ClusterSnapshot<'a> {
             nodes: self.map.nodes.values().map(|node| self.node(node)).collect(),
             shards: self.map.groups.iter().map(|(&id, at)| self.shard(id, at)).collect(),
             lost_content: self.lost_content(),
+            full_nodes: self.full_nodes(),
             moves: self.map.shards().flat_map(|(id, at)| self.moves(id, at)).collect(),
             held_since: self.held_since(),
         }
@@ -71,6 +72,18 @@ impl<'a> ClusterSnapshot<'a> {
             nodes::Hold::Since(at) => Some(at.to_string()),
             nodes::Hold::Ended(_) => None,
         }
+    }
+
+    fn full_nodes(&self) -> Vec<String> {
+        let system = &self.app.system;
+        let is_full = |&&node: &&NodeId| {
+            if node == self.me {
+                system.host.space().is_full()
+            } else {
+                system.workers.is_full(node)
+            }
+        };
+        self.map.nodes.keys().filter(is_full).map(NodeId::to_string).collect()
     }
 
     fn lost_content(&self) -> Vec<String> {

@@ -112,10 +112,13 @@ impl Routine for Watch {
             Ok(text) => {
                 let mut checked = record.clone();
                 // An error would repeat the step, and fetch the page every second while a disk is full.
-                let Ok(writes) = checked.compare(&step, grant, text.into()).await else {
-                    return record
-                        .fail(&step, "the texts cannot be stored or read".to_owned())
-                        .await;
+                let writes = match checked.compare(&step, grant, text.into()).await {
+                    Ok(writes) => writes,
+                    Err(problem) => {
+                        let error =
+                            format!("the texts cannot be stored or read: {}", problem.message());
+                        return record.fail(&step, error).await;
+                    }
                 };
                 checked.finish(step.now, None);
                 // A full outbox refuses the callback. The next check finds the change again.

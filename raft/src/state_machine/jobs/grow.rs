@@ -26,7 +26,9 @@ pub(super) fn complete_and_add(
         return run::fail(machine, now, tenant, attempt, cause(refusal));
     }
     effects.push(Effect::Dispatch);
-    let failure = add(machine, now, (tenant, attempt.0), next, effects).err().map(cause);
+    let fits = machine.room(tenant).check(result.output.bytes + next.input.bytes);
+    let added = fits.and_then(|()| add(machine, now, (tenant, attempt.0), next, effects));
+    let failure = added.err().map(cause);
     run::complete(machine, now, tenant, attempt, result, failure)
 }
 

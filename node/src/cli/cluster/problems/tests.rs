@@ -17,6 +17,7 @@ fn healthy() -> Value {
             "replicas": [replica("n1"), replica("n2"), replica("n3")]})
     };
     json!({"cluster_id": "clu_1", "leader": "n1", "told_by": "n1",
+        "full_nodes": [], "lost_content": [],
         "told_at": "2026-11-21T08:00:00.000Z",
         "nodes": [node("n1"), node("n2"), node("n3")], "shards": [shard(0), shard(1)]})
 }
@@ -142,5 +143,16 @@ fn a_problem_is_written_under_its_earlier_names_too() {
             "grade": "warn", "about": "versions", "advice": advice,
             "detail": "1.0.0 on n1, n3; 1.1.0 on n2",
         }])
+    );
+}
+
+#[test]
+fn full_disks_and_lost_content_are_failures() {
+    check(
+        &[("/full_nodes", json!(["n2"])), ("/lost_content", json!(["doc_1", "doc_2", "job_1"]))],
+        &[
+            "fail disks: the disk of n2 is full, so it refuses new content",
+            "fail content: lost on every replica: doc_1 and 2 more",
+        ],
     );
 }
