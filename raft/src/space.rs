@@ -126,7 +126,8 @@ impl Space {
         loop {
             ticks.tick().await;
             let is_full = self.is_full();
-            let (free, reserve) = (self.free(), self.reserve());
+            let free = self.free();
+            let reserve = self.reserve();
             match (was_full, is_full) {
                 (false, true) => error!(free, reserve, "disk is full; new content is refused"),
                 (true, false) => info!(free, reserve, "disk has room again"),

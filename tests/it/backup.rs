@@ -92,7 +92,8 @@ async fn a_backup_under_load_is_restored_into_one_node_that_grows_to_five() -> R
 
 /// Ends a cluster, and starts one node from its newest backup.
 async fn revived(old: Cluster, from: &Path, flags: &[&str], options: Options) -> Result<Cluster> {
-    let (admin, tenant) = (old.admin_key()?.to_owned(), old.tenant()?.clone());
+    let admin = old.admin_key()?.to_owned();
+    let tenant = old.tenant()?.clone();
     drop(old);
     let home = tempfile::tempdir()?;
     skep::restore_with(from, &home.path().join("node-0/data"), flags).await?;

@@ -43,7 +43,8 @@ impl BackupReader {
         models: ModelFiles,
     ) -> Result<Gaps, BackupReadError> {
         let manifest = self.manifest();
-        let (mut placed, mut gaps) = (BTreeSet::new(), Gaps::default());
+        let mut placed = BTreeSet::new();
+        let mut gaps = Gaps::default();
         let mut unreadable_models = BTreeSet::new();
         for group in &manifest.groups {
             let state = Arc::new(self.state(group, staging).await?);
@@ -111,7 +112,8 @@ impl BackupReader {
 pub(super) async fn named(state: &Arc<State>) -> Result<BlobSet, BackupReadError> {
     let state = Arc::clone(state);
     let listed = tokio::task::spawn_blocking(move || {
-        let (mut named, mut cursor) = (BlobSet::new(), BlobCursor::default());
+        let mut named = BlobSet::new();
+        let mut cursor = BlobCursor::default();
         loop {
             let (blobs, next) = state.machine().blobs(cursor);
             named.extend(blobs.into_iter().map(|(tenant, blob)| (tenant, blob.digest, blob.bytes)));
@@ -130,7 +132,8 @@ pub(super) async fn owners(
     let state = Arc::clone(state);
     let blobs = blobs.iter().map(|&(tenant, digest, _)| (tenant, digest)).collect();
     let found = tokio::task::spawn_blocking(move || {
-        let (mut found, mut cursor) = (BTreeSet::new(), OwnerCursor::default());
+        let mut found = BTreeSet::new();
+        let mut cursor = OwnerCursor::default();
         loop {
             let (owned, next) = state.machine().owners(&blobs, cursor);
             found.extend(owned.iter().map(loss));

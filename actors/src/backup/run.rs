@@ -84,7 +84,8 @@ pub(super) async fn run(
     backup: BackupId,
 ) -> Result<Manifest, RunError> {
     let map = inner.host.map().borrow().clone().ok_or(RunError::NoMap)?;
-    let (cluster, keep) = (map.cluster, inner.settings.keep);
+    let cluster = map.cluster;
+    let keep = inner.settings.keep;
     let manifest = write(inner, store, &map, backup).await?;
     if let Err(why) = prune::prune(store, &map, backup, keep).await {
         warn!(%backup, %why, "old backups not removed");

@@ -136,7 +136,8 @@ impl Index {
             state.check()?;
             (state.unlisted.clone(), state.runs.clone())
         };
-        let (mut removed, mut idle_s) = (0, BTreeMap::new());
+        let mut removed = 0;
+        let mut idle_s = BTreeMap::new();
         let listed = runs.iter().flat_map(|run| {
             run.iter().map(|entry| entry.inspect_err(|error| self.state().give_up(run, error)))
         });

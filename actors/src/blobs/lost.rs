@@ -90,7 +90,8 @@ impl Blobs {
 }
 
 async fn owners(group: &Group, blobs: &Names) -> BTreeSet<OwnedBlob> {
-    let (mut owned, mut next) = (BTreeSet::new(), Some(OwnerCursor::default()));
+    let mut owned = BTreeSet::new();
+    let mut next = Some(OwnerCursor::default());
     while let Some(cursor) = next.filter(|_| owned.len() < REPORTED_MAX) {
         let (found, after) = group.view().owners(blobs, cursor);
         owned.extend(found);

@@ -225,7 +225,8 @@ fn scan(file: &File, bytes: u64, unsound: &mut Vec<Head>) -> io::Result<(Vec<Fou
 /// Finds the blobs behind a damaged head, in the bytes from the offset `start` on. Content may imitate a head, so
 /// each blob must match its digest.
 fn salvage(bytes: &[u8], start: u64) -> Vec<Found> {
-    let (mut found, mut at) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut at = 0;
     while let Some((head, rest)) = bytes[at..].split_first_chunk::<HEAD_BYTES>() {
         let Some((head, content)) =
             Head::decode(head).and_then(|head| Some((head, rest.get(..head.bytes as usize)?)))

@@ -26,7 +26,8 @@ impl Blobs {
         let Some(every) = self.settings.scrub_every else { return };
         sleep(every.min(FIRST_AFTER)).await;
         loop {
-            let (began, before) = (Instant::now(), self.corruptions());
+            let began = Instant::now();
+            let before = self.corruptions();
             let (blobs, bytes) = self.held();
             let rate = 2 * (bytes + blobs * SEEK_BYTES) / every.as_secs().max(1);
             for group in self.host.groups() {

@@ -139,7 +139,9 @@ struct Open {
 impl Packer {
     fn run(mut self, mut orders: mpsc::Receiver<Request>) {
         while let Some(first) = orders.blocking_recv() {
-            let (mut next, mut batch, mut bytes) = (Some(first), Vec::new(), 0);
+            let mut next = Some(first);
+            let mut batch = Vec::new();
+            let mut bytes = 0;
             self.space.measure();
             while let Some(request) = next {
                 // A caller may have stopped waiting.

@@ -212,10 +212,13 @@ impl Game<'_> {
         p99_max: Duration,
     ) -> Result<()> {
         let disk_before = self.disk_bytes("");
-        let (mut times, mut slowest, mut requests) = (Vec::new(), Vec::new(), 0);
+        let mut times = Vec::new();
+        let mut slowest = Vec::new();
+        let mut requests = 0;
         for (route, input) in routes {
             let name = format!("{phase:?}, {}", route.name());
-            let (fetched, stored) = (self.site.requests(), self.disk_bytes("blobs"));
+            let fetched = self.site.requests();
+            let stored = self.disk_bytes("blobs");
             let (statuses, seen) = self.neighbour.during(self.volley(route, input)).await;
             self.run.report.line(&format!("{name}, {} bytes: {statuses:?}", input.bytes()));
             self.live
@@ -237,8 +240,8 @@ impl Game<'_> {
             slowest.extend(seen.times.iter().max().map(|&time| (time, route.name())));
             times.extend(seen.times);
         }
-        let (p99, grown) =
-            (watch::p99(&mut times), self.disk_bytes("").saturating_sub(disk_before));
+        let p99 = watch::p99(&mut times);
+        let grown = self.disk_bytes("").saturating_sub(disk_before);
         let figures = format!(
             "p99 {p99:.1?} of {} requests; a disk grew by {} MiB",
             times.len(),
@@ -266,8 +269,8 @@ impl Game<'_> {
     async fn volley(&self, route: &Route<'_>, input: &Input) -> BTreeMap<u16, usize> {
         let within = if route.is_endless() { Duration::from_secs(1) } else { Duration::MAX };
         let sent = (0..AT_ONCE).map(|number| {
-            let (request, url) =
-                (input.request(&self.greedy.key), self.live.cluster.url(number % NODES));
+            let request = input.request(&self.greedy.key);
+            let url = self.live.cluster.url(number % NODES);
             tokio::spawn(async move { tokio::time::timeout(within, request.send(&url)).await })
         });
         let mut statuses = BTreeMap::new();
@@ -285,7 +288,8 @@ impl Game<'_> {
 
     /// A node that needs more than it may have would have ended, so the scenario ends too.
     fn check_room(&self, name: &str) -> Result<()> {
-        let (memory, disk) = (self.memory_bytes()?, self.disk_bytes(""));
+        let memory = self.memory_bytes()?;
+        let disk = self.disk_bytes("");
         ensure!(
             memory <= MEMORY_BYTES_MAX && disk <= DISK_BYTES_MAX,
             "{name}: a node has used {} MiB of memory and {} MiB of disk; before: {:#?}",

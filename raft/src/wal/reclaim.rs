@@ -69,7 +69,8 @@ impl Committer {
         if !space.is_low() || space.free() < 2 * moved {
             return false;
         }
-        let (mut live, mut all) = (0, 0);
+        let mut live = 0;
+        let mut all = 0;
         for sequence in self.tail.oldest..self.tail.sequence() {
             live += self.usage.of(sequence).bytes;
             all += self.tail.table.segment(sequence).map_or(0, |segment| segment.prepared());

@@ -48,7 +48,8 @@ type Ids = BTreeMap<&'static str, String>;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_of_everything_is_restored_after_three_backups_with_pruning() -> Result<()> {
-    let (to, site) = (tempfile::tempdir()?, Site::start().await?);
+    let to = tempfile::tempdir()?;
+    let site = Site::start().await?;
     let options = options(to.path()).set(&site.allowed()).set("backup.retained_backups=2");
     let old = Cluster::start(3, options.clone()).await?;
     let ids = fill(&old, &site).await?;
@@ -273,7 +274,8 @@ fn declared() -> BTreeSet<String> {
 /// The collections and kinds of blobs in the newest backup.
 async fn stored(to: &Path, tenant: TenantId) -> Result<BTreeSet<String>> {
     let backup = BackupReader::find(&BackupLocation::Directory(to.to_owned()), None, None).await?;
-    let (staging, mut stored) = (tempfile::tempdir()?, BTreeSet::new());
+    let staging = tempfile::tempdir()?;
+    let mut stored = BTreeSet::new();
     for group in &backup.manifest().groups {
         let state = backup.state(group, staging.path()).await?;
         let all = Query { collection: None, index: None, after: None, limit: 0, ascending: true };

@@ -157,6 +157,7 @@ async fn a_text_that_is_lost_everywhere_is_named_and_the_rest_is_restored() -> R
     let cluster = revived(old, to.path(), &[], options(to.path())).await?;
     send(&cluster, &format!("GET /v1/documents/{kept}?text=true"), json!(null)).await?;
     same("lost blobs of the next backup", back_up(&cluster, 0).await?.lost_blobs, 1)?;
-    let (key, target) = (&cluster.tenant()?.api_key, format!("/v1/documents/{lost}?text=true"));
+    let key = &cluster.tenant()?.api_key;
+    let target = format!("/v1/documents/{lost}?text=true");
     call(&cluster, 0, key, "GET", &target, None).await?.problem(410, "content_lost").map(drop)
 }

@@ -16,7 +16,8 @@ const QUIET: Duration = Duration::from_secs(4);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_cluster_sends_and_schedules_nothing_until_it_is_resumed() -> Result<()> {
-    let (to, site) = (tempfile::tempdir()?, Site::start().await?);
+    let to = tempfile::tempdir()?;
+    let site = Site::start().await?;
     let options = options(to.path()).set(&site.allowed());
     let old = Cluster::start(1, options.clone()).await?;
     site.fail(true);

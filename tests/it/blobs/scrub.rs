@@ -78,7 +78,8 @@ async fn a_lost_text_is_refused_by_redlines_and_can_be_replaced() {
 
 /// Stores the text, waits until every node has it, and returns the id of its document.
 async fn store(cluster: &Cluster) -> Result<String> {
-    let (key, body) = (&cluster.tenant()?.api_key, json!({"text": TEXT}));
+    let key = &cluster.tenant()?.api_key;
+    let body = json!({"text": TEXT});
     let made = call(cluster, 0, key, "POST", "/v1/documents", Some(&body)).await?.ok(201)?;
     for i in 0..NODES {
         eventually("a copy", WITHIN, async || same("copied", has_text(cluster, i)?, true)).await?;

@@ -29,7 +29,8 @@ const ALLOWED: [&str; 13] = [
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_for_monitoring_reads_the_cluster_and_no_content() -> Result<()> {
     let cluster = Cluster::start(1, Options::default()).await?;
-    let (url, tenant) = (cluster.url(0), cluster.tenant()?);
+    let url = cluster.url(0);
+    let tenant = cluster.tenant()?;
     let document = json!({"title": SECRET, "text": SECRET});
     call(&cluster, 0, &tenant.api_key, "POST", "/v1/documents", Some(&document)).await?.ok(201)?;
     let (_, key) =

@@ -24,7 +24,8 @@ pub(super) fn sample(route: &str) -> Option<Value> {
     let documents = json!([{"id": "d#", "content": "The rent is due…"}]);
     let job = json!({"type": "scan", "documents": documents, "callback_url": "$site/callback"});
     let range = json!({"start": 0, "end": 1});
-    let (page, question) = ("$site/page", "When is the rent due…");
+    let page = "$site/page";
+    let question = "When is the rent due…";
     let filter = json!({"tags": ["t#"]});
     Some(match route {
         "POST /v1/documents" | "POST /redline/documents" => {

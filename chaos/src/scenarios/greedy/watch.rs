@@ -59,8 +59,8 @@ impl Neighbour {
             Some(body) => Request::post(target).json(body.to_string()),
             None => Request::get(target),
         };
-        let (request, url) =
-            (request.bearer(&self.key), self.urls[rand::random_range(0..self.urls.len())].clone());
+        let request = request.bearer(&self.key);
+        let url = self.urls[rand::random_range(0..self.urls.len())].clone();
         // In a task of its own, so that the time does not include the making of the large requests.
         let sent = tokio::spawn(async move {
             let began = Instant::now();
