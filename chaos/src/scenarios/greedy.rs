@@ -128,12 +128,20 @@ impl Game<'_> {
             let id = id_of(&create(name, &ids).await?);
             ids.entry(kind).or_insert_with(|| id.unwrap_or_default());
         }
+        let text = |upload: &Value, pointer| {
+            upload.pointer(pointer).and_then(Value::as_str).map(str::to_owned).context("no upload")
+        };
+        let target = |upload: &Value| {
+            let url = text(upload, "/upload_urls/0/upload_url")?;
+            anyhow::Ok(url[url.find("/signed/").context("another URL")?..].to_owned())
+        };
         let upload = create("POST /v1/uploads", &ids).await?;
-        let text = |pointer| upload.pointer(pointer).and_then(Value::as_str).context("no upload");
-        let url = text("/upload_urls/0/upload_url")?;
-        ids.insert("signed", url[url.find("/signed/").context("another URL")?..].to_owned());
-        ids.insert("uploads", text("/upload_urls/0/file_id")?.to_owned());
-        ids.insert("upload", text("/job_id")?.to_owned());
+        ids.insert("signed", target(&upload)?);
+        create(routes::PUT_FILE, &ids).await?;
+        ids.insert("uploads", text(&upload, "/upload_urls/0/file_id")?);
+        ids.insert("upload", text(&upload, "/job_id")?);
+        // Other routes complete the first file, after which it takes no content.
+        ids.insert("signed", target(&create("POST /v1/uploads", &ids).await?)?);
         Ok(ids)
     }
 

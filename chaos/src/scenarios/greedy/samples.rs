@@ -76,7 +76,9 @@ pub(super) fn sample(route: &str) -> Option<Value> {
         "POST /v1/analyses" => {
             json!({"type": "threat", "source": "web", "data": {"payload": "A…"}})
         }
-        "POST /smartcompute/analyze" => json!({"type": "threat", "data": {"payload": "A…"}}),
+        "POST /smartcompute/analyze" => {
+            json!({"id": "a", "type": "threat", "data": {"payload": "A…"}})
+        }
         "POST /v1/keys" => json!({"name": "key"}),
         "POST /v1/limits/check" => json!({"policy": "per_day", "units": 1}),
         "POST /v1/limits/explain" => json!({"route": "scan", "units": 1}),
