@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use inference::ModelIdentity;
+use protocol::TenantId;
 
 use crate::cache::{
     CacheScope, ModelCacheKeys, ModelOutput, ResultCache, ScopedCacheKeys, ScoredText,
@@ -47,16 +48,20 @@ impl<'a> Detector<'a> {
     }
 
     /// One verdict per text, in order.
-    pub async fn scan(&self, texts: Texts) -> Result<Vec<Scanned>, SlotError> {
+    pub async fn scan(&self, tenant: TenantId, texts: Texts) -> Result<Vec<Scanned>, SlotError> {
         let mut scanned = Vec::with_capacity(texts.len());
         for group in texts.parts(GROUP_TEXTS) {
-            let scores = self.window_scores(&group).await?;
-            scanned.extend(self.slots.judge(group, scores).await?);
+            let scores = self.window_scores(tenant, &group).await?;
+            scanned.extend(self.slots.judge(tenant, group, scores).await?);
         }
         Ok(scanned)
     }
 
-    async fn window_scores(&self, texts: &Texts) -> Result<Vec<WindowScores>, SlotError> {
+    async fn window_scores(
+        &self,
+        tenant: TenantId,
+        texts: &Texts,
+    ) -> Result<Vec<WindowScores>, SlotError> {
         let (mut windows, mut counts) = (Vec::new(), Vec::new());
         for text in texts.iter() {
             let of_text = inference::windows(text);
@@ -66,7 +71,7 @@ impl<'a> Detector<'a> {
         let pace = self.model.pace().max(PACE_MIN);
         let mut lookup = self.cache.look_up(&self.window_keys, windows.into(), pace).await;
         while let Some(missing) = lookup.missing().await {
-            lookup.store(self.score(&missing).await?);
+            lookup.store(self.score(tenant, &missing).await?);
         }
         let results = lookup.into_results();
         let mut rest = &results[..];
@@ -74,10 +79,10 @@ impl<'a> Detector<'a> {
         Ok(of_texts.map(|of_text| of_text.iter().map(scores).collect()).collect())
     }
 
-    async fn score(&self, windows: &Texts) -> Result<Vec<Scored>, SlotError> {
+    async fn score(&self, tenant: TenantId, windows: &Texts) -> Result<Vec<Scored>, SlotError> {
         let bytes: usize = windows.iter().map(str::len).sum();
         let chunks = windows.parts(windows.len().div_ceil(bytes / CHUNK_BYTES + 1));
-        let runs = chunks.map(|chunk| self.slots.score(Arc::clone(&self.model), chunk));
+        let runs = chunks.map(|chunk| self.slots.score(tenant, Arc::clone(&self.model), chunk));
         futures::stream::iter(runs).buffered(CHUNKS_AT_ONCE).try_concat().await
     }
 }

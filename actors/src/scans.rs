@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use inference::ModelIdentity;
 use opentelemetry::KeyValue;
-use protocol::{NodeId, codec};
+use protocol::{NodeId, TenantId, codec};
 use rand::RngExt as _;
 use serde::{Deserialize, Serialize};
 use tracing::debug;
@@ -132,14 +132,14 @@ impl ScanRouter {
     }
 
     /// Scores texts on the node that is expected to be done first.
-    pub async fn scan(&self, texts: Texts) -> Result<PlacedScan, SlotError> {
-        let placed = self.place(texts).await?;
+    pub async fn scan(&self, tenant: TenantId, texts: Texts) -> Result<PlacedScan, SlotError> {
+        let placed = self.place(tenant, texts).await?;
         let mut all = self.inner.placed.lock().unwrap_or_else(|_| std::process::abort());
         *all.entry(placed.node).or_default() += placed.scanned.len() as u64;
         Ok(placed)
     }
 
-    async fn place(&self, texts: Texts) -> Result<PlacedScan, SlotError> {
+    async fn place(&self, tenant: TenantId, texts: Texts) -> Result<PlacedScan, SlotError> {
         let Inner { me, slots, .. } = &*self.inner;
         let (here_s, better) = self.better();
         let (mut place, mut reason) = ("local", ScanPlacementReason::Here { drain_s: here_s });
@@ -160,7 +160,7 @@ impl ScanRouter {
         let count = texts.len() as i64;
         let documents = || [KeyValue::new("skep.documents", count)];
         Ok(PlacedScan {
-            scanned: trace::span("score", documents, slots.scan(texts)).await?,
+            scanned: trace::span("score", documents, slots.scan(tenant, texts)).await?,
             node: *me,
             reason,
         })
@@ -172,7 +172,8 @@ impl ScanRouter {
         if question.identity != *slots.identity() {
             return None;
         }
-        slots.scan(question.texts.into()).await.ok()
+        // The message names no tenant, so the scans of all other nodes have one share together.
+        slots.scan(TenantId::CLUSTER, question.texts.into()).await.ok()
     }
 
     /// Queue pressure of this node, and another node that is clearly sooner, if there is one.

@@ -6,6 +6,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
 use inference::{ModelIdentity, Scanner, Verdict};
+use protocol::TenantId;
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus, SupervisionEvent};
 use tokio::sync::{Notify, oneshot};
 use tracing::{error, warn};
@@ -15,14 +16,20 @@ use crate::document_time::DocumentTime;
 use crate::documents::ResultSource;
 use crate::metrics::metrics;
 use crate::models::{Loaded, Scored};
+use crate::shares::{Permit, Pool};
 use crate::texts::Texts;
 
 mod pace;
 
 use pace::{Expected, SlotActivity, Waiting};
 
-/// Batches that may wait for one slot; beyond it the caller gets an error at once.
+/// Batches of all tenants that may wait for one slot.
 const BATCHES_MAX: usize = 64;
+/// Batches that one tenant may have at each slot: one runs, and the next one keeps the slot busy. Its others wait
+/// outside the queues, so another tenant's batch does not wait for them.
+const TENANT_BATCHES_MAX: usize = 2;
+/// Longest wait for a place in the queues.
+const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Niceness of the slot threads: elections must not wait for inference.
 const NICENESS: i32 = 10;
 
@@ -50,6 +57,7 @@ pub struct Batch {
     texts: Texts,
     work: Work,
     _counted: Expected,
+    _share: Permit,
 }
 
 /// Work on the documents of a batch, and the channel for the results.
@@ -90,6 +98,7 @@ pub struct Settings {
 #[derive(Clone, Debug)]
 pub struct Slots {
     slots: Arc<Vec<(BoundedRef<Batch>, Arc<SlotActivity>)>>,
+    places: Pool,
     identity: Arc<ModelIdentity>,
     source: ResultSource,
     settings: Settings,
@@ -115,55 +124,72 @@ impl Slots {
             slots.push((BoundedRef::new(actor, BATCHES_MAX), busy));
         }
         let (waiting, documents_done) = (Arc::default(), Arc::default());
+        let places =
+            Pool::new("batches", BATCHES_MAX * slots.len(), TENANT_BATCHES_MAX * slots.len());
         let slots = Arc::new(slots);
-        Ok(Self { slots, identity, source, settings, waiting, documents_done, pace })
+        Ok(Self { slots, places, identity, source, settings, waiting, documents_done, pace })
     }
 
     /// Scans texts on the slot with the shortest queue. Returns one result per text, in order.
-    pub async fn scan(&self, texts: Texts) -> Result<Vec<Scanned>, SlotError> {
+    pub async fn scan(&self, tenant: TenantId, texts: Texts) -> Result<Vec<Scanned>, SlotError> {
         let (reply, scanned) = oneshot::channel();
-        self.send(texts, Work::Scan(reply), self.pace())?;
+        self.send(tenant, texts, Work::Scan(reply), self.pace()).await?;
         scanned.await.map_err(|_| SlotError::Ended)
     }
 
     /// Makes verdicts from the rules and the scores of a detector, on the slot with the shortest queue.
     pub(crate) async fn judge(
         &self,
+        tenant: TenantId,
         texts: Texts,
         scores: Vec<WindowScores>,
     ) -> Result<Vec<Scanned>, SlotError> {
         let (reply, scanned) = oneshot::channel();
-        self.send(texts, Work::Judge(scores, reply), self.pace())?;
+        self.send(tenant, texts, Work::Judge(scores, reply), self.pace()).await?;
         scanned.await.map_err(|_| SlotError::Ended)
     }
 
     /// Scores texts with a model of the registry, on the slot with the shortest queue.
-    pub async fn score(&self, model: Arc<Loaded>, texts: Texts) -> Result<Vec<Scored>, SlotError> {
+    pub async fn score(
+        &self,
+        tenant: TenantId,
+        model: Arc<Loaded>,
+        texts: Texts,
+    ) -> Result<Vec<Scored>, SlotError> {
         let (reply, scored) = oneshot::channel();
         let pace = model.pace() + self.settings.delay;
-        self.send(texts, Work::Score(model, reply), pace)?;
+        self.send(tenant, texts, Work::Score(model, reply), pace).await?;
         scored.await.map_err(|_| SlotError::Ended)?.map_err(SlotError::NoModel)
     }
 
-    fn send(&self, texts: Texts, work: Work, pace: Duration) -> Result<(), SlotError> {
-        let is_live = |slot: &BoundedRef<Batch>| slot.actor().get_status() < ActorStatus::Stopping;
-        let live = self.slots.iter().filter(|(slot, _)| is_live(slot));
-        // Batches behind a document that hangs would wait for long.
-        let slot = live.min_by_key(|(slot, busy)| (busy.is_stuck(), slot.depth()));
-        let (slot, _) = slot.ok_or(SlotError::Ended)?;
+    async fn send(
+        &self,
+        tenant: TenantId,
+        texts: Texts,
+        work: Work,
+        pace: Duration,
+    ) -> Result<(), SlotError> {
         let idle = self.waiting().is_zero();
         let counted = Expected::count(&self.waiting, pace * texts.len() as u32);
         if idle {
             // Notified after the count, because the listener reads it.
             self.documents_done.notify_one();
         }
-        slot.try_send(Batch { texts, work, _counted: counted }).map_err(|error| match error {
+        let share =
+            self.places.take(tenant, 1, WAIT_MAX).await.map_err(|_| SlotError::Overloaded)?;
+        let is_live = |slot: &BoundedRef<Batch>| slot.actor().get_status() < ActorStatus::Stopping;
+        let live = self.slots.iter().filter(|(slot, _)| is_live(slot));
+        // Batches behind a document that hangs would wait for long.
+        let slot = live.min_by_key(|(slot, busy)| (busy.is_stuck(), slot.depth()));
+        let (slot, _) = slot.ok_or(SlotError::Ended)?;
+        let batch = Batch { texts, work, _counted: counted, _share: share };
+        slot.try_send(batch).map_err(|error| match error {
             TrySendError::Overloaded { .. } => SlotError::Overloaded,
             TrySendError::Stopped => SlotError::Ended,
         })
     }
 
-    /// Batches that wait or run.
+    /// Batches in the queues of the slots, or running.
     #[must_use]
     pub fn depth(&self) -> usize {
         self.slots.iter().map(|(slot, _)| slot.depth()).sum()
@@ -272,7 +298,7 @@ fn run(
         warn!(%error, "inference keeps its priority");
     }
     while let Ok((batch, place)) = queue.recv() {
-        let Batch { texts, work, _counted: counted } = batch;
+        let Batch { texts, work, _counted: counted, _share } = batch;
         if work.is_unwanted() {
             continue;
         }

@@ -317,7 +317,7 @@ impl Worker {
             if !self.change(task, |held| held.waiting = held.waiting.saturating_sub(documents)) {
                 return Err(TaskError::Unwanted);
             }
-            let scanned = with_room(|| self.inner.slots.scan(texts.clone())).await;
+            let scanned = with_room(|| self.inner.slots.scan(task.tenant, texts.clone())).await;
             self.change(task, |held| held.left = held.left.saturating_sub(documents));
             scanned
         });

@@ -1,5 +1,6 @@
-//! Tests that a tenant which takes all it can of a node's memory is refused alone, and that pages end at a size.
+//! Tests that a tenant which takes all it can of a node's memory or slots is refused alone, and that pages end at a size.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -131,4 +132,30 @@ async fn pages_of_documents_and_of_occurrences_end_at_8_mib() -> Result<()> {
     let sizes =
         page_sizes(&cluster, "GET /v1/documents/search?q=rent&buffer=1000&limit=1000").await?;
     same("pages and occurrences", (sizes.len(), sizes.iter().sum()), (2, 900))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_scan_passes_the_waiting_scans_of_another_tenant() -> Result<()> {
+    let options = Options::default().set("inference.slots=1").set("inference.delay_ms=20");
+    let cluster = Cluster::start(1, options).await?;
+    let other = account(&cluster, "other", json!({})).await?;
+    let scan = |name: &str, count: usize| {
+        let document = |id: usize| json!({"id": id.to_string(), "content": format!("{name} {id}")});
+        json!({"docs": (0..count).map(document).collect::<Vec<_>>()})
+    };
+    // Each is one batch, and together they take ten seconds.
+    let ended = AtomicUsize::new(0);
+    let many = futures::future::try_join_all((0..32).map(async |number: usize| {
+        send(&cluster, "POST /v1/scan", scan(&number.to_string(), 16)).await?.ok(200)?;
+        anyhow::Ok(ended.fetch_add(1, Ordering::Relaxed))
+    }));
+    let one = async {
+        let began = async || same("a first scan", ended.load(Ordering::Relaxed) > 0, true);
+        eventually("the end of a scan", WAIT, began).await?;
+        send_as(&cluster, &other.key, "POST /v1/scan", scan("other", 1)).await?.ok(200)?;
+        anyhow::Ok(ended.load(Ordering::Relaxed))
+    };
+    let (_, before) = tokio::try_join!(many, one)?;
+    ensure!(before < 24, "the scan waited for {before} of 32 others");
+    Ok(())
 }

@@ -35,7 +35,7 @@ impl Encoders {
         let texts: Vec<String> = texts.iter().map(ToString::to_string).collect();
         let mut lookup = self.cache.look_up(&names, texts.into(), model.pace()).await;
         while let Some(missing) = lookup.missing().await {
-            lookup.store(self.slots.score(Arc::clone(&model), missing).await?);
+            lookup.store(self.slots.score(grant.tenant(), Arc::clone(&model), missing).await?);
         }
         Ok(lookup.into_results().into_iter().map(vector).collect())
     }

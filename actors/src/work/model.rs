@@ -90,9 +90,12 @@ impl Worker {
             if model.task() == Task::Detector {
                 let (pepper, scope) = self.cache_scope(task)?;
                 let detector = Detector::new(Arc::clone(model), (slots, cache), &pepper, scope);
-                lookup.store(with_room(|| detector.scan(missing.clone())).await?);
+                lookup.store(with_room(|| detector.scan(task.tenant, missing.clone())).await?);
             } else {
-                lookup.store(with_room(|| slots.score(Arc::clone(model), missing.clone())).await?);
+                lookup.store(
+                    with_room(|| slots.score(task.tenant, Arc::clone(model), missing.clone()))
+                        .await?,
+                );
             }
         }
         Ok(lookup.into_results())

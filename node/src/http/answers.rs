@@ -292,8 +292,13 @@ impl Draft {
         let passages = sources.iter().map(model::passage);
         let answers = self.earlier.iter().map(|turn| turn.answer.clone());
         let texts: Vec<String> = passages.chain(answers).collect();
-        let verdicts =
-            self.app.system.slots.scan(texts.into()).await.map_err(|_| model::Failure::Busy)?;
+        let verdicts = self
+            .app
+            .system
+            .slots
+            .scan(self.grant.tenant(), texts.into())
+            .await
+            .map_err(|_| model::Failure::Busy)?;
         let is_harmless =
             |at: usize| matches!(verdicts.get(at), Some(Ok(verdict)) if !verdict.quarantine);
         let (hits, sources): (Vec<_>, Vec<_>) = (0..sources.len())

@@ -21,7 +21,7 @@ use futures::StreamExt as _;
 use protocol::api::scan as api;
 use protocol::limits::BillingContext;
 use protocol::usage::Command;
-use protocol::{Digest, NodeId, Reply};
+use protocol::{Digest, NodeId, Reply, TenantId};
 use raft::state_machine::limits::SLOT_TTL_MS;
 use serde::Serialize;
 use utoipa_axum::router::OpenApiRouter;
@@ -338,7 +338,7 @@ async fn charge_and_score(
     let charged = app.propose(caller.tenant, command, write, None, StatusCode::OK).await?;
     let written = charged.written()?;
     // The request is committed and counted: repeating it with its Idempotency-Key costs nothing more.
-    let scored = score(app, lookup, detector, &written).await;
+    let scored = score(app, caller.tenant, lookup, detector, &written).await;
     let (results, nodes) = scored.map_err(|problem| problem.outcome(Outcome::Unknown))?;
     Ok((written, Scores { results, nodes, model }))
 }
@@ -346,6 +346,7 @@ async fn charge_and_score(
 /// Scores the texts that have no result, and stores their results in the cache.
 async fn score(
     app: &App,
+    tenant: TenantId,
     mut lookup: Lookup,
     detector: Option<Detector<'_>>,
     written: &CommittedWrite,
@@ -353,8 +354,8 @@ async fn score(
     let mut nodes = PlacementReasons::default();
     while let Some(missing) = lookup.missing().await {
         let scanned = match &detector {
-            None => compute(app, missing, &mut nodes).await,
-            Some(detector) => Box::pin(detector.scan(missing)).await,
+            None => compute(app, tenant, missing, &mut nodes).await,
+            Some(detector) => Box::pin(detector.scan(tenant, missing)).await,
         };
         lookup.store(scanned.map_err(|error| match error {
             SlotError::Overloaded => Problem::new(Code::Overloaded),
@@ -373,11 +374,13 @@ fn cache_scope(caller: &Caller<SCAN>) -> CacheScope {
 /// Scores texts in chunks, and notes the nodes that did it.
 async fn compute(
     app: &App,
+    tenant: TenantId,
     texts: Texts,
     nodes: &mut PlacementReasons,
 ) -> Result<Vec<Scanned>, SlotError> {
     let scans = &app.system.scans;
-    let waiting = futures::stream::iter(texts.parts(CHUNK_DOCUMENTS).map(|part| scans.scan(part)));
+    let waiting =
+        futures::stream::iter(texts.parts(CHUNK_DOCUMENTS).map(|part| scans.scan(tenant, part)));
     let placed: Vec<_> = waiting.buffered(CHUNKS_AT_ONCE).collect().await;
     let mut all = Vec::with_capacity(texts.len());
     for placed in placed {
