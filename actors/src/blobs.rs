@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::admission::Grant;
+use crate::shares::Busy;
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
 use protocol::jobs::Blob;
@@ -28,6 +29,7 @@ mod pack;
 mod repair;
 mod run;
 mod scrub;
+mod share;
 mod tenant;
 #[cfg(test)]
 mod tests;
@@ -37,6 +39,7 @@ use disk::Disk;
 pub use disk::OpenError;
 pub use gc::ORPHAN_AGE;
 pub(crate) use repair::BlobWatermarks;
+pub use share::disk_share;
 pub use tenant::TenantBlobs;
 
 /// Maximum size of a blob: one frame between nodes, less the blob's name.
@@ -68,6 +71,8 @@ pub enum BlobError {
     Lost(Digest),
     #[error("the cluster map is not known yet")]
     NoMap,
+    #[error(transparent)]
+    Share(#[from] Busy),
     #[error("disk: {0}")]
     Disk(#[from] io::Error),
 }
@@ -83,6 +88,7 @@ impl BlobError {
             | Self::NoQuorum { .. }
             | Self::Missing(_)
             | Self::Lost(_)
+            | Self::Share(_)
             | Self::NoMap => false,
         }
     }
@@ -111,6 +117,7 @@ pub struct Blobs {
     disk: Disk,
     settings: Settings,
     lost: Arc<lost::LostBlobs>,
+    refusals: Arc<share::Refusals>,
 }
 
 /// The intervals of the work in the background.
@@ -126,7 +133,7 @@ impl Blobs {
     /// Opens the blobs in `dir`, which is created if it is missing.
     pub fn open(dir: &Path, host: Arc<NodeHost>, settings: Settings) -> Result<Self, OpenError> {
         let disk = Disk::open_on(dir, host.space().clone())?;
-        Ok(Self { host, disk, settings, lost: Arc::default() })
+        Ok(Self { host, disk, settings, lost: Arc::default(), refusals: Arc::default() })
     }
 
     /// Whether the disk of this node takes new content of this size. It is cheap enough for every request.
@@ -158,6 +165,7 @@ impl Blobs {
         if content.len() > BLOB_BYTES_MAX {
             return Err(BlobError::TooLarge { bytes: content.len() });
         }
+        self.check_share(tenant, grant.room(), content.len() as u64)?;
         let blob = Blob::plain(Digest::blake3(&content), content.len() as u64);
         let nodes = self.nodes(group)?;
         let wanted = nodes.len() / 2 + 1;

@@ -44,7 +44,7 @@ type Locks = HashMap<(TenantId, DocumentId), Weak<tokio::sync::Mutex<()>>>;
 /// The writer of documents on this node. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct DocumentStore {
-    blobs: Blobs,
+    pub(crate) blobs: Blobs,
     indexes: Arc<Indexes>,
     locks: Arc<Mutex<Locks>>,
     memory: Pool,
@@ -75,7 +75,9 @@ impl DocumentStore {
             Err(Failure::Blob(error)) if error.is_full() => NotProposed::DiskFull,
             Err(Failure::Blob(BlobError::TooLarge { .. })) => return Err(OwnerError::TooLarge),
             Err(Failure::Owner(error)) => return Err(error),
-            Err(Failure::Busy(busy)) => return Err(OwnerError::busy(group, busy)),
+            Err(Failure::Busy(busy) | Failure::Blob(BlobError::Share(busy))) => {
+                return Err(OwnerError::busy(group, busy));
+            }
             Err(Failure::Blob(
                 error @ (BlobError::NoQuorum { .. } | BlobError::Missing(_) | BlobError::NoMap),
             )) => {

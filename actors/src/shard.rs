@@ -48,7 +48,13 @@ impl LocalOwner for Mailboxes {
             if let OwnerRequest::Admit(tenant, demand) = request {
                 let _place =
                     self.tenants.reserve().ok_or(OwnerError::Overloaded { group: self.group })?;
-                return crate::admission::decide(&self.owned, *tenant, demand).await;
+                let response = crate::admission::decide(&self.owned, *tenant, demand).await?;
+                if let OwnerResponse::Admitted(room) = response {
+                    // The node that asks may have no replica, and then its own disk says nothing.
+                    let fits = self.documents.0.blobs.check_share(*tenant, room, demand.bytes);
+                    fits.map_err(|busy| OwnerError::busy(self.group, busy))?;
+                }
+                return Ok(response);
             }
             if let Some(answered) = self.propose(request).await {
                 return answered;

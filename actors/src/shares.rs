@@ -100,6 +100,12 @@ impl Pool {
         Ok(Permit { of_pool, of_share, share: Arc::clone(&share) })
     }
 
+    /// The units that a tenant holds.
+    #[must_use]
+    pub fn held_by(&self, tenant: TenantId) -> usize {
+        self.0.share - self.share_of(tenant).free.available_permits()
+    }
+
     fn share_of(&self, tenant: TenantId) -> Arc<Share> {
         let mut tenants = self.0.tenants();
         if let Some(share) = tenants.get(&tenant).and_then(Weak::upgrade) {

@@ -109,6 +109,7 @@ impl Disk {
         content: Bytes,
     ) -> io::Result<()> {
         if !self.inner.index.mark_used(tenant, digest) {
+            self.inner.index.count(tenant, content.len() as u64);
             return self.inner.writer.write(tenant, digest, content).await;
         }
         if let Ok(Some(_)) = self.read_sound(tenant, digest).await {
@@ -203,6 +204,11 @@ impl Disk {
     /// Number of blobs on this disk, and their bytes including the header of each blob.
     pub(super) fn held(&self) -> (u64, u64) {
         self.inner.index.held()
+    }
+
+    /// Bytes of a tenant's blobs on this disk, in use or not.
+    pub(super) fn held_by(&self, tenant: TenantId) -> u64 {
+        self.inner.index.held_by(tenant)
     }
 
     /// Moves the remaining blobs out of packs that are mostly empty, and deletes these packs.

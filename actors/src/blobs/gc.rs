@@ -20,8 +20,8 @@ use super::{BlobError, Blobs};
 /// Younger parts of models may belong to an upload that is under way. The largest upload takes three days at 1 kB/s,
 /// the slowest speed that is accepted; an hour is added for the rest.
 pub const ORPHAN_AGE: Duration = Duration::from_secs(ARTEFACT_BYTES_MAX / 1_000 + 3_600);
-/// While the disk is low, blobs are kept only for this long. No log entry for them comes later: the slowest request,
-/// a submission of files, reads them for ten minutes.
+/// While the disk is low or a tenant has used its share of it, blobs are kept only for this long. No log entry for them
+/// comes later: the slowest request, a submission of files, reads them for ten minutes.
 const KEPT_IF_LOW: Duration = Duration::from_secs(660);
 /// Interval of the sweeps while the disk is low.
 const ROUND_IF_LOW: Duration = Duration::from_secs(30);
@@ -38,7 +38,8 @@ impl Blobs {
             let began = Instant::now();
             let kept = loop {
                 tokio::time::sleep(INTERVAL).await;
-                if self.host.space().is_low() && began.elapsed() >= every.min(ROUND_IF_LOW) {
+                let is_hurried = self.host.space().is_low() || self.refusals.are_recent();
+                if is_hurried && began.elapsed() >= every.min(ROUND_IF_LOW) {
                     break every.min(KEPT_IF_LOW);
                 }
                 if began.elapsed() >= every {

@@ -37,6 +37,8 @@ struct State {
     packs: BTreeMap<u32, Pack>,
     /// Seconds without a use, of the blobs that may stay for more than one round.
     idle_s: BTreeMap<BlobLocation, u32>,
+    /// The bytes of each tenant's blobs: those that the last sweep kept, and those stored since. A start clears it.
+    of_tenants: BTreeMap<TenantId, u64>,
     /// A run could not be read, so a blob in use may lack its mark.
     is_damaged: bool,
 }
@@ -137,6 +139,7 @@ impl Index {
             (state.unlisted.clone(), state.runs.clone())
         };
         let mut removed = 0;
+        let mut of_tenants = BTreeMap::new();
         let mut idle_s = BTreeMap::new();
         let listed = runs.iter().flat_map(|run| {
             run.iter().map(|entry| entry.inspect_err(|error| self.state().give_up(run, error)))
@@ -144,19 +147,21 @@ impl Index {
         for entry in unlisted.into_iter().map(Ok).chain(listed) {
             let ((_, tenant), location) = entry?;
             let mut state = self.state();
-            let is_unused =
-                state.pack_of(location).is_some_and(|pack| pack.unused.has(location.slot));
-            let Some(kept_s) = is_unused.then(|| kept_s(tenant)).flatten() else { continue };
-            let idle = state.idle_s.get(&location).unwrap_or(&0).saturating_add(round_s);
-            if idle < kept_s {
+            let Some(pack) = state.pack_of(location) else { continue };
+            if let Some(kept_s) = pack.unused.has(location.slot).then(|| kept_s(tenant)).flatten() {
+                let idle = state.idle_s.get(&location).unwrap_or(&0).saturating_add(round_s);
+                if idle >= kept_s {
+                    state.forget(location);
+                    removed += 1;
+                    continue;
+                }
                 idle_s.insert(location, idle);
-            } else {
-                state.forget(location);
-                removed += 1;
             }
+            *of_tenants.entry(tenant).or_default() += u64::from(location.bytes);
         }
         let mut state = self.state();
         state.idle_s = idle_s;
+        state.of_tenants = of_tenants;
         state.packs.values_mut().for_each(|pack| pack.unused = Bits::below(pack.all.0));
         Ok(removed)
     }
@@ -166,6 +171,15 @@ impl Index {
         let add =
             |(blobs, bytes), pack: &Pack| (blobs + u64::from(pack.known.0), bytes + pack.known.1);
         self.state().packs.values().fold((0, 0), add)
+    }
+
+    /// Counts a new blob for its tenant.
+    pub(super) fn count(&self, tenant: TenantId, bytes: u64) {
+        *self.state().of_tenants.entry(tenant).or_default() += bytes;
+    }
+
+    pub(super) fn held_by(&self, tenant: TenantId) -> u64 {
+        self.state().of_tenants.get(&tenant).copied().unwrap_or(0)
     }
 
     /// Whether a pack that is not closed has less than `percent` in use.

@@ -112,6 +112,8 @@ async fn a_sweep_keeps_referenced_and_young_blobs_and_frees_the_rest() {
     assert!(has_all(&disk, [7, 8, 32].map(content)).await);
     assert!(!disk.has(TENANT, Digest::blake3(content(9))));
     assert_eq!((disk.held().0, packs(dir.path())), (3, vec![1]));
+    let kept: usize = [7, 8, 32].map(|number| content(number).len()).iter().sum();
+    assert_eq!(disk.held_by(TENANT), kept as u64);
     drop(disk);
     let disk = Disk::open(dir.path()).unwrap();
     assert!(has_all(&disk, [7, 8, 32].map(content)).await);

@@ -21,16 +21,15 @@ use protocol::{Applied, Digest, GroupId, NodeId, Refusal, Reply, TenantId};
 use serde::Serialize;
 
 use super::answers::LanguageModel;
-use super::conditions;
 use super::context::HttpState;
 use super::error::{Code, Limited, Problem};
 use super::event_stream::Streams;
 use super::headers::Served;
 use super::idempotency::IdempotentWrite;
 use super::jobs::{Reports, TaskTotals};
-use super::limits;
 use super::query::{Consistency, CursorKey};
 use super::uploads::Uploads;
+use super::{conditions, limits};
 use crate::restart::RestartSignal;
 
 /// Marks the response to a request that repeats an earlier one with the same Idempotency-Key.
@@ -244,6 +243,7 @@ impl App {
         consistency: Consistency,
     ) -> Result<RoutedResponse, Problem> {
         let group = self.map()?.shard_of(tenant);
+        let _turn = Box::pin(super::memory::turn_of(tenant, &request)).await?;
         self.read_group(group, request, consistency).await
     }
 

@@ -83,6 +83,7 @@ pub(super) fn priorities() -> [(&'static str, Priority); 4] {
 /// The problem for content that could not be stored or read.
 pub(super) fn unstored(error: &BlobError) -> Problem {
     let code = match error {
+        BlobError::Share(busy) => return Problem::from(*busy),
         error if error.is_full() => Code::DiskFull,
         BlobError::TooLarge { .. } => Code::TooLarge,
         BlobError::NoQuorum { .. } | BlobError::Missing(_) => Code::NoQuorum,

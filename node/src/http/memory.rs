@@ -1,4 +1,4 @@
-//! The memory of reads and of responses, of which each tenant has a share.
+//! The memory of reads and of responses, and the turns of long pages. Each tenant has a share of them.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use axum::http::Method;
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use protocol::TenantId;
+use protocol::peer::OwnerRequest;
 
 use super::error::{Code, Problem};
 
@@ -21,6 +22,8 @@ const BYTES_MAX: usize = 320 << 20;
 const TENANT_BYTES_MAX: usize = 128 << 20;
 /// Content up to this size is not counted, because the number of connections bounds it.
 const FREE_BYTES_MAX: usize = 64 << 10;
+/// A page of 100 rows reads one more.
+const SHORT_PAGE_ROWS: u32 = 101;
 /// A read counts its content so many times: as a blob, decoded, and as JSON.
 const COPIES: usize = 3;
 
@@ -29,6 +32,27 @@ static READS: LazyLock<Pool> = LazyLock::new(|| Pool::new("reads", BYTES_MAX, TE
 /// Responses that their clients have not received yet.
 static RESPONSES: LazyLock<Pool> =
     LazyLock::new(|| Pool::new("responses", BYTES_MAX, TENANT_BYTES_MAX));
+
+/// Reads of more than [`SHORT_PAGE_ROWS`]. Each takes milliseconds on threads that serve all tenants.
+static LONG_PAGES: LazyLock<Pool> = LazyLock::new(|| Pool::new("long_pages", 64, 1));
+
+/// Waits for the turn of a read, if it asks for many rows.
+pub async fn turn_of(tenant: TenantId, request: &OwnerRequest) -> Result<Option<Permit>, Problem> {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other requests read one row or a few")]
+    let rows = match request {
+        OwnerRequest::Audit(query) | OwnerRequest::FindAudit(query, _) => query.limit,
+        OwnerRequest::Records(_, query) => query.limit,
+        OwnerRequest::Outbox(_, query) => query.limit,
+        OwnerRequest::Jobs { limit, .. }
+        | OwnerRequest::FindJobs { limit, .. }
+        | OwnerRequest::FindJobsByDetails { limit, .. } => *limit,
+        _ => 1,
+    };
+    if rows <= SHORT_PAGE_ROWS {
+        return Ok(None);
+    }
+    Ok(Some(LONG_PAGES.take(tenant, 1, READ_WAIT).await?))
+}
 
 /// Waits for the memory to read content of this size.
 pub async fn for_read(tenant: TenantId, bytes: usize) -> Result<Option<Permit>, Problem> {

@@ -87,3 +87,22 @@ async fn a_job_that_has_not_ended_cannot_be_deleted() -> Result<()> {
     ensure!(cluster.clients()?.delete_job(&id, "delete").await?.body.deleted);
     send_as(&cluster, key, &delete, Value::Null).await?.problem(404, "not_found").map(drop)
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replaced_content_takes_only_a_share_of_the_disk() -> Result<()> {
+    const FILE_BYTES: usize = 8 << 20;
+    let cluster = Cluster::start(1, Options::default()).await?;
+    let tenant = limited(&cluster, json!({"max_stored_bytes": 9 << 20})).await?;
+    let (_, target) = announce(&cluster, &tenant.key, "a.txt").await?;
+    // The two parts of a file differ, and so do all files.
+    let content = |number: usize| format!("{number:06} ").repeat(FILE_BYTES / 7);
+    // The share is 3 * 9 + 64 MiB.
+    for number in 0..11 {
+        put(&cluster, &target, &content(number)).await?.ok(200)?;
+    }
+    let refused = put(&cluster, &target, &content(11)).await?;
+    refused.problem(429, "concurrency_exceeded")?;
+    same("policy", &refused.json()?["policy"], &json!("disk_bytes"))?;
+    ensure!(packed(&cluster)? < 92 << 20, "{} bytes are on the disk", packed(&cluster)?);
+    Ok(())
+}

@@ -77,11 +77,11 @@ pub(super) fn sample(route: &str) -> Option<Value> {
             json!({"type": "threat", "source": "web", "data": {"payload": "A…"}})
         }
         "POST /smartcompute/analyze" => {
-            json!({"id": "a", "type": "threat", "data": {"payload": "A…"}})
+            json!({"id": "a", "type": "threat_analysis", "data": {"payload": "A…"}})
         }
         "POST /v1/keys" => json!({"name": "key"}),
         "POST /v1/limits/check" => json!({"policy": "per_day", "units": 1}),
-        "POST /v1/limits/explain" => json!({"route": "scan", "units": 1}),
+        "POST /v1/limits/explain" => json!({"route": "/v1/scan", "units": 1}),
         "PUT /v1/users/{name}" => json!({"role": "editor"}),
         "PUT /v1/datasets/{name}" => json!({"description": "Leases…"}),
         _ => return None,

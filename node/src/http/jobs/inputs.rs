@@ -165,7 +165,7 @@ impl<'a> Tasks<'a> {
             total_max,
             expected: 0,
             total: 0,
-            spool: Spool::new(app, grant.tenant()),
+            spool: Spool::new(app, grant),
             spooled: Vec::new(),
             next: Batch::default(),
         }

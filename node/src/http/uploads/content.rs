@@ -138,7 +138,7 @@ impl App {
         file: &File,
         mut pieces: BoxStream<'static, Result<Bytes, Problem>>,
     ) -> Result<Content, Problem> {
-        let mut spool = Spool::new(self, grant.tenant());
+        let mut spool = Spool::new(self, grant);
         let mut hasher = Sha256::new();
         let mut size = 0;
         while size <= file.bytes_max

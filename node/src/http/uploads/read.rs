@@ -75,7 +75,7 @@ impl App {
         options: Options,
     ) -> Result<Receiver<Result<Item, ReadError>>, Problem> {
         let tenant = grant.tenant();
-        let mut spool = Spool::new(self, tenant);
+        let mut spool = Spool::new(self, grant);
         for part in file.blobs() {
             let _turn = PARTS.take(tenant, 1, PART_WAIT).await?;
             spool.push(&self.part(tenant, part).await?).await?;

@@ -3,10 +3,10 @@
 use std::io;
 use std::sync::LazyLock;
 
-use actors::blobs::BlobError;
+use actors::admission::Grant;
+use actors::blobs::{BlobError, disk_share};
 use actors::parsers::Content;
 use actors::shares::{Permit, Pool};
-use protocol::TenantId;
 use tempfile::{NamedTempFile, TempPath};
 use tokio::io::AsyncWriteExt as _;
 
@@ -16,21 +16,22 @@ use crate::http::jobs::unstored;
 
 /// Bytes of a file that wait in memory.
 const BUFFER_BYTES: usize = 128 << 10;
+const POOL: &str = "spooled_kib";
 /// Disk space for the files that pass through at a time, in KiB: of all tenants, and of one.
-static ROOM_KIB: LazyLock<Pool> = LazyLock::new(|| Pool::new("spooled_kib", 8 << 20, 4 << 20));
+static ROOM_KIB: LazyLock<Pool> = LazyLock::new(|| Pool::new(POOL, 8 << 20, 4 << 20));
 
 /// A buffer for one file that moves to disk when it grows large.
 pub(in crate::http) struct Spool<'a> {
     app: &'a App,
     buffer: Vec<u8>,
     file: Option<(tokio::fs::File, TempPath)>,
-    tenant: TenantId,
+    grant: Grant,
     room: Vec<Permit>,
 }
 
 impl<'a> Spool<'a> {
-    pub(in crate::http) fn new(app: &'a App, tenant: TenantId) -> Self {
-        Self { app, buffer: Vec::new(), file: None, tenant, room: Vec::new() }
+    pub(in crate::http) fn new(app: &'a App, grant: Grant) -> Self {
+        Self { app, buffer: Vec::new(), file: None, grant, room: Vec::new() }
     }
 
     pub(in crate::http) async fn push(&mut self, piece: &[u8]) -> Result<(), Problem> {
@@ -40,7 +41,13 @@ impl<'a> Spool<'a> {
             return Ok(());
         }
         self.app.check_disk(bytes as u64)?;
-        self.room.push(ROOM_KIB.try_take(self.tenant, bytes >> 10)?);
+        let tenant = self.grant.tenant();
+        if let Some(share_kib) = disk_share(self.grant.room()).map(|bytes| (bytes >> 10) as usize)
+            && ROOM_KIB.held_by(tenant) + (bytes >> 10) > share_kib
+        {
+            return Err(Problem::share_used(POOL, share_kib));
+        }
+        self.room.push(ROOM_KIB.try_take(tenant, bytes >> 10)?);
         self.write(piece).await.map_err(disk)
     }
 
