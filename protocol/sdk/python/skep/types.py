@@ -411,6 +411,8 @@ class Cluster:
     """Response of `GET /admin/v1/cluster`: the cluster as the reporting node sees it."""
 
     cluster_id: str
+    full_nodes: list[str] | None = None
+    """The nodes that refuse new content, because their disks are full."""
     held_since: str | None = None
     """When the cluster was restored, as long as its webhooks, callbacks, schedules and watches wait
     for `POST /admin/v1/cluster/resume`.

@@ -333,6 +333,8 @@ export interface CitedAnswer {
 /** Response of `GET /admin/v1/cluster`: the cluster as the reporting node sees it. */
 export interface Cluster {
   cluster_id: string;
+  /** The nodes that refuse new content, because their disks are full. */
+  full_nodes?: string[];
   /**
    * When the cluster was restored, as long as its webhooks, callbacks, schedules and watches wait
    * for `POST /admin/v1/cluster/resume`.
