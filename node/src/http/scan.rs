@@ -53,6 +53,8 @@ pub const BODY_BYTES_MAX: usize = 64 << 20;
 const ID_CHARACTERS_MAX: usize = 200;
 /// Documents that an inference slot gets at a time.
 const CHUNK_DOCUMENTS: usize = 16;
+/// Bytes of a chunk of long documents. The scans of other tenants wait for the chunk that a slot has begun.
+const CHUNK_BYTES: usize = 16 << 10;
 /// Longest time of a request, whatever it waits for. Soon after it the request loses its concurrency slot to
 /// others of the tenant.
 const TIME_MAX: Duration = Duration::from_millis(SLOT_TTL_MS - 10_000);
@@ -379,8 +381,9 @@ async fn compute(
     nodes: &mut PlacementReasons,
 ) -> Result<Vec<Scanned>, SlotError> {
     let scans = &app.system.scans;
-    let waiting =
-        futures::stream::iter(texts.parts(CHUNK_DOCUMENTS).map(|part| scans.scan(tenant, part)));
+    let waiting = futures::stream::iter(
+        texts.parts(chunk_documents(&texts)).map(|part| scans.scan(tenant, part)),
+    );
     let placed: Vec<_> = waiting.buffered(CHUNKS_AT_ONCE).collect().await;
     let mut all = Vec::with_capacity(texts.len());
     for placed in placed {
@@ -389,6 +392,12 @@ async fn compute(
         all.extend(scanned);
     }
     Ok(all)
+}
+
+/// Documents of one chunk: fewer if they are long on average.
+fn chunk_documents(texts: &Texts) -> usize {
+    let bytes: usize = texts.iter().map(str::len).sum();
+    (CHUNK_BYTES * texts.len() / bytes.max(1)).clamp(1, CHUNK_DOCUMENTS)
 }
 
 /// The results as the response shows them. A repeated request shows the same documents as cached as the first one.

@@ -41,3 +41,11 @@ fn answers_are_written_as_their_types_have_them() {
     let read: api::AnalyzeAnswer = serde_json::from_slice(&text).unwrap();
     assert_eq!(serde_json::to_vec(&read).unwrap(), text);
 }
+
+#[test]
+fn long_documents_are_scored_in_smaller_chunks() {
+    for (bytes, documents) in [(0, 16), (1_000, 16), (4_000, 4), (20_000, 1)] {
+        let texts = Texts::from(vec!["a".repeat(bytes); 100]);
+        assert_eq!(chunk_documents(&texts), documents, "{bytes} bytes each");
+    }
+}
