@@ -42,7 +42,10 @@ async fn a_text_that_is_lost_everywhere_is_named_until_its_document_is_deleted()
         let lost =
             async |count| same("lost", disk(cluster).await?["lost_content"].as_u64(), Some(count));
         eventually("a report", WITHIN, async || lost(1).await).await?;
-        same("damaged", disk(cluster).await?["damaged_blobs"].as_u64(), Some(1))?;
+        // Another task than the one that reports the loss counts the damage.
+        let damaged =
+            async || same("damaged", disk(cluster).await?["damaged_blobs"].as_u64(), Some(1));
+        eventually("the count", WITHIN, damaged).await?;
         let mut doctor = std::process::Command::new(tests::binary()?);
         doctor.args(["--node", &cluster.url(0), "doctor"]).env("SKEP_KEY", cluster.admin_key()?);
         let said = String::from_utf8(doctor.output()?.stdout)?;
