@@ -37,7 +37,7 @@ impl Grant {
         self.tenant
     }
 
-    /// What the tenant could still store when the work was admitted.
+    /// The stored bytes of the tenant and their limit, at the time of the admission.
     #[must_use]
     pub fn room(self) -> Room {
         self.room
