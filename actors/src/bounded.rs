@@ -12,7 +12,13 @@ use ractor::{ActorRef, Message};
 /// [`MailboxPermit`] for as long as the message should count.
 pub struct BoundedRef<M: Send + 'static> {
     actor: ActorRef<BoundedMessage<M>>,
-    depth: Arc<AtomicUsize>,
+    places: Places,
+}
+
+/// A limited number of places for messages or requests. Clones share the places.
+#[derive(Clone, Debug)]
+pub(crate) struct Places {
+    taken: Arc<AtomicUsize>,
     bound: usize,
 }
 
@@ -57,45 +63,56 @@ impl Drop for MailboxPermit {
     }
 }
 
+impl Places {
+    pub(crate) fn new(bound: usize) -> Self {
+        Self { taken: Arc::default(), bound }
+    }
+
+    /// Takes a place; `None` if all are taken.
+    pub(crate) fn reserve(&self) -> Option<MailboxPermit> {
+        let one_more = |taken| (taken < self.bound).then_some(taken + 1);
+        self.taken.fetch_update(Ordering::AcqRel, Ordering::Acquire, one_more).ok()?;
+        Some(MailboxPermit(Arc::clone(&self.taken)))
+    }
+
+    pub(crate) fn taken(&self) -> usize {
+        self.taken.load(Ordering::Acquire)
+    }
+}
+
 impl<M: Send + 'static> BoundedRef<M> {
     /// Limits the mailbox of `actor`. Clone the result instead of wrapping the actor twice: each wrapper counts only
     /// its own messages.
     pub fn new(actor: ActorRef<BoundedMessage<M>>, bound: usize) -> Self {
-        Self { actor, depth: Arc::new(AtomicUsize::new(0)), bound }
+        Self { actor, places: Places::new(bound) }
     }
 
     /// Sends a message without waiting, or returns why it cannot be sent.
     pub fn try_send(&self, message: M) -> Result<(), TrySendError> {
-        let slot = self.reserve().ok_or(TrySendError::Overloaded { bound: self.bound })?;
+        let slot =
+            self.places.reserve().ok_or(TrySendError::Overloaded { bound: self.places.bound })?;
         self.actor.send_message(BoundedMessage { message, slot }).map_err(|_| TrySendError::Stopped)
     }
 
     /// Number of messages that wait or are being handled.
     pub fn depth(&self) -> usize {
-        self.depth.load(Ordering::Acquire)
+        self.places.taken()
     }
 
     /// Upper limit of [`Self::depth`].
     pub fn bound(&self) -> usize {
-        self.bound
+        self.places.bound
     }
 
     /// The actor behind the mailbox, to stop, kill or watch it.
     pub fn actor(&self) -> &ActorRef<BoundedMessage<M>> {
         &self.actor
     }
-
-    /// Reserves a place in the mailbox for work that is done outside the actor; `None` if it is full.
-    pub fn reserve(&self) -> Option<MailboxPermit> {
-        let free = |depth| (depth < self.bound).then_some(depth + 1);
-        self.depth.fetch_update(Ordering::AcqRel, Ordering::Acquire, free).ok()?;
-        Some(MailboxPermit(Arc::clone(&self.depth)))
-    }
 }
 
 impl<M: Send + 'static> Clone for BoundedRef<M> {
     fn clone(&self) -> Self {
-        Self { actor: self.actor.clone(), depth: Arc::clone(&self.depth), bound: self.bound }
+        Self { actor: self.actor.clone(), places: self.places.clone() }
     }
 }
 
@@ -104,7 +121,7 @@ impl<M: Send + 'static> std::fmt::Debug for BoundedRef<M> {
         f.debug_struct("BoundedRef")
             .field("actor", &self.actor.get_id())
             .field("depth", &self.depth())
-            .field("bound", &self.bound)
+            .field("bound", &self.bound())
             .finish()
     }
 }

@@ -18,6 +18,7 @@ mod document_time;
 pub mod documents;
 mod events;
 pub mod extract;
+mod handle;
 pub mod indexes;
 pub mod jobs;
 pub mod key_cache;

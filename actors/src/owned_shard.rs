@@ -1,54 +1,45 @@
 //! A shard that this node owns: reads its state and proposes commands in its epoch.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use protocol::audit::RequestInfo;
 use protocol::command::Encoded;
 use protocol::idempotency::IdempotencyRecord;
 use protocol::nodes::ClusterMap;
 use protocol::owner::Owner;
-use protocol::peer::{OwnerRequest, OwnerResponse};
+use protocol::peer::{Invalidation, OwnerRequest, OwnerResponse};
 use protocol::{Command, CommandTime, KeyId, Refusal, TenantId, keys, limits, tenants, usage};
 use raft::state_machine::StateMachine;
 use raft::{Group, ProposeError};
 
 use crate::clock::ShardClock;
-use crate::key_cache::KeyCache;
-use crate::leases::Leases;
 use crate::metrics::metrics;
 use crate::owner_request::{OwnerError, OwnerResult};
 use crate::router::Router;
 use crate::state_query::{self, StateQuery};
 
-/// A shard that this node owns in one epoch, with its clock and leases.
+/// A shard that this node owns in one epoch, with its clock.
 #[derive(Debug)]
 pub(crate) struct OwnedShard {
     pub(crate) group: Group,
     pub(crate) owner: Owner,
     pub(crate) clock: ShardClock,
-    pub(crate) leases: Leases,
     router: Router,
 }
 
 impl OwnedShard {
-    /// Opens the clock and the leases of a shard that this node owns from now on. `is_restart` says whether earlier
-    /// actors of the same epoch failed: nodes hold leases that those granted.
-    pub(crate) fn open(
-        group: Group,
-        owner: Owner,
-        is_restart: bool,
-        key_cache: KeyCache,
-        router: Router,
-    ) -> Self {
+    /// Opens the clock of a shard that this node owns from now on.
+    pub(crate) fn open(group: Group, owner: Owner, router: Router) -> Self {
         let clock = {
             let view = group.view();
             ShardClock::open(view.time, view.monotonic)
         };
-        let since_leader =
-            if is_restart { Duration::ZERO } else { group.since_previous_leader(owner.term) };
-        let leases = Leases::new(group.id(), owner.epoch, since_leader, key_cache);
-        Self { group, owner, clock, leases, router }
+        Self { group, owner, clock, router }
+    }
+
+    /// Whether this node still owns the shard in this epoch, as far as it knows.
+    pub(crate) fn is_current(&self) -> bool {
+        self.group.leadership().borrow().owned == Some(self.owner)
     }
 
     /// Whether every node of the cluster supports a protocol version.
@@ -74,14 +65,14 @@ impl OwnedShard {
     /// Answers from the state, including every write that was acknowledged before.
     pub(crate) async fn read(&self, request: &OwnerRequest) -> OwnerResult {
         let view = self.group.read().await?;
-        let (now, applied) = (self.clock.stamp(), self.group.applied());
+        let now = self.clock.stamp();
+        let applied = self.group.applied();
         let answer = StateQuery { view: &view, now, applied }.answer(request);
         // A mailbox gets only requests that its actor or the state can answer.
         Ok(answer.unwrap_or(OwnerResponse::Refused(Refusal::NotFound)))
     }
 
-    /// Replicates a command in this epoch. A command that changes rights is answered after all nodes have dropped the
-    /// keys that it invalidates.
+    /// Replicates a command that invalidates no cached keys.
     pub(crate) async fn propose(&self, command: Command) -> OwnerResult {
         self.propose_idempotent(&command, None, None).await
     }
@@ -91,35 +82,38 @@ impl OwnedShard {
         &self,
         command: &Command,
         idempotency: Option<&IdempotencyRecord>,
-        note: Option<&RequestInfo>,
+        request_info: Option<&RequestInfo>,
     ) -> OwnerResult {
-        let (invalidation, billing) = (invalidation_of(command), billed_key(command));
+        assert!(invalidation_of(command).is_none(), "a change of rights needs an invalidation");
+        self.replicate(command, idempotency, request_info).await
+    }
+
+    /// Replicates any command in this epoch. The caller performs its [invalidation](invalidation_of).
+    pub(crate) async fn replicate(
+        &self,
+        command: &Command,
+        idempotency: Option<&IdempotencyRecord>,
+        request_info: Option<&RequestInfo>,
+    ) -> OwnerResult {
         let at = match command.tenant() {
             Some(tenant) => self.stamp(&self.group.view(), tenant),
             None => self.clock.stamp(),
         };
-        let is_asked =
-            note.is_some() || matches!(command, Command::Limits(_, limits::Command::Check { .. }));
-        let of = if is_asked { "request" } else { "system" };
-        metrics().commands.with_label_values(&[of]).inc();
-        let proposal = Encoded::of(at, idempotency, command, note).map_err(ProposeError::from)?;
+        let is_check = matches!(command, Command::Limits(_, limits::Command::Check { .. }));
+        let origin = if request_info.is_some() || is_check { "request" } else { "system" };
+        metrics().commands.with_label_values(&[origin]).inc();
+        let proposal =
+            Encoded::of(at, idempotency, command, request_info).map_err(ProposeError::from)?;
         let timer = metrics().proposal_seconds.start_timer();
-        let applied =
-            self.group.propose(self.owner.epoch, proposal).await.inspect_err(|error| {
-                if let (ProposeError::Unknown { .. }, Some(tenant)) = (error, invalidation) {
-                    self.leases.mark_undecided(tenant);
-                }
-            })?;
+        let applied = self.group.propose(self.owner.epoch, proposal).await?;
         timer.observe_duration();
         if let Err(Refusal::StaleOwner { .. }) = applied.outcome {
             return Err(OwnerError::NotOwner { group: self.group.id(), leader: None });
         }
-        if let Some(tenant) = invalidation {
-            // Also after a refusal or a repeated request: the first one may not have been acknowledged.
-            self.leases.invalidate(tenant).await;
-        }
         let applied = Box::new(applied);
-        let Some((tenant, key)) = billing else { return Ok(OwnerResponse::Applied(applied)) };
+        let Some(BilledKey { tenant, key }) = billed_key(command) else {
+            return Ok(OwnerResponse::Applied(applied));
+        };
         let view = self.group.view();
         let left = view.limits_report(tenant, Some(key), self.stamp(&view, tenant));
         drop(view);
@@ -130,11 +124,16 @@ impl OwnedShard {
     }
 }
 
-/// Tenant and key that a command bills.
-fn billed_key(command: &Command) -> Option<(TenantId, KeyId)> {
+/// The API key that a command bills.
+struct BilledKey {
+    tenant: TenantId,
+    key: KeyId,
+}
+
+fn billed_key(command: &Command) -> Option<BilledKey> {
     use protocol::jobs::Command::{Enqueue, EnqueueWithDetails, Retry, Submit};
     if let Command::Usage(tenant, usage::Command::Scan { billing, .. }) = command {
-        return Some((*tenant, billing.key?));
+        return Some(BilledKey { tenant: *tenant, key: billing.key? });
     }
     let (
         tenant,
@@ -146,16 +145,18 @@ fn billed_key(command: &Command) -> Option<(TenantId, KeyId)> {
     else {
         return None;
     };
-    Some((*tenant, billing.key?))
+    Some(BilledKey { tenant: *tenant, key: billing.key? })
 }
 
-/// Cached keys that a command invalidates: those of one tenant, or of all (`Some(None)`).
-pub(crate) fn invalidation_of(command: &Command) -> Option<Option<TenantId>> {
+/// Cached keys that a command invalidates.
+pub(crate) fn invalidation_of(command: &Command) -> Option<Invalidation> {
     match command {
         Command::Tenant(_, tenants::Command::Create(_))
         | Command::Key(_, keys::Command::Create(_)) => None,
-        Command::Tenant(tenant, _) | Command::Key(tenant, _) => Some(Some(*tenant)),
-        Command::Plan(_) => Some(None),
+        Command::Tenant(tenant, _) | Command::Key(tenant, _) => {
+            Some(Invalidation { tenant: Some(*tenant) })
+        }
+        Command::Plan(_) => Some(Invalidation { tenant: None }),
         Command::OpenEpoch(_)
         | Command::DigestMarker
         | Command::Usage(..)

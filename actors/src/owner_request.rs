@@ -125,7 +125,7 @@ impl PendingRequest {
 }
 
 /// Sends an answer to a caller that may have stopped waiting.
-pub(crate) fn send(reply: oneshot::Sender<OwnerResult>, answered: OwnerResult) {
+pub(crate) fn send<T>(reply: oneshot::Sender<T>, answered: T) {
     // An applied change stands, whether or not the caller still waits.
     let _ = reply.send(answered);
 }

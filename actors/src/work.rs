@@ -70,6 +70,19 @@ pub struct Worker {
     inner: Arc<Inner>,
 }
 
+/// The parts of the node that a [`Worker`] uses.
+#[derive(Debug)]
+pub(crate) struct WorkerDeps {
+    pub(crate) me: NodeInstance,
+    pub(crate) slots: Slots,
+    pub(crate) models: Models,
+    pub(crate) extractor: Extractor,
+    pub(crate) blobs: Blobs,
+    pub(crate) cache: ResultCache,
+    pub(crate) router: Router,
+    pub(crate) workers: Workers,
+}
+
 #[derive(Debug)]
 struct Inner {
     me: NodeInstance,
@@ -105,16 +118,9 @@ struct RunningTask {
 impl Worker {
     /// Creates the worker and starts to fetch tasks.
     #[must_use]
-    pub fn start(
-        me: NodeInstance,
-        (slots, models, extractor): (Slots, Models, Extractor),
-        (blobs, cache): (Blobs, ResultCache),
-        router: Router,
-        workers: Workers,
-    ) -> Self {
-        let running = Mutex::default();
+    pub(crate) fn start(deps: WorkerDeps) -> Self {
+        let WorkerDeps { me, slots, models, extractor, blobs, cache, router, workers } = deps;
         let turns = Semaphore::new(TURNS_PER_SLOT * slots.settings().slots.max(1));
-        let (prefetch_time, emptied) = (PrefetchTime::default(), Notify::new());
         let inner = Inner {
             me,
             slots,
@@ -124,10 +130,10 @@ impl Worker {
             extractor,
             router,
             workers,
-            running,
+            running: Mutex::default(),
             turns,
-            prefetch_time,
-            emptied,
+            prefetch_time: PrefetchTime::default(),
+            emptied: Notify::new(),
         };
         let local_worker = Self { inner: Arc::new(inner) };
         tokio::spawn(local_worker.clone().report());

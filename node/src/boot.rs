@@ -16,7 +16,7 @@ use actors::models::{self, Models};
 use actors::remote::{ClusterTransport, Inbound, PeerId, PeerTransport, Settings};
 use actors::router::Router;
 use actors::slots::{self, Slots};
-use actors::system::{PeerRequestHandler, System};
+use actors::system::{PeerRequestHandler, System, SystemDeps};
 use inference::process::Launch;
 use inference::{Options, Scanner};
 use protocol::jobs::NodeInstance;
@@ -208,17 +208,19 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let cache =
         ResultCache::start(identity.node, cache_settings(&config, &data, &space), workers.clone());
     let cache = cache.map_err(|cause| BootError::Io { what: "cache".to_owned(), cause })?;
-    let (engines, stores) = ((slots, models), (blobs, cache, data.join("index")));
-    let host_of = Arc::clone(&host);
-    let system = System::start(
-        host_of,
+    let system = System::start(SystemDeps {
+        host: Arc::clone(&host),
         router,
         workers,
-        engines,
-        stores,
+        slots,
+        models,
+        blobs,
+        cache,
+        index_dir: data.join("index"),
         signer,
-        (backups, outbox(&config)),
-    );
+        backups,
+        outbox: outbox(&config),
+    });
     let system = system.await.map_err(|error| failed(&error.to_string()))?;
     let transport = connect(&host, &system, &peer_services, me, cookie).await?;
     let replace_after = Some(config.cluster.replace_after_s).filter(|&seconds| seconds > 0);

@@ -1,7 +1,7 @@
 //! Tests of the key cache: spending of quota batches, expiry of leases and windows, and invalidation.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use protocol::keys::Scopes;
 use protocol::limits::{Policy, Scope};
@@ -14,7 +14,6 @@ use protocol::{KeyId, Name, NodeId, Time};
 use super::lease::NODE_LEASE;
 use super::terms::tests::state;
 use super::*;
-use crate::leases::{Leases, Renewal};
 
 const GROUP: GroupId = GroupId(3);
 
@@ -199,65 +198,4 @@ async fn only_invalidated_keys_are_dropped() {
     assert_eq!(dead, [false, true, false]);
     key_cache.invalidate(GROUP, Invalidation { tenant: None });
     assert_eq!(key_cache.held(), 0);
-}
-
-/// Leases of a new owner, whose group had no leader for `since_leader`.
-fn opened(since_leader: Duration, key_cache: KeyCache) -> Leases {
-    Leases::new(GROUP, Epoch(7), since_leader, key_cache)
-}
-
-/// Leases of an owner after all leases of its predecessor have expired.
-fn settled(key_cache: KeyCache) -> Leases {
-    opened(OWNER_LEASE, key_cache)
-}
-
-#[tokio::test]
-async fn a_new_owner_waits_until_leases_of_the_last_one_are_over() {
-    const ELECTED_AFTER: Duration = Duration::from_millis(1_600);
-    for since_leader in [Duration::ZERO, ELECTED_AFTER] {
-        let leases = opened(since_leader, KeyCache::new(worker(1)));
-        let left = OWNER_LEASE - since_leader;
-        let begun = Instant::now();
-        assert!(leases.without_lease(&[worker(2)].into()).is_empty(), "it may have one of before");
-        leases.invalidate(None).await;
-        let took = begun.elapsed();
-        assert!(took >= left && took < left + Duration::from_millis(500), "{took:?} of {left:?}");
-        leases.wait_for_grace().await;
-        assert_eq!(leases.without_lease(&[worker(2)].into()), [worker(2)]);
-    }
-}
-
-#[tokio::test]
-async fn an_invalidation_waits_for_the_lease_of_a_silent_node_and_ends_it() {
-    let leases = settled(KeyCache::new(worker(1)));
-    let [here, gone] = [worker(1), worker(2)].map(|worker| (worker, leases.open(worker)));
-    for (worker, id) in [here, gone] {
-        assert!(leases.record(worker, id, TenantId(5)));
-    }
-    let begun = Instant::now();
-    leases.invalidate(Some(TenantId(6))).await;
-    assert!(begun.elapsed() < Duration::from_secs(1), "nobody held it");
-    assert_eq!(leases.renew(gone.0, gone.1), Renewal::Renewed);
-    let begun = Instant::now();
-    leases.invalidate(Some(TenantId(5))).await;
-    let took = begun.elapsed();
-    assert!(took > OWNER_LEASE / 2 && took <= OWNER_LEASE + Duration::from_millis(500), "{took:?}");
-    assert_eq!(leases.renew(gone.0, gone.1), Renewal::Gone);
-    // Not earlier: until then the node may spend its quota. Both leases are over.
-    leases.wait_for_grace().await;
-    let holders = [here.0, gone.0].into();
-    assert_eq!(leases.without_lease(&holders), [here.0, gone.0]);
-}
-
-#[tokio::test]
-async fn a_lease_of_another_ownership_or_number_is_none() {
-    let leases = settled(KeyCache::new(worker(1)));
-    let id = leases.open(worker(1));
-    assert!(leases.holds(worker(1), id));
-    assert!(!leases.holds(worker(2), id));
-    assert!(!leases.holds(worker(1), LeaseId { epoch: Epoch(6), ..id }));
-    let newer = leases.open(worker(1));
-    assert!(!leases.holds(worker(1), id) && leases.holds(worker(1), newer));
-    leases.close(worker(1), newer);
-    assert!(!leases.holds(worker(1), newer));
 }
