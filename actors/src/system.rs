@@ -1,8 +1,9 @@
 //! Starts the actors of a node, restarts them after failures, and ends them. The supervision tree, from root to leaf:
 //!
 //! ```text
-//! NodeSupervisor ── ShardSupervisor (one per owned shard) ── TenantActor, RateLimitActor,
-//!                                                            JobCoordinatorActor
+//! NodeSupervisor ─┬ ShardSupervisor (one per owned shard) ── TenantActor, RateLimitActor,
+//!                 │                                          JobCoordinatorActor
+//!                 └ TaskActor (one per supervised task)
 //! Supervisor of slots ── InferenceActor (one per slot)
 //! ClusterTransport ── NodeGateway, node server ── one session per peer
 //! ```
@@ -20,6 +21,7 @@ use ractor::{Actor, ActorProcessingErr};
 use raft::NodeHost;
 use raft::members::PeerHealth as _;
 use tokio::sync::watch;
+use tracing::error;
 
 use crate::audit::{self, Signer};
 use crate::backup::Backups;
@@ -48,11 +50,14 @@ use crate::work::{Worker, WorkerDeps};
 
 mod inbound;
 mod restarts;
+mod task;
 mod tree;
 
 pub use inbound::PeerRequestHandler;
+pub use task::SupervisedTask;
 
-use tree::NodeSupervisor;
+use task::Task;
+use tree::{Change, NodeSupervisor};
 
 /// Time that a stopping node has to transfer its leaderships.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -99,6 +104,7 @@ pub struct System {
     signer: Signer,
     status_reporter: StatusReporter,
     transport: Arc<OnceLock<Arc<dyn PeerTransport>>>,
+    supervisor: BoundedRef<Change>,
     failed: watch::Receiver<bool>,
 }
 
@@ -130,7 +136,7 @@ impl System {
         let supervisor = BoundedRef::new(supervisor, CHANGES_MAX);
         let transport = Arc::default();
         let opened = events::start(&deps.host, me, &transport);
-        tokio::spawn(tree::follow_groups(Arc::clone(&deps.host), supervisor, opened));
+        tokio::spawn(tree::follow_groups(Arc::clone(&deps.host), supervisor.clone(), opened));
         let status_reporter = deps.start_status_reporter(me, &local_worker);
         let operators = OperatorKeys::new(&deps.host);
         let cluster_stats = ClusterStats::new(&deps.host);
@@ -154,8 +160,26 @@ impl System {
             signer: deps.signer,
             status_reporter,
             transport,
+            supervisor,
             failed,
         })
+    }
+
+    /// Runs a future in the supervision tree until the result is dropped. `make` creates the future, and creates it
+    /// again after it has panicked or returned. If that keeps happening, [`Self::failed`] returns.
+    pub fn supervise<F>(
+        &self,
+        name: &'static str,
+        make: impl Fn() -> F + Send + Sync + 'static,
+    ) -> SupervisedTask
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let (task, supervised) = Task::new(name, make);
+        if let Err(error) = self.supervisor.try_send(Change::Supervise(task)) {
+            error!(task = name, %error, "task not delivered to supervisor");
+        }
+        supervised
     }
 
     /// Connects the actors with those of other nodes.

@@ -1,5 +1,5 @@
-//! The root of the supervision tree: starts the actors of the shards that this node owns, and restarts them
-//! after failures.
+//! The root of the supervision tree: starts the actors of the shards that this node owns, restarts them after
+//! failures, and starts the supervised tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tracing::{debug, error, info};
 
 use super::restarts::Failures;
+use super::task::{Task, TaskActor};
 use crate::bounded::{BoundedMessage, BoundedRef, NoMessage};
 use crate::events::OpenedEpochs;
 use crate::shard::{self, ShardDeps, ShardSupervisor, StartCause};
@@ -26,6 +27,7 @@ pub(super) enum Change {
     Lose(GroupId),
     /// Restart the actors of a shard, if this node still owns it in this epoch.
     Restart(Group, Owner),
+    Supervise(Task),
 }
 
 /// The root actor. It supervises the actors of the shards that this node owns.
@@ -92,6 +94,7 @@ impl Actor for NodeSupervisor {
                 }
                 Ok(())
             }
+            Change::Supervise(task) => tree.supervise(task).await,
         }
     }
 
@@ -131,6 +134,11 @@ impl Tree {
         Ok(())
     }
 
+    async fn supervise(&mut self, task: Task) -> Result<(), ActorProcessingErr> {
+        Actor::spawn_linked(None, TaskActor, task, self.me.get_cell()).await?;
+        Ok(())
+    }
+
     /// Kills the actors of a shard instead of stopping them, because their pending work belongs to the next owner.
     fn lose(&mut self, group: GroupId) {
         if let Some(shard) = self.remove(group) {
@@ -141,7 +149,7 @@ impl Tree {
 
     fn failed(&mut self, actor: ActorId, cause: &str) {
         let found = self.shards.iter().find(|(_, shard)| shard.actor.get_id() == actor);
-        // An actor that was killed on purpose is no longer in the tree.
+        // An actor that was killed on purpose is no longer in the tree, and the actor of a task reports by itself.
         let Some((&id, _)) = found else { return };
         let Some(Shard { group, owner, .. }) = self.remove(id) else { return };
         let failures = self.failures.entry(id).or_default();
