@@ -21,7 +21,7 @@ test *filter:
 
 # Write the types and operations of the SDKs from the API document.
 sdks:
-    UPDATE_SDKS=1 cargo test --locked -p skep --lib -- the_sdks_have every_operation_keeps_its_id
+    UPDATE_SDKS=1 cargo test --locked --workspace --lib -- the_sdks_have every_operation_keeps_its_id
 
 # Run the demo tour on three nodes.
 tour:

@@ -4,14 +4,32 @@
 
 use std::collections::BTreeMap;
 
+use api::analyses::{AnalysisSource, Assessment, Indicator};
+use api::records::{Resource, Versioned};
 use protocol::Time;
-use protocol::api::analyses::{AnalysisSource, Assessment, Indicator};
-use protocol::api::records::Versioned;
 use protocol::records::{Collection, RecordKey};
 use serde::{Deserialize, Serialize};
 
 mod observation;
 mod series;
+impl Resource for Source {
+    type Shown = AnalysisSource;
+
+    fn show(self, versioned: Versioned) -> AnalysisSource {
+        let History { samples, first, last } = self.history;
+        AnalysisSource {
+            name: self.name.to_string(),
+            status: if self.history.is_enough(last) { "ready" } else { "learning" }.to_owned(),
+            measurements: samples,
+            findings: self.findings,
+            first_at: first.to_string(),
+            last_at: last.to_string(),
+            baselines: self.series.iter().map(|(name, series)| series.shown(name)).collect(),
+            versioned,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests;
 mod threats;
@@ -83,22 +101,6 @@ impl Source {
         self.findings += u64::from(assessment.score >= FINDING);
         self.history.add(*at);
         Ok(assessment)
-    }
-
-    /// The source as the API shows it.
-    #[must_use]
-    pub fn shown(&self, versioned: Versioned) -> AnalysisSource {
-        let History { samples, first, last } = self.history;
-        AnalysisSource {
-            name: self.name.to_string(),
-            status: if self.history.is_enough(last) { "ready" } else { "learning" }.to_owned(),
-            measurements: samples,
-            findings: self.findings,
-            first_at: first.to_string(),
-            last_at: last.to_string(),
-            baselines: self.series.iter().map(|(name, series)| series.shown(name)).collect(),
-            versioned,
-        }
     }
 
     fn assess(&self, kind: Kind, at: Time, indicators: Vec<Indicator>) -> Assessment {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ed25519_dalek::{Signer as _, SigningKey};
-use protocol::audit::{CALLS_MAX, Call, CallWithResponse, Command, Head, Signature};
+use protocol::audit::{CALLS_MAX, Call, CallWithResponse, Command, Head, Signature, key_id};
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
 use protocol::{ClusterId, GroupId, NodeId, Refusal, TenantId, codec, nodes};
@@ -352,7 +352,7 @@ impl Signer {
         if own != head.head {
             return None;
         }
-        let signed = protocol::api::audit::signed(self.cluster, head.tenant, head.seq, &head.head);
+        let signed = protocol::audit::hash::signed(self.cluster, head.tenant, head.seq, &head.head);
         let public = self.key.verifying_key().to_bytes();
         metrics().audit_signatures.inc();
         Some(Signature {
@@ -361,20 +361,6 @@ impl Signer {
             sig: self.key.sign(&signed).to_bytes().to_vec(),
         })
     }
-}
-
-/// The id of a public key: the first eight bytes of its SHA-256, as hex.
-#[must_use]
-pub fn key_id(public: &[u8; 32]) -> String {
-    let digest = protocol::Digest::of(public).to_string();
-    digest[..16].to_owned()
-}
-
-/// Whether `sig` is a signature of `bytes` by the owner of this public key.
-#[must_use]
-pub fn is_signed(public: &[u8; 32], bytes: &[u8], sig: &[u8; 64]) -> bool {
-    let Ok(key) = ed25519_dalek::VerifyingKey::from_bytes(public) else { return false };
-    key.verify_strict(bytes, &ed25519_dalek::Signature::from_bytes(sig)).is_ok()
 }
 
 /// Requests a signature from another node.
@@ -396,6 +382,8 @@ pub(crate) async fn request_signature(
 
 #[cfg(test)]
 mod tests {
+    use protocol::audit::is_signed;
+
     use protocol::Digest;
     use protocol::audit::RequestInfo;
 

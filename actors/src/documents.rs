@@ -1,257 +1,242 @@
-//! The JSON lines format of documents and results in blobs.
+//! Changes documents on the owner of their shard. Changes of one document wait for each other in order of arrival, so
+//! each is decided against the current text. The transaction checks the versions all the same, because the outcome of
+//! an earlier proposal may be unknown.
 
-use std::io::Write as _;
-use std::sync::{Arc, LazyLock};
+use std::collections::{BTreeSet, HashMap};
+use std::ops::ControlFlow::{self, Break, Continue};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
 
-use bytes::Bytes;
-use inference::ModelIdentity;
-use protocol::api::jobs::{Label, Record};
-use protocol::api::scan::Provenance;
-use protocol::{Digest, Name};
-use serde::{Deserialize, Serialize};
+use protocol::admission::{Demand, Payer};
+use protocol::audit::RequestInfo;
+use protocol::documents::{Change, Document, NotProposed, Payload, Receipt};
+use protocol::id::DocumentId;
+use protocol::idempotency::{IdempotencyRecord, RETENTION_MS};
+use protocol::peer::{ChangeRequest, OwnerResponse};
+use protocol::records::{Admission, Check, Transaction, Write};
+use protocol::{Command, Refusal, TenantId, codec};
+use tokio::sync::OwnedMutexGuard;
+use tracing::{error, warn};
 
-use crate::blobs::BLOB_BYTES_MAX;
-use crate::cache::{CachedResult, ModelOutput, ScoredText};
+use crate::admission::{self, Answer, Grant};
+use crate::blobs::{BlobError, Blobs};
+use crate::indexes::Indexes;
+use crate::owned_shard::OwnedShard;
+use crate::owner_request::{OwnerError, OwnerResult};
+use crate::shares::Pool;
 
-/// A document of a job.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Document {
-    pub id: String,
-    pub content: String,
-    /// Its class or answer in a data set, for the report of the job.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub label: Option<String>,
-    /// Why its file or row cannot be read. Then it has no content, and this is its result.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
-    /// The guesses with which its file was read.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub note: Option<String>,
-}
+mod decide;
+pub mod edit;
 
-impl Document {
-    /// A document without a label.
-    #[must_use]
-    pub fn new(id: String, content: String) -> Self {
-        Self { id, content, ..Self::default() }
-    }
-}
+pub use decide::Changed;
+use decide::{Decider, Decision, Failure};
 
-/// A line of a blob that is not a valid document.
-#[derive(Debug, thiserror::Error)]
-#[error("line {line} of a blob: {error}")]
-pub struct BadLine {
-    line: usize,
-    error: serde_json::Error,
-}
+/// Longest wait for earlier changes of the same documents. The node of the client waits 8 s for the answer.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
+/// A larger result is a blob, because it is stored in the log with the Idempotency-Key.
+const RESULT_INLINE_MAX: usize = 1024;
+/// Bytes of the texts that a node edits for one tenant at a time. All tenants have twice as many.
+const TEXT_BYTES_AT_ONCE: usize = 64 << 20;
 
-/// Serializes each item as one line of JSON.
-#[must_use]
-pub fn lines<T: Serialize>(items: impl IntoIterator<Item = T>) -> Bytes {
-    // Cannot fail: the items are structs of text and numbers, and the output is a `Vec`.
-    lines_by(items, |item, out| drop(serde_json::to_writer(out, &item)))
-}
+/// One lock for each document that is being changed.
+type Locks = HashMap<(TenantId, DocumentId), Weak<tokio::sync::Mutex<()>>>;
 
-/// Writes one line per item with `write`.
-pub fn lines_by<T>(
-    items: impl IntoIterator<Item = T>,
-    mut write: impl FnMut(T, &mut Vec<u8>),
-) -> Bytes {
-    let mut items = items.into_iter();
-    let mut out = Vec::new();
-    let mut write = |item: T, out: &mut Vec<u8>| {
-        write(item, out);
-        out.push(b'\n');
-    };
-    if let Some(first) = items.next() {
-        write(first, &mut out);
-        // Most lines have a similar length, so one reservation avoids copies.
-        out.reserve(out.len().saturating_mul(items.size_hint().0).min(BLOB_BYTES_MAX));
-    }
-    items.for_each(|item| write(item, &mut out));
-    Bytes::from(out)
-}
-
-/// Parses the input of a task.
-pub fn read(blob: &[u8]) -> Result<Vec<Document>, BadLine> {
-    let documents = serde_json::Deserializer::from_slice(blob).into_iter();
-    let numbered = documents.enumerate();
-    numbered
-        .map(|(number, read)| read.map_err(|error| BadLine { line: number + 1, error }))
-        .collect()
-}
-
-/// The model and engine that produced results, as the results name them.
+/// The writer of documents on this node. Clones share it.
 #[derive(Clone, Debug)]
-pub struct ResultSource {
-    model: Arc<str>,
-    engine: Arc<str>,
-    /// Model and engine as fields of a JSON object.
-    fields: Arc<str>,
-    /// Labels of a classifier's scores, in the same order; empty for an embedding.
-    labels: Arc<[Shown]>,
+pub(crate) struct DocumentStore {
+    pub(crate) blobs: Blobs,
+    indexes: Arc<Indexes>,
+    locks: Arc<Mutex<Locks>>,
+    memory: Pool,
 }
 
-/// A label, and the beginning of the JSON object with its score.
-#[derive(Debug)]
-struct Shown {
-    label: Arc<str>,
-    begin: Box<str>,
-}
-
-impl ResultSource {
-    /// The source of results of a model on its engine.
-    #[must_use]
-    pub fn new(identity: &ModelIdentity) -> Self {
-        let ModelIdentity { name, version, sha256, engine, engine_version, precision } = identity;
-        let model = format!("{name}@{version} sha256:{sha256}");
-        Self::named(&model, &format!("{engine} {engine_version} {precision}"))
+impl DocumentStore {
+    pub(crate) fn new(blobs: Blobs, indexes: Arc<Indexes>) -> Self {
+        Self {
+            blobs,
+            indexes,
+            locks: Arc::default(),
+            memory: Pool::new("edited_bytes", 2 * TEXT_BYTES_AT_ONCE, TEXT_BYTES_AT_ONCE),
+        }
     }
 
-    /// The source of results of documents that no version of this model has scored.
-    #[must_use]
-    pub fn of_none(model: &Name) -> Self {
-        Self::named(model.as_str(), "none")
-    }
-
-    /// The source of results of files that cannot be read.
-    pub(crate) fn of_unread() -> &'static Self {
-        static UNREAD: LazyLock<ResultSource> =
-            LazyLock::new(|| ResultSource::named("none", "none"));
-        &UNREAD
-    }
-
-    pub(crate) fn has_labels(&self) -> bool {
-        !self.labels.is_empty()
-    }
-
-    pub(crate) fn named(model: &str, engine: &str) -> Self {
-        // Cannot fail for a string.
-        let json = |text: &str| serde_json::to_string(text).unwrap_or_default();
-        let fields = format!(r#""model":{},"engine":{}"#, json(model), json(engine)).into();
-        Self { model: model.into(), engine: engine.into(), fields, labels: Arc::default() }
-    }
-
-    /// Sets the labels of the scores. Without labels, the scores are an embedding.
-    #[must_use]
-    pub fn labelled(self, labels: &[Name]) -> Self {
-        let shown = |label: &Name| Shown {
-            label: label.as_str().into(),
-            // Names contain no characters that JSON escapes.
-            begin: format!(r#"{{"label":"{label}","score":"#).into(),
+    pub(crate) async fn change(
+        self,
+        owned: Arc<OwnedShard>,
+        tenant: TenantId,
+        request: ChangeRequest,
+    ) -> OwnerResult {
+        let group = owned.group.id();
+        let reason = match Box::pin(self.propose(&owned, tenant, request)).await {
+            Ok(response) => return Ok(response),
+            Err(Failure::TooLarge { what, limit, got }) => {
+                NotProposed::TooLarge { what: what.to_owned(), limit, got }
+            }
+            Err(Failure::Blob(error)) if error.is_full() => NotProposed::DiskFull,
+            Err(Failure::Blob(BlobError::TooLarge { .. })) => return Err(OwnerError::TooLarge),
+            Err(Failure::Owner(error)) => return Err(error),
+            Err(Failure::Busy(busy) | Failure::Blob(BlobError::Share(busy))) => {
+                return Err(OwnerError::busy(group, busy));
+            }
+            Err(Failure::Blob(
+                error @ (BlobError::NoQuorum { .. } | BlobError::Missing(_) | BlobError::NoMap),
+            )) => {
+                warn!(%tenant, %error, "documents not changed");
+                return Err(OwnerError::NoQuorum { group });
+            }
+            Err(error) => {
+                error!(%tenant, %error, "documents not changed");
+                return Err(OwnerError::Internal { group });
+            }
         };
-        Self { labels: labels.iter().map(shown).collect(), ..self }
+        Ok(OwnerResponse::DocumentsUnchanged(reason))
     }
 
-    /// The provenance of a result of the text with this SHA-256.
-    #[must_use]
-    pub fn provenance(&self, sha256: Digest, cached: bool) -> Provenance {
-        let (model, engine) = (Arc::clone(&self.model), Arc::clone(&self.engine));
-        Provenance { model, engine, cached, sha256: sha256.to_string() }
-    }
-
-    /// Writes [`Self::provenance`] as the last fields of a JSON object, and closes the object.
-    pub fn write_provenance(&self, out: &mut Vec<u8>, sha256: Digest, cached: bool) {
-        let cached = if cached { "true" } else { "false" };
-        let parts = [&*self.fields, r#","cached":"#, cached, r#","sha256":""#];
-        parts.into_iter().for_each(|part| out.extend_from_slice(part.as_bytes()));
-        out.extend_from_slice(&sha256.hex());
-        out.extend_from_slice(br#""}"#);
-    }
-
-    /// Writes the same JSON as [`Self::record`], but reuses the JSON of a verdict that was written before.
-    pub fn write(&self, out: &mut Vec<u8>, id: String, scored: ScoredText, attempt: u32) {
-        let Ok(CachedResult { output, .. }) = &scored.result else {
-            // Cannot fail, here and below: a record is serialized into a `Vec`.
-            let _ = serde_json::to_writer(out, &self.record(id, scored, attempt));
-            return;
+    async fn propose(
+        &self,
+        owned: &OwnedShard,
+        tenant: TenantId,
+        request: ChangeRequest,
+    ) -> Result<OwnerResponse, Failure> {
+        let ChangeRequest { change, billing, idempotency, request_info } = request;
+        let blobs = &self.blobs;
+        let busy = OwnerError::Overloaded { group: owned.group.id() };
+        let change: Change = blobs.of(tenant).unpack(&change).await?;
+        let mut grant = None;
+        if let Some(bytes) = decide::bytes_needed(&owned.group, tenant, &change)? {
+            let idempotency = idempotency.clone();
+            let demand =
+                Demand { payer: Payer::Request(billing), bytes, idempotency, ..Demand::default() };
+            match admit(owned, tenant, demand, &request_info).await? {
+                Continue(granted) => grant = Some(granted),
+                Break(response) => return Ok(response),
+            }
+        }
+        let admission = match change {
+            // No limit refuses a deletion.
+            Change::Delete { .. } => Admission::Free,
+            Change::Create(_) | Change::Update { .. } | Change::Redline { .. } => {
+                Admission::Request { billing, units: 0 }
+            }
         };
-        out.extend_from_slice(br#"{"doc_id":"#);
-        let _ = serde_json::to_writer(&mut *out, &id);
-        out.extend_from_slice(br#","status":"done","#);
-        match output {
-            ModelOutput::Verdict(rendered) => out.extend_from_slice(rendered.fields().as_bytes()),
-            ModelOutput::Scores(scores) => self.write_scores(out, scores),
-        }
-        let _ = write!(out, r#","attempt":{attempt},"#);
-        self.write_provenance(out, scored.sha256, scored.cached);
-    }
-
-    fn write_scores(&self, out: &mut Vec<u8>, scores: &[f32]) {
-        if self.labels.is_empty() {
-            out.extend_from_slice(br#""embedding":"#);
-            let _ = serde_json::to_writer(out, scores);
-            return;
-        }
-        out.extend_from_slice(br#""labels":["#);
-        for (number, (Shown { begin, .. }, score)) in self.labels.iter().zip(scores).enumerate() {
-            out.extend_from_slice(if number == 0 { b"" } else { b"," });
-            out.extend_from_slice(begin.as_bytes());
-            let _ = serde_json::to_writer(&mut *out, score);
-            out.push(b'}');
-        }
-        out.push(b']');
-    }
-
-    /// The record of one document.
-    #[must_use]
-    pub fn record(&self, id: String, scored: ScoredText, attempt: u32) -> Record {
-        let mut record = Record {
-            doc_id: id,
-            status: "done".to_owned(),
-            verdict: None,
-            labels: None,
-            embedding: None,
-            analysis: None,
-            extraction: None,
-            attempt,
-            provenance: self.provenance(scored.sha256, scored.cached),
-            error: None,
-            note: None,
+        let _room = self.indexes.wait_for_room(&owned.group, tenant, &change).await?;
+        let _locks = tokio::time::timeout(LOCK_TIMEOUT, self.lock(tenant, &change))
+            .await
+            .map_err(|_| busy.clone())?;
+        let (now, author) = (owned.clock.now(), &request_info.actor);
+        let decider = Decider {
+            group: &owned.group,
+            tenant,
+            grant,
+            blobs,
+            memory: &self.memory,
+            author,
+            now,
         };
-        match scored.result.map(|entry| entry.output) {
-            Ok(ModelOutput::Verdict(rendered)) => {
-                record.verdict = Some(Arc::clone(&rendered.verdict))
-            }
-            Ok(ModelOutput::Scores(scores)) if self.labels.is_empty() => {
-                record.embedding = Some(scores.to_vec());
-            }
-            Ok(ModelOutput::Scores(scores)) => {
-                record.labels = Some(labelled(&self.labels, &scores))
-            }
-            Err(why) => {
-                "failed".clone_into(&mut record.status);
-                record.error = Some(why);
+        let Decision { checks, mut writes, changed, current_version, is_unfit } =
+            decider.decide(change).await?;
+
+        let json = serde_json::to_vec(&changed)?;
+        let mut result = match grant.filter(|_| json.len() > RESULT_INLINE_MAX) {
+            Some(grant) => Payload::Stored(blobs.put(grant, json).await?),
+            None => Payload::Inline(json),
+        };
+        if let (Payload::Stored(blob), Some(_)) = (&result, &idempotency) {
+            writes.push(Write::put(&Receipt { blob: *blob, until: now.plus_ms(RETENTION_MS) })?);
+        }
+        let sealed = Some(codec::encode(&result)?);
+        let idempotency = idempotency.map(|key| IdempotencyRecord { sealed, ..key });
+        let command =
+            Command::Transact(tenant, Box::new(Transaction { checks, admission, writes }));
+        let mut response =
+            owned.propose_idempotent(&command, idempotency.as_ref(), Some(&request_info)).await?;
+
+        if let OwnerResponse::Applied(applied) | OwnerResponse::Counted(applied, _) = &mut response
+        {
+            match (&mut applied.outcome, &applied.replayed) {
+                (Err(Refusal::Changed), _) if !is_unfit => return Err(busy.into()),
+                // The state machine knows the version of the record, and clients that of the document.
+                (Err(Refusal::VersionMismatch { now, .. }), _) => *now = current_version,
+                (Ok(_), Some(Some(first))) => result = codec::decode(first)?,
+                _ => {}
             }
         }
-        record
+        Ok(OwnerResponse::DocumentsChanged(Box::new(response), result))
+    }
+
+    /// Locks the documents in the order of their ids, which prevents deadlocks.
+    async fn lock(&self, tenant: TenantId, change: &Change) -> Vec<OwnedMutexGuard<()>> {
+        let ids: BTreeSet<DocumentId> = match change {
+            Change::Create(documents) => documents.iter().map(|new| new.id).collect(),
+            Change::Update { id, .. } | Change::Delete { id, .. } => [*id].into(),
+            Change::Redline { documents, .. } => {
+                documents.iter().filter_map(|one| DocumentId::parse(&one.id).ok()).collect()
+            }
+        };
+        let mut held = Vec::new();
+        for id in ids {
+            held.push(self.lock_of(tenant, id).lock_owned().await);
+        }
+        held
+    }
+
+    fn lock_of(&self, tenant: TenantId, id: DocumentId) -> Arc<tokio::sync::Mutex<()>> {
+        let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
+        if locks.len() == locks.capacity() {
+            locks.retain(|_, lock| lock.strong_count() > 0);
+        }
+        let known = locks.entry((tenant, id)).or_default();
+        let lock = known.upgrade().unwrap_or_default();
+        *known = Arc::downgrade(&lock);
+        lock
     }
 }
 
-fn labelled(labels: &[Shown], scores: &[f32]) -> Vec<Label> {
-    let label = |(shown, &score): (&Shown, &f32)| Label { label: Arc::clone(&shown.label), score };
-    labels.iter().zip(scores).map(label).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use protocol::Time;
-
-    use super::*;
-
-    #[test]
-    fn records_are_written_as_their_type_has_them() {
-        let plain = ResultSource::of_none(&Name::parse("m").unwrap());
-        let labels = ["a", "b-1"].map(|label| Name::parse(label).unwrap());
-        for source in [plain.clone(), plain.labelled(&labels)] {
-            for scores in [vec![0.25, 1e-9], vec![1.0, 0.1], vec![f32::MIN_POSITIVE, 16_777_216.0]]
-            {
-                let scored = ScoredText::made(scores, Time(1));
-                let mut text = Vec::new();
-                source.write(&mut text, "\"d\"".to_owned(), scored.clone(), 3);
-                let record = source.record("\"d\"".to_owned(), scored, 3);
-                assert_eq!(text, serde_json::to_vec(&record).unwrap());
+/// Admits a change. Breaks with the response if the limits refuse it, or if it repeats an earlier one.
+async fn admit(
+    owned: &OwnedShard,
+    tenant: TenantId,
+    mut demand: Demand,
+    request_info: &RequestInfo,
+) -> Result<ControlFlow<OwnerResponse, Grant>, Failure> {
+    loop {
+        let response = match admission::ask_here(owned, tenant, &demand).await? {
+            Answer::Withheld { response, .. } => response,
+            Answer::Granted(grant) => {
+                return Ok(match grant.room().check_reply() {
+                    Err(full) if demand.idempotency.is_some() => {
+                        Break(OwnerResponse::Refused(full))
+                    }
+                    _ => Continue(grant),
+                });
             }
+        };
+        let (OwnerResponse::Applied(first) | OwnerResponse::Counted(first, _)) = &response else {
+            return Ok(Break(response));
+        };
+        // The message of an earlier refusal needs the document, so the change is decided again, and admitted for that.
+        let Some(key) = demand.idempotency.take() else { return Ok(Break(response)) };
+        if let (Ok(_), Some(Some(sealed))) = (&first.outcome, &first.replayed)
+            && let Some(logged) = log_repetition(owned, tenant, &key, request_info).await?
+        {
+            let result = codec::decode(sealed)?;
+            return Ok(Break(OwnerResponse::DocumentsChanged(Box::new(logged), result)));
         }
     }
+}
+
+/// Lets the log audit a repeated change and give its first outcome. `None` if that has just expired.
+async fn log_repetition(
+    owned: &OwnedShard,
+    tenant: TenantId,
+    key: &IdempotencyRecord,
+    request_info: &RequestInfo,
+) -> Result<Option<OwnerResponse>, Failure> {
+    let checks = vec![(Document::record(DocumentId(0)), Check::Unchanged(u64::MAX))];
+    let command =
+        Command::Transact(tenant, Box::new(Transaction { checks, ..Transaction::default() }));
+    let logged = owned.propose_idempotent(&command, Some(key), Some(request_info)).await?;
+    let is_replay =
+        matches!(&logged, OwnerResponse::Applied(applied) if applied.replayed.is_some());
+    Ok(is_replay.then_some(logged))
 }

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use api::extract::Format;
+use api::extract::{ContentNode, Extraction, PageLink, PageSource, TokenCounts};
 use bytes::Bytes;
 use formats::ReadError;
 use formats::page::{self, Block, Kind, Page};
 use formats::process::Request;
-pub use protocol::api::extract::Format;
-use protocol::api::extract::{ContentNode, Extraction, PageLink, PageSource, TokenCounts};
 use protocol::{Digest, TenantId};
 
 use crate::admission::Grant;

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tracing::{error, info};
 
 use crate::bounded::{BoundedRef, MailboxPermit, NoMessage, Places, TrySendError};
-use crate::document_store::DocumentStore;
+use crate::documents::DocumentStore;
 use crate::indexes::Indexes;
 use crate::jobs::{self, JobCoordinatorActor, Workers};
 use crate::key_cache::KeyCache;

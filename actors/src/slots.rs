@@ -13,10 +13,10 @@ use tracing::{error, warn};
 
 use crate::bounded::{BoundedMessage, BoundedRef, MailboxPermit, NoMessage, TrySendError};
 use crate::document_time::DocumentTime;
-use crate::documents::ResultSource;
 use crate::metrics::metrics;
 use crate::models::{Loaded, Scored};
 use crate::shares::{Permit, Pool};
+use crate::task_lines::ResultSource;
 use crate::texts::Texts;
 
 mod pace;

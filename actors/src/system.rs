@@ -28,7 +28,7 @@ use crate::backup::Backups;
 use crate::blobs::Blobs;
 use crate::bounded::BoundedRef;
 use crate::cache::ResultCache;
-use crate::document_store::DocumentStore;
+use crate::documents::DocumentStore;
 use crate::events;
 use crate::extract::Extractor;
 use crate::indexes::{Encoders, Indexes};

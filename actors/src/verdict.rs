@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, OnceLock};
 
+use api::scan::{Signals, Span, Verdict};
 use inference::{QUARANTINE_AT, Severity};
-use protocol::api::scan::{Signals, Span, Verdict};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A verdict. Its JSON is built once and reused, because building it is most of the work for a cached result.

@@ -20,7 +20,6 @@ use tracing::{debug, info, warn};
 use crate::admission::Grant;
 use crate::blobs::Blobs;
 use crate::cache::{CacheScope, ModelCacheKeys, ResultCache, ScopedCacheKeys, ScoredText};
-use crate::documents;
 use crate::extract::Extractor;
 use crate::jobs::{WorkerLoad, Workers};
 use crate::metrics::metrics;
@@ -29,6 +28,7 @@ use crate::owner_request::OwnerError;
 use crate::pepper::Pepper;
 use crate::router::Router;
 use crate::slots::{Scanned, SlotError, Slots};
+use crate::task_lines;
 use crate::texts::Texts;
 
 mod fetch_policy;
@@ -243,7 +243,7 @@ impl Worker {
         let _turn = self.inner.turns.acquire_many(turns).await.map_err(text)?;
         let timer = metrics().task_seconds.start_timer();
         let began = Instant::now();
-        let documents = documents::read(&self.input(task).await?).map_err(text)?;
+        let documents = task_lines::read(&self.input(task).await?).map_err(text)?;
         self.inner.prefetch_time.read(began.elapsed());
         let workload::Output { lines, counts, next } =
             workload::of(task.work.kind).run(self, task, documents).await?;

@@ -89,7 +89,7 @@ pub(crate) fn run(plan: &Plan) -> Result<()> {
 
 fn read(nab: &Path) -> Result<Vec<Series>> {
     let time = |text: &str| {
-        node::http::query::time(&format!("{text}Z")).map_err(|error| anyhow!("{text} {error}"))
+        web::query::time(&format!("{text}Z")).map_err(|error| anyhow!("{text} {error}"))
     };
     let labels = std::fs::read(nab.join("labels/combined_windows.json")).context("the labels")?;
     let mut all = Vec::new();

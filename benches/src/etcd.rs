@@ -5,7 +5,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use node::cli::launch::{Ports, free_ports};
+use launch::{Ports, free_ports};
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};

@@ -38,8 +38,8 @@ use std::process::ExitCode;
 
 use anyhow::{Result, anyhow};
 use clap::{Parser, Subcommand};
+use launch::signals::stop_requested;
 use mimalloc::MiMalloc;
-use node::cli::signals::stop_requested;
 
 use table::line;
 

@@ -9,7 +9,7 @@ use client::models::Alias;
 use client::{Client, Credential, new_idempotency_key as once};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use inference::process::{Launch, Process};
-use node::cli::launch::{Probe, until};
+use launch::{Probe, until};
 use protocol::documents::search::DEFAULT_ENCODER;
 
 use crate::scale::memory::resident_kib;

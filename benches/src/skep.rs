@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use client::cluster::ClusterView;
 use client::tenants::{NewTenant, Overrides, unlimited};
 use client::{Client, Credential};
-use node::cli::launch::{Cluster, Spec, free_ports};
+use launch::{Cluster, Spec, free_ports};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::time::Instant;
@@ -85,6 +85,7 @@ impl Skep {
             ports: free_ports(nodes)?,
             settings: settings.to_vec(),
             arguments: Vec::new(),
+            flag_variables: BTreeSet::new(),
             own_groups: false,
             outlive: false,
         })?;

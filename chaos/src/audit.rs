@@ -10,7 +10,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::Value;
 use tokio::process::Command;
 
-use crate::live::{self, Live};
+use crate::live::Live;
 use crate::scenarios::TestTenant;
 
 /// Number of flipped bits, each in its own copy of the export.
@@ -114,7 +114,7 @@ impl Judge {
 
     async fn verify(&self, export: impl AsRef<[u8]>) -> Result<(Option<i32>, String)> {
         std::fs::write(&self.file, export)?;
-        let mut command = Command::new(live::binary()?);
+        let mut command = Command::new(tests::binary()?);
         command.args(["audit", "verify"]).arg(&self.file).arg("--trust").arg(&self.trust);
         let output = command.output().await?;
         let said = [output.stdout, output.stderr].concat();

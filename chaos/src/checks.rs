@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use client::jobs::Job;
 use client::{Call, Client, ClientError, List};
-use node::cli::launch::{Probe, until};
+use launch::{Probe, until};
 use serde_json::Value;
 
 use crate::history::ExpectedUsage;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result};
-use node::cli::launch::{Cluster, Probe, until};
+use launch::{Cluster, Probe, until};
 use protocol::Time;
 
 /// Folders that may contain the library, besides those of the architectures below `/usr/lib`.

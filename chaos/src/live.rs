@@ -1,11 +1,13 @@
 //! A cluster of real processes for one scenario. Invariant: it ends only processes that it started, and keeps the
 //! directory with the logs if the scenario fails.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use node::cli::launch::{Cluster, Ports, Spec, free_ports};
+use launch::{Cluster, Ports, Spec, free_ports};
+use tests::binary;
 
 use crate::fake_clocks::FakeClocks;
 use crate::proxies::{Peer, PeerProxies};
@@ -150,17 +152,8 @@ fn spec(
         ports,
         settings: settings.to_vec(),
         arguments,
+        flag_variables: BTreeSet::new(),
         own_groups: false,
         outlive: false,
     })
-}
-
-/// Path of the `skep` binary: `SKEP_BIN`, or the one in the directory of this program.
-pub(crate) fn binary() -> Result<PathBuf> {
-    if let Some(path) = std::env::var_os("SKEP_BIN") {
-        return std::path::absolute(&path).context("SKEP_BIN");
-    }
-    let beside = std::env::current_exe()?.with_file_name("skep");
-    ensure!(beside.exists(), "{} is missing: cargo build -p skep", beside.display());
-    Ok(beside)
 }

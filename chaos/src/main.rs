@@ -16,7 +16,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, anyhow};
 use clap::{Parser, Subcommand};
-use node::cli::signals::stop_requested;
+use launch::signals::stop_requested;
 
 use report::Report;
 use scenarios::{

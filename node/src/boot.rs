@@ -8,16 +8,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actors::audit::Signer;
-use actors::backup::{self, BackupLocation, Backups};
+use actors::backup::Backups;
 use actors::blobs::{Blobs, OpenError};
 use actors::cache::ResultCache;
 use actors::jobs::Workers;
-use actors::models::{self, Models};
+use actors::models::Models;
 use actors::remote::{ClusterTransport, Inbound, PeerId, PeerTransport, Settings};
 use actors::router::Router;
 use actors::slots::{self, Slots};
 use actors::system::{PeerRequestHandler, System, SystemDeps};
-use inference::process::Launch;
+use config::Config;
 use inference::{Options, Scanner};
 use protocol::jobs::NodeInstance;
 use protocol::nodes::{ClusterMap, LABEL_CHARS_MAX, LABELS_MAX, Registration, StartId, WEIGHT_MAX};
@@ -26,12 +26,12 @@ use raft::NodeHost;
 use raft::network::{Class, Listener, Peers, Services};
 use raft::node::{Damage, HostError, Storage};
 use raft::space::Space;
+use raft::wal::PREDECESSOR_ENDS;
 use tokio::net::TcpListener;
 use tokio::runtime::{Handle, Runtime};
 use tokio::time::Instant;
-use tracing::{error, info};
+use tracing::info;
 
-use crate::config::{self, Config};
 use crate::identity::{self, NodeFile};
 
 mod log;
@@ -43,14 +43,11 @@ use log::{Log, LostData};
 pub(crate) use membership::was_member;
 use membership::{EntryRequest, Member};
 use peer_services::PeerServices;
-use settings::{blob_settings, cache_settings, outbox, storage};
+use settings::{backup_settings, blob_settings, cache_settings, model_settings, outbox, storage};
 
 /// Most threads of the runtime for Raft and the peer port. It has one thread per two cores.
 const RAFT_THREADS_MAX: usize = 2;
 
-/// How long a starting node waits for the files and ports of its previous process: a killed process keeps them
-/// until its last thread has ended.
-pub(crate) const PREDECESSOR_ENDS: Duration = Duration::from_secs(5);
 /// Pause between two attempts to listen on a port that is in use.
 const BIND_PAUSE: Duration = Duration::from_millis(20);
 
@@ -151,7 +148,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     make_dir(&data)?;
     let space = Space::open(&data, u64::from(config.storage.reserve_mib) << 20);
     let space = space.map_err(|cause| BootError::Io { what: "free space".to_owned(), cause })?;
-    crate::telemetry::keep_small_on(space.clone());
+    web::telemetry::keep_small_on(space.clone());
     let log = Log::open(&data, space.clone()).await?;
     let asked = EntryRequest { data: &data, used: log.is_used(), join, cluster };
     let term = Duration::from_secs(u64::from(config.node.certificate_ttl_s));
@@ -195,21 +192,38 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let blobs = Blobs::open(&data.join("blobs"), Arc::clone(&host), blob_settings(&config));
     let blobs = blobs.map_err(no_blobs)?;
     peer_services.bulk.set(blobs.service());
-    let slots = start_slots(&config).await?;
-    let settings = models_of(&config, &data, &slots);
-    let models = Models::open(Arc::clone(&host), blobs.clone(), settings);
-    let models = models.map_err(|cause| BootError::Io { what: "models".to_owned(), cause })?;
     let me = NodeInstance { node: identity.node, incarnation: identity.start.incarnation };
-    let router = Router::new(Arc::clone(&host));
     let signer = Signer::new(identity.node, identity.cluster, &secret);
-    let backups = Backups::new(Arc::clone(&host), blobs.clone(), backup_settings(&config));
-    tokio::spawn(backups.clone().schedule(identity::backup_id));
+    let system = start_actors(&config, &data, &space, &host, blobs, signer, me).await?;
+    let transport = connect(&host, &system, &peer_services, me, cookie).await?;
+    let replace_after = Some(config.cluster.replace_after_s).filter(|&seconds| seconds > 0);
+    let replace_after = replace_after.map(|seconds| Duration::from_secs(u64::from(seconds)));
+    raft.handle().spawn(raft::members::run(Arc::clone(&host), system.peer_health(), replace_after));
+    info!(node = %identity.node, incarnation = me.incarnation, "node started");
+    Ok(Node { config, host, system, transport, http, registration, _raft: raft })
+}
+
+async fn start_actors(
+    config: &Config,
+    data: &Path,
+    space: &Space,
+    host: &Arc<NodeHost>,
+    blobs: Blobs,
+    signer: Signer,
+    me: NodeInstance,
+) -> Result<System, BootError> {
+    let slots = start_slots(config).await?;
+    let settings = model_settings(config, data, &slots);
+    let models = Models::open(Arc::clone(host), blobs.clone(), settings);
+    let models = models.map_err(|cause| BootError::Io { what: "models".to_owned(), cause })?;
+    let router = Router::new(Arc::clone(host));
+    let backups = Backups::new(Arc::clone(host), blobs.clone(), backup_settings(config));
+    tokio::spawn(backups.clone().schedule(cluster::backups::backup_id));
     let workers = Workers::new(me);
-    let cache =
-        ResultCache::start(identity.node, cache_settings(&config, &data, &space), workers.clone());
+    let cache = ResultCache::start(me.node, cache_settings(config, data, space), workers.clone());
     let cache = cache.map_err(|cause| BootError::Io { what: "cache".to_owned(), cause })?;
     let system = System::start(SystemDeps {
-        host: Arc::clone(&host),
+        host: Arc::clone(host),
         router,
         workers,
         slots,
@@ -219,15 +233,9 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
         index_dir: data.join("index"),
         signer,
         backups,
-        outbox: outbox(&config),
+        outbox: outbox(config),
     });
-    let system = system.await.map_err(|error| failed(&error.to_string()))?;
-    let transport = connect(&host, &system, &peer_services, me, cookie).await?;
-    let replace_after = Some(config.cluster.replace_after_s).filter(|&seconds| seconds > 0);
-    let replace_after = replace_after.map(|seconds| Duration::from_secs(u64::from(seconds)));
-    raft.handle().spawn(raft::members::run(Arc::clone(&host), system.peer_health(), replace_after));
-    info!(node = %identity.node, incarnation = me.incarnation, "node started");
-    Ok(Node { config, host, system, transport, http, registration, _raft: raft })
+    system.await.map_err(|error| failed(&error.to_string()))
 }
 
 /// Opens the log and the replicas in it. The cluster replaces replicas whose data is lost.
@@ -288,19 +296,6 @@ fn not_hosted(error: HostError) -> BootError {
         return BootError::Refused(error.to_string());
     }
     failed(&error.to_string())
-}
-
-fn backup_settings(config: &Config) -> backup::Settings {
-    let config::Backup { parsed_location, interval_s, retained_backups, .. } = &config.backup;
-    if let Some(Err(why)) = parsed_location.as_ref().map(BackupLocation::check) {
-        // Not fatal: the file with the credentials may be created later, and clients should not wait for it.
-        error!(%why, "backups cannot be made");
-    }
-    backup::Settings {
-        to: parsed_location.clone(),
-        every: Some(Duration::from_secs(u64::from(*interval_s))).filter(|every| !every.is_zero()),
-        keep: *retained_backups as usize,
-    }
 }
 
 fn failed(what: &str) -> BootError {
@@ -386,25 +381,6 @@ fn labels(text: &str) -> Result<BTreeMap<Name, String>, BootError> {
     Ok(labels)
 }
 
-fn models_of(config: &Config, data: &Path, slots: &Slots) -> models::Settings {
-    let inference = &config.inference;
-    let library = Some(PathBuf::from(&inference.library));
-    let launch = Launch {
-        // The binary of this process, even if its file was replaced.
-        command: vec!["/proc/self/exe".into(), "model-worker".into()],
-        engine: inference.engine,
-        library: library.filter(|path| !path.as_os_str().is_empty()),
-        batch_limit: Duration::from_secs(u64::from(inference.batch_timeout_s.max(1))),
-        batch_bytes: u64::from(inference.batch_mib.max(1)) << 20,
-    };
-    models::Settings {
-        dir: data.join("models"),
-        launch,
-        slots: slots.settings().slots,
-        memory_bytes: u64::from(inference.models_memory_mib) << 20,
-    }
-}
-
 async fn start_slots(config: &Config) -> Result<Slots, BootError> {
     let inference = &config.inference;
     let choice = inference.engine;
@@ -448,7 +424,8 @@ async fn connect(
     services.open_to_actors(transport.clone());
     let shared: Arc<dyn PeerTransport> = Arc::new(transport.clone());
     system.connect(&shared);
-    let (follower, me) = (transport.clone(), host.node());
+    let follower = transport.clone();
+    let me = host.node();
     tokio::spawn(async move {
         while map.changed().await.is_ok() {
             want_peers(&follower, me, map.borrow_and_update().as_deref());

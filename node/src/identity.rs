@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 
 use protocol::nodes::{NodeStart, StartId};
 use protocol::versions::{NODE_FILE as FORMAT, ProtocolRange};
-use protocol::{BackupId, ClusterId, Digest, NodeId, ReplicaId};
+use protocol::{ClusterId, Digest, NodeId, ReplicaId};
 use raft::network::Identity;
 use serde::{Deserialize, Serialize};
 
 mod keys;
 
-pub use keys::{authority, node_key, save_authority, signing_secret};
+pub(crate) use keys::{authority, node_key, save_authority, signing_secret};
 
 /// Maximum number of earlier start ids in the file. Above it, the second oldest is dropped: the oldest is the only one
 /// that the cluster has confirmed.
@@ -22,7 +22,7 @@ const START_IDS_MAX: usize = 64;
 /// The identity of a node, which it keeps across restarts.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct NodeFile {
+pub(crate) struct NodeFile {
     format: u32,
     cluster: String,
     node: String,
@@ -43,7 +43,7 @@ pub struct NodeFile {
 
 /// Why the file cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum IdentityError {
+pub(crate) enum IdentityError {
     #[error("{path}: {cause}", path = .0.display(), cause = .1)]
     Io(PathBuf, io::Error),
     #[error("{path} is damaged: {cause}", path = .0.display(), cause = .1)]
@@ -55,7 +55,7 @@ pub enum IdentityError {
 impl NodeFile {
     /// A node at its first start.
     #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         cluster: ClusterId,
         (node, start_id): (NodeId, StartId),
         meta_replica: ReplicaId,
@@ -77,7 +77,7 @@ impl NodeFile {
 
     /// The node with its next incarnation, which is not yet on disk.
     #[must_use]
-    pub fn next_start(mut self, start_id: StartId) -> Self {
+    pub(crate) fn next_start(mut self, start_id: StartId) -> Self {
         self.incarnation += 1;
         let before = std::mem::replace(&mut self.start_id, start_id.to_string());
         self.before.push(before);
@@ -88,12 +88,12 @@ impl NodeFile {
     }
 
     /// Forgets the earlier starts, because the cluster now knows this one.
-    pub fn confirm_start(&mut self) {
+    pub(crate) fn confirm_start(&mut self) {
         self.before.clear();
     }
 
     /// The file of a data directory, if there is one.
-    pub fn read(data: &Path) -> Result<Option<Self>, IdentityError> {
+    pub(crate) fn read(data: &Path) -> Result<Option<Self>, IdentityError> {
         let path = path(data);
         let text = match std::fs::read_to_string(&path) {
             Ok(text) => text,
@@ -118,7 +118,7 @@ impl NodeFile {
     }
 
     /// Writes the file so that it survives a power cut.
-    pub fn write(&self, data: &Path) -> Result<(), IdentityError> {
+    pub(crate) fn write(&self, data: &Path) -> Result<(), IdentityError> {
         let path = path(data);
         let write = || {
             let mut text = serde_json::to_vec_pretty(self)?;
@@ -130,7 +130,7 @@ impl NodeFile {
 
     /// The identity that this node shows to its peers.
     #[must_use]
-    pub fn identity(&self) -> Option<Identity> {
+    pub(crate) fn identity(&self) -> Option<Identity> {
         let cluster = ClusterId::parse(&self.cluster).ok()?;
         let node = NodeId::parse(&self.node).ok()?;
         let start_id = StartId::parse(&self.start_id).ok()?;
@@ -142,24 +142,24 @@ impl NodeFile {
 
     /// Password of the actor sessions between nodes.
     #[must_use]
-    pub fn cookie(&self) -> Option<[u8; 32]> {
+    pub(crate) fn cookie(&self) -> Option<[u8; 32]> {
         Some(Digest::parse(&self.cookie).ok()?.0)
     }
 
     /// The number of the start that wrote the file.
     #[must_use]
-    pub fn incarnation(&self) -> u64 {
+    pub(crate) fn incarnation(&self) -> u64 {
         self.incarnation
     }
 
     /// Sets the replica of the meta group that replaces a lost one.
-    pub fn set_meta_replica(&mut self, replica: ReplicaId) {
+    pub(crate) fn set_meta_replica(&mut self, replica: ReplicaId) {
         self.meta_replica = replica.0;
     }
 
     /// This node's replica of the meta group.
     #[must_use]
-    pub fn meta_replica(&self) -> ReplicaId {
+    pub(crate) fn meta_replica(&self) -> ReplicaId {
         ReplicaId(self.meta_replica)
     }
 }
@@ -168,12 +168,6 @@ impl std::fmt::Debug for NodeFile {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} of {}, incarnation {}", self.node, self.cluster, self.incarnation)
     }
-}
-
-/// An id for a backup that begins now.
-#[must_use]
-pub fn backup_id() -> BackupId {
-    BackupId(uuid::Uuid::now_v7().as_u128())
 }
 
 /// Atomically writes a file that only its owner can read.

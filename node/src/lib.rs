@@ -1,10 +1,8 @@
-//! The outer layer of a node: start-up, configuration, HTTP API and command line.
+//! The binary: the start of a node, the route table and the command table.
 
 pub mod boot;
-pub mod cli;
-pub mod config;
-pub mod http;
-pub mod identity;
-pub mod restart;
-pub mod restore;
-pub mod telemetry;
+pub mod commands;
+mod identity;
+mod log_filter;
+mod restore;
+mod routes;

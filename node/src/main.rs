@@ -3,12 +3,12 @@
 use std::process::ExitCode;
 
 use mimalloc::MiMalloc;
-use node::cli;
+use node::commands;
 
 /// `mimalloc` keeps objects of one size together, so the data that many tenants use at once is on fewer pages.
 #[global_allocator]
 static MEMORY: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
-    cli::main()
+    commands::main()
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use actors::audit::Signer;
 use actors::backup::{BackupLocation, BackupReadError, BackupReader, Gaps, ModelFiles};
 use actors::blobs;
-use protocol::api::backups::BackupLoss;
+use api::backups::BackupLoss;
 use protocol::jobs::Blob;
 use protocol::nodes::{ClusterMap, Registration, StartId};
 use protocol::{BackupId, ClusterId, GroupId, TenantId};
@@ -22,7 +22,7 @@ use crate::identity::{self, IdentityError, NodeFile};
 
 /// The backup to restore.
 #[derive(Debug)]
-pub struct Wanted {
+pub(crate) struct Wanted {
     pub from: BackupLocation,
     /// `None`: the newest.
     pub backup: Option<BackupId>,
@@ -32,7 +32,7 @@ pub struct Wanted {
 
 /// Why a restore failed; it leaves nothing behind.
 #[derive(Debug, thiserror::Error)]
-pub enum RestoreError {
+pub(crate) enum RestoreError {
     #[error("{} is not empty", .0.display())]
     NotEmpty(PathBuf),
     #[error(transparent)]
@@ -55,7 +55,7 @@ pub enum RestoreError {
 impl RestoreError {
     /// Whether the request was refused, as opposed to a failure of the machine.
     #[must_use]
-    pub fn is_refusal(&self) -> bool {
+    pub(crate) fn is_refusal(&self) -> bool {
         match self {
             Self::NotEmpty(_) | Self::NoMap => true,
             Self::Source(error) => error.is_refusal(),
@@ -70,7 +70,7 @@ impl RestoreError {
 
 /// The result of a restore.
 #[derive(Debug, Serialize)]
-pub struct Restored {
+pub(crate) struct Restored {
     pub backup: String,
     /// The cluster that was backed up.
     pub from: String,
@@ -85,7 +85,7 @@ pub struct Restored {
 
 /// A group as it was read back from the new directory.
 #[derive(Debug, Serialize)]
-pub struct RestoredGroup {
+pub(crate) struct RestoredGroup {
     /// 0 is the meta group.
     pub shard: u32,
     pub index: u64,
@@ -97,7 +97,7 @@ pub struct RestoredGroup {
 
 /// A backup that was read and found intact.
 #[derive(Debug, Serialize)]
-pub struct VerifiedBackup {
+pub(crate) struct VerifiedBackup {
     pub backup: String,
     pub from: String,
     pub groups: usize,
@@ -108,7 +108,7 @@ pub struct VerifiedBackup {
 }
 
 /// Reads and checks a backup like the first step of a restore, blobs of earlier backups included.
-pub async fn check(wanted: &Wanted) -> Result<VerifiedBackup, RestoreError> {
+pub(crate) async fn check(wanted: &Wanted) -> Result<VerifiedBackup, RestoreError> {
     let source = BackupReader::find(&wanted.from, wanted.backup, wanted.cluster).await?;
     // A container with a read-only root still has `/dev/shm`.
     let staging = tempfile::tempdir()
@@ -127,7 +127,7 @@ pub async fn check(wanted: &Wanted) -> Result<VerifiedBackup, RestoreError> {
 }
 
 /// Restores a backup into a directory that is empty or does not exist.
-pub async fn restore(wanted: &Wanted, data: &Path) -> Result<Restored, RestoreError> {
+pub(crate) async fn restore(wanted: &Wanted, data: &Path) -> Result<Restored, RestoreError> {
     must_be_empty(data)?;
     let source = BackupReader::find(&wanted.from, wanted.backup, wanted.cluster).await?;
     let claim = TargetDirectory::take(data)?;
@@ -157,7 +157,9 @@ async fn make(
             return Err(RestoreError::Different(group.group));
         }
         fetch_blobs(source, group, &plan, data).await?;
-        let (shard, index, rows) = (group.group, group.index, group.rows);
+        let shard = group.group;
+        let index = group.index;
+        let rows = group.rows;
         groups.push(RestoredGroup { shard, index, rows, digest: digest.to_string() });
     }
     // Waits until the log is on disk.
@@ -178,7 +180,9 @@ async fn make(
 /// The identity of the new node and its cluster: new keys, and an id that no node of the old cluster had.
 fn create_identity(map: &ClusterMap, data: &Path) -> Result<(RestorePlan, NodeFile), RestoreError> {
     let cluster = ClusterId(uuid::Uuid::now_v7().as_u128());
-    let (now, start_id, cookie) = (actors::clock::wall(), StartId(rand::random()), rand::random());
+    let now = actors::clock::wall();
+    let start_id = StartId(rand::random());
+    let cookie = rand::random();
     identity::save_authority(data, &CertificateAuthority::generate(cluster, now)?)?;
     let registration = Registration {
         incarnation: 1,

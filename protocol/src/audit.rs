@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Digest, KeyId, Outcome, Refusal, TenantId, Time};
 
+pub mod hash;
+
 /// Most calls that one command appends.
 pub const CALLS_MAX: usize = 64;
 
@@ -76,6 +78,20 @@ pub fn shown_path(path: &str) -> String {
         shown.truncate(end);
     }
     shown
+}
+
+/// The id of a public key: the first eight bytes of its SHA-256, as hex.
+#[must_use]
+pub fn key_id(public: &[u8; 32]) -> String {
+    let digest = Digest::of(public).to_string();
+    digest[..16].to_owned()
+}
+
+/// Whether `sig` is a signature of `bytes` by the owner of this public key.
+#[must_use]
+pub fn is_signed(public: &[u8; 32], bytes: &[u8], sig: &[u8; 64]) -> bool {
+    let Ok(key) = ed25519_dalek::VerifyingKey::from_bytes(public) else { return false };
+    key.verify_strict(bytes, &ed25519_dalek::Signature::from_bytes(sig)).is_ok()
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 //!
 //! Invariant: this crate does no I/O, reads no clock and needs no async runtime.
 
-pub mod api;
 pub mod audit;
 pub mod codec;
 pub mod command;
@@ -24,11 +23,13 @@ pub mod owner;
 pub mod peer;
 pub mod plans;
 pub mod records;
+mod schemas;
 pub mod tenants;
 pub mod time;
 pub mod usage;
 pub mod versions;
 pub mod webhooks;
+pub mod windows;
 
 pub use command::{Applied, Command, Effect, Entry, Outcome, Proposal, Refusal, Reply};
 pub use id::{BackupId, ClusterId, Digest, GroupId, JobId, KeyId, NodeId, ReplicaId, TenantId};

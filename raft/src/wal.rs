@@ -22,22 +22,19 @@ mod tests;
 mod trim;
 mod view;
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    fs::File,
-    io,
-    panic::{AssertUnwindSafe, catch_unwind},
-    path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
-    thread::{self, JoinHandle},
-    time::Duration,
-};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+use std::{fmt, io};
 
 use tokio::sync::Semaphore;
 use tracing::{error, warn};
 
-pub use directory::{Directory, lock_file};
+pub use directory::{Directory, PREDECESSOR_ENDS, lock_file};
 pub use group::{Done, GroupLog, SubmitError};
 pub use inspect::{Inspection, inspect};
 pub use read::ReadError;

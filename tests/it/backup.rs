@@ -157,8 +157,8 @@ pub(crate) async fn job_ends(cluster: &Cluster, id: &str) -> Result<()> {
     Ok(ended.await?)
 }
 
-fn refused(error: &anyhow::Error) -> node::cli::launch::LaunchError {
-    node::cli::launch::LaunchError::Refused(format!("{error:#}"))
+fn refused(error: &anyhow::Error) -> launch::LaunchError {
+    launch::LaunchError::Refused(format!("{error:#}"))
 }
 
 pub(crate) async fn results(cluster: &Cluster, node: usize, job: &str) -> Result<Vec<Vec<u8>>> {
@@ -246,7 +246,7 @@ pub(crate) async fn digests_are_those_of_the_replicas(cluster: &Cluster) -> Resu
                 Some(digest) if digest == group.digest => {}
                 Some(digest) => {
                     let what = format!("shard {}: {digest} lives, {group:?}", group.shard);
-                    return Err(node::cli::launch::LaunchError::Refused(what));
+                    return Err(launch::LaunchError::Refused(what));
                 }
                 None => moved.push(group.shard.clone()),
             }
@@ -265,7 +265,7 @@ async fn live_digest(
     cluster: &Cluster,
     shard: &str,
     index: u64,
-) -> std::result::Result<Option<String>, node::cli::launch::LaunchError> {
+) -> std::result::Result<Option<String>, launch::LaunchError> {
     for node in 0..cluster.len() {
         let admin = cluster.admin(node).map_err(|error| refused(&error))?;
         let digest = admin.digest(shard, None).await?.body;
@@ -401,7 +401,7 @@ async fn is_cut_off(cluster: &Cluster, id: &str) -> Result<()> {
         Ok(match admin.backup(id).await {
             Ok(backup) if backup.state == "cut_off" => Probe::Done(()),
             Ok(backup) if backup.state == "complete" => {
-                return Err(node::cli::launch::LaunchError::Refused("it is complete".to_owned()));
+                return Err(launch::LaunchError::Refused("it is complete".to_owned()));
             }
             Ok(backup) => Probe::NotYet(backup.state.clone()),
             Err(error) => Probe::NotYet(error.to_string()),
@@ -434,7 +434,7 @@ async fn a_schedule_makes_backups_and_keeps_the_newest() -> Result<()> {
     let complete = async || {
         let mut listed = admin.backups().await?.body.data;
         listed.retain(|backup| backup.state == "complete");
-        Ok::<_, node::cli::launch::LaunchError>(listed)
+        Ok::<_, launch::LaunchError>(listed)
     };
     let first = until("a backup", WITHIN, async || {
         let listed = complete().await?;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use client::backups::Backup;
 use client::new_idempotency_key;
-use node::cli::launch::LaunchError;
+use launch::LaunchError;
 use serde_json::Value;
 use tests::{Cluster, Options, Probe, until};
 use tokio::process::Command;

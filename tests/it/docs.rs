@@ -33,7 +33,7 @@ fn paths_in_the_manual_exist() {
         if FOLDERS.iter().any(|folder| path.starts_with(folder)) {
             return root().join(path).exists();
         }
-        // Pages may shorten a path to `jobs.rs` or `http/jobs.rs` if the crate is clear.
+        // Pages may shorten a path to `jobs.rs` or `src/jobs.rs` if the crate is clear.
         let end = format!("/{path}");
         !path.ends_with(".rs") || sources.iter().any(|(source, _)| source.ends_with(&end))
     };

@@ -10,10 +10,12 @@ use toml::{Table, Value};
 use crate::docs::pages;
 
 mod imports;
+mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 11] = [
+const CRATES: [&str; 24] = [
     "protocol",
+    "protocol/api",
     "protocol/client",
     "raft",
     "actors",
@@ -21,25 +23,21 @@ const CRATES: [&str; 11] = [
     "actors/inference",
     "actors/search",
     "node",
+    "node/config",
+    "node/launch",
+    "node/cli",
+    "node/web",
+    "node/server",
+    "node/features/accounts",
+    "node/features/analyses",
+    "node/features/cluster",
+    "node/features/documents",
+    "node/features/jobs",
+    "node/features/pages",
+    "node/compat",
     "tests",
     "chaos",
     "benches",
-];
-
-/// Libraries that a crate must not use, because they belong to the layers above it.
-const KEPT_OUT: [(&str, &[&str]); 6] = [
-    (
-        "protocol",
-        &["tokio", "axum", "hyper", "reqwest", "ractor", "openraft", "raft", "actors", "node"],
-    ),
-    ("protocol/client", &["raft", "actors", "node", "axum", "ractor", "openraft"]),
-    ("raft", &["axum", "hyper", "ractor", "ractor_cluster", "object_store", "ort", "rten", "sled"]),
-    ("actors", &["axum", "hyper", "openraft", "ort", "rten", "tokenizers"]),
-    (
-        "actors/inference",
-        &["tokio", "axum", "hyper", "ractor", "openraft", "sled", "raft", "actors", "node"],
-    ),
-    ("node", &["openraft", "ractor", "ractor_cluster", "ort", "rten", "sled", "object_store"]),
 ];
 
 /// Libraries that only one crate or file may name in its source.
@@ -114,17 +112,6 @@ const EARLIER_NAMES: [(&str, &str); 2] = [
     ("told_at", "clients read this earlier name of the field `reported_at`"),
     ("told_by", "clients read this earlier name of the field `reported_by`"),
 ];
-
-#[test]
-fn every_crate_keeps_to_its_job() {
-    let mut reached = Vec::new();
-    for (name, kept_out) in KEPT_OUT {
-        let named = dependencies(&manifest(name));
-        let past = kept_out.iter().filter(|library| named.contains(**library));
-        reached.extend(past.map(|library| format!("{name} keeps {library} out")));
-    }
-    none(&reached);
-}
 
 #[test]
 fn a_library_is_named_in_one_place() {

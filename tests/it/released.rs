@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use client::tenants::Tenant;
 use client::{Call, Client};
 use flate2::read::GzDecoder;
-use node::cli::launch::State;
+use launch::State;
 use protocol::Digest;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

@@ -209,7 +209,7 @@ async fn usage_is(cluster: &Cluster, home: &Account, documents: u64, calls: u64)
             [Some(calls), Some(documents), usage["tokens_processed"].as_u64()],
         )?;
         ensure!(theirs["cost_dollars"].is_number(), "{theirs}");
-        let unlimited = protocol::api::keys::UNLIMITED;
+        let unlimited = api::keys::UNLIMITED;
         let remaining = usage["quota_remaining"].as_u64().unwrap_or(unlimited);
         same("remaining", theirs["quota_remaining"].as_u64(), Some(remaining))?;
         let before = call(cluster, i, &home.key, "GET", "/v1/usage?period=last_month", None)

@@ -1,13 +1,15 @@
 //! Starts a cluster of real `skep` processes for the tests, in a temporary directory and on free ports. Dropping the
 //! cluster kills the processes. The directory with the logs is kept when a test fails.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitStatus;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use client::{Client, Credential};
-use node::cli::launch::{self, Digests, Spec, State};
+use launch::{Digests, Spec, State};
 
 pub mod certificates;
 pub mod damage;
@@ -15,9 +17,10 @@ pub mod disks;
 pub mod events;
 pub mod host;
 pub mod raw;
+mod turn;
 
-pub use node::cli::demo::corpus;
-pub use node::cli::launch::{Ports, Probe, TenantKey, free_ports, until};
+pub use launch::corpus;
+pub use launch::{Ports, Probe, TenantKey, free_ports, until};
 
 /// Longest time from the start of a node until it is ready.
 pub const READY_WITHIN: Duration = Duration::from_secs(60);
@@ -54,11 +57,13 @@ pub struct Cluster {
     /// Dropped after the nodes and before the directory.
     disks: Vec<disks::SmallDisk>,
     directory: Option<tempfile::TempDir>,
+    _turn: Arc<turn::Turn>,
 }
 
 impl Cluster {
     /// Starts `n` nodes and waits until all are ready and every Raft group has its voters.
     pub async fn start(n: usize, options: Options) -> Result<Cluster> {
+        let turn = turn::take().await?;
         let directory = tempfile::Builder::new().prefix("skep-test-").tempdir()?;
         let ports = options.ports.map_or_else(|| free_ports(n), Ok)?;
         ensure!(ports.len() == n, "{n} nodes need {n} pairs of ports");
@@ -68,13 +73,14 @@ impl Cluster {
             ports,
             settings: options.settings,
             arguments: options.arguments,
+            flag_variables: BTreeSet::new(),
             // The nodes stay in the process group of the test, so that a kill by the test runner ends them too.
             own_groups: false,
             outlive: false,
         })?;
         let mount = |i| options.disk_mib.map(|mib| disks::SmallDisk::mount(&inner.data(i), mib));
         let disks = (0..n).filter_map(mount).collect::<Result<_>>()?;
-        let mut cluster = Cluster { inner, disks, directory: Some(directory) };
+        let mut cluster = Cluster { inner, disks, directory: Some(directory), _turn: turn };
         cluster.inner.form().await?;
         cluster.inner.ensure_tenant("test").await?;
         Ok(cluster)
@@ -88,6 +94,7 @@ impl Cluster {
         tenant: &TenantKey,
         options: Options,
     ) -> Result<Cluster> {
+        let turn = turn::take().await?;
         let ports = options.ports.map_or_else(|| free_ports(1), Ok)?;
         let (admin_key, tenant) = (Some(admin_key.to_owned()), Some(tenant.clone()));
         let state = State { cluster_id: None, admin_key, tenant, nodes: Vec::new() };
@@ -98,10 +105,11 @@ impl Cluster {
             ports,
             settings: options.settings,
             arguments: options.arguments,
+            flag_variables: BTreeSet::new(),
             own_groups: false,
             outlive: false,
         })?;
-        let mut cluster = Cluster { inner, disks: Vec::new(), directory: Some(home) };
+        let mut cluster = Cluster { inner, disks: Vec::new(), directory: Some(home), _turn: turn };
         cluster.inner.form().await?;
         Ok(cluster)
     }
@@ -250,9 +258,14 @@ impl Drop for Cluster {
     }
 }
 
-/// Path of the `skep` binary: `SKEP_BIN`, or the one that cargo built for the tests.
+/// Path of the `skep` binary: `SKEP_BIN`, or the one that cargo built with this program.
 pub fn binary() -> Result<PathBuf> {
-    let found = ["SKEP_BIN", "CARGO_BIN_EXE_skep"].into_iter().find_map(std::env::var_os);
-    let found = found.context("no skep: run the tests with cargo, or set SKEP_BIN")?;
-    std::path::absolute(&found).context("the path of skep")
+    if let Some(path) = std::env::var_os("SKEP_BIN") {
+        return std::path::absolute(&path).context("SKEP_BIN");
+    }
+    let program = std::env::current_exe()?;
+    // Test programs are in `deps`, one level below the binaries.
+    let mut beside = program.ancestors().skip(1).take(2).map(|folder| folder.join("skep"));
+    let found = beside.find(|path| path.is_file());
+    found.context("no skep: run `cargo test --workspace`, or set SKEP_BIN")
 }

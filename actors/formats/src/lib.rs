@@ -15,9 +15,11 @@ mod separated;
 mod sink;
 mod table;
 pub mod text;
+mod title;
 pub mod worker;
 mod xlsx;
 
 pub use error::ReadError;
 pub use file::read;
 pub use sink::{Document, Format, Item, Options};
+pub use title::{TITLE_CHARS_MAX, title_of};

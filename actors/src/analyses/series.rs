@@ -2,8 +2,8 @@
 //! value is compared with three bands: of all values, of its hour of the day, and of the level, which is a moving
 //! average. The constants were chosen on the tuning half of `benches anomalies`.
 
+use api::analyses::{Baseline, Indicator};
 use protocol::Time;
-use protocol::api::analyses::{Baseline, Indicator};
 use serde::{Deserialize, Serialize};
 
 use super::{History, rounded};

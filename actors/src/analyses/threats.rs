@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use protocol::api::analyses::Indicator;
+use api::analyses::Indicator;
 use protocol::{Digest, Time};
 use serde::{Deserialize, Serialize};
 

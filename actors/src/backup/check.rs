@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use api::backups::BackupLoss;
 use futures::{StreamExt as _, TryStreamExt as _, future, stream};
-use protocol::api::backups::BackupLoss;
 use protocol::jobs::Blob;
 use protocol::{Digest, TenantId};
 use raft::backup::State;

@@ -6,7 +6,7 @@
 
 use std::fmt::Display;
 
-use protocol::api::backups::BackupLoss;
+use api::backups::BackupLoss;
 use protocol::{BackupId, ClusterId, Digest, GroupId, NodeId};
 use raft::backup::Summary;
 use serde::{Deserialize, Serialize};

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::backups::BackupLoss;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, future, stream};
-use protocol::api::backups::BackupLoss;
 use protocol::jobs::Blob;
 use protocol::nodes::ClusterMap;
 use protocol::{BackupId, Digest, GroupId, TenantId};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::api::scan::Verdict;
+use api::scan::Verdict;
 use protocol::{Digest, Time};
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
@@ -134,7 +134,7 @@ impl Memory {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use protocol::api::scan::{Signals, Span};
+    use api::scan::{Signals, Span};
 
     use super::*;
 

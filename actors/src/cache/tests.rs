@@ -6,9 +6,9 @@ use protocol::jobs::NodeInstance;
 use protocol::{Digest, TenantId};
 
 use super::*;
-use crate::documents;
 use crate::pepper::Pepper;
 use crate::slots::Scanned;
+use crate::task_lines;
 use crate::texts::{self, Texts};
 
 const PACE: Duration = Duration::from_millis(1);
@@ -104,7 +104,7 @@ async fn score(cache: &ResultCache, tenant: u128, all: &[&str]) -> (Vec<(u8, boo
 
 #[test]
 fn a_result_is_written_as_its_record_has_it() {
-    let source = documents::ResultSource::new(&identity());
+    let source = task_lines::ResultSource::new(&identity());
     let found = || memory::tests::entry(7, 0, "a \"text\"\n");
     let scores = CachedResult { output: ModelOutput::Scores([0.5].into()), ..found() };
     for result in [Ok(found()), Ok(scores), Err("why".to_owned())] {

@@ -5,9 +5,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::extract::PageSource;
 use bytes::Bytes;
 use protocol::TenantId;
-use protocol::api::extract::PageSource;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use tokio::time::{Instant, timeout};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use protocol::documents::search::{History, HistoryQuery};
 use protocol::owner::Epoch;
-use protocol::{JobId, TenantId, api};
+use protocol::{JobId, TenantId};
 use raft::Group;
 use raft::state_machine::Direction;
 use search::query::Query;

@@ -4,7 +4,7 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::api::search::IndexStatus;
+use api::search::IndexStatus;
 use protocol::documents::Document;
 use protocol::documents::search::{
     DEFAULT_ENCODER, Generation, Match, Mode, PassageMatch, Passages, Request, Tag,

@@ -1,7 +1,7 @@
 //! Limits of a key as responses show them: policies that keys with equal limits share, and the tightest limit,
 //! which is read without a lock.
 
-use protocol::api::limits::policy_field;
+use api::limits::policy_field;
 use protocol::limits::{Policy, Scope};
 use protocol::peer::LimitState;
 

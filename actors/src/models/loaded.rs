@@ -13,8 +13,8 @@ use tracing::warn;
 
 use super::{Key, locked};
 use crate::document_time::DocumentTime;
-use crate::documents::ResultSource;
 use crate::metrics::metrics;
+use crate::task_lines::ResultSource;
 
 /// Documents that ended a process and are remembered, so that each does it only once on this node.
 const POISON_MAX: usize = 1_024;

@@ -7,7 +7,7 @@ use protocol::jobs::{Assignment, JobType, TaskResult};
 use protocol::models::Task as ModelTask;
 
 use super::{TaskError, Worker};
-use crate::documents::Document;
+use crate::task_lines::Document;
 
 mod analyze;
 pub mod crawl;

@@ -35,7 +35,7 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(Arguments { data, from, to, audit }: Arguments) -> Result<()> {
-    let mut config = node::config::load(&node::config::Sources::default())?;
+    let mut config = config::load(&config::Sources::default())?;
     [config.node.http, config.node.peer] = ["127.0.0.1:0"; 2].map(str::to_owned);
     let options = StartOptions {
         config,

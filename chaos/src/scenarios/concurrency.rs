@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use client::scan::Document;
 use client::{Client, ClientError, Credential, Retry};
 use futures::future::try_join_all;
-use node::cli::launch::{Probe, until};
+use launch::{Probe, until};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

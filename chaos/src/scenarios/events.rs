@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use client::jobs::NewJob;
-use node::cli::demo::corpus::{documents, samples};
+use launch::corpus::{documents, samples};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tests::events::{Event, Events};

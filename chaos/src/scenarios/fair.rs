@@ -8,7 +8,7 @@ use client::jobs::NewJob;
 use client::scan::Document;
 use client::{Client, ClientError};
 use futures::{StreamExt as _, TryStreamExt as _};
-use node::cli::launch::{Probe, until};
+use launch::{Probe, until};
 use tests::host::steal_time;
 
 use super::{Run, TestTenant};

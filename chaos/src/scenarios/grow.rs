@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use client::cluster::ClusterView;
-use node::cli::launch::{Probe, free_ports, until};
+use launch::{Probe, free_ports, until};
 
 use super::{Run, hold};
 use crate::live::Live;

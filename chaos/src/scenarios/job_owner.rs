@@ -9,8 +9,8 @@ use client::jobs::{Job, JobResult, NewJob};
 use client::keys::NewKey;
 use client::tenants::{NewTenant, unlimited};
 use client::{Answer, Client, Credential, Retry};
-use node::cli::demo::corpus::{Sample, documents, samples};
-use node::cli::launch::{Probe, until};
+use launch::corpus::{Sample, documents, samples};
+use launch::{Probe, until};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use client::Retry;
 use client::cluster::{ClusterView, ShardView};
-use node::cli::launch::Cluster;
+use launch::Cluster;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use tokio::time::timeout;

@@ -8,7 +8,7 @@ use client::keys::NewKey;
 use client::tenants::Deleted;
 use client::{Call, Client, ClientError, Credential, Retry};
 use futures::future::try_join_all;
-use node::cli::launch::{Probe, until};
+use launch::{Probe, until};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

@@ -5,9 +5,10 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use tests::binary;
 
 use super::{Run, hold};
-use crate::live::{Live, binary};
+use crate::live::Live;
 use crate::workloads::steady::SteadyLoad;
 
 const NODES: usize = 3;

@@ -8,8 +8,8 @@ use anyhow::{Context, Result, ensure};
 use client::jobs::NewJob;
 use client::{Client, Credential};
 use futures::future::try_join_all;
-use node::cli::demo::corpus::{documents, samples};
-use node::cli::launch::{Probe, until};
+use launch::corpus::{documents, samples};
+use launch::{Probe, until};
 
 use super::{Run, TestTenant};
 use crate::live::{Live, READY_WITHIN};

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use client::tenants::{Tenant, unlimited};
 use client::{Answer, Call, Client, ClientError, Credential, Method, Outcome, Retry};
-use node::cli::launch::Cluster;
+use launch::Cluster;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};

@@ -14,11 +14,11 @@ use raft::failpoint;
 use raft::network::{Class, Kind, Peers};
 use raft::node::{MetaReplicaReply, MetaReplicaRequest, create_damaged_dir};
 use raft::space::Space;
-use raft::wal::{Directory, OpenError, Recovered, Wal};
+use raft::wal::{Directory, OpenError, PREDECESSOR_ENDS, Recovered, Wal};
 use tokio::time::Instant;
 use tracing::{debug, error, info};
 
-use super::{BootError, PREDECESSOR_ENDS, failed};
+use super::{BootError, failed};
 use crate::identity::NodeFile;
 
 /// Longest wait until the cluster has removed the lost replica.
@@ -82,7 +82,8 @@ impl Log {
             State::Sound(wal, _) => wal,
             State::Damaged(why) => return LostData::All(why.clone()),
         };
-        let (meta, own) = (wal.group(GroupId::META.0), file.meta_replica().0);
+        let meta = wal.group(GroupId::META.0);
+        let own = file.meta_replica().0;
         if !file.bootstrapped || meta.replica() == Some(own) {
             return LostData::Nothing;
         }
@@ -167,7 +168,9 @@ pub(super) async fn request_meta_replica(
     let deadline = Instant::now() + TIMEOUT;
     while Instant::now() < deadline {
         for &node in &others {
-            let (class, kind, body) = (Class::Control, Kind::ReplaceMetaReplica, asked.clone());
+            let class = Class::Control;
+            let kind = Kind::ReplaceMetaReplica;
+            let body = asked.clone();
             let call = peers.call(node, class, kind, GroupId::META, body, ANSWER_TIMEOUT);
             let answer = match call.await {
                 Ok(answer) => codec::decode::<MetaReplicaReply>(&answer),

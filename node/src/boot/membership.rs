@@ -103,7 +103,8 @@ fn unusable(error: DirectoryError) -> BootError {
 /// Checks that this build supports the protocol version that the cluster last used. Version 0 means that the saved
 /// version was lost; then the peers check it.
 fn understood(data: &Path, trust: &Trust, saved: &Directory) -> Result<(), BootError> {
-    let (active, ours) = (saved.protocol_version, trust.identity().protocol);
+    let active = saved.protocol_version;
+    let ours = trust.identity().protocol;
     if active == 0 || ours.supports(active) {
         return Ok(());
     }
@@ -113,7 +114,8 @@ fn understood(data: &Path, trust: &Trust, saved: &Directory) -> Result<(), BootE
 
 /// Checks that the data directory belongs to the cluster that the arguments name.
 fn belongs(asked: &EntryRequest<'_>, trust: &Trust) -> Result<(), BootError> {
-    let (data, mine) = (asked.data.display(), trust.identity().cluster);
+    let data = asked.data.display();
+    let mine = trust.identity().cluster;
     if let Some(cluster) = asked.cluster.filter(|&cluster| cluster != mine) {
         return Err(refused(format!("{data} is a directory of {mine}, not of {cluster}")));
     }
@@ -171,7 +173,8 @@ pub(super) async fn join_or_bootstrap(
             let cluster = ClusterId(uuid::Uuid::now_v7().as_u128());
             let authority = CertificateAuthority::generate(cluster, actors::clock::wall());
             let authority = authority.map_err(|error| failed(&error.to_string()))?;
-            let (node, cookie) = (NodeId(1), rand::random());
+            let node = NodeId(1);
+            let cookie = rand::random();
             let file = NodeFile::new(cluster, (node, start_id), ReplicaId(1), cookie, false);
             (file, authority, Directory::default())
         }
@@ -246,7 +249,8 @@ pub(super) async fn finish_joining(
         file.bootstrapped = true;
         file.write(data).map_err(refused)?;
     }
-    let (host, registration) = (Arc::clone(host), registration.clone());
+    let host = Arc::clone(host);
+    let registration = registration.clone();
     let data = data.to_owned();
     tokio::spawn(async move {
         register(&host, registration).await;
@@ -269,7 +273,8 @@ async fn register(host: &NodeHost, registration: Registration) {
     let before = trust.identity().start.before.clone();
     let mut known = false;
     loop {
-        let (node, registration) = (host.node(), registration.clone());
+        let node = host.node();
+        let registration = registration.clone();
         let command = Command::Register { node, registration, before: before.clone() };
         match host.propose_meta(command).await {
             Ok(applied) => match applied.outcome {
@@ -317,7 +322,8 @@ pub(crate) fn was_member(host: &NodeHost) -> bool {
 
 /// Returns when the local cluster map contains this start of the node.
 async fn until_in_map(host: &NodeHost) {
-    let (node, start_id) = (host.node(), host.peers().identity().start.start_id);
+    let node = host.node();
+    let start_id = host.peers().identity().start.start_id;
     let mut map = host.map();
     let heard = map.wait_for(|map| {
         let known = map.as_ref().and_then(|map| map.nodes.get(&node));

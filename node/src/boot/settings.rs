@@ -1,15 +1,18 @@
 //! Turns the configuration into the settings of a node's parts.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use actors::backup::{self, BackupLocation};
 use actors::outbound::{self, Outbound};
 use actors::outbox::Outbox;
-use actors::{blobs, cache};
+use actors::slots::Slots;
+use actors::{blobs, cache, models};
+use config::Config;
+use inference::process::Launch;
 use raft::node::Storage;
 use raft::space::Space;
-
-use crate::config::{self, Config};
+use tracing::error;
 
 pub(super) fn storage(config: &Config, data: &Path, space: &Space) -> Storage {
     let storage = &config.storage;
@@ -50,5 +53,37 @@ pub(super) fn blob_settings(config: &Config) -> blobs::Settings {
     blobs::Settings {
         sweep_every: Duration::from_secs(blob_gc_interval_s.max(1).into()),
         scrub_every: Some(scrub_every).filter(|every| !every.is_zero()),
+    }
+}
+
+pub(super) fn backup_settings(config: &Config) -> backup::Settings {
+    let config::Backup { parsed_location, interval_s, retained_backups, .. } = &config.backup;
+    if let Some(Err(why)) = parsed_location.as_ref().map(BackupLocation::check) {
+        // Not fatal: the file with the credentials may be created later, and clients should not wait for it.
+        error!(%why, "backups cannot be made");
+    }
+    backup::Settings {
+        to: parsed_location.clone(),
+        every: Some(Duration::from_secs(u64::from(*interval_s))).filter(|every| !every.is_zero()),
+        keep: *retained_backups as usize,
+    }
+}
+
+pub(super) fn model_settings(config: &Config, data: &Path, slots: &Slots) -> models::Settings {
+    let inference = &config.inference;
+    let library = Some(PathBuf::from(&inference.library));
+    let launch = Launch {
+        // The binary of this process, even if its file was replaced.
+        command: vec!["/proc/self/exe".into(), "model-worker".into()],
+        engine: inference.engine,
+        library: library.filter(|path| !path.as_os_str().is_empty()),
+        batch_limit: Duration::from_secs(u64::from(inference.batch_timeout_s.max(1))),
+        batch_bytes: u64::from(inference.batch_mib.max(1)) << 20,
+    };
+    models::Settings {
+        dir: data.join("models"),
+        launch,
+        slots: slots.settings().slots,
+        memory_bytes: u64::from(inference.models_memory_mib) << 20,
     }
 }

@@ -13,7 +13,7 @@ use super::{IdentityError, written_whole};
 const FORMAT: &str = "1";
 
 /// The key with which this node signs audits; made at its first start.
-pub fn signing_secret(data: &Path) -> Result<[u8; 32], IdentityError> {
+pub(crate) fn signing_secret(data: &Path) -> Result<[u8; 32], IdentityError> {
     let path = data.join("sign.key");
     if let Some(words) = read(&path)? {
         let secret = words.first().and_then(|hex| protocol::Digest::parse(hex).ok());
@@ -25,7 +25,7 @@ pub fn signing_secret(data: &Path) -> Result<[u8; 32], IdentityError> {
 }
 
 /// The key that proves this node's identity to peers; made before it joins or founds a cluster.
-pub fn node_key(data: &Path) -> Result<NodeKey, IdentityError> {
+pub(crate) fn node_key(data: &Path) -> Result<NodeKey, IdentityError> {
     let path = folder(data)?.join("node.key");
     let damaged = |why: String| IdentityError::Damaged(path.clone(), why);
     if let Some(words) = read(&path)? {
@@ -39,7 +39,7 @@ pub fn node_key(data: &Path) -> Result<NodeKey, IdentityError> {
 }
 
 /// The certificate authority of the cluster that this directory belongs to; `None` if it belongs to none.
-pub fn authority(data: &Path) -> Result<Option<CertificateAuthority>, IdentityError> {
+pub(crate) fn authority(data: &Path) -> Result<Option<CertificateAuthority>, IdentityError> {
     let path = authority_file(data)?;
     let Some(words) = read(&path)? else { return Ok(None) };
     let mut parts = words.iter().map(|word| STANDARD.decode(word).ok());
@@ -50,7 +50,10 @@ pub fn authority(data: &Path) -> Result<Option<CertificateAuthority>, IdentityEr
 }
 
 /// Saves the certificate authority of the cluster that this directory now belongs to.
-pub fn save_authority(data: &Path, authority: &CertificateAuthority) -> Result<(), IdentityError> {
+pub(crate) fn save_authority(
+    data: &Path,
+    authority: &CertificateAuthority,
+) -> Result<(), IdentityError> {
     let words = [&authority.certificate, &authority.key].map(|part| STANDARD.encode(part));
     write(&authority_file(data)?, &words)
 }

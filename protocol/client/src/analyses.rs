@@ -1,7 +1,7 @@
 //! Client calls for anomaly analyses of measurements and events, and for their sources.
 
-pub use protocol::api::analyses::{Analysis, AnalysisSource, Assessment, Baseline, Indicator};
-use protocol::api::records::DeletedRecord;
+pub use api::analyses::{Analysis, AnalysisSource, Assessment, Baseline, Indicator};
+use api::records::DeletedRecord;
 use serde::Serialize;
 
 use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};

@@ -1,18 +1,11 @@
 //! Backups of the whole cluster, for operators.
 
-pub use protocol::api::backups::BackupLoss;
-pub use protocol::api::cluster::Resumed;
+pub use api::backups::{BackupLoss, Begun};
+pub use api::cluster::Resumed;
 use serde::{Deserialize, Serialize};
 
 use crate::lenient::text;
 use crate::{Answer, Call, Client, ClientError, List};
-
-/// A backup that was started.
-#[derive(Debug, Clone, Deserialize, Serialize)]
-pub struct Begun {
-    pub id: String,
-    pub state: String,
-}
 
 /// The state of a backup.
 #[derive(Debug, Clone, Deserialize, Serialize)]

@@ -1,5 +1,6 @@
 //! Calls for operators: nodes, shards, placement, join tokens, digests.
 
+pub use api::cluster::{NodeChange, Restart, WireRange};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -103,13 +104,6 @@ pub struct NodeView {
     pub weight: Option<u64>,
 }
 
-/// A range of protocol versions.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, Serialize)]
-pub struct WireRange {
-    pub min: u16,
-    pub max: u16,
-}
-
 /// A replica that is being added or removed.
 #[derive(Debug, Clone, Deserialize, Serialize)]
 pub struct MoveView {
@@ -124,21 +118,6 @@ pub struct MoveView {
     /// Log entries that the replica is behind the leader.
     #[serde(default)]
     pub lag: Option<u64>,
-}
-
-/// The new administrative state of a node.
-#[derive(Debug, Clone, Deserialize, Serialize)]
-pub struct NodeChange {
-    pub id: String,
-    pub state: String,
-}
-
-/// A node that restarts.
-#[derive(Debug, Clone, Deserialize, Serialize)]
-pub struct Restart {
-    pub id: String,
-    /// Incarnation before the restart.
-    pub incarnation: u64,
 }
 
 /// A leadership transfer of a shard.

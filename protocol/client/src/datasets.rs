@@ -1,7 +1,7 @@
 //! Client calls for the catalogue of a tenant's data sets.
 
-pub use protocol::api::datasets::Dataset;
-use protocol::api::records::DeletedRecord;
+pub use api::datasets::Dataset;
+use api::records::DeletedRecord;
 use serde::Serialize;
 
 use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};

@@ -1,7 +1,7 @@
 //! Documents, redlines and versions. Each write has an Idempotency-Key of its own, so retries are safe.
 
-pub use protocol::api::documents::*;
-use protocol::api::records::DeletedRecord;
+pub use api::documents::*;
+use api::records::DeletedRecord;
 pub use protocol::documents::Unit;
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use serde::Deserialize;
+pub use api::error::InvalidField as FieldError;
 use serde_json::Value;
 
 use crate::Meta;
@@ -52,15 +52,6 @@ pub struct Problem {
     pub errors: Vec<FieldError>,
     /// The complete document, for fields that only some codes have (`limit`, `remaining`, …).
     pub body: Value,
-}
-
-/// One mistake in a request.
-#[derive(Debug, Clone, Deserialize)]
-pub struct FieldError {
-    #[serde(default)]
-    pub pointer: String,
-    #[serde(default)]
-    pub detail: String,
 }
 
 impl fmt::Display for Problem {

@@ -1,6 +1,6 @@
 //! Client calls that extract the content of web pages and files, and that crawl sites.
 
-pub use protocol::api::extract::{Extraction, Format};
+pub use api::extract::{Extraction, Format};
 use serde::Serialize;
 
 use crate::jobs::Submitted;

@@ -1,5 +1,6 @@
 //! Jobs: submit them, read their status, and read the results as pages or as a stream of lines.
 
+pub use api::jobs::{Counts, Failure};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -78,15 +79,6 @@ pub struct JobFilter {
     pub query: Option<String>,
 }
 
-/// Why a job or one of its tasks failed.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
-pub struct Failure {
-    /// `worker_lost`, `task_failed` or `deadline_exceeded`.
-    pub code: String,
-    #[serde(default)]
-    pub detail: String,
-}
-
 /// Backlog and recent queue times of the tenant.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
@@ -157,16 +149,6 @@ impl Job {
     pub fn is_over(&self) -> bool {
         matches!(self.status.as_str(), "completed" | "failed" | "cancelled")
     }
-}
-
-/// Number of documents by status.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default)]
-pub struct Counts {
-    pub total: u64,
-    pub done: u64,
-    pub failed: u64,
-    pub cached: u64,
 }
 
 /// Result of one document of a job.
@@ -248,7 +230,7 @@ impl Client {
         &self,
         id: &str,
         idempotency_key: &str,
-    ) -> Result<Answer<protocol::api::records::DeletedRecord>, ClientError> {
+    ) -> Result<Answer<api::records::DeletedRecord>, ClientError> {
         self.json(Call::delete("/v1/jobs").segment(id).idempotency_key(idempotency_key)).await
     }
 

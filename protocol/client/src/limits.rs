@@ -1,43 +1,9 @@
 //! Limits: use units, read the current state, and explain whether a request would be admitted.
 
+pub use api::limits::{Checked, Limit};
 use serde::{Deserialize, Serialize};
 
 use crate::{Answer, Call, Client, ClientError, List};
-
-/// Response to a check that admitted the units.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
-pub struct Checked {
-    pub allowed: bool,
-    /// The limit with the least left; `None` if no limit applies.
-    #[serde(default)]
-    pub policy: Option<String>,
-    #[serde(default)]
-    pub limit: Option<u64>,
-    #[serde(default)]
-    pub remaining: Option<u64>,
-    #[serde(default)]
-    pub reset_s: u64,
-}
-
-/// State of one limit.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
-pub struct Limit {
-    pub policy: String,
-    pub scope: String,
-    pub limit: u64,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub burst: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub window_s: Option<u64>,
-    pub used: u64,
-    pub reserved: u64,
-    pub remaining: u64,
-    #[serde(default)]
-    pub reset_at: String,
-    /// Shadow mode: the limit counts requests and never rejects them.
-    #[serde(default)]
-    pub shadow: bool,
-}
 
 /// Whether a request would be admitted now, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]

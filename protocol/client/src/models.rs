@@ -2,57 +2,11 @@
 
 use std::time::Duration;
 
+pub use api::models::{Alias, Canary, Model, Version};
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::{Answer, Call, Client, ClientError, List};
-
-/// A model.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
-pub struct Model {
-    pub name: String,
-    pub versions: Vec<Version>,
-    /// The active version; `None` until one is set.
-    pub alias: Option<Alias>,
-    /// The alias that a rollback restores.
-    pub previous: Option<Alias>,
-    /// Number of changes, from 1.
-    pub revision: u64,
-    pub created_at: String,
-}
-
-/// An immutable version of a model.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
-pub struct Version {
-    pub version: u32,
-    /// SHA-256 of the uploaded tar.
-    pub sha256: String,
-    pub bytes: u64,
-    /// `encoder` or `classifier`.
-    pub task: String,
-    pub precision: String,
-    #[serde(default)]
-    pub batch_dependent: bool,
-    #[serde(default)]
-    pub labels: Vec<String>,
-    pub added_at: String,
-}
-
-/// The active version of a model, and its canary.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
-pub struct Alias {
-    pub version: u32,
-    pub canary: Option<Canary>,
-}
-
-/// A second version that gets a share of the documents.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
-pub struct Canary {
-    pub version: u32,
-    /// Documents out of 1,000.
-    pub per_mille: u16,
-}
 
 const MODELS: &str = "/v1/models";
 /// Timeout for uploads and activations: an artefact is sent, tested and stored, and a version is loaded on

@@ -1,5 +1,6 @@
 //! Calls for operators: operator keys with their rights. Also `whoami`, for every key.
 
+pub use api::whoami::TenantOfKey;
 use serde::{Deserialize, Serialize};
 
 use crate::tenants::Deleted;
@@ -49,14 +50,6 @@ pub struct Whoami {
     pub tenant: Option<TenantOfKey>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<String>,
-}
-
-/// The tenant of an API key.
-#[derive(Debug, Clone, Deserialize, Serialize)]
-pub struct TenantOfKey {
-    pub id: String,
-    #[serde(default)]
-    pub name: String,
 }
 
 const KEYS: &str = "/admin/v1/keys";

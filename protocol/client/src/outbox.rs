@@ -1,6 +1,6 @@
 //! Client calls for the outbox: a tenant's callbacks that have not been delivered.
 
-pub use protocol::api::outbox::OutboxMessage;
+pub use api::outbox::OutboxMessage;
 
 use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};
 

@@ -1,6 +1,6 @@
 //! Client calls to review the documents that a job has quarantined.
 
-pub use protocol::api::quarantine::{QuarantinedDocument, ReviewSummary, ReviewThreshold};
+pub use api::quarantine::{QuarantinedDocument, ReviewSummary, ReviewThreshold};
 use serde_json::json;
 
 use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};

@@ -1,5 +1,6 @@
 //! Synchronous scans, and the result of a document.
 
+pub use api::scan::Summary;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -80,17 +81,6 @@ pub struct Span {
 pub struct Scan {
     pub results: Vec<Finding>,
     pub summary: Summary,
-}
-
-/// Totals of a scan.
-#[derive(Debug, Clone, Deserialize, Serialize)]
-pub struct Summary {
-    pub total_docs: u64,
-    pub quarantined_count: u64,
-    pub allowed_count: u64,
-    pub avg_risk: f64,
-    pub max_risk: u8,
-    pub batch_id: String,
 }
 
 /// Response to an analysis of texts without ids.

@@ -1,7 +1,7 @@
 //! Client calls for schedules, which submit jobs at recurring times.
 
-use protocol::api::records::DeletedRecord;
-pub use protocol::api::schedules::{Recurrence, Schedule, ScheduleRun};
+use api::records::DeletedRecord;
+pub use api::schedules::{Recurrence, Schedule, ScheduleRun};
 use serde::Serialize;
 
 use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};

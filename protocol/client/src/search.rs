@@ -1,6 +1,6 @@
 //! Searches in a tenant's documents, answers, and indexes.
 
-pub use protocol::api::search::*;
+pub use api::search::*;
 use serde::Serialize;
 use serde_json::{Value, json};
 

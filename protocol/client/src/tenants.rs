@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+pub use api::tenants::TenantQueue;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -95,12 +96,6 @@ pub struct ListedTenant {
     /// The queue, if the filter asks for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue: Option<TenantQueue>,
-}
-
-/// Queue of a tenant in a list.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
-pub struct TenantQueue {
-    pub documents_waiting: u64,
 }
 
 /// A new tenant.

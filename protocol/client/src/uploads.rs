@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use api::records::DeletedRecord;
+pub use api::uploads::{AsyncScan, AsyncScanStatus, Upload, UploadUrl, UploadedFile};
 use bytes::Bytes;
-use protocol::api::records::DeletedRecord;
-pub use protocol::api::uploads::{AsyncScan, AsyncScanStatus, Upload, UploadUrl, UploadedFile};
 use reqwest::Url;
 use serde::Serialize;
 use serde_json::json;

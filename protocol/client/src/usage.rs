@@ -1,5 +1,6 @@
 //! Usage of a tenant. It includes every acknowledged request.
 
+pub use api::usage::{Day, UsageDays};
 use serde::{Deserialize, Serialize};
 
 use crate::{Answer, Call, Client, ClientError};
@@ -20,39 +21,6 @@ pub struct Usage {
     pub quota_limit: Option<u64>,
     #[serde(default)]
     pub quota_remaining: Option<u64>,
-}
-
-/// Usage of a month by day.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
-pub struct UsageDays {
-    /// The month, such as `2026-11`.
-    pub month: String,
-    /// Usage before this time is missing.
-    pub counted_from: String,
-    /// `key`, `route`, or `None` if each day has one row.
-    #[serde(default)]
-    pub by: Option<String>,
-    /// The days with usage, in order.
-    pub data: Vec<Day>,
-}
-
-/// Usage of one day, or of one key or kind of request on this day.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default)]
-pub struct Day {
-    pub date: String,
-    /// The API key, if the usage is divided by keys; `None` for usage that belongs to no single key.
-    pub key_id: Option<u64>,
-    /// `scan` or `job`, if the usage is divided by kinds of request.
-    pub route: Option<String>,
-    pub calls: u64,
-    pub documents: u64,
-    pub cached: u64,
-    pub tokens: u64,
-    /// Millionths of a US dollar.
-    pub cost_micros: u64,
-    /// Requests that a limit of the plan refused.
-    pub refused: u64,
 }
 
 /// An amount in the smallest unit of its currency.

@@ -1,7 +1,7 @@
 //! Client calls for the users of a tenant and their access tokens.
 
-use protocol::api::records::DeletedRecord;
-pub use protocol::api::users::{AccessToken, User, UserRole};
+use api::records::DeletedRecord;
+pub use api::users::{AccessToken, User, UserRole};
 use serde_json::json;
 
 use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};

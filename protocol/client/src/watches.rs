@@ -1,7 +1,7 @@
 //! Client calls for watches, which fetch a web page regularly and report its changes.
 
-use protocol::api::records::DeletedRecord;
-pub use protocol::api::watches::{Watch, WatchEvent};
+use api::records::DeletedRecord;
+pub use api::watches::{Watch, WatchEvent};
 use serde::Serialize;
 
 use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};

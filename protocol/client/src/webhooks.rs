@@ -1,6 +1,6 @@
 //! Client calls for webhooks and their deliveries.
 
-pub use protocol::api::webhooks::{DeletedWebhook, Webhook, WebhookDelivery};
+pub use api::webhooks::{DeletedWebhook, Webhook, WebhookDelivery};
 use serde::Serialize;
 
 use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};

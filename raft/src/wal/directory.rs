@@ -1,13 +1,10 @@
 //! The directory of a log. One process locks it, even if the log cannot be opened.
 
-use std::{
-    fs::{self, DirBuilder, File, OpenOptions},
-    io,
-    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
-    path::{Path, PathBuf},
-    thread,
-    time::{Duration, Instant},
-};
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use rustix::fs::{FlockOperation, flock};
 
@@ -74,6 +71,10 @@ fn lock(dir: &Path, patience: Duration) -> Result<File, OpenError> {
     let file = options.open(dir.join(LOCK))?;
     if lock_file(&file, patience)? { Ok(file) } else { Err(OpenError::Locked(dir.to_owned())) }
 }
+
+/// How long a starting node waits for the files and ports of its previous process: a killed process keeps them
+/// until its last thread has ended.
+pub const PREDECESSOR_ENDS: Duration = Duration::from_secs(5);
 
 /// Locks a file until it is closed; `false` if another process still holds the lock after `patience`. A killed
 /// process keeps its locks until its last thread has ended, which a write to a slow disk delays. Blocks.

@@ -6,10 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{CRATES, identifiers, sources};
 
 /// Cycles that are left, as the crate and the modules in alphabetical order. Do not add to them.
-const CYCLES: [(&str, &str); 6] = [
+const CYCLES: [(&str, &str); 5] = [
     ("benches", "cpu_partition steal_time"),
     ("chaos", "audit checks scenarios workloads"),
-    ("node", "boot cli config http telemetry"),
     ("protocol", "audit command events idempotency nodes peer"),
     ("protocol", "jobs limits models"),
     (

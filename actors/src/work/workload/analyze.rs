@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::time::Duration;
 
+use api::analyses::Assessment;
 use futures::future::BoxFuture;
-use protocol::api::analyses::Assessment;
 use protocol::jobs::{Assignment, Blob, TaskResult};
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::records::timers::Timer;
@@ -21,7 +21,7 @@ use serde_json::{Map, Value, json};
 use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload};
 use crate::analyses::{Kind, Observation, Source};
 use crate::work::text;
-use crate::{clock, documents};
+use crate::{clock, task_lines};
 
 /// Most sources of one task, because all of them must fit into one log entry.
 const SOURCES_MAX: usize = 8;
@@ -139,7 +139,7 @@ impl Run<'_> {
             counts.failed += u32::from(outcome.is_err());
             lines.push(line(document, self.task.attempt, outcome));
         }
-        let lines = documents::lines(lines);
+        let lines = task_lines::lines(lines);
         counts.output = self.worker.store(self.group, self.task, lines.clone()).await?;
         let receipt =
             Receipt { key, result: counts, expires_at: clock::wall().plus_ms(RECEIPT_MS) };

@@ -6,17 +6,17 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use api::extract::{Extraction, Format};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use protocol::api::extract::{Extraction, Format};
 use protocol::jobs::{Assignment, JobType};
 use serde::{Deserialize, Serialize};
 use url::Url;
 
 use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload, extract};
-use crate::documents;
 use crate::extract::{ExtractError, Options, robots};
 use crate::outbound::parse_url;
+use crate::task_lines;
 use crate::work::text;
 
 pub const CONCURRENCY_MAX: usize = 10;
@@ -209,7 +209,7 @@ impl Frontier {
         let mut lines: Vec<_> =
             self.queue.iter().take(JobType::Crawl.task_documents_max()).map(line).collect();
         lines.first_mut()?.frontier = Some(self);
-        Some((documents::lines(&lines), lines.len() as u32))
+        Some((task_lines::lines(&lines), lines.len() as u32))
     }
 }
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use api::extract::{Extraction, Format};
+use api::jobs::Record;
 use formats::ReadError;
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::Digest;
-use protocol::api::extract::{Extraction, Format};
-use protocol::api::jobs::Record;
 use protocol::jobs::{Assignment, TaskResult};
 use tokio::time::Instant;
 
@@ -15,10 +15,9 @@ use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Worklo
 use crate::admission::Grant;
 use crate::blobs::BLOB_BYTES_MAX;
 use crate::cache::ScoredText;
-use crate::documents::{self, ResultSource};
 use crate::extract::{ExtractError, Options};
 use crate::outbound::parse_url;
-use crate::windows;
+use crate::task_lines::{self, ResultSource};
 use crate::work::text;
 
 pub(super) const OPTIONS: Options =
@@ -121,8 +120,9 @@ pub(super) fn output(task: Assignment, documents: Vec<Document>, pages: Vec<Page
     let mut counts = TaskResult::none(task.input);
     let source = ResultSource::named("extract@1", "dom_smoothie");
     let line_bytes_max = BLOB_BYTES_MAX / documents.len().max(1);
-    let lines = documents::lines_by(documents.into_iter().zip(pages), |(document, page), out| {
-        let (sha256, units) = (Digest::of(&document.content), windows::units(&document.content));
+    let lines = task_lines::lines_by(documents.into_iter().zip(pages), |(document, page), out| {
+        let (sha256, units) =
+            (Digest::of(&document.content), protocol::windows::units(&document.content));
         let why = match &page {
             Ok(_) => format!("too_large: the result has more than {line_bytes_max} bytes"),
             Err(error) => format!("{}: {error}", error.reason()),

@@ -6,7 +6,7 @@ use protocol::jobs::{Assignment, TaskResult};
 
 use super::Output;
 use crate::cache::ScoredText;
-use crate::documents::{self, Document, ResultSource};
+use crate::task_lines::{self, Document, ResultSource};
 use crate::{texts, windows};
 
 /// The documents of a task without their texts.
@@ -26,12 +26,12 @@ impl Split {
         let mut all = Vec::with_capacity(documents.len());
         let split = documents.into_iter().map(|mut document| {
             let text = std::mem::take(&mut document.content);
-            let units = windows::units(&text);
+            let units = protocol::windows::units(&text);
             if units == 1 {
                 all.extend(document.error.is_none().then_some(text));
                 return (document, None);
             }
-            let (starts, parts): (_, Vec<_>) = windows::cut(&text).into_iter().unzip();
+            let (starts, parts): (_, Vec<_>) = protocol::windows::cut(&text).into_iter().unzip();
             all.extend(parts.into_iter().map(str::to_owned));
             (
                 document,
@@ -54,7 +54,7 @@ impl Split {
     ) -> Output {
         let mut counts = TaskResult::none(task.input);
         let lines =
-            documents::lines_by(self.0, |(Document { id, error, note, .. }, long), line| {
+            task_lines::lines_by(self.0, |(Document { id, error, note, .. }, long), line| {
                 let (result, units) = match long {
                     Some(long) => (long.join(&mut results), long.units),
                     None if error.is_some() => (None, 1),

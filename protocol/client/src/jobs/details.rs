@@ -1,30 +1,13 @@
 //! Names, tasks, totals and single documents of jobs, and filters for results.
 
+pub use api::jobs::{Poisoning, ReasonCount, ResultSummary, RiskBand, Task};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{Counts, Failure, JOBS, JobResult, NDJSON, NewJob, Results, Submitted};
+use super::{JOBS, JobResult, NDJSON, NewJob, Results, Submitted};
 use crate::lines::Lines;
 use crate::scan::Depth;
 use crate::{Answer, Call, Client, ClientError, List};
-
-/// A task of a job.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
-pub struct Task {
-    /// Position in the job, from 0.
-    pub number: u64,
-    pub documents: u64,
-    /// `queued`, `running`, `done`, `failed` or `cancelled`.
-    pub state: String,
-    /// Number of attempts so far.
-    pub attempt: u64,
-    /// The node of the latest attempt, as far as known.
-    #[serde(default)]
-    pub node: Option<String>,
-    /// Why the last failed attempt failed, also if a later one succeeded.
-    #[serde(default)]
-    pub cause: Option<Failure>,
-}
 
 /// Filter of results. An empty field is no condition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -36,37 +19,6 @@ pub struct ResultFilter {
     /// The lowest risk, 0 to 100.
     pub risk_from: Option<u8>,
     pub quarantine: Option<bool>,
-}
-
-/// Totals over the results of a job.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
-pub struct ResultSummary {
-    pub id: String,
-    /// Status of the job. While it is not final, the totals grow.
-    pub status: String,
-    pub counts: Counts,
-    pub quarantined: u64,
-    pub allowed: u64,
-    /// Documents by risk.
-    pub risks: Vec<RiskBand>,
-    /// The most frequent reasons.
-    pub reasons: Vec<ReasonCount>,
-}
-
-/// Number of documents whose risk is in a band.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
-pub struct RiskBand {
-    pub from: u8,
-    /// The highest risk of the band.
-    pub to: u8,
-    pub documents: u64,
-}
-
-/// Number of documents that a reason was given for.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
-pub struct ReasonCount {
-    pub reason: String,
-    pub documents: u64,
 }
 
 /// A document of a job with its result.
@@ -88,19 +40,6 @@ pub struct JobReport {
     /// Documents with a label.
     pub labelled: u64,
     pub findings: Vec<Poisoning>,
-}
-
-/// One sign of poisoning, and the documents that carry it.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
-pub struct Poisoning {
-    /// `backdoor`, `flipped_labels` or `flood`.
-    pub kind: String,
-    /// The trigger of a backdoor.
-    pub phrase: Option<String>,
-    pub label: Option<String>,
-    /// For flipped labels, the label of similar texts.
-    pub expected_label: Option<String>,
-    pub doc_ids: Vec<String>,
 }
 
 /// Optional parts of a submission. [`NewJob`] cannot get more fields without breaking the programs that build one.

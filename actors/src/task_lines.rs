@@ -1,0 +1,257 @@
+//! The JSON lines format of documents and results in blobs.
+
+use std::io::Write as _;
+use std::sync::{Arc, LazyLock};
+
+use api::jobs::{Label, Record};
+use api::scan::Provenance;
+use bytes::Bytes;
+use inference::ModelIdentity;
+use protocol::{Digest, Name};
+use serde::{Deserialize, Serialize};
+
+use crate::blobs::BLOB_BYTES_MAX;
+use crate::cache::{CachedResult, ModelOutput, ScoredText};
+
+/// A document of a job.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Document {
+    pub id: String,
+    pub content: String,
+    /// Its class or answer in a data set, for the report of the job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
+    /// Why its file or row cannot be read. Then it has no content, and this is its result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The guesses with which its file was read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+}
+
+impl Document {
+    /// A document without a label.
+    #[must_use]
+    pub fn new(id: String, content: String) -> Self {
+        Self { id, content, ..Self::default() }
+    }
+}
+
+/// A line of a blob that is not a valid document.
+#[derive(Debug, thiserror::Error)]
+#[error("line {line} of a blob: {error}")]
+pub struct BadLine {
+    line: usize,
+    error: serde_json::Error,
+}
+
+/// Serializes each item as one line of JSON.
+#[must_use]
+pub fn lines<T: Serialize>(items: impl IntoIterator<Item = T>) -> Bytes {
+    // Cannot fail: the items are structs of text and numbers, and the output is a `Vec`.
+    lines_by(items, |item, out| drop(serde_json::to_writer(out, &item)))
+}
+
+/// Writes one line per item with `write`.
+pub fn lines_by<T>(
+    items: impl IntoIterator<Item = T>,
+    mut write: impl FnMut(T, &mut Vec<u8>),
+) -> Bytes {
+    let mut items = items.into_iter();
+    let mut out = Vec::new();
+    let mut write = |item: T, out: &mut Vec<u8>| {
+        write(item, out);
+        out.push(b'\n');
+    };
+    if let Some(first) = items.next() {
+        write(first, &mut out);
+        // Most lines have a similar length, so one reservation avoids copies.
+        out.reserve(out.len().saturating_mul(items.size_hint().0).min(BLOB_BYTES_MAX));
+    }
+    items.for_each(|item| write(item, &mut out));
+    Bytes::from(out)
+}
+
+/// Parses the input of a task.
+pub fn read(blob: &[u8]) -> Result<Vec<Document>, BadLine> {
+    let documents = serde_json::Deserializer::from_slice(blob).into_iter();
+    let numbered = documents.enumerate();
+    numbered
+        .map(|(number, read)| read.map_err(|error| BadLine { line: number + 1, error }))
+        .collect()
+}
+
+/// The model and engine that produced results, as the results name them.
+#[derive(Clone, Debug)]
+pub struct ResultSource {
+    model: Arc<str>,
+    engine: Arc<str>,
+    /// Model and engine as fields of a JSON object.
+    fields: Arc<str>,
+    /// Labels of a classifier's scores, in the same order; empty for an embedding.
+    labels: Arc<[Shown]>,
+}
+
+/// A label, and the beginning of the JSON object with its score.
+#[derive(Debug)]
+struct Shown {
+    label: Arc<str>,
+    begin: Box<str>,
+}
+
+impl ResultSource {
+    /// The source of results of a model on its engine.
+    #[must_use]
+    pub fn new(identity: &ModelIdentity) -> Self {
+        let ModelIdentity { name, version, sha256, engine, engine_version, precision } = identity;
+        let model = format!("{name}@{version} sha256:{sha256}");
+        Self::named(&model, &format!("{engine} {engine_version} {precision}"))
+    }
+
+    /// The source of results of documents that no version of this model has scored.
+    #[must_use]
+    pub fn of_none(model: &Name) -> Self {
+        Self::named(model.as_str(), "none")
+    }
+
+    /// The source of results of files that cannot be read.
+    pub(crate) fn of_unread() -> &'static Self {
+        static UNREAD: LazyLock<ResultSource> =
+            LazyLock::new(|| ResultSource::named("none", "none"));
+        &UNREAD
+    }
+
+    pub(crate) fn has_labels(&self) -> bool {
+        !self.labels.is_empty()
+    }
+
+    pub(crate) fn named(model: &str, engine: &str) -> Self {
+        // Cannot fail for a string.
+        let json = |text: &str| serde_json::to_string(text).unwrap_or_default();
+        let fields = format!(r#""model":{},"engine":{}"#, json(model), json(engine)).into();
+        Self { model: model.into(), engine: engine.into(), fields, labels: Arc::default() }
+    }
+
+    /// Sets the labels of the scores. Without labels, the scores are an embedding.
+    #[must_use]
+    pub fn labelled(self, labels: &[Name]) -> Self {
+        let shown = |label: &Name| Shown {
+            label: label.as_str().into(),
+            // Names contain no characters that JSON escapes.
+            begin: format!(r#"{{"label":"{label}","score":"#).into(),
+        };
+        Self { labels: labels.iter().map(shown).collect(), ..self }
+    }
+
+    /// The provenance of a result of the text with this SHA-256.
+    #[must_use]
+    pub fn provenance(&self, sha256: Digest, cached: bool) -> Provenance {
+        let (model, engine) = (Arc::clone(&self.model), Arc::clone(&self.engine));
+        Provenance { model, engine, cached, sha256: sha256.to_string() }
+    }
+
+    /// Writes [`Self::provenance`] as the last fields of a JSON object, and closes the object.
+    pub fn write_provenance(&self, out: &mut Vec<u8>, sha256: Digest, cached: bool) {
+        let cached = if cached { "true" } else { "false" };
+        let parts = [&*self.fields, r#","cached":"#, cached, r#","sha256":""#];
+        parts.into_iter().for_each(|part| out.extend_from_slice(part.as_bytes()));
+        out.extend_from_slice(&sha256.hex());
+        out.extend_from_slice(br#""}"#);
+    }
+
+    /// Writes the same JSON as [`Self::record`], but reuses the JSON of a verdict that was written before.
+    pub fn write(&self, out: &mut Vec<u8>, id: String, scored: ScoredText, attempt: u32) {
+        let Ok(CachedResult { output, .. }) = &scored.result else {
+            // Cannot fail, here and below: a record is serialized into a `Vec`.
+            let _ = serde_json::to_writer(out, &self.record(id, scored, attempt));
+            return;
+        };
+        out.extend_from_slice(br#"{"doc_id":"#);
+        let _ = serde_json::to_writer(&mut *out, &id);
+        out.extend_from_slice(br#","status":"done","#);
+        match output {
+            ModelOutput::Verdict(rendered) => out.extend_from_slice(rendered.fields().as_bytes()),
+            ModelOutput::Scores(scores) => self.write_scores(out, scores),
+        }
+        let _ = write!(out, r#","attempt":{attempt},"#);
+        self.write_provenance(out, scored.sha256, scored.cached);
+    }
+
+    fn write_scores(&self, out: &mut Vec<u8>, scores: &[f32]) {
+        if self.labels.is_empty() {
+            out.extend_from_slice(br#""embedding":"#);
+            let _ = serde_json::to_writer(out, scores);
+            return;
+        }
+        out.extend_from_slice(br#""labels":["#);
+        for (number, (Shown { begin, .. }, score)) in self.labels.iter().zip(scores).enumerate() {
+            out.extend_from_slice(if number == 0 { b"" } else { b"," });
+            out.extend_from_slice(begin.as_bytes());
+            let _ = serde_json::to_writer(&mut *out, score);
+            out.push(b'}');
+        }
+        out.push(b']');
+    }
+
+    /// The record of one document.
+    #[must_use]
+    pub fn record(&self, id: String, scored: ScoredText, attempt: u32) -> Record {
+        let mut record = Record {
+            doc_id: id,
+            status: "done".to_owned(),
+            verdict: None,
+            labels: None,
+            embedding: None,
+            analysis: None,
+            extraction: None,
+            attempt,
+            provenance: self.provenance(scored.sha256, scored.cached),
+            error: None,
+            note: None,
+        };
+        match scored.result.map(|entry| entry.output) {
+            Ok(ModelOutput::Verdict(rendered)) => {
+                record.verdict = Some(Arc::clone(&rendered.verdict))
+            }
+            Ok(ModelOutput::Scores(scores)) if self.labels.is_empty() => {
+                record.embedding = Some(scores.to_vec());
+            }
+            Ok(ModelOutput::Scores(scores)) => {
+                record.labels = Some(labelled(&self.labels, &scores))
+            }
+            Err(why) => {
+                "failed".clone_into(&mut record.status);
+                record.error = Some(why);
+            }
+        }
+        record
+    }
+}
+
+fn labelled(labels: &[Shown], scores: &[f32]) -> Vec<Label> {
+    let label = |(shown, &score): (&Shown, &f32)| Label { label: Arc::clone(&shown.label), score };
+    labels.iter().zip(scores).map(label).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::Time;
+
+    use super::*;
+
+    #[test]
+    fn records_are_written_as_their_type_has_them() {
+        let plain = ResultSource::of_none(&Name::parse("m").unwrap());
+        let labels = ["a", "b-1"].map(|label| Name::parse(label).unwrap());
+        for source in [plain.clone(), plain.labelled(&labels)] {
+            for scores in [vec![0.25, 1e-9], vec![1.0, 0.1], vec![f32::MIN_POSITIVE, 16_777_216.0]]
+            {
+                let scored = ScoredText::made(scores, Time(1));
+                let mut text = Vec::new();
+                source.write(&mut text, "\"d\"".to_owned(), scored.clone(), 3);
+                let record = source.record("\"d\"".to_owned(), scored, 3);
+                assert_eq!(text, serde_json::to_vec(&record).unwrap());
+            }
+        }
+    }
+}

@@ -1,0 +1,286 @@
+//! Input of commands from files, folders and stdin: documents, and other text. Invariant: all documents are read and
+//! checked before a command sends the first.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+
+use client::scan::{Depth, Document};
+use encoding_rs::Encoding;
+use formats::process::{Parser, Request, Source};
+use formats::text::{self, TextError};
+use formats::{Format, Item, Options, ReadError};
+use protocol::{Digest, windows};
+
+use crate::failure::{Exit, Failure};
+use crate::output::Output;
+
+/// Largest input that is read into memory.
+const INPUT_BYTES_MAX: u64 = 1 << 30;
+/// Longest id of a document in the API.
+pub(super) const ID_CHARACTERS_MAX: usize = 200;
+/// Room in the id of a long text for the position of a window.
+const WINDOW_CHARACTERS: usize = 30;
+const MISTAKES_SHOWN: usize = 20;
+const HINT: &str = "nothing was sent: correct this, or leave it out with --skip-unreadable";
+
+/// Reads the value of `--depth`.
+pub(super) fn depth(text: &str) -> Result<Depth, &'static str> {
+    match text {
+        "fast" => Ok(Depth::Fast),
+        "thorough" => Ok(Depth::Thorough),
+        _ => Err("must be fast or thorough"),
+    }
+}
+
+/// The files of a command.
+#[derive(Debug, clap::Args)]
+pub struct Paths {
+    /// Text, HTML, DOCX, EPUB or PDF, `-` for stdin; in JSON Lines, CSV and XLSX each row is a document
+    #[arg(required = true, value_name = "FILE")]
+    pub(super) files: Vec<PathBuf>,
+    /// Take all files in and below a folder, except names that begin with a dot and links to folders
+    #[arg(short, long, env = "SKEP_RECURSIVE")]
+    recursive: bool,
+}
+
+/// The documents of a command.
+#[derive(Debug, clap::Args)]
+pub struct Files {
+    #[command(flatten)]
+    pub(super) paths: Paths,
+    /// Take every input as one JSON document per line: {"id", "content"}, for jobs also "label"
+    #[arg(long, env = "SKEP_NDJSON")]
+    ndjson: bool,
+    /// Take every text file as text, html, jsonl or csv [default: by its extension, else text]
+    #[arg(long, env = "SKEP_READ_AS", value_name = "FORMAT", value_parser = format)]
+    read_as: Option<Format>,
+    /// The column or field with the text [default: text or content, else a guess]
+    #[arg(long, env = "SKEP_COLUMN", value_name = "NAME")]
+    pub(super) column: Option<String>,
+    /// The encoding of files without a byte order mark, such as windows-1251 [default: by content]
+    #[arg(long, env = "SKEP_ENCODING", value_name = "NAME", value_parser = encoding)]
+    encoding: Option<&'static Encoding>,
+    /// Name files and rows that cannot be read on stderr, and go on with the others
+    #[arg(long, env = "SKEP_SKIP_UNREADABLE")]
+    skip_unreadable: bool,
+}
+
+fn format(name: &str) -> Result<Format, &'static str> {
+    Format::of_name(&format!(".{name}")).ok_or("must be text, html, jsonl or csv")
+}
+
+fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
+    Encoding::for_label(name.as_bytes())
+        .ok_or("must be a name that browsers know, such as windows-1251")
+}
+
+/// A document and its label in a data set.
+type Labelled = (Document, Option<String>);
+
+/// Reads the text of a file, or of stdin for `-`. Prints its encoding on stderr unless it is UTF-8.
+pub(super) fn text(path: &Path, bytes_max: u64, output: Output) -> Result<String, TextError> {
+    let text = text::read(path, bytes_max)?;
+    if let Some(encoding) = text.encoding {
+        output.note(&format!("{}: read as {encoding}", name(path)));
+    }
+    Ok(text.content)
+}
+
+/// Reads the bytes of a file, or of stdin for `-`.
+pub(super) fn bytes(path: &Path) -> Result<Vec<u8>, Failure> {
+    text::bytes(path, INPUT_BYTES_MAX).map_err(|error| failure(path, error))
+}
+
+/// A failure that names the file.
+pub(super) fn failure(path: &Path, why: impl std::fmt::Display) -> Failure {
+    Failure::failed(format!("{}: {why}", name(path)))
+}
+
+pub(super) fn name(path: &Path) -> impl std::fmt::Display {
+    if path == Path::new("-") { Path::new("stdin").display() } else { path.display() }
+}
+
+/// The id itself, or a part of its hash and its end, which has the name of the file.
+pub(super) fn short_id(id: String, characters_max: usize) -> String {
+    let characters = id.chars().count();
+    if characters <= characters_max {
+        return id;
+    }
+    let end: String = id.chars().skip(characters - characters_max / 2).collect();
+    format!("{}…{end}", &Digest::of(&id).to_string()[..12])
+}
+
+impl Paths {
+    /// All files; those of a folder by name.
+    pub(super) fn expand(&self) -> Result<Vec<PathBuf>, Failure> {
+        let mut files = Vec::new();
+        let mut left = self.files.iter().rev().cloned().collect::<Vec<_>>();
+        while let Some(path) = left.pop() {
+            if !path.is_dir() {
+                files.push(path);
+            } else if self.recursive {
+                left.extend(
+                    entries(&path).map_err(|error| failure(&path, error))?.into_iter().rev(),
+                );
+            } else {
+                return Err(
+                    failure(&path, "is a folder").with_hint("take its files with --recursive")
+                );
+            }
+        }
+        Ok(files)
+    }
+}
+
+/// A link to a folder may form a loop, and a pipe may never end.
+fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    for entry in folder.read_dir()? {
+        let entry = entry?;
+        let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
+        if !is_hidden && (entry.file_type()?.is_dir() || entry.path().is_file()) {
+            paths.push(entry.path());
+        }
+    }
+    paths.sort();
+    Ok(paths)
+}
+
+impl Files {
+    /// Reads the text that a reader of the files sees.
+    pub(super) fn read(&self, output: Output) -> Result<Vec<Labelled>, Failure> {
+        Ok(self.read_with(&Options::default(), output)?.documents)
+    }
+
+    /// Reads the documents of a job. Their ids must differ.
+    pub(super) fn read_distinct(&self, output: Output) -> Result<Vec<Labelled>, Failure> {
+        self.read_with(&Options::default(), output)?.distinct()
+    }
+
+    /// Also reads comments, scripts and deleted text.
+    pub(super) fn read_with_hidden(&self, output: Output) -> Result<Found, Failure> {
+        self.read_with(&Options { with_hidden: true, ..Options::default() }, output)
+    }
+
+    /// Reads the documents of a job that scans. Their ids must differ.
+    pub(super) fn read_for_scan(&self, output: Output) -> Result<Vec<Labelled>, Failure> {
+        self.read_with_hidden(output)?.distinct()
+    }
+
+    fn read_with(&self, options: &Options, output: Output) -> Result<Found, Failure> {
+        let mut parser = Parser::default();
+        let mut found = Found::default();
+        for path in self.paths.expand()? {
+            let format = self.read_as.or_else(|| self.ndjson.then_some(Format::JsonLines));
+            let format = format.or_else(|| Format::of_name(&path.to_string_lossy()));
+            let options = Options {
+                // Only a column says that a file of unknown format has rows.
+                format: format.or_else(|| self.column.is_none().then_some(Format::Text)),
+                encoding: self.encoding.map(|encoding| encoding.name().to_owned()),
+                column: self.column.clone(),
+                ..options.clone()
+            };
+            found.read(&mut parser, &path, options, output)?;
+        }
+        let mut mistakes = std::mem::take(&mut found.mistakes);
+        if self.skip_unreadable {
+            mistakes.drain(..).for_each(|mistake| output.note(&format!("left out: {mistake}")));
+        }
+        // The other documents are not sent either: a file without a verdict looks clean.
+        if !mistakes.is_empty() {
+            let exit = if found.has_unread_file { Exit::NotText } else { Exit::Failed };
+            return Err(Failure::new(exit, listed(mistakes)).with_hint(HINT));
+        }
+        if found.documents.is_empty() {
+            return Err(Failure::new(Exit::Usage, "the input has no text"));
+        }
+        Ok(found)
+    }
+}
+
+fn listed(mut mistakes: Vec<String>) -> String {
+    let more = mistakes.drain(MISTAKES_SHOWN.min(mistakes.len())..).count();
+    mistakes.extend((more > 0).then(|| format!("and {more} more")));
+    mistakes.join("; ")
+}
+
+/// The documents and the input errors that were collected so far.
+#[derive(Default)]
+pub(super) struct Found {
+    pub(super) documents: Vec<Labelled>,
+    /// The file and the line or row of each document.
+    places: Vec<String>,
+    mistakes: Vec<String>,
+    has_unread_file: bool,
+}
+
+impl Found {
+    /// The documents, or the places of those with the same id.
+    fn distinct(self) -> Result<Vec<Labelled>, Failure> {
+        let mut first_places = BTreeMap::new();
+        let mut mistakes = Vec::new();
+        for ((Document { id, content, .. }, _), place) in self.documents.iter().zip(&self.places) {
+            // The windows of a long text have its length in their ids.
+            let length = (windows::units(content) > 1).then(|| content.trim_end().chars().count());
+            if let Some(first) = first_places.get(&(id, length)) {
+                mistakes.push(format!("{place}: the id {id:?} is also at {first}"));
+            } else {
+                first_places.insert((id, length), place);
+            }
+        }
+        if !mistakes.is_empty() {
+            let hint = "nothing was sent: the ids of a job must differ";
+            return Err(Failure::failed(listed(mistakes)).with_hint(hint));
+        }
+        Ok(self.documents)
+    }
+
+    fn read(
+        &mut self,
+        parser: &mut Parser,
+        path: &Path,
+        options: Options,
+        output: Output,
+    ) -> Result<(), Failure> {
+        // A path such as /dev/stdin means another file in the parser's process.
+        let real = path.canonicalize().ok().filter(|real| real.is_file() && path != Path::new("-"));
+        let piped = if real.is_some() { Vec::new() } else { bytes(path)? };
+        let source = real.as_deref().map_or(Source::Bytes(&piped), Source::Path);
+        let outcome = parser.call(Request::Documents(options), source, &mut |item| {
+            match item {
+                Item::Note(note) => output.note(&format!("{}: {note}", name(path))),
+                Item::Document(document) => self.add(path, document),
+            }
+            ControlFlow::Continue(())
+        });
+        match outcome {
+            Ok(()) => {}
+            Err(error @ ReadError::Empty) => output.note(&format!("{}: {error}", name(path))),
+            Err(ReadError::Unavailable(cause)) => return Err(failure(path, cause)),
+            Err(error) => {
+                self.has_unread_file = true;
+                self.mistakes.push(format!("{}: {error}", name(path)));
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, path: &Path, document: formats::Document) {
+        let formats::Document { row, line, id, label, text, error, .. } = document;
+        let place = match (line, row) {
+            (Some(line), _) => format!("{}:{line}", path.display()),
+            (None, Some(row)) => format!("{}#{row}", name(path)),
+            (None, None) => name(path).to_string(),
+        };
+        if let Some(error) = error {
+            return self.mistakes.push(format!("{place}: {error}"));
+        }
+        self.places.push(place.clone());
+        let room = if windows::units(&text) > 1 { WINDOW_CHARACTERS } else { 0 };
+        let id =
+            short_id(id.filter(|id| !id.is_empty()).unwrap_or(place), ID_CHARACTERS_MAX - room);
+        self.documents.push((Document::new(id, text), label));
+    }
+}

@@ -1,0 +1,35 @@
+//! The commands that work through the client.
+
+pub mod analysis;
+pub mod audit;
+pub mod cluster;
+mod context;
+pub mod dataset;
+pub mod documents;
+pub mod extract;
+pub mod failure;
+pub mod file;
+pub mod init;
+mod input;
+pub mod job;
+pub mod key;
+pub mod limits;
+pub mod mbom;
+pub mod model;
+pub mod operator_key;
+pub mod outbox;
+pub mod output;
+pub mod plan;
+pub mod quarantine;
+pub mod scan;
+pub mod schedule;
+pub mod search;
+pub mod tenant;
+mod terms;
+pub mod usage;
+pub mod user;
+pub mod watch;
+pub mod webhook;
+mod windows;
+
+pub use context::{Context, Global, NODE};

@@ -1,0 +1,108 @@
+//! `skep schedule`: jobs that are submitted again and again.
+
+use std::path::PathBuf;
+
+use client::all_pages;
+use client::schedules::NewSchedule;
+
+use crate::failure::Failure;
+use crate::{Context, input};
+
+const SCHEDULE: &[&str] =
+    &["id", "status", "cron", "every_s", "next_run_at", "submitted", "missed"];
+const RUN: &[&str] = &["due_at", "status", "ticks", "job_id", "error"];
+const JOB_BYTES_MAX: u64 = 1 << 20;
+
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Create a schedule
+    Create {
+        /// A file with the JSON of the job, as `POST /v1/jobs` takes it; `-` for stdin
+        file: PathBuf,
+        /// Five fields, or six with seconds first, such as "30 2 * * MON-FRI"
+        #[arg(
+            long,
+            env = "SKEP_CRON",
+            value_name = "EXPRESSION",
+            required_unless_present = "every_s"
+        )]
+        cron: Option<String>,
+        /// Seconds between two jobs
+        #[arg(long, env = "SKEP_EVERY_S", value_name = "SECONDS", conflicts_with = "cron")]
+        every_s: Option<u64>,
+        /// Such as Europe/Berlin [default: that of the tenant]
+        #[arg(long, env = "SKEP_SCHEDULE_TIME_ZONE", value_name = "ZONE")]
+        time_zone: Option<String>,
+        /// The overdue ticks that still run [default: last]
+        #[arg(long, env = "SKEP_CATCH_UP", value_name = "RULE", value_parser = ["none", "last", "all"])]
+        catch_up: Option<String>,
+    },
+    /// All schedules
+    List,
+    /// One schedule
+    Get {
+        /// The schedule
+        id: String,
+    },
+    /// The runs of a schedule
+    Runs {
+        /// The schedule
+        id: String,
+    },
+    /// Pause a schedule
+    Pause {
+        /// The schedule
+        id: String,
+    },
+    /// Resume a schedule
+    Resume {
+        /// The schedule
+        id: String,
+    },
+    /// Delete a schedule
+    Delete {
+        /// The schedule
+        id: String,
+    },
+    /// Submit the job of a schedule now
+    Trigger {
+        /// The schedule
+        id: String,
+    },
+}
+
+pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
+    let client = context.client()?;
+    let output = context.output;
+    match command {
+        Command::Create { file, cron, every_s, time_zone, catch_up } => {
+            let job = input::text(&file, JOB_BYTES_MAX, output)
+                .map_err(|why| input::failure(&file, why))?;
+            let job = serde_json::from_str(&job).map_err(|why| input::failure(&file, why))?;
+            let new = NewSchedule { cron, every_s, time_zone, catch_up, job };
+            let created = client.create_schedule(&new).await?.body;
+            output.items(&[created], &["id", "time_zone", "next_run_at", "callback_secret"])?;
+        }
+        Command::List => output
+            .items(&all_pages(async |cursor| client.schedules(cursor).await).await?, SCHEDULE)?,
+        Command::Get { id } => output.items(&[client.schedule(&id).await?.body], SCHEDULE)?,
+        Command::Runs { id } => {
+            let all = all_pages(async |cursor| client.schedule_runs(&id, cursor).await);
+            output.items(&all.await?, RUN)?;
+        }
+        Command::Pause { id } => {
+            output.items(&[client.pause_schedule(&id).await?.body], SCHEDULE)?
+        }
+        Command::Resume { id } => {
+            output.items(&[client.resume_schedule(&id).await?.body], SCHEDULE)?
+        }
+        Command::Delete { id } => {
+            client.delete_schedule(&id).await?;
+            output.note("the schedule is deleted");
+        }
+        Command::Trigger { id } => {
+            output.items(&[client.trigger_schedule(&id).await?.body], RUN)?
+        }
+    }
+    Ok(())
+}

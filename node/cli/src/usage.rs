@@ -1,0 +1,88 @@
+//! `skep usage`: what a tenant has used, by month and by day.
+
+use client::usage::{Usage, UsageDays};
+
+use crate::Context;
+use crate::failure::Failure;
+use crate::output::Output;
+
+/// Millionths of a dollar in a dollar.
+const DOLLAR_MICROS: f64 = 1_000_000.0;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// `current_month`, `last_month` or `ytd`
+    #[arg(long, env = "SKEP_PERIOD", default_value = "current_month")]
+    period: String,
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Show the usage of each day
+    Days {
+        /// A month such as 2027-01 [default: the current one]
+        #[arg(long, env = "SKEP_MONTH")]
+        month: Option<String>,
+        /// key or route: divides each day by API keys or kinds of request
+        #[arg(long, env = "SKEP_BY")]
+        by: Option<String>,
+    },
+}
+
+pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
+    let client = context.client()?;
+    match args.command {
+        None => print(&client.usage_of(&args.period).await?.body, context.output),
+        Some(Command::Days { month, by }) => {
+            let days = client.usage_days(month.as_deref(), by.as_deref()).await?.body;
+            print_days(&days, context.output)
+        }
+    }
+}
+
+fn print(usage: &Usage, output: Output) -> Result<(), Failure> {
+    if output.is_json() {
+        return Ok(output.json(usage)?);
+    }
+    let left = |left: u64| left.to_string();
+    let cost = usage.cost.as_ref().map_or(0.0, |cost| cost.amount_minor as f64 / 100.0);
+    let row = vec![
+        usage.total_calls.to_string(),
+        usage.documents_scanned.to_string(),
+        usage.documents_cached.to_string(),
+        usage.tokens_processed.to_string(),
+        format!("{cost:.2}"),
+        usage.quota_remaining.map_or_else(|| "unlimited".to_owned(), left),
+    ];
+    let header = ["CALLS", "DOCUMENTS", "CACHED", "WORDS", "USD", "DOCUMENTS LEFT"];
+    Ok(output.table(&header, vec![row])?)
+}
+
+fn print_days(days: &UsageDays, output: Output) -> Result<(), Failure> {
+    if output.is_json() {
+        return Ok(output.json(days)?);
+    }
+    let rows = days.data.iter().map(|day| {
+        let key = day.key_id.map_or_else(|| "others".to_owned(), |key| key.to_string());
+        let part = match days.by.as_deref() {
+            Some("key") => key,
+            _ => day.route.clone().unwrap_or_default(),
+        };
+        vec![
+            day.date.clone(),
+            part,
+            day.calls.to_string(),
+            day.documents.to_string(),
+            day.cached.to_string(),
+            day.refused.to_string(),
+            format!("{:.2}", day.cost_micros as f64 / DOLLAR_MICROS),
+        ]
+    });
+    let by = days.by.as_deref().unwrap_or_default().to_uppercase();
+    let header = ["DATE", by.as_str(), "CALLS", "DOCUMENTS", "CACHED", "REFUSED", "USD"];
+    output.table(&header, rows.collect())?;
+    output.note(&format!("counted from {}", days.counted_from));
+    Ok(())
+}

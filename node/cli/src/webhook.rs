@@ -1,0 +1,90 @@
+//! `skep webhook`: webhooks and their deliveries.
+
+use client::all_pages;
+use client::webhooks::NewWebhook;
+
+use crate::Context;
+use crate::failure::Failure;
+
+const WEBHOOK: &[&str] = &["id", "status", "url", "events", "pause_reason"];
+const DELIVERY: &[&str] = &["id", "event", "status", "attempts", "created_at", "error"];
+
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Create a webhook and print its secret, once
+    Create {
+        /// The URL that gets the events
+        url: String,
+        /// The events, separated by commas
+        #[arg(
+            long,
+            env = "SKEP_WEBHOOK_EVENTS",
+            value_name = "EVENT",
+            value_delimiter = ',',
+            default_value = "job.completed,job.failed,job.cancelled"
+        )]
+        events: Vec<String>,
+    },
+    /// All webhooks
+    List,
+    /// One webhook
+    Get {
+        /// The webhook
+        id: u32,
+    },
+    /// The deliveries of a webhook
+    Deliveries {
+        /// The webhook
+        id: u32,
+    },
+    /// Pause a webhook
+    Pause {
+        /// The webhook
+        id: u32,
+    },
+    /// Resume a webhook
+    Resume {
+        /// The webhook
+        id: u32,
+    },
+    /// Delete a webhook
+    Delete {
+        /// The webhook
+        id: u32,
+    },
+    /// Send a delivery again
+    Retry {
+        /// The delivery
+        id: String,
+    },
+}
+
+pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
+    let client = context.client()?;
+    let output = context.output;
+    match command {
+        Command::Create { url, events } => {
+            let created = client.create_webhook(&NewWebhook { url, events, secret: None }).await?;
+            output.items(&[created.body], &["id", "events", "secret"])?;
+        }
+        Command::List => output
+            .items(&all_pages(async |cursor| client.webhooks(cursor).await).await?, WEBHOOK)?,
+        Command::Get { id } => output.items(&[client.webhook(id).await?.body], WEBHOOK)?,
+        Command::Deliveries { id } => {
+            let all = all_pages(async |cursor| client.webhook_deliveries(id, cursor).await);
+            output.items(&all.await?, DELIVERY)?;
+        }
+        Command::Pause { id } => output.items(&[client.pause_webhook(id).await?.body], WEBHOOK)?,
+        Command::Resume { id } => {
+            output.items(&[client.resume_webhook(id).await?.body], WEBHOOK)?
+        }
+        Command::Delete { id } => {
+            client.delete_webhook(id).await?;
+            output.note("the webhook is deleted");
+        }
+        Command::Retry { id } => {
+            output.items(&[client.retry_delivery(&id).await?.body], DELIVERY)?
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,228 @@
+//! `/anno`: extraction, crawls and search in the shapes that clients of Anno expect.
+
+use actors::admission::Grant;
+use actors::extract::{ExtractError, Format, Options};
+use api::extract::{ContentNode, Extraction};
+use axum::extract::State;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::Response;
+use futures::StreamExt as _;
+use pages::extract;
+use protocol::Digest;
+use serde_json::{Value, json};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::admission::pages;
+use web::app::App;
+use web::auth::{Caller, SCAN};
+use web::error::Problem;
+use web::health;
+use web::idempotency::{Idempotency, IdempotentWrite};
+use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
+use web::query::NoQuery;
+use web::replies::Once;
+
+mod jobs;
+
+const NDJSON: &str = "application/x-ndjson";
+
+/// The routes of this module.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    let own = OpenApiRouter::new().routes(routes!(fetch)).routes(routes!(batch));
+    own.routes(routes!(status)).merge(jobs::routes())
+}
+
+/// The body that fetches one page, read as a batch of one.
+#[derive(Debug)]
+struct Fetch(Batch);
+
+/// The body that fetches several pages.
+#[derive(Debug)]
+struct Batch {
+    urls: Vec<String>,
+    max_nodes: usize,
+    parallel: usize,
+}
+
+request_schemas!(Fetch = "AnnoFetch");
+request_schemas!(Batch = "AnnoBatchFetch");
+
+impl FromShape for Fetch {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let url = object.required("url", extract::url);
+        Batch::with_options(url.map(|url| vec![url]), object).map(Self)
+    }
+}
+
+impl FromShape for Batch {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        Self::with_options(object.required("urls", |urls| urls.list(1..=10, extract::url)), object)
+    }
+}
+
+impl Batch {
+    fn with_options(urls: Option<Vec<String>>, object: &mut Object<'_, '_>) -> Option<Self> {
+        let options = object.optional("options", |options| {
+            options.named("AnnoFetchOptions").object(|options| {
+                options.optional("useCache", |flag| {
+                    flag.about("Either way, the server is asked whether the page changed").boolean()
+                });
+                only(options, "render", false);
+                let nodes = options.optional("maxNodes", |nodes| nodes.integer(1..=100));
+                Some((nodes, options.optional("parallel", |pages| pages.integer(1..=5))))
+            })
+        });
+        let (nodes, parallel) = options.unwrap_or_default();
+        Some(Self { urls: urls?, max_nodes: nodes.unwrap_or(60), parallel: parallel.unwrap_or(3) })
+    }
+
+    /// Fetches and charges the pages. `arrange` turns the events of each page into the lines of the response.
+    async fn answer(
+        &self,
+        (app, caller): (&App, &Caller<SCAN>),
+        (idempotency, body): (&Idempotency, BodyDigests),
+        arrange: impl FnOnce(Vec<Vec<Value>>) -> Vec<Value>,
+    ) -> Result<Response, Problem> {
+        caller.check_size(self.urls.len(), body.bytes)?;
+        let write = caller.idempotent_write(idempotency, body);
+        let once = Once::new(app, caller, idempotency, body).demand(pages(self.urls.len()));
+        once.media_type(NDJSON)
+            .respond(|grant| self.fetch(app, caller, grant, &write, arrange))
+            .await
+    }
+
+    async fn fetch(
+        &self,
+        app: &App,
+        caller: &Caller<SCAN>,
+        grant: Grant,
+        write: &IdempotentWrite,
+        arrange: impl FnOnce(Vec<Vec<Value>>) -> Vec<Value>,
+    ) -> Result<Response, Problem> {
+        let format = Format::Nodes;
+        let max_nodes = Some(self.max_nodes);
+        let options = Options { format, max_nodes, confidence: true, all_links: false };
+        let pages = futures::stream::iter(self.urls.clone()).map(|url| async move {
+            let began = actors::clock::wall().0;
+            let page = app.system.extractor.url(grant, &url, options).await;
+            (page.as_ref().map_or_else(failure, |page| events(page, began)), page.ok())
+        });
+        let (events, pages): (Vec<_>, Vec<_>) = pages.buffered(self.parallel).unzip().await;
+        let pages: Vec<&Extraction> = pages.iter().flatten().collect();
+        let written = extract::charge(app, caller, write, &pages).await?;
+        let lines: String = arrange(events).iter().map(|line| line.to_string() + "\n").collect();
+        let mut response = written.respond_written(StatusCode::OK, lines.into());
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(NDJSON));
+        Ok(response)
+    }
+}
+
+/// Reads a flag of which skep supports one value.
+fn only(object: &mut Object<'_, '_>, name: &str, supported: bool) {
+    if object.optional(name, |flag| flag.boolean()) == Some(!supported) {
+        object.mistake(name, format_args!("only {supported} is supported"));
+    }
+}
+
+/// Fetch a page
+#[utoipa::path(post, path = "/anno/v1/content/fetch", tag = "facades",
+    operation_id = "anno_fetch",
+    responses((status = 200, content_type = NDJSON, body = String,
+        description = "Lines `metadata`, `confidence`, `node`, `provenance` and `done`, or one `error`")))]
+async fn fetch(
+    State(app): State<App>,
+    caller: Caller<SCAN>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Fetch>,
+) -> Result<Response, Problem> {
+    body.value.0.answer((&app, &caller), (&idempotency, body.digests), |pages| pages.concat()).await
+}
+
+/// Fetch several pages
+#[utoipa::path(post, path = "/anno/v1/content/batch-fetch", tag = "facades",
+    operation_id = "anno_batch_fetch",
+    responses((status = 200, content_type = NDJSON, body = String,
+        description = "The lines of each page, each in a `source_event`")))]
+async fn batch(
+    State(app): State<App>,
+    caller: Caller<SCAN>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Batch>,
+) -> Result<Response, Problem> {
+    let Batch { urls, parallel, .. } = &body.value;
+    let arrange = |pages: Vec<Vec<Value>>| {
+        let totals = json!({"totalUrls": urls.len(), "parallelism": parallel});
+        let mut lines = vec![event("batch_start", &totals)];
+        for (index, (url, mut events)) in urls.iter().zip(pages).enumerate() {
+            lines.push(event("source_start", &json!({"url": url, "index": index})));
+            // An `error` among the events would make the client drop the other pages.
+            let error = events.pop_if(|last| last["type"] == "error");
+            let inner = events.iter().map(|one| json!({"url": url, "index": index, "event": one}));
+            lines.extend(inner.map(|payload| event("source_event", &payload)));
+            let status = if error.is_some() { "error" } else { "success" };
+            let error = error.as_ref().map(|error| &error["payload"]["message"]);
+            let end = json!({"url": url, "index": index, "status": status, "error": error});
+            lines.push(event("source_end", &end));
+        }
+        lines.push(event("batch_end", &totals));
+        lines
+    };
+    body.value.answer((&app, &caller), (&idempotency, body.digests), arrange).await
+}
+
+/// How is this node, for clients of Anno
+#[utoipa::path(get, path = "/anno/health", tag = "operations", operation_id = "operations_anno_health",
+    responses((status = 200, description = "The same as `/health`", body = health::Health)))]
+async fn status(State(app): State<App>, query: NoQuery) -> axum::Json<health::Health> {
+    health::health(State(app.http_state.clone()), query).await
+}
+
+fn event(kind: &str, payload: &Value) -> Value {
+    json!({"type": kind, "payload": payload})
+}
+
+fn failure(error: &ExtractError) -> Vec<Value> {
+    vec![event("error", &json!({"message": error.to_string(), "code": error.reason()}))]
+}
+
+fn events(page: &Extraction, began_ms: u64) -> Vec<Value> {
+    let source = &page.source;
+    let nodes = page.nodes.as_deref().unwrap_or_default();
+    let metadata = json!({
+        "url": source.url, "finalUrl": source.final_url, "status": 200, "contentType": source.content_type,
+        "fetchTimestamp": began_ms, "durationMs": actors::clock::wall().0.saturating_sub(began_ms),
+        "fromCache": source.not_modified, "rendered": false, "title": page.title,
+    });
+    let confidence = json!({"overallConfidence": page.confidence});
+    let provenance = json!({
+        "algorithm": "sha256", "contentHash": source.sha256, "checksum": source.sha256, "nodeCount": nodes.len(),
+    });
+    let done = json!({
+        "nodes": nodes.len(), "truncated": page.truncated, "title": page.title, "byline": page.byline,
+        "tokens": page.tokens,
+    });
+    let mut events = vec![event("metadata", &metadata), event("confidence", &confidence)];
+    events.extend(nodes.iter().enumerate().map(node));
+    events.extend([event("provenance", &provenance), event("done", &done)]);
+    events
+}
+
+fn node((order, ContentNode { kind, level, text }): (usize, &ContentNode)) -> Value {
+    let tag = match kind.as_str() {
+        "heading" => &format!("h{}", level.unwrap_or(1)),
+        "list_item" => "li",
+        "quote" => "blockquote",
+        "code" => "pre",
+        "table" => "table",
+        _ => "p",
+    };
+    let id = format!("node-{order}");
+    let hash = Digest::of(text).to_string();
+    event(
+        "node",
+        &json!({"id": id, "hash": hash, "order": order, "kind": kind, "tag": tag, "text": text}),
+    )
+}

@@ -1,0 +1,345 @@
+//! Crawls and jobs of Anno. Both are native jobs of the types `crawl` and `extract`.
+
+use actors::task_lines::Document;
+use actors::work::workload::crawl::{PATTERNS_MAX, Rules};
+use api::jobs::Record;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Response;
+use jobs::submission::Submit;
+use pages::{crawls, extract};
+use protocol::jobs::{Command, Job, JobType, Priority, Status, TASK_ATTEMPTS_MAX};
+use protocol::peer::{Filter, OwnerRequest, OwnerResponse};
+use protocol::versions::ProtocolRange;
+use protocol::{JobId, Name, Reply, TenantId};
+use serde_json::{Value, json};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::{App, CommittedWrite};
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::error::{Code, Problem};
+use web::idempotency::Idempotency;
+use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
+use web::query::{FromQuery, NoQuery, Parameters, Query, Segments};
+use web::reads;
+
+use super::only;
+
+const TYPES: [(&str, &str); 3] = [("fetch", "fetch"), ("extract", "extract"), ("crawl", "crawl")];
+/// Jobs of each native type in a list. The lists of Anno have no pages.
+const LISTED_MAX: u32 = 200;
+
+type Named = Result<Segments<(JobId,)>, Problem>;
+type Answer = Result<axum::Json<Value>, Problem>;
+
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(submit_crawl))
+        .routes(routes!(list_crawls))
+        .routes(routes!(get_crawl, cancel_crawl))
+        .routes(routes!(results))
+        .routes(routes!(submit, list))
+        .routes(routes!(get, cancel))
+        .routes(routes!(stream))
+}
+
+/// The body that starts a crawl.
+#[derive(Debug)]
+struct NewCrawl(Rules);
+
+/// The body that submits a job.
+#[derive(Debug)]
+struct NewJob(Submit);
+
+request_schemas!(NewCrawl = "AnnoCrawl");
+request_schemas!(NewJob = "AnnoJob");
+
+impl FromShape for NewCrawl {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let url = object.required("url", extract::url);
+        let rules = object.optional("options", |item| item.named("AnnoCrawlOptions").object(rules));
+        Some(Self(Rules { url: url?, ..rules.unwrap_or_default() }))
+    }
+}
+
+fn rules(object: &mut Object<'_, '_>) -> Option<Rules> {
+    only(object, "respectRobots", true);
+    only(object, "extractContent", true);
+    only(object, "renderJs", false);
+    object.optional("strategy", |strategy| strategy.one_of(&[("bfs", ())]));
+    object.unsupported("sitemapUrl", "is not supported");
+    let mut include = object.optional("includePatterns", patterns).unwrap_or_default();
+    let exclude = object.optional("excludePatterns", patterns).unwrap_or_default();
+    let prefix = object.optional("pathPrefix", |path| path.example("/").parsed(crawls::pattern));
+    if prefix.is_some() && !include.is_empty() {
+        object.mistake("pathPrefix", "cannot be given together with includePatterns");
+    }
+    include.extend(prefix);
+    Some(Rules { include, exclude, ..crawls::bounds(object, "maxDepth", "maxPages") })
+}
+
+/// Translates the regular expressions that a pattern of a path can express.
+fn patterns(list: Item<'_, '_>) -> Option<Vec<String>> {
+    let translate = |regex: &str| {
+        let text = regex.replace("\\/", "/");
+        let literal = text.replace("\\.", "_").replace("\\?", "_").replace(".*", "_");
+        if literal.trim_end_matches('$').contains(|sign| "\\^$*+?()[]{}|:".contains(sign)) {
+            return Err(
+                r"must be a part of a path; only .* \. \? and a last $ are supported".into()
+            );
+        }
+        crawls::pattern(&format!("*{}", text.replace(".*", "*").replace('\\', "")))
+    };
+    list.list(0..=PATTERNS_MAX, |regex| regex.parsed(translate))
+}
+
+impl FromShape for NewJob {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let kind = object.required("type", |kind| kind.one_of(&TYPES));
+        let payload = object
+            .required("payload", |item| item.named("AnnoPayload").object(NewCrawl::from_shape));
+        let rules = payload.map(|payload| payload.0).unwrap_or_default();
+        let mut job = match kind {
+            Some("crawl") => Submit::new(JobType::Crawl, vec![rules.document()]),
+            _ => Submit::new(JobType::Extract, vec![Document::new(rules.url.clone(), rules.url)]),
+        };
+        // The name tells `fetch` from `extract`.
+        job.profile.name = kind.and_then(|kind| Name::parse(kind).ok());
+        object.optional("options", |item| {
+            item.named("AnnoJobOptions").object(|object| options(object, &mut job))
+        });
+        Some(Self(job))
+    }
+}
+
+fn options(object: &mut Object<'_, '_>, job: &mut Submit) -> Option<()> {
+    job.spec.priority = match object.optional("priority", |number| number.integer(1..=10)) {
+        Some(..=3) => Priority::Low,
+        None | Some(4..=6) => Priority::Normal,
+        Some(7..=9) => Priority::High,
+        Some(_) => Priority::Urgent,
+    };
+    let retries = object.optional("retries", |retries| retries.integer(0..=TASK_ATTEMPTS_MAX));
+    job.spec.attempts_max = (retries.unwrap_or(TASK_ATTEMPTS_MAX) + 1).min(TASK_ATTEMPTS_MAX);
+    job.spec.deadline_ms = object.optional("timeout", |ms| ms.integer(1_000..=3_600_000));
+    job.profile.callback_url = object.optional("webhookUrl", extract::url);
+    object.unsupported("metadata", "is not supported");
+    Some(())
+}
+
+/// Query of a list: a status and a type.
+struct Wanted(Option<Status>, Option<&'static str>);
+
+impl FromQuery for Wanted {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let statuses = Status::ALL.map(|status| (status.name(), status));
+        Some(Self(parameters.one_of("status", &statuses), parameters.one_of("type", &TYPES)))
+    }
+}
+
+/// Start a crawl
+#[utoipa::path(post, path = "/anno/v1/crawl", tag = "facades",
+    operation_id = "anno_crawl",
+    responses((status = 202, description = "The crawl", body = Value)))]
+async fn submit_crawl(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<NewCrawl>,
+) -> Result<Response, Problem> {
+    let job = Submit::new(JobType::Crawl, vec![body.value.0.document()]);
+    let written = crawls::submit(&app, &caller, &idempotency, body.digests, job).await?;
+    respond(written, StatusCode::ACCEPTED)
+}
+
+/// Submit a job
+#[utoipa::path(post, path = "/anno/v1/jobs", tag = "facades",
+    operation_id = "anno_submit_job",
+    responses((status = 202, description = "The job", body = Value)))]
+async fn submit(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<NewJob>,
+) -> Result<Response, Problem> {
+    let written = crawls::submit(&app, &caller, &idempotency, body.digests, body.value.0).await?;
+    respond(written, StatusCode::ACCEPTED)
+}
+
+/// The latest crawls
+#[utoipa::path(get, path = "/anno/v1/crawl/jobs", tag = "facades",
+    operation_id = "anno_list_crawls",
+    responses((status = 200, description = "`jobs`, the newest first", body = Value)))]
+async fn list_crawls(app: State<App>, caller: Caller<JOBS_READ>, _: NoQuery) -> Answer {
+    list(app, caller, Query(Wanted(None, Some("crawl")))).await
+}
+
+/// The latest jobs
+#[utoipa::path(get, path = "/anno/v1/jobs", tag = "facades",
+    operation_id = "anno_list_jobs",
+    params(Query<Wanted>),
+    responses((status = 200, description = "`jobs`, the newest first", body = Value)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(Wanted(status, wanted)): Query<Wanted>,
+) -> Answer {
+    app.check_protocol(ProtocolRange::WORKLOADS)?;
+    let mut all = Vec::new();
+    for kind in [JobType::Extract, JobType::Crawl] {
+        let request = OwnerRequest::FindJobsByDetails {
+            name: None,
+            kind: Some(kind),
+            tenant: caller.tenant,
+            after: None,
+            limit: LISTED_MAX,
+            ascending: false,
+            filter: Box::new(Filter { statuses: Vec::from_iter(status), ..Filter::default() }),
+        };
+        let page = app.request(caller.tenant, request).await?.known()?;
+        let OwnerResponse::JobPage { jobs, .. } = page else { return Err(Code::Internal.into()) };
+        all.extend(jobs.into_iter().filter(|job| wanted.is_none_or(|kind| kind == type_of(job))));
+    }
+    all.sort_by_key(|job| std::cmp::Reverse(job.id));
+    Ok(json!({"jobs": all.iter().map(shown).collect::<Value>(), "count": all.len()}).into())
+}
+
+/// One crawl
+#[utoipa::path(get, path = "/anno/v1/crawl/{id}", tag = "facades",
+    operation_id = "anno_get_crawl",
+    params(("id" = String, Path, description = "The crawl")),
+    responses((status = 200, description = "The crawl", body = Value)))]
+async fn get_crawl(app: State<App>, caller: Caller<JOBS_READ>, path: Named, _: NoQuery) -> Answer {
+    Ok(shown(&find(&app, caller.tenant, path).await?).into())
+}
+
+/// One job
+#[utoipa::path(get, path = "/anno/v1/jobs/{id}", tag = "facades",
+    operation_id = "anno_get_job",
+    params(("id" = String, Path, description = "The job")),
+    responses((status = 200, description = "The job, after its end with `result`", body = Value)))]
+async fn get(app: State<App>, caller: Caller<JOBS_READ>, path: Named, _: NoQuery) -> Answer {
+    let job = find(&app, caller.tenant, path).await?;
+    let mut shown = shown(&job);
+    if job.status.is_terminal() {
+        shown["result"] = json!({"pages": pages(&app, caller.tenant, &job).await?});
+    }
+    Ok(shown.into())
+}
+
+/// The pages of a crawl that has ended
+#[utoipa::path(get, path = "/anno/v1/crawl/{id}/results", tag = "facades",
+    operation_id = "anno_crawl_results",
+    params(("id" = String, Path, description = "The crawl")),
+    responses((status = 200, description = "The crawl with its pages", body = Value)))]
+async fn results(app: State<App>, caller: Caller<JOBS_READ>, path: Named, _: NoQuery) -> Answer {
+    let job = find(&app, caller.tenant, path).await?;
+    if !job.status.is_terminal() {
+        return Err(Problem::new(Code::Conflict).detail("the crawl is still running"));
+    }
+    let mut shown = shown(&job);
+    let pages = pages(&app, caller.tenant, &job).await?;
+    // The API document of Anno has the first name, its server the second.
+    shown["results"] = pages.clone();
+    shown["pages"] = pages;
+    Ok(shown.into())
+}
+
+/// Cancel a crawl
+#[utoipa::path(delete, path = "/anno/v1/crawl/{id}", tag = "facades",
+    operation_id = "anno_cancel_crawl",
+    params(("id" = String, Path, description = "The crawl")),
+    responses((status = 200, description = "It is cancelled", body = Value)))]
+async fn cancel_crawl(
+    app: State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    query: NoQuery,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    cancel(app, caller, path, query, idempotency).await
+}
+
+/// Cancel a job
+#[utoipa::path(delete, path = "/anno/v1/jobs/{id}", tag = "facades",
+    operation_id = "anno_cancel_job",
+    params(("id" = String, Path, description = "The job")),
+    responses((status = 200, description = "It is cancelled", body = Value)))]
+async fn cancel(
+    app: State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    let job = find(&app, caller.tenant, path).await?.id;
+    let command = protocol::Command::Job(caller.tenant, Command::Cancel { job });
+    let response = app.propose(caller.tenant, command, &write, None, StatusCode::OK).await?;
+    respond(response.written()?, StatusCode::OK)
+}
+
+/// Events of a job
+#[utoipa::path(get, path = "/anno/v1/jobs/{id}/stream", tag = "facades",
+    operation_id = "anno_job_events",
+    params(("id" = String, Path, description = "The job")),
+    responses((status = 200, content_type = "text/event-stream", body = api::jobs::Event,
+        description = "The events of `/v1/jobs/{id}/events`")))]
+async fn stream(
+    app: State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    query: NoQuery,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    jobs::events::events(app, caller, path, query, headers).await
+}
+
+async fn find(app: &App, tenant: TenantId, path: Named) -> Result<Job, Problem> {
+    let Segments((id,)) = path?;
+    let job = app.fetch(reads::job(tenant, id)).await?.value;
+    if job.lifecycle.profile().kind.fetches() { Ok(job) } else { Err(Problem::not_found()) }
+}
+
+fn respond(written: CommittedWrite, status: StatusCode) -> Result<Response, Problem> {
+    let Reply::Job(job) = &written.reply else { return Err(Code::Internal.into()) };
+    let body = shown(job);
+    Ok(written.respond(status, &body))
+}
+
+fn type_of(job: &Job) -> &'static str {
+    let is_fetch = job.name().is_some_and(|name| name.as_str() == "fetch");
+    if is_fetch { "fetch" } else { job.lifecycle.profile().kind.name() }
+}
+
+fn shown(job: &Job) -> Value {
+    // The clients of Anno poll a crawl while it is `running`.
+    let is_early = job.status == Status::Queued && type_of(job) == "crawl";
+    let status = if is_early { Status::Running } else { job.status };
+    let id = job.id.to_string();
+    let priority = [2, 5, 8, 10][job.priority() as usize];
+    json!({
+        "jobId": id, "id": id, "type": type_of(job), "status": status.name(), "priority": priority,
+        "pagesFound": job.counts.total, "pagesCrawled": job.counts.done,
+        "createdAt": job.created_at.to_string(), "updatedAt": job.updated_at.to_string(),
+        "error": job.lifecycle.failure.as_ref().map(ToString::to_string),
+    })
+}
+
+async fn pages(app: &App, tenant: TenantId, job: &Job) -> Result<Value, Problem> {
+    let page = |Record { doc_id, extraction, error, .. }| match extraction {
+        Some(page) => json!({
+            "url": doc_id, "status": "success", "title": page.title, "content": page.content,
+            "links": page.links.iter().map(|link| link.url.as_str()).collect::<Value>(),
+            "tokenCount": page.tokens.extracted, "rawTokenCount": page.tokens.original,
+        }),
+        None => {
+            let is_blocked = error.as_ref().is_some_and(|error| error.starts_with("robots"));
+            let status = if is_blocked { "robots_blocked" } else { "error" };
+            json!({"url": doc_id, "status": status, "error": error, "links": []})
+        }
+    };
+    Ok(jobs::pages::all(app, tenant, job).await?.into_iter().map(page).collect())
+}

@@ -1,0 +1,181 @@
+//! Anno's `/v1/semantic` routes over documents, search and answers. Its documents are those of the collection `anno`,
+//! and their ids are their titles.
+
+use std::collections::{BTreeMap, HashSet};
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use documents::answers::{Ask, conversation};
+use documents::search::{PASSAGES_MAX, Search, question};
+use documents::{change_documents, redline};
+use protocol::Digest;
+use protocol::documents::search::Tag;
+use protocol::documents::{Change, NewDocument};
+use protocol::id::DocumentId;
+use protocol::records::RecordKey;
+use serde_json::{Value, json};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Json, Object, WithStored, request_schemas};
+use web::query::NoQuery;
+use web::replies::Once;
+
+const COLLECTION: &str = "anno";
+
+/// The routes of this file.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(index)).routes(routes!(find)).routes(routes!(rag))
+}
+
+request_schemas!(Index = "AnnoIndex", Semantic = "AnnoSearch", Rag = "AnnoRag");
+
+/// The body with the documents to store or replace.
+#[derive(Debug)]
+struct Index(BTreeMap<DocumentId, NewDocument>);
+
+impl FromShape for Index {
+    const BODY_BYTES_MAX: usize = redline::BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let document = |object: &mut Object<'_, '_>| {
+            let name = object.required("id", redline::id);
+            let text = object.required("text", documents::text);
+            documents::check_title(object, "id", name.as_deref());
+            object.unsupported("content", "results have passages of `text`");
+            let metadata = documents::metadata(object, "metadata");
+            let name = name?;
+            let id = DocumentId(u128::from_be_bytes(*Digest::blake3(&name).0.first_chunk()?));
+            let collection = Some(RecordKey::constant(COLLECTION));
+            Some((id, NewDocument { id, title: Some(name), collection, metadata, text: text? }))
+        };
+        let all = object.required("documents", |all| {
+            all.list(1..=redline::DOCUMENTS_MAX, |one| one.object(document))
+        })?;
+        Some(Self(all.into_iter().collect()))
+    }
+}
+
+/// A search, and the lowest score of a hit.
+#[derive(Debug)]
+struct Semantic(Search, f32);
+
+impl FromShape for Semantic {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        object.optional("sessionId", |id| {
+            id.about("As in Anno, a search does not use it").text(1..=200)
+        });
+        Self::read(object)
+    }
+}
+
+impl Semantic {
+    /// Reads the fields that a search and a question have in common.
+    fn read(object: &mut Object<'_, '_>) -> Option<Self> {
+        let limit = object.optional("k", |k| k.integer(1..=20)).unwrap_or(5);
+        let least = object.optional("minScore", |score| score.number(-1.0..=1.0)).unwrap_or(-1.0);
+        let tags = Tag::all(
+            Some(&RecordKey::constant(COLLECTION)),
+            documents::metadata(object, "filter").as_ref(),
+        );
+        Some(Self(Search::hybrid(object.required("query", question)?, tags, limit), least as f32))
+    }
+}
+
+/// A question, and the lowest score of a hit.
+#[derive(Debug)]
+struct Rag(Ask, f32);
+
+impl FromShape for Rag {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let conversation = object.optional("sessionId", conversation);
+        object.optional("skipCache", |flag| flag.about("Answers are never cached").boolean());
+        object.unsupported("summaryLevels", "answers have one length");
+        Semantic::read(object)
+            .map(|Semantic(search, least)| Self(Ask { search, conversation }, least))
+    }
+}
+
+/// Anno: store or replace documents
+#[utoipa::path(post, path = "/anno/v1/semantic/index", tag = "facades", operation_id = "anno_semantic_index",
+    responses((status = 202, description = "`status` and `count`", body = Value)))]
+async fn index(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Index>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let count = body.value.0.len();
+    caller.check_size(count, body.digests.bytes)?;
+    let change = Change::Create(body.value.0.into_values().collect());
+    let (written, _) =
+        change_documents(&app, &caller, change, &write, StatusCode::ACCEPTED).await?;
+    Ok(written.respond(StatusCode::ACCEPTED, &json!({"status": "indexed", "count": count})))
+}
+
+/// Anno: find documents, each with its best passage
+#[utoipa::path(post, path = "/anno/v1/semantic/search", tag = "facades", operation_id = "anno_semantic_search",
+    responses((status = 200, description = "`results` with `id`, `content`, `score`, `metadata`", body = Value)))]
+async fn find(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Semantic>,
+) -> Result<Response, Problem> {
+    let once = Once::new(&app, &caller, &idempotency, body.digests);
+    let compute = async |grant| {
+        let (Semantic(search, least), mut seen) = (body.value, HashSet::new());
+        let (limit, search) = (search.limit, Search { limit: PASSAGES_MAX, ..search });
+        let (admitted, found) =
+            search.run_counted(&app, &caller, grant, &idempotency, body.digests).await?;
+        let hits = found
+            .hits
+            .iter()
+            .filter(|hit| hit.score >= least && seen.insert(&hit.document_id))
+            .take(limit);
+        let results = hits.map(|hit| {
+            let fields = json!({"id": hit.title, "content": hit.text, "score": hit.score});
+            WithStored::new(fields, "metadata", &hit.metadata)
+        });
+        Ok(admitted.respond(
+            StatusCode::OK,
+            &WithStored::new(json!({}), "results", results.collect::<Vec<_>>()),
+        ))
+    };
+    once.respond(compute).await
+}
+
+/// Anno: answer a question
+#[utoipa::path(post, path = "/anno/v1/semantic/rag", tag = "facades", operation_id = "anno_semantic_rag",
+    responses((status = 200, description = "`answer` and `citations`", body = Value)))]
+async fn rag(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Rag>,
+) -> Result<Response, Problem> {
+    let Rag(ask, least) = body.value;
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(ask.demand(&caller)?);
+    let compute = async |grant| {
+        let (admitted, mut draft) =
+            Box::pin(ask.retrieve(&app, &caller, grant, &idempotency, body.digests)).await?;
+        draft.found.hits.retain(|hit| hit.score >= least);
+        let answer = Box::pin(draft.finish(|_| {})).await;
+        let citations: Value = answer
+            .citations
+            .iter()
+            .map(|it| json!({"id": it.title, "score": it.score, "text": it.text}))
+            .collect();
+        let body = json!({"answer": answer.answer, "citations": citations, "summaries": {}, "_cached": false});
+        Ok(admitted.respond(StatusCode::OK, &body))
+    };
+    once.respond(compute).await
+}

@@ -1,0 +1,387 @@
+//! The facade `/apfa` for clients of APFA: advice, documents, search and the status of the index.
+
+use std::collections::{BTreeSet, HashSet};
+use std::ops::RangeInclusive;
+use std::time::Instant;
+
+use api::search::CitedAnswer;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response};
+use documents::answers::{Ask, PASSAGES_DEFAULT, conversation};
+use documents::search::{Hit, PASSAGES_MAX, Search, indexes};
+use documents::{Named, stored_document};
+use protocol::TenantId;
+use protocol::documents::Document;
+use protocol::documents::search::{Mode, Tag};
+use protocol::id::DocumentId;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ};
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Json, Object, WithStored, request_schemas};
+use web::query::{Consistency, FromQuery, NoQuery, Parameters, Query, time};
+use web::records::internal;
+use web::replies::Once;
+
+mod background;
+mod upload;
+
+const QUERY_CHARS_MAX: usize = 500;
+/// The beginning of a document that similar ones are compared with.
+const SAMPLE_CHARS: usize = 1_000;
+const ALL_TIME_MS: RangeInclusive<u64> = 0..=u64::MAX;
+
+/// The routes of this facade.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(advice))
+        .routes(routes!(background::start))
+        .routes(routes!(background::progress))
+        .routes(routes!(upload::upload))
+        .routes(routes!(upload::batch))
+        .routes(routes!(list))
+        .routes(routes!(get))
+        .routes(routes!(status))
+        .routes(routes!(find))
+        .routes(routes!(similar))
+        .routes(routes!(semantic))
+        .routes(routes!(index_status))
+}
+
+request_schemas!(Advice = "ApfaAdvice", Semantic = "ApfaSearch");
+
+/// The body with a question.
+#[derive(Debug)]
+struct Advice(Ask);
+
+impl FromShape for Advice {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let conversation = object.optional("conversation_id", conversation);
+        let question = object.required("query", |text| text.text(5..=QUERY_CHARS_MAX))?;
+        Some(Self(Ask {
+            search: Search::hybrid(question, Vec::new(), PASSAGES_DEFAULT),
+            conversation,
+        }))
+    }
+}
+
+/// APFA: answer a question
+#[utoipa::path(post, path = "/apfa/generate-advice", tag = "facades", operation_id = "apfa_advice",
+    responses((status = 200, description = "`advice`, `sources`, `confidence_score` and timings", body = Value)))]
+async fn advice(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Advice>,
+) -> Result<Response, Problem> {
+    let demand = body.value.0.demand(&caller)?;
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(demand);
+    let compute = async |grant| {
+        let (admitted, draft) =
+            Box::pin(body.value.0.retrieve(&app, &caller, grant, &idempotency, body.digests))
+                .await?;
+        let answer = Box::pin(draft.finish(|_| {})).await;
+        Ok(admitted.respond(StatusCode::OK, &advice_of(answer)))
+    };
+    once.respond(compute).await
+}
+
+fn advice_of(answer: CitedAnswer) -> Value {
+    let sources = answer.citations.iter().map(|it| {
+        json!({"document_id": it.document_id, "title": it.title, "excerpt": it.text, "relevance_score": it.score})
+    });
+    let time = answer.timings;
+    // There are no agents, no cache of answers and no detection of bias, so their fields are empty.
+    json!({
+        "advice": answer.answer, "sources": sources.collect::<Value>(), "confidence_score": answer.confidence,
+        "processing_time_ms": time.total_ms, "was_cached": false, "cache_hit_rate": 0, "agent_trace": [],
+        "performance_metrics": {"total_latency_ms": time.total_ms, "rag_retrieval_ms": time.retrieval_ms,
+            "llm_inference_ms": time.model_ms, "cache_lookup_ms": 0, "agent_coordination_ms": 0},
+        "bias_detection_results": {},
+    })
+}
+
+/// Query of the list of documents.
+#[derive(Debug)]
+struct Listing {
+    page: usize,
+    size: usize,
+}
+
+impl FromQuery for Listing {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let page = parameters.integer("page", 1..=10_000).unwrap_or(1) as usize;
+        let size = parameters.integer("page_size", 1..=100).unwrap_or(25) as usize;
+        parameters.about("page", "Counts from 1");
+        parameters.about("page_size", "25 if absent");
+        Some(Self { page, size })
+    }
+}
+
+/// A document exists only after its file was read, so its processing is always completed.
+fn shown(document: &Document) -> Value {
+    let id = document.id.to_string();
+    json!({"id": id, "document_id": id, "filename": document.title, "file_size": document.text.blob.bytes,
+        "uploaded_at": document.created_at.to_string(), "processing_status": "completed", "tags": []})
+}
+
+/// APFA: documents, the newest first
+#[utoipa::path(get, path = "/apfa/documents", tag = "facades", operation_id = "apfa_documents", params(Query<Listing>),
+    responses((status = 200, description = "`documents` and `total_count`", body = Value)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(Listing { page, size }): Query<Listing>,
+) -> Result<axum::Json<Value>, Problem> {
+    let all = documents::all(&app, &caller).await?;
+    let documents: Value = all.iter().rev().skip((page - 1) * size).take(size).map(shown).collect();
+    Ok(axum::Json(
+        json!({"documents": documents, "total_count": all.len(), "page": page, "page_size": size}),
+    ))
+}
+
+/// APFA: one document
+#[utoipa::path(get, path = "/apfa/documents/{id}", tag = "facades", operation_id = "apfa_document",
+    params(("id" = String, Path, description = "The document")),
+    responses((status = 200, description = "The document without its text", body = Value)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    _: NoQuery,
+) -> Result<axum::Json<Value>, Problem> {
+    Ok(axum::Json(shown(
+        &stored_document(&app, caller.tenant, path?.0.0, Consistency::Linearizable).await?.0,
+    )))
+}
+
+/// APFA: the processing of a document
+#[utoipa::path(get, path = "/apfa/documents/{id}/status", tag = "facades", operation_id = "apfa_document_status",
+    params(("id" = String, Path, description = "The document")),
+    responses((status = 200, description = "The document without its text", body = Value)))]
+async fn status(
+    app: State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    query: NoQuery,
+) -> Result<axum::Json<Value>, Problem> {
+    get(app, caller, path, query).await
+}
+
+/// Query of the search for documents.
+#[derive(Debug)]
+struct Wanted {
+    search: Search,
+    offset: usize,
+    limit: usize,
+    least: f32,
+    created_ms: RangeInclusive<u64>,
+}
+
+impl FromQuery for Wanted {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let query = parameters.required("query", |text| match text.chars().count() {
+            1..=QUERY_CHARS_MAX => Ok(text.to_owned()),
+            _ => Err(format!("must have 1 to {QUERY_CHARS_MAX} characters")),
+        });
+        let least = parameters.parsed("similarity_threshold", threshold);
+        let from = parameters.parsed("date_from", |text| date_ms(text, "T00:00:00Z"));
+        let to = parameters.parsed("date_to", |text| date_ms(text, "T23:59:59.999Z"));
+        let offset = parameters.integer("offset", 0..=PASSAGES_MAX as u64).unwrap_or(0) as usize;
+        let limit = parameters.integer("limit", 1..=PASSAGES_MAX as u64).unwrap_or(10) as usize;
+        let filter = ["document_type", "source"]
+            .map(|name| parameters.text(name).map(|value| (name, value)));
+        for (name, about) in [
+            ("query", "Words or a question"),
+            ("similarity_threshold", "The lowest `relevance_score`; 0.5 if absent"),
+            ("date_from", "The earliest day or time of the upload"),
+            ("date_to", "The latest day or time of the upload"),
+            ("offset", "Results that are left out"),
+            ("limit", "10 if absent"),
+            ("document_type", "A field of the metadata"),
+            ("source", "A field of the metadata"),
+        ] {
+            parameters.about(name, about);
+        }
+        let tags = Tag::all(None, Some(&filter.into_iter().flatten().collect()));
+        Some(Self {
+            search: Search::hybrid(query?, tags, PASSAGES_MAX),
+            offset,
+            limit,
+            least: least.unwrap_or(0.5),
+            created_ms: from.unwrap_or(0)..=to.unwrap_or(u64::MAX),
+        })
+    }
+}
+
+fn threshold(text: &str) -> Result<f32, &'static str> {
+    let least = text.parse::<f32>().ok();
+    least.filter(|least| (0.0..=1.0).contains(least)).ok_or("must be a number from 0 to 1")
+}
+
+/// Reads a time or a day. Both are in UTC unless they have an offset.
+fn date_ms(text: &str, time_of_day: &str) -> Result<u64, &'static str> {
+    let at = ["", "Z", time_of_day].iter().find_map(|rest| time(&format!("{text}{rest}")).ok());
+    at.map(|at| at.0).ok_or("must be a day like 2027-01-31, or a time")
+}
+
+/// The hits in documents that were created in a period.
+async fn created_in(
+    app: &App,
+    tenant: TenantId,
+    mut hits: Vec<Hit>,
+    period_ms: RangeInclusive<u64>,
+) -> Result<Vec<Hit>, Problem> {
+    if period_ms == ALL_TIME_MS {
+        return Ok(hits);
+    }
+    let ids: BTreeSet<String> = hits.iter().map(|hit| hit.document_id.clone()).collect();
+    for id in ids {
+        let key = Document::record(DocumentId::parse(&id).map_err(internal)?).key;
+        let found = app.find::<Document>(tenant, key).await?;
+        if found.is_none_or(|(document, _)| !period_ms.contains(&document.created_at.0)) {
+            hits.retain(|hit| hit.document_id != id);
+        }
+    }
+    Ok(hits)
+}
+
+/// Each document once, with its best passage.
+fn results(hits: &[Hit], least: f32) -> Vec<WithStored<&RawValue>> {
+    let mut seen = HashSet::new();
+    let best = hits.iter().filter(|hit| hit.score >= least && seen.insert(&hit.document_id));
+    let shown = best.map(|hit| {
+        let fields = json!({"document_id": hit.document_id, "relevance_score": hit.score, "snippet": hit.text});
+        WithStored::new(fields, "document_metadata", &*hit.metadata)
+    });
+    shown.collect()
+}
+
+/// APFA: find documents
+#[utoipa::path(get, path = "/apfa/documents/search", tag = "facades", operation_id = "apfa_search",
+    params(Query<Wanted>),
+    responses((status = 200, description = "`results` and `total_results`", body = Value)))]
+async fn find(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(Wanted { search, offset, limit, least, created_ms }): Query<Wanted>,
+) -> Result<Response, Problem> {
+    let grant = caller.admit_counted(&app).await?;
+    let query = search.question.clone();
+    let began = Instant::now();
+    let hits = Box::pin(search.run(&app, grant)).await?.hits;
+    let hits = created_in(&app, caller.tenant, hits, created_ms).await?;
+    let all = results(&hits, least);
+    let page: Vec<_> = all.iter().skip(offset).take(limit).collect();
+    let fields = json!({"query": query, "total_results": all.len(), "page": offset / limit + 1,
+        "page_size": limit, "search_time_ms": began.elapsed().as_secs_f64() * 1e3});
+    Ok(axum::Json(WithStored::new(fields, "results", page)).into_response())
+}
+
+/// Query of the search for similar documents.
+#[derive(Debug)]
+struct Similar {
+    limit: usize,
+    least: f32,
+}
+
+impl FromQuery for Similar {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let limit = parameters.integer("limit", 1..=PASSAGES_MAX as u64).unwrap_or(10) as usize;
+        let least = parameters.parsed("similarity_threshold", threshold).unwrap_or(0.7);
+        parameters.about("limit", "10 if absent");
+        parameters.about("similarity_threshold", "The lowest cosine; 0.7 if absent");
+        Some(Self { limit, least })
+    }
+}
+
+/// APFA: documents with a similar meaning
+#[utoipa::path(get, path = "/apfa/documents/{id}/similar", tag = "facades", operation_id = "apfa_similar",
+    params(("id" = String, Path, description = "The document"), Query<Similar>),
+    responses((status = 200, description = "`similar_documents` and `total_results`", body = Value)))]
+async fn similar(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(Similar { limit, least }): Query<Similar>,
+) -> Result<Response, Problem> {
+    let (document, _) =
+        stored_document(&app, caller.tenant, path?.0.0, Consistency::Linearizable).await?;
+    let grant = caller.admit_counted(&app).await?;
+    let read =
+        documents::history::text_at(&app, caller.tenant, &document, document.version).await?;
+    let question = read.text.chars().take(SAMPLE_CHARS).collect();
+    drop(read);
+    let id = document.id.to_string();
+    let search =
+        Search { mode: Mode::Vector, ..Search::hybrid(question, Vec::new(), PASSAGES_MAX) };
+    let mut hits = Box::pin(search.run(&app, grant)).await?.hits;
+    hits.retain(|hit| hit.document_id != id);
+    let mut found = results(&hits, least);
+    found.truncate(limit);
+    let fields = json!({"document_id": id, "total_results": found.len(),
+        "similarity_threshold": (f64::from(least) * 1e6).round() / 1e6});
+    Ok(axum::Json(WithStored::new(fields, "similar_documents", found)).into_response())
+}
+
+/// A search, and the number of results.
+#[derive(Debug)]
+struct Semantic(Search, usize);
+
+impl FromShape for Semantic {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        object.optional("ranking_algorithm", |name| name.one_of(&[("relevance", ())]));
+        let limit = object.optional("top_k", |k| k.integer(1..=PASSAGES_MAX)).unwrap_or(10);
+        let tags = Tag::all(None, documents::metadata(object, "filters").as_ref());
+        let terms = object.required("search_terms", |all| {
+            all.list(1..=20, |term| term.text(1..=QUERY_CHARS_MAX))
+        })?;
+        Some(Self(Search::hybrid(terms.join(" "), tags, PASSAGES_MAX), limit))
+    }
+}
+
+/// APFA: find documents by terms
+#[utoipa::path(post, path = "/apfa/documents/semantic-search", tag = "facades", operation_id = "apfa_semantic_search",
+    responses((status = 200, description = "`results` and `total_results`", body = Value)))]
+async fn semantic(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Semantic>,
+) -> Result<Response, Problem> {
+    let once = Once::new(&app, &caller, &idempotency, body.digests);
+    let compute = async |grant| {
+        let Semantic(search, limit) = body.value;
+        let (admitted, found) =
+            search.run_counted(&app, &caller, grant, &idempotency, body.digests).await?;
+        let mut results = results(&found.hits, 0.0);
+        results.truncate(limit);
+        let fields = json!({"total_results": results.len()});
+        Ok(admitted.respond(StatusCode::OK, &WithStored::new(fields, "results", results)))
+    };
+    once.respond(compute).await
+}
+
+/// APFA: the status of the index
+#[utoipa::path(get, path = "/apfa/admin/index/status", tag = "facades", operation_id = "apfa_index_status",
+    responses((status = 200, description = "The active index, and all as in `/v1/indexes`", body = Value)))]
+async fn index_status(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    _: NoQuery,
+) -> Result<axum::Json<Value>, Problem> {
+    let all = indexes::status(&app, caller.tenant).await?;
+    let active = all.iter().find(|index| index.kind == "vector").cloned().unwrap_or_default();
+    let status = if all.iter().any(|index| index.pending > 0) { "building" } else { "ready" };
+    Ok(axum::Json(
+        json!({"status": status, "index_version": active.generation, "vector_count": active.passages,
+        "indexes": all}),
+    ))
+}

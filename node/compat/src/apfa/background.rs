@@ -1,0 +1,183 @@
+//! APFA's asynchronous advice: a client submits a question and polls for the answer. Invariant: an extractive answer is
+//! stored before the question is acknowledged, so the question survives the loss of its node.
+
+use std::time::Duration;
+
+use actors::admission::Grant;
+use actors::clock;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use documents::answers::{Draft, has_language_model};
+use protocol::jobs::Blob;
+use protocol::peer::OwnerRequest;
+use protocol::records::timers::Timer;
+use protocol::records::{Collection, RecordId, RecordKey, Transaction, Write};
+use protocol::{Command, TenantId, Time};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tracing::warn;
+use web::admission::storing;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ};
+use web::error::{Code, Problem};
+use web::idempotency::Idempotency;
+use web::json::Json;
+use web::query::{Keyed, NoQuery, key};
+use web::records::internal;
+use web::replies::Once;
+
+use super::{Advice, advice_of};
+
+const KEPT_MS: u64 = 86_400_000;
+/// Longest wait for the language model. After it, the extractive answer is the result.
+const ANSWER_WITHIN_MS: u64 = 300_000;
+
+/// The record of a question, with the best answer so far.
+#[derive(Serialize, Deserialize)]
+struct AdviceRequest {
+    id: RecordKey,
+    created_at: Time,
+    updated_at: Time,
+    answer: Blob,
+    /// The answer is extractive, and the language model may still replace it.
+    awaits_model: bool,
+}
+
+impl Collection for AdviceRequest {
+    const NAME: &'static str = "advice";
+    const IS_PERSONAL: bool = true;
+    const RECORDS_MAX: u64 = 100_000;
+
+    fn key(&self) -> RecordKey {
+        self.id.clone()
+    }
+
+    fn blobs(&self) -> Vec<Blob> {
+        vec![self.answer]
+    }
+
+    fn timer(&self) -> Option<Timer> {
+        Some(RecordId::of::<Self>(self.key()).expiry(self.created_at.plus_ms(KEPT_MS)))
+    }
+}
+
+/// APFA: answer a question in the background
+#[utoipa::path(post, path = "/apfa/generate-advice/async", tag = "facades", operation_id = "apfa_advice_async",
+    responses((status = 200, description = "`request_id`, and `status_url` below `/apfa`", body = Value)))]
+pub(super) async fn start(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Advice>,
+) -> Result<Response, Problem> {
+    body.value.0.demand(&caller)?;
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(storing(1));
+    let compute = async |grant| {
+        let tenant = caller.tenant;
+        let place = app.streams.enter(caller.tenant)?;
+        let id = match (idempotency.key(), body.digests.parsed) {
+            (Some(key), Some(parsed)) => {
+                RecordKey::of_id(app.digest("advice", &[key.as_bytes(), &parsed])?)
+            }
+            _ => RecordKey::of_id(uuid::Uuid::now_v7()),
+        };
+        let (admitted, draft) =
+            Box::pin(body.value.0.retrieve(&app, &caller, grant, &idempotency, body.digests))
+                .await?;
+        let shown = json!({"request_id": id.as_str(), "status_url": format!("/generate-advice/status/{id}"),
+        "estimated_duration_seconds": if has_language_model(&app) { 15 } else { 1 }});
+        if admitted.replayed.is_none()
+            || app.find::<AdviceRequest>(tenant, id.clone()).await?.is_none()
+        {
+            let (answer, pending) = if has_language_model(&app) {
+                let extractive = Box::pin(draft.extract()).await;
+                (extractive, Some(draft))
+            } else {
+                (Box::pin(draft.finish(|_| {})).await, None)
+            };
+            let answer = app.system.blobs.put_json(grant, &advice_of(answer)).await?;
+            let now = clock::wall();
+            let awaits_model = pending.is_some();
+            let request =
+                AdviceRequest { id, created_at: now, updated_at: now, answer, awaits_model };
+            request.store(&app, tenant).await?;
+            if let Some(draft) = pending {
+                let app = app.clone();
+                tokio::spawn(async move {
+                    if let Err(problem) = Box::pin(request.finish(&app, grant, draft)).await {
+                        warn!(%tenant, code = ?problem.code(), "advice of the model not stored");
+                    }
+                    drop(place);
+                });
+            }
+        }
+        Ok(admitted.respond(StatusCode::OK, &shown))
+    };
+    once.respond(compute).await
+}
+
+/// APFA: the state of a question, and its answer
+#[utoipa::path(get, path = "/apfa/generate-advice/status/{id}", tag = "facades", operation_id = "apfa_advice_status",
+    params(("id" = String, Path, description = "The `request_id`")),
+    responses((status = 200, description = "`processing_status` and `result`", body = Value)))]
+pub(super) async fn progress(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Keyed,
+    _: NoQuery,
+) -> Result<axum::Json<Value>, Problem> {
+    let found = app.find::<AdviceRequest>(caller.tenant, key(path)?).await?;
+    let (request, _) = found.ok_or_else(Problem::not_found)?;
+    let blobs = app.system.blobs.of(caller.tenant);
+    let (status, percent, result) = if request.is_processing(clock::wall()) {
+        ("processing", 0, Value::Null)
+    } else {
+        ("completed", 100, blobs.json::<Value>(request.answer).await?)
+    };
+    Ok(axum::Json(json!({
+        "request_id": request.id.as_str(), "processing_status": status, "progress_percentage": percent,
+        "current_processing_stage": status, "stage_specific_metadata": {}, "result": result, "error_message": null,
+        "created_at": request.created_at.to_string(), "updated_at": request.updated_at.to_string(),
+    })))
+}
+
+impl AdviceRequest {
+    fn is_processing(&self, now: Time) -> bool {
+        self.awaits_model && now.ms_since(self.created_at) <= ANSWER_WITHIN_MS
+    }
+
+    /// Replaces the extractive answer by that of the language model.
+    async fn finish(mut self, app: &App, grant: Grant, draft: Draft) -> Result<(), Problem> {
+        let within = Duration::from_millis(ANSWER_WITHIN_MS);
+        let answer = tokio::time::timeout(within, Box::pin(draft.finish(|_| {}))).await;
+        let advice = advice_of(answer.map_err(|_| Code::Deadline)?);
+        self.answer = app.system.blobs.put_json(grant, &advice).await?;
+        self.awaits_model = false;
+        self.updated_at = clock::wall();
+        self.store(app, grant.tenant()).await
+    }
+
+    async fn store(&self, app: &App, tenant: TenantId) -> Result<(), Problem> {
+        let writes = vec![Write::put(self).map_err(internal)?];
+        let transaction = Box::new(Transaction { writes, ..Transaction::default() });
+        let request = OwnerRequest::propose(Box::new(Command::Transact(tenant, transaction)));
+        app.request(tenant, request).await?.written().map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_question_completes_if_the_model_never_answers() {
+        let (id, at) = (RecordKey::constant("a"), Time(0));
+        let answer = Blob::plain(protocol::Digest::of("{}"), 2);
+        let request =
+            AdviceRequest { id, created_at: at, updated_at: at, answer, awaits_model: true };
+        assert!(request.is_processing(at.plus_ms(ANSWER_WITHIN_MS)));
+        assert!(!request.is_processing(at.plus_ms(ANSWER_WITHIN_MS + 1)));
+    }
+}

@@ -1,0 +1,22 @@
+//! The APIs of other products, on top of the features.
+
+use utoipa_axum::router::OpenApiRouter;
+use web::app::App;
+
+mod anno;
+mod anno_semantic;
+mod apfa;
+mod redline;
+mod sentinel;
+mod smartcompute;
+
+/// The routes of this crate.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .merge(anno::routes())
+        .merge(redline::routes())
+        .merge(apfa::routes())
+        .merge(anno_semantic::routes())
+        .merge(smartcompute::routes())
+        .merge(sentinel::routes())
+}

@@ -1,0 +1,378 @@
+//! The facade `/redline` for clients of the Document Redlining API. As there, each change of a document refers to the
+//! result of the one before. Unlike there, a missing target or a bad range is no success and makes no version.
+
+use api::List;
+use api::documents::{DocumentVersion, RedlineResult, StoredDocument};
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use documents::redline::{self as native, Asked, DOCUMENTS_MAX};
+use documents::search::occurrences::Find;
+use documents::{Create, NUMBER_MAX, Named, NewText, Parts, change_documents, required_version};
+use protocol::documents::{Base, Change, OnRefusal, Place, Redline, Unit};
+use protocol::id::DocumentId;
+use serde_json::{Value, json};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::{App, CommittedWrite};
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::conditions::{Conditions, differs, tagged};
+use web::error::{Code, Problem};
+use web::idempotency::Idempotency;
+use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
+use web::query::{
+    Consistency, FromQuery, NoQuery, PAGE_LIMIT_MAX, Page, Parameters, Query, Read, key,
+};
+
+const ALL: &str = "/redline/documents";
+const ONE: &str = "/redline/documents/{id}";
+const OFFSET_MAX: u64 = 5_000;
+
+/// The routes of this file.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(list, create))
+        .routes(routes!(get, change, delete))
+        .routes(routes!(append))
+        .routes(routes!(changes))
+        .routes(routes!(by_range))
+        .routes(routes!(by_target))
+        .routes(routes!(search_all))
+        .routes(routes!(search_one))
+}
+
+request_schemas!(
+    Ranges = "RedlineByRange",
+    Targets = "RedlineByTarget",
+    Changes = "RedlineChanges"
+);
+
+/// Body with replacements in several documents, located by their offsets.
+#[derive(Debug)]
+struct Ranges(Vec<Redline>);
+/// Body with replacements in several documents, located by the text to replace.
+#[derive(Debug)]
+struct Targets(Vec<Redline>);
+/// Body with the replacements in one document.
+#[derive(Debug)]
+struct Changes(Vec<Asked>);
+
+impl FromShape for Ranges {
+    const BODY_BYTES_MAX: usize = native::BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        batch(object, |object| object.required("range", signed_range)).map(Self)
+    }
+}
+
+impl FromShape for Targets {
+    const BODY_BYTES_MAX: usize = native::BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        batch(object, |object| native::target(object, "target_text")).map(Self)
+    }
+}
+
+impl FromShape for Changes {
+    const BODY_BYTES_MAX: usize = native::BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let change = |object: &mut Object<'_, '_>| {
+            object.optional("operation", |name| name.one_of(&[("replace", ())]));
+            let place = native::place(object);
+            let text = object.optional("text", documents::text);
+            let replacement = object.optional("replacement", documents::text).xor(text);
+            Some((place.filter(|_| replacement.is_some()), replacement.unwrap_or_default()))
+        };
+        object
+            .required("changes", |all| all.list(1..=DOCUMENTS_MAX, |one| one.object(change)))
+            .map(Self)
+    }
+}
+
+/// Reads a range of a batch. A negative offset becomes one beyond every text, so that only its document is skipped.
+fn signed_range(item: Item<'_, '_>) -> Option<Place> {
+    const MAX: i64 = NUMBER_MAX as i64;
+    item.named("RedlineSignedRange").object(|object| {
+        let [start, end] = ["start", "end"].map(|name| {
+            let offset = object.required(name, |at| at.integer(-MAX..=MAX))?;
+            Some(usize::try_from(offset).unwrap_or(NUMBER_MAX as usize))
+        });
+        Some(Place::Range(start?..end?))
+    })
+}
+
+/// Reads one change for each item, and joins those of the same document.
+fn batch(
+    object: &mut Object<'_, '_>,
+    place: fn(&mut Object<'_, '_>) -> Option<Place>,
+) -> Option<Vec<Redline>> {
+    let item = |object: &mut Object<'_, '_>| {
+        let id = object.required("document_id", native::id);
+        let text = object.required("replacement", documents::text);
+        id.zip(place(object).zip(text))
+    };
+    let mut all: Vec<Redline> = Vec::new();
+    for (id, change) in
+        object.required("documents", |all| all.list(0..=DOCUMENTS_MAX, |one| one.object(item)))?
+    {
+        match all.iter_mut().find(|known| known.id == id) {
+            Some(known) => known.changes.push(change),
+            None => all.push(Redline { id, if_version: None, changes: vec![change] }),
+        }
+    }
+    Some(all)
+}
+
+/// Redlining: store a document
+#[utoipa::path(post, path = ALL, tag = "facades", operation_id = "redline_create",
+    responses((status = 201, description = "The document", body = StoredDocument)))]
+async fn create(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Create>,
+) -> Result<Response, Problem> {
+    documents::store_new(&app, &caller, &idempotency, body).await
+}
+
+/// Redlining: the ids of all documents
+#[utoipa::path(get, path = ALL, tag = "facades", operation_id = "redline_list",
+    responses((status = 200, description = "At most 10,000 ids", body = Vec<String>)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    _: NoQuery,
+) -> Result<axum::Json<Value>, Problem> {
+    let all = documents::all(&app, &caller).await?;
+    Ok(axum::Json(all.iter().map(|document| document.id.to_string()).collect()))
+}
+
+/// Redlining: a document with its text
+#[utoipa::path(get, path = ONE, tag = "facades", operation_id = "redline_get",
+    params(("id" = String, Path, description = "The document")),
+    responses((status = 200, description = "The document", body = StoredDocument)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    _: NoQuery,
+) -> Result<Response, Problem> {
+    let parts = Parts { text: true, version: None };
+    let consistency = Consistency::Linearizable;
+    documents::read(&app, caller.tenant, key(path)?, &parts, consistency, &Conditions::default())
+        .await
+}
+
+/// Redlining: delete a document
+#[utoipa::path(delete, path = ONE, tag = "facades", operation_id = "redline_delete",
+    params(("id" = String, Path, description = "The document"), Conditions),
+    responses((status = 200, description = "`message`", body = Value)))]
+async fn delete(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let id = key(path)?;
+    let body = json!({"message": format!("Document {id} deleted successfully")});
+    documents::remove(&app, &caller, id, &conditions, &idempotency, &body).await
+}
+
+/// Redlining: the log of changes of a document
+#[utoipa::path(get, path = "/redline/documents/{id}/changes", tag = "facades", operation_id = "redline_changes",
+    params(("id" = String, Path, description = "The document"), Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<DocumentVersion>)))]
+async fn changes(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(read): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    documents::history::version_page(&app, &caller, path, read).await
+}
+
+/// Redlining: append a text to a document
+#[utoipa::path(patch, path = "/redline/documents/{id}/append", tag = "facades", operation_id = "redline_append",
+    params(("id" = String, Path, description = "The document"), Conditions),
+    responses((status = 200, description = "`id`, `version`, `etag`, `message`", body = Value)))]
+async fn append(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+    body: Json<NewText>,
+) -> Result<Response, Problem> {
+    let call = Call { app, caller, idempotency, body: body.digests };
+    call.one(path, &conditions, vec![(Place::End, body.value.0)], "Text appended successfully")
+        .await
+}
+
+/// Redlining: apply all changes to a document, or none
+#[utoipa::path(patch, path = ONE, tag = "facades", operation_id = "redline_change",
+    params(("id" = String, Path, description = "The document"), Conditions),
+    responses((status = 200, description = "`id`, `version`, `etag`, `message`", body = Value)))]
+async fn change(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+    body: Json<Changes>,
+) -> Result<Response, Problem> {
+    let call = Call { app, caller, idempotency, body: body.digests };
+    call.one(path, &conditions, native::placed(body.value.0, "")?, "Changes applied").await
+}
+
+/// Redlining: replace ranges
+#[utoipa::path(patch, path = "/redline/documents/redline/range", tag = "facades", operation_id = "redline_by_range",
+    responses((status = 200, description = "`documents` and `skipped`", body = Value)))]
+async fn by_range(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Ranges>,
+) -> Result<Response, Problem> {
+    Call { app, caller, idempotency, body: body.digests }.many(body.value.0).await
+}
+
+/// Redlining: replace quoted texts
+#[utoipa::path(patch, path = "/redline/documents/redline/target", tag = "facades", operation_id = "redline_by_target",
+    responses((status = 200, description = "`documents` and `skipped`", body = Value)))]
+async fn by_target(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Targets>,
+) -> Result<Response, Problem> {
+    Call { app, caller, idempotency, body: body.digests }.many(body.value.0).await
+}
+
+/// A request that changes texts.
+struct Call {
+    app: App,
+    caller: Caller<JOBS_WRITE>,
+    idempotency: Idempotency,
+    body: BodyDigests,
+}
+
+impl Call {
+    async fn many(&self, documents: Vec<Redline>) -> Result<Response, Problem> {
+        let (written, results) = self.commit(documents, OnRefusal::Report).await?;
+        let mut done = Vec::new();
+        let mut skipped = Vec::new();
+        for RedlineResult { id, version, reason, .. } in results {
+            match reason.as_deref() {
+                None => done.push(json!({"id": id, "version": version})),
+                Some("not_found") => skipped.push(json!({"document": id, "reason": reason})),
+                Some(_) => skipped
+                    .push(json!({"document": id, "reason": "processing_error", "detail": reason})),
+            }
+        }
+        Ok(written.respond(StatusCode::OK, &json!({"documents": done, "skipped": skipped})))
+    }
+
+    async fn one(
+        &self,
+        path: Named,
+        conditions: &Conditions,
+        changes: Vec<(Place, String)>,
+        message: &str,
+    ) -> Result<Response, Problem> {
+        let id = key(path)?;
+        let if_version = required_version(&self.app, self.caller.tenant, id, conditions).await?;
+        let only = Redline { id: id.to_string(), if_version, changes };
+        let (written, mut results) = self.commit(vec![only], OnRefusal::Fail).await?;
+        // An owner of an older build reports a refusal in the result.
+        let Some(RedlineResult { id, version: Some(version), reason, .. }) = results.pop() else {
+            return Err(Problem::not_found());
+        };
+        let body = json!({"id": id, "version": version, "etag": format!("\"{version}\""), "message": message});
+        match reason.as_deref() {
+            None => Ok(tagged(written.respond(StatusCode::OK, &body), version)),
+            Some("version_conflict") => {
+                Err(Problem::new(Code::PreconditionFailed).detail(differs(version)))
+            }
+            Some(reason) => Err(Problem::malformed(format!("the document is unchanged: {reason}"))),
+        }
+    }
+
+    async fn commit(
+        &self,
+        documents: Vec<Redline>,
+        on_refusal: OnRefusal,
+    ) -> Result<(CommittedWrite, Vec<RedlineResult>), Problem> {
+        self.caller.check_size(documents.len(), self.body.bytes)?;
+        let write = self.caller.idempotent_write(&self.idempotency, self.body);
+        let change =
+            Change::Redline { documents, unit: Unit::Char, base: Base::Previous, on_refusal };
+        let (written, changed) =
+            change_documents(&self.app, &self.caller, change, &write, StatusCode::OK).await?;
+        Ok((written, changed.redlines))
+    }
+}
+
+/// Query of a search, paginated by offset and limit.
+#[derive(Debug)]
+struct Window {
+    find: Find,
+    offset: usize,
+    limit: Option<u64>,
+}
+
+impl FromQuery for Window {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let offset = parameters.integer("offset", 0..=OFFSET_MAX).unwrap_or(0) as usize;
+        let limit = parameters.integer("limit", 1..=PAGE_LIMIT_MAX as u64);
+        parameters.about("offset", "Hits that are left out");
+        parameters.about("limit", "If absent, 10 in all documents and 1,000 in one");
+        Some(Self { find: Find::from_query(parameters)?, offset, limit })
+    }
+}
+
+/// Redlining: find words in all documents
+#[utoipa::path(get, path = "/redline/documents/search", tag = "facades", operation_id = "redline_search",
+    params(Query<Window>),
+    responses((status = 200, description = "`results` with `document_id`, `context`, `position`", body = Value)))]
+async fn search_all(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(window): Query<Window>,
+) -> Result<axum::Json<Value>, Problem> {
+    find(&app, &caller, None, window).await
+}
+
+/// Redlining: find words in one document
+#[utoipa::path(get, path = "/redline/documents/{id}/search", tag = "facades", operation_id = "redline_search_one",
+    params(("id" = String, Path, description = "The document"), Query<Window>),
+    responses((status = 200, description = "`results` with `document_id`, `context`, `position`", body = Value)))]
+async fn search_one(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(window): Query<Window>,
+) -> Result<axum::Json<Value>, Problem> {
+    find(&app, &caller, Some(key(path)?), window).await
+}
+
+async fn find(
+    app: &App,
+    caller: &Caller<JOBS_READ>,
+    within: Option<DocumentId>,
+    Window { find, offset, limit }: Window,
+) -> Result<axum::Json<Value>, Problem> {
+    let limit = limit.unwrap_or_else(|| within.map_or(10, |_| PAGE_LIMIT_MAX as u64)) as usize;
+    let end = offset + limit;
+    let found = find.first(app, caller.tenant, within, end).await?;
+    let hits = found.complete(end)?.into_iter().skip(offset);
+    let results = hits.map(|hit| json!({"document_id": hit.document_id, "context": hit.context, "position": hit.start}));
+    Ok(axum::Json(json!({"results": results.collect::<Value>()})))
+}

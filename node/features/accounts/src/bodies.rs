@@ -1,0 +1,261 @@
+//! Request bodies for tenants and plans.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use protocol::Name;
+use protocol::limits::{Policies, Policy};
+use protocol::plans::{
+    BuiltInPlan, FEATURES_MAX, Limits, Override, Overrides, PLAN_MODELS_MAX, Plan, WEIGHT_MAX,
+};
+use protocol::tenants::Change;
+use web::json::fields::zone;
+use web::json::{FromShape, Item, Object, request_schemas};
+
+/// Largest value of a limit; a larger one is a mistake. A limit of 0 works like a suspension.
+const LIMIT_MAX: u64 = 1_000_000_000_000;
+/// Largest price of a document: a thousand dollars. A larger one is a mistake.
+const PRICE_MICROS_MAX: u64 = 1_000_000_000;
+const TRIAL_DAYS_MAX: u32 = 3_650;
+const STORED_BYTES_MAX: u64 = 1_000_000_000_000_000;
+const RETENTION_DAYS_MAX: u64 = 36_500;
+
+/// Body of `POST /v1/tenants`.
+#[derive(Debug)]
+pub(super) struct Create {
+    pub(super) name: Name,
+    pub(super) plan: Name,
+    pub(super) overrides: Overrides,
+    pub(super) domain: Option<Name>,
+    pub(super) time_zone: Option<Name>,
+    pub(super) region: Option<Name>,
+}
+
+request_schemas!(Create = "CreateTenant");
+
+impl FromShape for Create {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let name = object.required("name", |name| name.parsed(Name::parse));
+        let plan = object.optional("plan", |plan| plan.parsed(Name::parse));
+        let overrides = object.optional("overrides", limit_overrides);
+        let domain = object.optional("domain", |domain| domain.parsed(Name::parse));
+        let time_zone = object.optional("time_zone", zone);
+        let region = object.optional("region", |region| region.parsed(Name::parse));
+        let plan = plan.unwrap_or_else(|| BuiltInPlan::Trial.plan().name);
+        let overrides = overrides.unwrap_or_default();
+        Some(Self { name: name?, plan, overrides, domain, time_zone, region })
+    }
+}
+
+fn limit_overrides(item: Item<'_, '_>) -> Option<Overrides> {
+    let about = "Limits that differ from those of the plan; `null` is unlimited";
+    item.named("LimitOverrides").about(about).object(overrides)
+}
+
+/// An override of one limit of the plan: `null` lifts the limit.
+pub(crate) fn one_override(object: &mut Object<'_, '_>, name: &str) -> Override {
+    override_within(object, name, 0..=LIMIT_MAX)
+}
+
+fn override_within(
+    object: &mut Object<'_, '_>,
+    name: &str,
+    range: RangeInclusive<u64>,
+) -> Override {
+    match object.nullable(name, |limit| limit.about(meaning(name)).integer(range)) {
+        None => Override::Plan,
+        Some(None) => Override::Unlimited,
+        Some(Some(limit)) => Override::Limit(limit),
+    }
+}
+
+/// What a limit counts, for the API document.
+fn meaning(limit: &str) -> &'static str {
+    match limit {
+        "rate" => "Requests of the tenant per second",
+        "burst" => "Requests of the tenant at once",
+        "key_rate" => "Requests of one API key per second",
+        "key_burst" => "Requests of one API key at once",
+        "per_minute" => "Requests per minute",
+        "per_day" => "Requests per calendar day in the tenant's time zone",
+        "per_month" => "Documents per calendar month in the tenant's time zone",
+        "concurrency" => "Requests that run at the same time",
+        "budget" => "Cents per calendar month",
+        "max_documents" => "Documents in one request",
+        "max_bytes" => "Bytes in one request",
+        "max_stored_bytes" => "Bytes of texts, versions, metadata, uploads, jobs and vectors",
+        "max_backlog" => "Documents that wait for a result",
+        "max_running" => "Tasks that run at the same time",
+        "weight" => "Share of inference time, relative to other tenants",
+        "retention_days" => "Days after which finished jobs and their results are deleted",
+        _ => "",
+    }
+}
+
+fn overrides(object: &mut Object<'_, '_>) -> Option<Overrides> {
+    let mut limit = |name: &str| one_override(object, name);
+    let overrides = Overrides {
+        rate: limit("rate"),
+        burst: limit("burst"),
+        key_rate: limit("key_rate"),
+        key_burst: limit("key_burst"),
+        per_minute: limit("per_minute"),
+        per_day: limit("per_day"),
+        per_month: limit("per_month"),
+        concurrency: limit("concurrency"),
+        budget: limit("budget"),
+        max_documents: limit("max_documents"),
+        max_bytes: limit("max_bytes"),
+        max_backlog: limit("max_backlog"),
+        // With 0, no task of the tenant would ever run.
+        max_running: override_within(object, "max_running", 1..=LIMIT_MAX),
+        weight: override_within(object, "weight", 1..=WEIGHT_MAX),
+        retention_days: override_within(object, "retention_days", 1..=RETENTION_DAYS_MAX),
+        max_stored_bytes: override_within(object, "max_stored_bytes", 0..=STORED_BYTES_MAX),
+        shadow: None,
+    };
+    let shadow = object.nullable("shadow", |limits| {
+        policies(limits.about("Limits that count requests and never refuse them"))
+    });
+    let shadow = shadow.flatten();
+    Some(Overrides { shadow, ..overrides })
+}
+
+fn policies(item: Item<'_, '_>) -> Option<Policies> {
+    let words = Policy::ALL.map(|policy| (policy.name(), policy));
+    let listed = item.list(0..=Policy::ALL.len(), |policy| policy.one_of(&words))?;
+    Some(listed.into_iter().collect())
+}
+
+/// Body of `PATCH /v1/tenants/{id}`.
+#[derive(Debug)]
+pub(super) struct Update {
+    pub(super) name: Change<Name>,
+    pub(super) domain: Change<Option<Name>>,
+    pub(super) time_zone: Change<Option<Name>>,
+    pub(super) region: Change<Option<Name>>,
+    pub(super) model: Change<Option<Name>>,
+}
+
+request_schemas!(Update = "UpdateTenant");
+
+impl FromShape for Update {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let name = object.optional("name", |name| name.parsed(Name::parse));
+        let domain = object.nullable("domain", |domain| domain.parsed(Name::parse));
+        let time_zone = object.nullable("time_zone", zone);
+        let region = object.nullable("region", |region| region.parsed(Name::parse));
+        let model = object.nullable("model", |model| {
+            model
+                .about("Model of jobs that name none; `null` is that of the plan")
+                .parsed(Name::parse)
+        });
+        let change = |set: Option<Option<Name>>| set.map_or(Change::Keep, Change::Set);
+        Some(Self {
+            name: name.map_or(Change::Keep, Change::Set),
+            domain: change(domain),
+            time_zone: change(time_zone),
+            region: change(region),
+            model: change(model),
+        })
+    }
+}
+
+/// Body of `PUT /v1/tenants/{id}/plan`.
+#[derive(Debug)]
+pub(super) struct SetPlan {
+    pub(super) plan: Name,
+    pub(super) overrides: Option<Overrides>,
+}
+
+request_schemas!(SetPlan = "SetTenantPlan");
+
+impl FromShape for SetPlan {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let plan = object.required("plan", |plan| plan.parsed(Name::parse));
+        let overrides = object.optional("overrides", limit_overrides);
+        Some(Self { plan: plan?, overrides })
+    }
+}
+
+/// Body of `PUT /v1/plans/{name}`. What is absent is unlimited (limits), free (prices) or not included (features).
+#[derive(Debug)]
+pub(crate) struct PutPlan {
+    limits: Limits,
+    price_micros: u64,
+    cached_price_micros: u64,
+    features: BTreeSet<Name>,
+    trial_days: Option<u32>,
+    models: Option<BTreeSet<Name>>,
+    default_model: Option<Name>,
+}
+
+impl PutPlan {
+    /// The plan with this name; the state machine sets its version.
+    pub(crate) fn named(self, name: Name) -> Plan {
+        let Self {
+            limits,
+            price_micros,
+            cached_price_micros,
+            features,
+            trial_days,
+            models,
+            default_model,
+        } = self;
+        let version = 0;
+        Plan {
+            name,
+            version,
+            limits,
+            price_micros,
+            cached_price_micros,
+            features,
+            trial_days,
+            models,
+            default_model,
+        }
+    }
+}
+
+request_schemas!(PutPlan = "PutPlan");
+
+impl FromShape for PutPlan {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let terms = overrides(object)?;
+        let price = object.optional("unit_price_micros", |price| {
+            price
+                .about("Price of a document in millionths of a US dollar")
+                .integer(0..=PRICE_MICROS_MAX)
+        });
+        let price = price.unwrap_or(0);
+        let cached = object.optional("cached_price_micros", |cached| {
+            cached.about("Price of a document whose result was cached; at most the unit price, which is the default").integer(0..=price)
+        });
+        let features = object.optional("features", |features| {
+            features.list(0..=FEATURES_MAX, |feature| feature.parsed(Name::parse))
+        });
+        let trial_days =
+            object.nullable("trial_days", |days| days.integer(0..=TRIAL_DAYS_MAX)).flatten();
+        let models = object.nullable("models", |models| {
+            let models =
+                models.about("Models that jobs may name beside the built-in one; `null` is all");
+            models.list(0..=PLAN_MODELS_MAX, |model| model.parsed(Name::parse))
+        });
+        let default_model = object.nullable("default_model", |model| {
+            model
+                .about("Model of jobs that name none; `null` is the built-in one")
+                .parsed(Name::parse)
+        });
+        let nothing = Plan { limits: Limits::default(), ..BuiltInPlan::Enterprise.plan() };
+        Some(Self {
+            limits: terms.over(&nothing),
+            price_micros: price,
+            // Results from the cache cost the same, unless they have their own price.
+            cached_price_micros: cached.unwrap_or(price),
+            features: features.unwrap_or_default().into_iter().collect(),
+            trial_days,
+            models: models.flatten().map(|models| models.into_iter().collect()),
+            default_model: default_model.flatten(),
+        })
+    }
+}

@@ -1,0 +1,419 @@
+//! `/v1/keys` and `/v1/me`, in the current form and in that of the published client.
+
+use api::List;
+use axum::Extension;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use protocol::keys::{ApiKey, Command, Key, KeyOverrides, NewKey, RANDOM_BYTES, Scope, Scopes};
+use protocol::peer::{OwnerRequest, OwnerResponse};
+use protocol::usage::{Period, Report};
+use protocol::versions::ProtocolRange;
+use protocol::{KeyId, Name, Refusal, Reply, TenantId, Time};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{ANY, Caller, KEYS_READ, KEYS_WRITE, USAGE_READ};
+use web::error::{Code, Problem};
+use web::idempotency::{Idempotency, IdempotentWrite};
+use web::json::fields::future;
+use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::query::{FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Segments};
+use web::reads;
+
+use crate::bodies::one_override;
+use crate::{limits, tenants};
+
+const LIST: &str = "/v1/keys";
+/// Longest time for which a replaced key works beside its successor: a day.
+const OVERLAP_S_MAX: u64 = 86_400;
+/// Limits of the tenant as a whole, which an override for one key cannot set.
+const OF_THE_TENANT: [&str; 12] = [
+    "rate",
+    "burst",
+    "per_month",
+    "concurrency",
+    "budget",
+    "max_documents",
+    "max_bytes",
+    "max_backlog",
+    "max_running",
+    "weight",
+    "retention_days",
+    "max_stored_bytes",
+];
+
+/// The routes of this file.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(me))
+        .routes(routes!(create, list))
+        .routes(routes!(create_named))
+        .routes(routes!(list_bare))
+        .routes(routes!(usage))
+        .routes(routes!(get, revoke))
+        .routes(routes!(rotate))
+}
+
+/// Body of `POST /v1/keys`.
+#[derive(Debug)]
+struct Create {
+    name: Name,
+    scopes: Option<Scopes>,
+    overrides: KeyOverrides,
+    expires_at: Option<Time>,
+}
+
+request_schemas!(Create = "CreateKey");
+
+impl FromShape for Create {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let name = object.required("name", |name| name.parsed(Name::parse));
+        let words = Scope::ALL.map(|scope| (scope.name(), scope));
+        let scopes = object.optional("scopes", |scopes| {
+            let scopes = scopes.about("Rights of the key; without them it has those of the caller");
+            scopes.list(1..=Scope::ALL.len(), |scope| scope.one_of(&words))
+        });
+        let expires_at = object.optional("expires_at", |at| at.parsed(future));
+        object.unsupported("ip_allow", "address lists are not part of this build");
+        let overrides = object
+            .optional("overrides", |over| over.named("KeyLimitOverrides").object(key_overrides));
+        let scopes = scopes.map(|scopes| scopes.into_iter().collect());
+        let overrides = overrides.unwrap_or_default();
+        Some(Self { name: name?, scopes, overrides, expires_at })
+    }
+}
+
+fn key_overrides(object: &mut Object<'_, '_>) -> Option<KeyOverrides> {
+    let mut limit = |name: &str| one_override(object, name);
+    let overrides = KeyOverrides {
+        rate: limit("key_rate"),
+        burst: limit("key_burst"),
+        per_minute: limit("per_minute"),
+        per_day: limit("per_day"),
+    };
+    for name in OF_THE_TENANT {
+        object.unsupported(name, "is a limit of the tenant, not of one key");
+    }
+    Some(overrides)
+}
+
+/// Body of `POST /v1/keys/{id}/rotate`.
+#[derive(Debug)]
+struct Rotate {
+    overlap_s: u64,
+}
+
+request_schemas!(Rotate = "RotateKey");
+
+impl FromShape for Rotate {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let overlap_s = object.optional("overlap_s", |s| {
+            s.about("Seconds for which the old key still works").integer(0..=OVERLAP_S_MAX)
+        });
+        Some(Self { overlap_s: overlap_s.unwrap_or(0) })
+    }
+}
+
+/// Query of `POST /v1/keys/create`.
+#[derive(Debug)]
+struct Named(Name);
+
+impl FromQuery for Named {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        parameters.required("name", Name::parse).map(Self)
+    }
+}
+
+/// Tenant, key and remaining limits of the caller
+#[utoipa::path(get, path = "/v1/me", tag = "keys",
+    operation_id = "me_get",
+    params(Query<Read<()>>),
+    responses((status = 200, description = "Tenant, key and limits", body = api::tenants::Me)))]
+async fn me(
+    State(app): State<App>,
+    caller: Caller<ANY>,
+    Query(Read { query: (), consistency }): Query<Read<()>>,
+) -> Result<Response, Problem> {
+    let tenant = caller.tenant;
+    let Some(key) = caller.key() else {
+        return Err(Problem::malformed("an operator is not a tenant's key; use /v1/tenants"));
+    };
+    let fetched = app.fetch_with(reads::limits(tenant, Some(key.key)), consistency).await?;
+    Ok(fetched.render(|view, group| api::tenants::Me {
+        scopes: scope_names(caller.scopes()),
+        plan: key.tenant.plan.name().to_owned(),
+        tenant: tenants::shown(&key.tenant, key.status, group),
+        key: api::tenants::MyKey {
+            key_id: key.key.0,
+            name: key.key_name.clone(),
+            key_prefix: key.key_prefix.clone(),
+            scopes: scope_names(key.scopes),
+        },
+        limits: view.states.iter().map(limits::left).collect(),
+    }))
+}
+
+/// Make a key
+#[utoipa::path(post, path = LIST, tag = "keys",
+    operation_id = "keys_create",
+    responses((status = 201, description = "The key, shown once", body = api::keys::NewKey)))]
+async fn create(
+    State(app): State<App>,
+    caller: Caller<KEYS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Create>,
+) -> Result<Response, Problem> {
+    make(&app, &caller, &idempotency, body.digests, body.value, StatusCode::CREATED).await
+}
+
+/// Make a key, in the form of the published client
+#[utoipa::path(post, path = "/v1/keys/create", tag = "keys",
+    operation_id = "keys_create_named",
+    params(Query<Named>),
+    responses((status = 200, description = "The key, shown once", body = api::keys::NewKey)))]
+async fn create_named(
+    State(app): State<App>,
+    caller: Caller<KEYS_WRITE>,
+    Query(Named(name)): Query<Named>,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    let wanted =
+        Create { name, scopes: None, overrides: KeyOverrides::default(), expires_at: None };
+    make(&app, &caller, &idempotency, body.digests, wanted, StatusCode::OK).await
+}
+
+async fn make(
+    app: &App,
+    caller: &Caller<KEYS_WRITE>,
+    idempotency: &Idempotency,
+    body: BodyDigests,
+    wanted: Create,
+    status: StatusCode,
+) -> Result<Response, Problem> {
+    let Create { name, scopes, overrides, expires_at } = wanted;
+    let write = caller.idempotent_write(idempotency, body);
+    let scopes = scopes.unwrap_or_else(|| caller.scopes());
+    if !caller.scopes().covers(scopes) {
+        return Err(web::app::refused(Refusal::ScopesExceeded));
+    }
+    let api_key = ApiKey::new(caller.tenant, rand::random::<[u8; RANDOM_BYTES]>());
+    let digest = app.digest("key", &[api_key.text().as_bytes()])?;
+    let prefix = api_key.prefix();
+    let new = NewKey { name, digest, prefix, scopes, overrides, expires_at };
+    let command = Command::Create(new);
+    secret(app, caller, &write, command, &api_key, status).await
+}
+
+/// Replace a key by a new one
+#[utoipa::path(post, path = "/v1/keys/{id}/rotate", tag = "keys",
+    operation_id = "keys_rotate",
+    params(("id" = u32, Path, description = "The key that is replaced")),
+    responses((status = 201, description = "The new key, shown once", body = api::keys::NewKey),
+        (status = 404, response = ProblemResponse)))]
+async fn rotate(
+    State(app): State<App>,
+    caller: Caller<KEYS_WRITE>,
+    path: Result<Segments<(KeyId,)>, Problem>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Rotate>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let Segments((key,)) = path?;
+    let api_key = ApiKey::new(caller.tenant, rand::random::<[u8; RANDOM_BYTES]>());
+    let command = Command::Rotate {
+        key,
+        digest: app.digest("key", &[api_key.text().as_bytes()])?,
+        prefix: api_key.prefix(),
+        overlap_ms: body.value.overlap_s * 1000,
+        within: caller.scopes(),
+    };
+    secret(&app, &caller, &write, command, &api_key, StatusCode::CREATED).await
+}
+
+/// Makes a key and shows it. A repeated request is shown the key of the first one.
+async fn secret(
+    app: &App,
+    caller: &Caller<KEYS_WRITE>,
+    write: &IdempotentWrite,
+    command: Command,
+    api_key: &ApiKey,
+    status: StatusCode,
+) -> Result<Response, Problem> {
+    let command = protocol::Command::Key(caller.tenant, command);
+    let response = app.propose(caller.tenant, command, write, Some(api_key.text()), status).await?;
+    let written = response.written()?;
+    let Reply::Key(key) = written.reply.clone() else {
+        return Err(Problem::new(Code::Internal));
+    };
+    if written.replayed.is_some() && !caller.scopes().covers(key.scopes) {
+        return Err(web::app::refused(Refusal::ScopesExceeded));
+    }
+    let api_key = match &written.replayed {
+        Some(Some(sealed)) => app.unseal(write, sealed)?,
+        Some(None) | None => api_key.text().to_owned(),
+    };
+    Ok(written.respond(status, &api::keys::NewKey { api_key, key: shown(&key) }))
+}
+
+/// Keys of the tenant
+#[utoipa::path(get, path = LIST, tag = "keys",
+    operation_id = "keys_list",
+    params(Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<api::keys::Key>)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<KEYS_READ>,
+    Query(Read { query: page, consistency }): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    let scope = caller.tenant.to_string();
+    let cursors = app.cursors()?;
+    let after = page.after(&cursors, &scope, LIST)?;
+    let after = after.and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes);
+    let tenant = caller.tenant;
+    let ascending = page.order == Order::Ascending;
+    // A tenant has at most a thousand keys, so for descending order all are read and reversed.
+    let (asked, limit) = if ascending { (after, page.limit + 1) } else { (None, 1000) };
+    let request = keys_with_use(&app, tenant, asked.map(KeyId), limit as u32)?;
+    app.read(tenant, request, consistency).await?.render(|answer, _| {
+        let mut keys = used_keys(answer)?;
+        if !ascending {
+            keys.reverse();
+            keys.retain(|key| after.is_none_or(|after| key.key_id < after));
+        }
+        let more = keys.len() > page.limit;
+        keys.truncate(page.limit);
+        let next = keys
+            .last()
+            .filter(|_| more)
+            .map(|key| page.next(&cursors, &scope, LIST, &key.key_id.to_be_bytes()));
+        Some(List::new(keys, next))
+    })
+}
+
+/// Keys of the tenant, in the form of the published client
+#[utoipa::path(get, path = "/v1/keys/me", tag = "keys",
+    operation_id = "keys_list_bare",
+    params(Query<Read<()>>),
+    responses((status = 200, description = "All keys", body = Vec<api::keys::Key>)))]
+async fn list_bare(
+    State(app): State<App>,
+    caller: Caller<KEYS_READ>,
+    Query(Read { query: (), consistency }): Query<Read<()>>,
+) -> Result<Response, Problem> {
+    let request = keys_with_use(&app, caller.tenant, None, 1000)?;
+    app.read(caller.tenant, request, consistency).await?.render(|answer, _| used_keys(answer))
+}
+
+/// Usage of the current month, in the form of the published client
+#[utoipa::path(get, path = "/v1/keys/usage", tag = "keys",
+    operation_id = "keys_usage",
+    params(Query<Read<()>>),
+    responses((status = 200, description = "Usage", body = api::keys::KeyUsage)))]
+async fn usage(
+    State(app): State<App>,
+    caller: Caller<USAGE_READ>,
+    Query(Read { query: (), consistency }): Query<Read<()>>,
+) -> Result<Response, Problem> {
+    let fetched =
+        app.fetch_with(reads::usage(caller.tenant, Period::CurrentMonth), consistency).await?;
+    Ok(fetched.render(|Report { usage, remaining, .. }, _| api::keys::KeyUsage {
+        total_calls: usage.calls,
+        documents_scanned: usage.documents,
+        tokens_used: usage.tokens,
+        cost_dollars: usage.cost_micros as f64 / 1e6,
+        quota_remaining: remaining.unwrap_or(api::keys::UNLIMITED),
+    }))
+}
+
+/// One key
+#[utoipa::path(get, path = "/v1/keys/{id}", tag = "keys",
+    operation_id = "keys_get",
+    params(("id" = u32, Path, description = "The key"), Query<Read<()>>),
+    responses((status = 200, description = "The key", body = api::keys::Key),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<KEYS_READ>,
+    path: Result<Segments<(KeyId,)>, Problem>,
+    Query(Read { query: (), consistency }): Query<Read<()>>,
+) -> Result<Response, Problem> {
+    let Segments((key,)) = path?;
+    // Ids begin with 1, so there is one before it.
+    let before = KeyId(key.0.saturating_sub(1));
+    let request = keys_with_use(&app, caller.tenant, Some(before), 1)?;
+    let response = app.read(caller.tenant, request, consistency).await?;
+    let served = response.served();
+    let found = used_keys(response.known()?).ok_or_else(|| Problem::new(Code::Internal))?;
+    let found = found.into_iter().find(|found| found.key_id == key.0);
+    let found = found.ok_or_else(|| Problem::not_found().served(served.clone()))?;
+    Ok((Extension(served), axum::Json(found)).into_response())
+}
+
+/// Revoke a key
+#[utoipa::path(delete, path = "/v1/keys/{id}", tag = "keys",
+    operation_id = "keys_revoke",
+    params(("id" = u32, Path, description = "The key")),
+    responses((status = 200, description = "No node accepts it any more", body = api::keys::Deleted),
+        (status = 404, response = ProblemResponse)))]
+async fn revoke(
+    State(app): State<App>,
+    caller: Caller<KEYS_WRITE>,
+    path: Result<Segments<(KeyId,)>, Problem>,
+    _: NoQuery,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    let Segments((key,)) = path?;
+    let command = protocol::Command::Key(caller.tenant, Command::Revoke(key));
+    let response = app.propose(caller.tenant, command, &write, None, StatusCode::OK).await?;
+    let written = response.written()?;
+    Ok(written.respond(StatusCode::OK, &api::keys::Deleted { key_id: key.0, deleted: true }))
+}
+
+/// Asks for keys in order of id, with their last use.
+fn keys_with_use(
+    app: &App,
+    tenant: TenantId,
+    after: Option<KeyId>,
+    limit: u32,
+) -> Result<OwnerRequest, Problem> {
+    let knows_uses = app.map()?.protocol_version >= ProtocolRange::CALLERS;
+    Ok(match knows_uses {
+        true => OwnerRequest::KeysWithUse { tenant, after, limit },
+        false => OwnerRequest::Keys { tenant, after, limit },
+    })
+}
+
+/// The keys in the response to [`keys_with_use`].
+fn used_keys(response: OwnerResponse) -> Option<Vec<api::keys::Key>> {
+    if let OwnerResponse::Keys(keys) = response {
+        return Some(keys.iter().map(shown).collect());
+    }
+    let OwnerResponse::KeysWithUse(keys) = response else { return None };
+    let used = |(key, at): &(Key, Option<Time>)| api::keys::Key {
+        last_used_at: at.map(|at| at.to_string()),
+        ..shown(key)
+    };
+    Some(keys.iter().map(used).collect())
+}
+
+fn shown(key: &Key) -> api::keys::Key {
+    api::keys::Key {
+        key_id: key.id.0,
+        name: key.name.to_string(),
+        key_prefix: key.prefix.clone(),
+        scopes: scope_names(key.scopes),
+        created_at: key.created_at.to_string(),
+        expires_at: key.expires_at.map(|at| at.to_string()),
+        last_used_at: None,
+    }
+}
+
+pub(crate) fn scope_names(scopes: Scopes) -> Vec<String> {
+    scopes.iter().map(|scope| scope.name().to_owned()).collect()
+}

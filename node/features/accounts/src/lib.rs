@@ -1,0 +1,33 @@
+//! Tenants, plans, keys, users, limits, usage, the audit and webhooks.
+
+use utoipa_axum::router::OpenApiRouter;
+use web::app::App;
+
+mod audit;
+mod bodies;
+mod keys;
+mod limits;
+mod operators;
+mod outbox;
+mod plans;
+mod tenants;
+mod usage;
+mod users;
+mod webhooks;
+mod whoami;
+
+/// The routes of this crate.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .merge(tenants::routes())
+        .merge(plans::routes())
+        .merge(whoami::routes())
+        .merge(keys::routes())
+        .merge(limits::routes())
+        .merge(outbox::routes())
+        .merge(webhooks::routes())
+        .merge(users::routes())
+        .merge(usage::routes())
+        .merge(audit::routes())
+        .merge(operators::routes())
+}

@@ -1,0 +1,329 @@
+//! `/v1/tenants`: operators create, read, change and delete tenants.
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::audit::{Call, CallWithResponse};
+use protocol::keys::{ApiKey, KeyOverrides, NewKey, RANDOM_BYTES, Scopes};
+use protocol::peer::{OwnerRequest, OwnerResponse};
+use protocol::plans::{Override, Overrides};
+use protocol::tenants::{Change, Command, NewTenant, Status, Tenant};
+use protocol::versions::ProtocolRange;
+use protocol::{GroupId, Name, Reply, TenantId};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::{App, RoutedResponse};
+use web::auth::Operator;
+use web::conditions::{Conditions, tagged};
+use web::context::hashed;
+use web::error::{Code, Problem};
+use web::idempotency::{Idempotency, IdempotentWrite};
+use web::json::{BodyDigests, Empty, Json};
+use web::openapi::ProblemResponse;
+use web::query::{NoQuery, Query, Read, Segments};
+use web::served::NotInLog;
+use web::{model_choice, reads};
+
+use crate::plans::{self, check_limits, limits};
+
+const LIST: &str = "/v1/tenants";
+mod list;
+
+use crate::bodies::{Create, SetPlan, Update};
+
+/// The tenant id in the request path.
+type Named = Result<Segments<(TenantId,)>, Problem>;
+
+/// The routes of this file.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(create, list::list))
+        .routes(routes!(get, update, delete))
+        .routes(routes!(suspend))
+        .routes(routes!(resume))
+        .routes(routes!(set_plan))
+}
+
+/// Make a tenant and its first key
+#[utoipa::path(post, path = LIST, tag = "tenants",
+    operation_id = "tenants_create",
+    responses((status = 201, description = "The tenant, with its key", body = api::tenants::NewTenant)))]
+async fn create(
+    State(app): State<App>,
+    operator: Operator,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Create>,
+) -> Result<Response, Problem> {
+    let write = operator.idempotent_write(&idempotency, body.digests);
+    let tenant = new_tenant_id(&app, &write)?;
+    let api_key = ApiKey::new(tenant, rand::random::<[u8; RANDOM_BYTES]>());
+    let Create { name, plan, mut overrides, domain, time_zone, region } = body.value;
+    check_overrides(&app, &mut overrides)?;
+    let plan = plans::find(&app, &plan).await?;
+    let first = Name::parse("default").map_err(|_| Problem::new(Code::Internal))?;
+    let key = NewKey {
+        name: first,
+        digest: app.digest("key", &[api_key.text().as_bytes()])?,
+        prefix: api_key.prefix(),
+        scopes: Scopes::all(),
+        overrides: KeyOverrides::default(),
+        expires_at: None,
+    };
+    let new = NewTenant { name, plan, overrides, domain, time_zone, region, key };
+    let command = protocol::Command::Tenant(tenant, Command::Create(Box::new(new)));
+    let secret = Some(api_key.text());
+    let response = app.propose(tenant, command, &write, secret, StatusCode::CREATED).await?;
+    let written = response.written()?;
+    let Reply::TenantCreated(tenant, key) = written.reply.clone() else {
+        return Err(Problem::new(Code::Internal));
+    };
+    let api_key = match &written.replayed {
+        Some(Some(sealed)) => app.unseal(&write, sealed)?,
+        Some(None) | None => api_key.text().to_owned(),
+    };
+    let status = tenant.status(tenant.created_at);
+    let body = api::tenants::NewTenant {
+        tenant: shown(&tenant, status, written.group),
+        api_key,
+        key_id: key.id.0,
+        key_prefix: key.prefix.clone(),
+    };
+    Ok(written.respond(StatusCode::CREATED, &body))
+}
+
+fn check_overrides(app: &App, overrides: &mut Overrides) -> Result<(), Problem> {
+    // Earlier releases accept `null`. No plan has a retention before the upgrade, so it changes nothing.
+    if overrides.retention_days == Override::Unlimited
+        && app.check_protocol(ProtocolRange::RECORDS).is_err()
+    {
+        overrides.retention_days = Override::Plan;
+    }
+    if overrides.max_stored_bytes == Override::Unlimited
+        && app.check_protocol(ProtocolRange::ADMISSION).is_err()
+    {
+        overrides.max_stored_bytes = Override::Plan;
+    }
+    let newer = [
+        overrides.max_running,
+        overrides.weight,
+        overrides.retention_days,
+        overrides.max_stored_bytes,
+    ];
+    check_limits(app, newer.map(|over| over != Override::Plan))
+}
+
+/// A new id. With an Idempotency-Key its random half is derived from the key, so that a repeated request reaches
+/// the shard that has the first response.
+fn new_tenant_id(app: &App, write: &IdempotentWrite) -> Result<TenantId, Problem> {
+    let id = uuid::Uuid::now_v7().as_u128();
+    let Some(key) = &write.key else { return Ok(TenantId(id)) };
+    const RANDOM: u128 = 0x3fff_ffff_ffff_ffff;
+    let digest = app.digest("tenant", &[key.as_bytes()])?.0;
+    let mut bytes = [0; 16];
+    bytes.copy_from_slice(&digest[..16]);
+    Ok(TenantId(id & !RANDOM | u128::from_be_bytes(bytes) & RANDOM))
+}
+
+/// One tenant
+#[utoipa::path(get, path = "/v1/tenants/{id}", tag = "tenants",
+    operation_id = "tenants_get",
+    params(("id" = String, Path, description = "The tenant"), Query<Read<()>>, Conditions),
+    responses((status = 200, description = "The tenant", body = api::tenants::Tenant),
+        (status = 304, description = "It has an entity tag of `If-None-Match`"),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    _: Operator,
+    path: Named,
+    Query(Read { query: (), consistency }): Query<Read<()>>,
+    conditions: Conditions,
+) -> Result<Response, Problem> {
+    let Segments((tenant,)) = path?;
+    let fetched = app.fetch_with(reads::tenant(tenant), consistency).await?;
+    let version = fetched.value.0.version;
+    let response = fetched.render(|(tenant, status), group| shown(&tenant, status, group));
+    conditions.select(response, version)
+}
+
+/// Change a tenant
+#[utoipa::path(patch, path = "/v1/tenants/{id}", tag = "tenants",
+    operation_id = "tenants_update",
+    params(("id" = String, Path, description = "The tenant"),
+        Conditions),
+    responses((status = 200, description = "The tenant as it is now", body = api::tenants::Tenant)))]
+async fn update(
+    State(app): State<App>,
+    operator: Operator,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+    body: Json<Update>,
+) -> Result<Response, Problem> {
+    let write = operator.idempotent_write(&idempotency, body.digests);
+    let Update { name, domain, time_zone, region, model } = body.value;
+    if let Change::Set(Some(model)) = &model {
+        model_choice::find(&app, model, "/model").await?;
+    }
+    let if_version = conditions.bind(version(&app, &path)).await?;
+    let command = Command::Update { name, domain, time_zone, region, model, if_version };
+    change(&app, path, command, &write).await
+}
+
+/// Change the plan of a tenant
+#[utoipa::path(put, path = "/v1/tenants/{id}/plan", tag = "tenants",
+    operation_id = "tenants_set_plan",
+    params(("id" = String, Path, description = "The tenant"),
+        Conditions),
+    responses((status = 200, description = "The tenant as it is now", body = api::tenants::Tenant)))]
+async fn set_plan(
+    State(app): State<App>,
+    operator: Operator,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+    body: Json<SetPlan>,
+) -> Result<Response, Problem> {
+    let write = operator.idempotent_write(&idempotency, body.digests);
+    let SetPlan { plan, mut overrides } = body.value;
+    overrides.iter_mut().try_for_each(|overrides| check_overrides(&app, overrides))?;
+    let plan = Box::new(plans::find(&app, &plan).await?);
+    let command = Command::SetPlan { plan, overrides };
+    let command = bound(&app, &path, &conditions, command).await?;
+    change(&app, path, command, &write).await
+}
+
+/// Suspend a tenant: its keys are refused until it is resumed
+#[utoipa::path(post, path = "/v1/tenants/{id}/suspend", tag = "tenants",
+    operation_id = "tenants_suspend",
+    params(("id" = String, Path, description = "The tenant"),
+        Conditions),
+    responses((status = 200, description = "The tenant as it is now", body = api::tenants::Tenant)))]
+async fn suspend(
+    State(app): State<App>,
+    operator: Operator,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    let write = operator.idempotent_write(&idempotency, body.digests);
+    let command = bound(&app, &path, &conditions, Command::Suspend).await?;
+    change(&app, path, command, &write).await
+}
+
+/// Resume a suspended tenant
+#[utoipa::path(post, path = "/v1/tenants/{id}/resume", tag = "tenants",
+    operation_id = "tenants_resume",
+    params(("id" = String, Path, description = "The tenant"),
+        Conditions),
+    responses((status = 200, description = "The tenant as it is now", body = api::tenants::Tenant)))]
+async fn resume(
+    State(app): State<App>,
+    operator: Operator,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    let write = operator.idempotent_write(&idempotency, body.digests);
+    let command = bound(&app, &path, &conditions, Command::Resume).await?;
+    change(&app, path, command, &write).await
+}
+
+async fn change(
+    app: &App,
+    path: Named,
+    command: Command,
+    write: &IdempotentWrite,
+) -> Result<Response, Problem> {
+    let Segments((tenant,)) = path?;
+    let command = protocol::Command::Tenant(tenant, command);
+    let written = app.propose(tenant, command, write, None, StatusCode::OK).await?.written()?;
+    let Reply::Tenant(tenant) = written.reply.clone() else {
+        return Err(Problem::new(Code::Internal));
+    };
+    let status = tenant.status(tenant.updated_at);
+    let body = shown(&tenant, status, written.group);
+    Ok(tagged(written.respond(StatusCode::OK, &body), tenant.version))
+}
+
+/// Delete a tenant with its keys and jobs
+#[utoipa::path(delete, path = "/v1/tenants/{id}", tag = "tenants",
+    operation_id = "tenants_delete",
+    params(("id" = String, Path, description = "The tenant"),
+        Conditions),
+    responses((status = 200, description = "It is gone", body = api::tenants::Deleted)))]
+async fn delete(
+    State(app): State<App>,
+    operator: Operator,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let write = operator.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    let command = bound(&app, &path, &conditions, Command::Delete).await?;
+    let Segments((tenant,)) = path?;
+    let command = protocol::Command::Tenant(tenant, command);
+    let result = app.propose(tenant, command, &write, None, StatusCode::OK).await;
+    let written = result.and_then(RoutedResponse::written).map_err(Problem::needs_audit)?;
+    let repeated = written.replayed.is_some();
+    let body = api::tenants::Deleted { id: tenant.to_string(), deleted: true };
+    let mut response = written.respond(StatusCode::OK, &body);
+    // The tenant's audit is deleted with the tenant. So the first request writes its record before the response.
+    if let Some(auditor) = app.http_state.auditor.as_ref().filter(|_| !repeated) {
+        let (answer, digest) = hashed(response).await;
+        response = answer;
+        let request_info = write.request_info().clone();
+        let code = "ok".to_owned();
+        let call = Call { request_info, code, replayed: false, count: 1 };
+        auditor.record_now(TenantId::CLUSTER, CallWithResponse { call, response: digest }).await;
+        response.extensions_mut().remove::<NotInLog>();
+    }
+    Ok(response)
+}
+
+/// The current version of the tenant in the path; `None` if there is none.
+async fn version(app: &App, path: &Named) -> Result<Option<u64>, Problem> {
+    let Ok(Segments((tenant,))) = path else { return Ok(None) };
+    let response = app.request(*tenant, OwnerRequest::Tenant(*tenant)).await?;
+    let OwnerResponse::Tenant(tenant, _) = response.response else { return Ok(None) };
+    Ok(Some(tenant.version))
+}
+
+/// Binds a change of the tenant in the path to the version that the request names.
+async fn bound(
+    app: &App,
+    path: &Named,
+    conditions: &Conditions,
+    change: Command,
+) -> Result<Command, Problem> {
+    let Some(version) = conditions.bind(version(app, path)).await? else { return Ok(change) };
+    app.check_protocol(ProtocolRange::CONDITIONAL_UPDATES)?;
+    Ok(Command::Bound { version, change: Box::new(change) })
+}
+
+/// A tenant as the API shows it.
+pub(crate) fn shown(tenant: &Tenant, status: Status, group: GroupId) -> api::tenants::Tenant {
+    api::tenants::Tenant {
+        id: tenant.id.to_string(),
+        name: tenant.name.to_string(),
+        plan: tenant.plan.name().to_owned(),
+        status: status.name().to_owned(),
+        limits: limits(&tenant.limits()),
+        domain: tenant.domain.as_ref().map(Name::to_string),
+        time_zone: tenant.time_zone.as_ref().map(Name::to_string),
+        model: tenant.model.as_ref().map(Name::to_string),
+        region: tenant.region.as_ref().map(Name::to_string),
+        trial_ends_at: tenant.trial_ends_at.map(|at| at.to_string()),
+        created_at: tenant.created_at.to_string(),
+        updated_at: tenant.updated_at.to_string(),
+        version: tenant.version,
+        shard: group.0,
+    }
+}

@@ -1,0 +1,80 @@
+//! `/v1/usage`: usage of a tenant by month and by day.
+
+use axum::extract::State;
+use axum::response::Response;
+use protocol::time::Month;
+use protocol::usage::{By, DaysQuery, Period};
+use protocol::versions::ProtocolRange;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, USAGE_READ};
+use web::error::Problem;
+use web::query::{FromQuery, Parameters, Query, Read};
+use web::reads;
+
+/// The routes of this file.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(usage)).routes(routes!(days))
+}
+
+/// Query of `GET /v1/usage`.
+#[derive(Debug)]
+struct UsageQuery(Period);
+
+impl FromQuery for UsageQuery {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let all = [Period::CurrentMonth, Period::LastMonth, Period::YearToDate];
+        let words = all.map(|period| (period.name(), period));
+        let period = parameters.one_of("period", &words);
+        Some(Self(period.unwrap_or(Period::CurrentMonth)))
+    }
+}
+
+/// Usage of the tenant, exact to the last acknowledged request
+#[utoipa::path(get, path = "/v1/usage", tag = "usage",
+    operation_id = "usage_get",
+    params(Query<Read<UsageQuery>>),
+    responses((status = 200, description = "Usage", body = api::usage::Usage)))]
+async fn usage(
+    State(app): State<App>,
+    caller: Caller<USAGE_READ>,
+    Query(Read { query: UsageQuery(period), consistency }): Query<Read<UsageQuery>>,
+) -> Result<Response, Problem> {
+    let fetched = app.fetch_with(reads::usage(caller.tenant, period), consistency).await?;
+    Ok(fetched.render(|report, _| api::usage::Usage::of(&report, period.name())))
+}
+
+/// Query of `GET /v1/usage/days`.
+#[derive(Debug)]
+struct Days {
+    month: Option<Month>,
+    by: Option<By>,
+}
+
+impl FromQuery for Days {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let month = parameters
+            .parsed("month", |text| Month::parse(text).ok_or("must be a month like 2026-11"));
+        let by = parameters.one_of("by", &[By::Key, By::Route].map(|by| (by.name(), by)));
+        parameters.about("month", "Like 2026-11; by default the current one");
+        parameters.about("by", "Divides each day");
+        Some(Self { month, by })
+    }
+}
+
+/// Usage of the tenant by day. It adds up to that of the month
+#[utoipa::path(get, path = "/v1/usage/days", tag = "usage",
+    operation_id = "usage_days",
+    params(Query<Read<Days>>),
+    responses((status = 200, description = "The days with usage", body = api::usage::UsageDays)))]
+async fn days(
+    State(app): State<App>,
+    caller: Caller<USAGE_READ>,
+    Query(Read { query: Days { month, by }, consistency }): Query<Read<Days>>,
+) -> Result<Response, Problem> {
+    app.check_protocol(ProtocolRange::USAGE_BY_DAY)?;
+    let query = DaysQuery { tenant: caller.tenant, month, by };
+    let fetched = app.fetch_with(reads::usage_days(query), consistency).await?;
+    Ok(fetched.render(|report, _| api::usage::UsageDays::of(&report, by)))
+}

@@ -1,0 +1,304 @@
+//! `/v1/webhooks`: URLs that get chosen events of a tenant, and the history of their deliveries.
+
+use actors::pepper::Pepper;
+use actors::{outbound, outbox};
+use api::List;
+use api::records::Resource;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
+use protocol::TenantId;
+use protocol::id::MessageId;
+use protocol::outbox::State::History;
+use protocol::outbox::{Delivery, WebhookId};
+use protocol::records::{Check, Collection, RecordId, RecordKey, Write};
+use protocol::webhooks::{EVENTS, Webhook};
+use serde::{Deserialize, Serialize};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::conditions::Conditions;
+use web::error::{Code, Problem};
+use web::idempotency::{Idempotency, IdempotentWrite};
+use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::optimistic::{Cost, replacing};
+use web::query::{NoQuery, Page, Query, Read, Segments};
+use web::records::internal;
+
+use crate::outbox::{list_messages, retry_message};
+
+type Named = Result<Segments<(WebhookId,)>, Problem>;
+
+/// The routes of this file.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(create, list))
+        .routes(routes!(get, delete))
+        .routes(routes!(pause))
+        .routes(routes!(resume))
+        .routes(routes!(deliveries))
+        .routes(routes!(retry))
+        .routes(routes!(retry_delivery))
+}
+
+/// The last id that a tenant's webhook got.
+#[derive(Default, Serialize, Deserialize)]
+struct LastId(u32);
+
+impl Collection for LastId {
+    const NAME: &'static str = "webhook_ids";
+    const IS_PERSONAL: bool = false;
+    const RECORDS_MAX: u64 = 1;
+
+    fn key(&self) -> RecordKey {
+        RecordKey::constant("last")
+    }
+}
+
+/// Body of `POST /v1/webhooks`.
+struct Create {
+    url: String,
+    events: Vec<RecordKey>,
+    key: Option<Vec<u8>>,
+}
+
+request_schemas!(Create = "CreateWebhook");
+
+impl FromShape for Create {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let url = object.required("url", |url| {
+            url.example("https://receiver.example/events").parsed(outbound::parse_url)
+        });
+        let words = EVENTS.map(|event| (event, event));
+        let events = object.required("events", |events| {
+            events.list(1..=EVENTS.len(), |event| event.one_of(&words).map(RecordKey::constant))
+        });
+        let key = object.optional("secret", |secret| {
+            let secret = secret.about("`whsec_` and 16 to 64 bytes in base64; random if absent");
+            secret.example("whsec_AAAAAAAAAAAAAAAAAAAAAAAA").parsed(signing_key)
+        });
+        Some(Self { url: url?.into(), events: events?, key })
+    }
+}
+
+fn signing_key(secret: &str) -> Result<Vec<u8>, &'static str> {
+    let digits = secret.strip_prefix("whsec_").unwrap_or(secret).trim_end_matches('=');
+    let key = BASE64.decode(digits).ok().filter(|key| (16..=64).contains(&key.len()));
+    key.ok_or("must be whsec_ and 16 to 64 bytes in base64")
+}
+
+/// Create a webhook
+#[utoipa::path(post, path = "/v1/webhooks", tag = "webhooks",
+    operation_id = "webhooks_create",
+    responses((status = 201, description = "The webhook with its secret", body = api::webhooks::Webhook)))]
+async fn create(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Create>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let Create { url, events, key } = body.value;
+    app.check_url("/url", &url).await?;
+    let key = key.unwrap_or_else(|| rand::random::<[u8; 32]>().to_vec());
+    let sealed = outbox::seal(&Pepper::new(&app.map()?.secrets.pepper), caller.tenant, &key);
+    let sealed_secret = sealed.ok_or_else(|| internal(()))?;
+    let unnumbered = Webhook { id: WebhookId(0), url, events, sealed_secret, paused: None };
+    let decide = || async {
+        let (LastId(last), version) =
+            app.find(caller.tenant, LastId::default().key()).await?.unwrap_or_default();
+        let webhook = Webhook { id: WebhookId(last + 1), ..unnumbered.clone() };
+        let mut transaction = replacing(&webhook, 0)?;
+        transaction.replace(&LastId(last + 1), version).map_err(internal)?;
+        Ok((transaction, (webhook, outbox::secret_text(&key))))
+    };
+    let (written, (webhook, secret)) =
+        app.commit_decision(&caller, &write, (StatusCode::CREATED, Cost::Units(0)), decide).await?;
+    let shown =
+        api::webhooks::Webhook { secret: Some(secret), ..webhook.show(written.versioned()?) };
+    Ok(written.respond(StatusCode::CREATED, &shown))
+}
+
+/// Webhooks of the tenant
+#[utoipa::path(get, path = "/v1/webhooks", tag = "webhooks",
+    operation_id = "webhooks_list",
+    params(Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<api::webhooks::Webhook>)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(page): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    app.list_records::<Webhook>(caller.tenant, None, page).await
+}
+
+/// One webhook
+#[utoipa::path(get, path = "/v1/webhooks/{id}", tag = "webhooks",
+    operation_id = "webhooks_get",
+    params(("id" = String, Path, description = "The webhook"), Query<Read<()>>, Conditions),
+    responses((status = 200, description = "The webhook", body = api::webhooks::Webhook),
+        (status = 304, description = "It has an entity tag of `If-None-Match`"),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(read): Query<Read<()>>,
+    conditions: Conditions,
+) -> Result<Response, Problem> {
+    app.get_record::<Webhook>(caller.tenant, key(path)?, read.consistency, &conditions).await
+}
+
+/// Delete a webhook; its pending deliveries are dropped
+#[utoipa::path(delete, path = "/v1/webhooks/{id}", tag = "webhooks",
+    operation_id = "webhooks_delete",
+    params(("id" = String, Path, description = "The webhook"), Conditions),
+    responses((status = 200, description = "It is deleted", body = api::webhooks::DeletedWebhook),
+        (status = 404, response = ProblemResponse)))]
+async fn delete(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    let Segments((id,)) = path?;
+    let record = RecordId::of::<Webhook>(Webhook::key_of(id));
+    let mut checks = vec![(record.clone(), Check::Exists)];
+    checks.extend(app.checks(caller.tenant, record.clone(), &conditions).await?);
+    let written = app.transact(&caller, checks, vec![Write::Delete(record)], &write).await?;
+    Ok(written.respond(StatusCode::OK, &api::webhooks::DeletedWebhook { id: id.0, deleted: true }))
+}
+
+/// Pause a webhook: it gets no new events, and its pending deliveries fail
+#[utoipa::path(post, path = "/v1/webhooks/{id}/pause", tag = "webhooks",
+    operation_id = "webhooks_pause",
+    params(("id" = String, Path, description = "The webhook")),
+    responses((status = 200, description = "It is paused", body = api::webhooks::Webhook),
+        (status = 404, response = ProblemResponse)))]
+async fn pause(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let pause = |webhook: &mut Webhook| webhook.paused = Some("paused on request".to_owned());
+    app.change_record(&caller, key(path)?, &write, Cost::Free, pause).await
+}
+
+/// Resume a paused webhook
+#[utoipa::path(post, path = "/v1/webhooks/{id}/resume", tag = "webhooks",
+    operation_id = "webhooks_resume",
+    params(("id" = String, Path, description = "The webhook")),
+    responses((status = 200, description = "It is active", body = api::webhooks::Webhook),
+        (status = 404, response = ProblemResponse)))]
+async fn resume(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    app.change_record(&caller, key(path)?, &write, Cost::Units(0), |webhook: &mut Webhook| {
+        webhook.paused = None
+    })
+    .await
+}
+
+/// Deliveries of a webhook, in the order of their events
+#[utoipa::path(get, path = "/v1/webhooks/{id}/deliveries", tag = "webhooks",
+    operation_id = "webhooks_deliveries",
+    params(("id" = String, Path, description = "The webhook"), Query<Read<Page>>),
+    responses((status = 200, description = "A page of at most 100", body = List<api::webhooks::WebhookDelivery>),
+        (status = 404, response = ProblemResponse)))]
+async fn deliveries(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(page): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    let Segments((id,)) = path?;
+    app.record(caller.tenant, RecordId::of::<Webhook>(Webhook::key_of(id)), page.consistency)
+        .await?;
+    list_messages::<api::webhooks::WebhookDelivery>(
+        &app,
+        caller.tenant,
+        (&id.path(), History(id)),
+        page,
+    )
+    .await
+}
+
+/// Send a delivery of a webhook again, or try a pending one now
+#[utoipa::path(post, path = "/v1/webhooks/{id}/deliveries/{delivery_id}/retry", tag = "webhooks",
+    operation_id = "webhooks_retry",
+    params(("id" = String, Path, description = "The webhook"),
+        ("delivery_id" = String, Path, description = "The delivery")),
+    responses((status = 200, description = "It is pending", body = api::webhooks::WebhookDelivery),
+        (status = 404, response = ProblemResponse)))]
+async fn retry(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Result<Segments<(WebhookId, MessageId)>, Problem>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let Segments((webhook, id)) = path?;
+    if webhook != WebhookId::of_message(id) {
+        return Err(Problem::not_found());
+    }
+    send_again(&app, caller.tenant, id, &write).await
+}
+
+/// Send a delivery again by its id alone, which is all that a receiver knows
+#[utoipa::path(post, path = "/v1/webhooks/deliveries/{delivery_id}/retry", tag = "webhooks",
+    operation_id = "webhooks_retry_delivery",
+    params(("delivery_id" = String, Path, description = "The delivery")),
+    responses((status = 200, description = "It is pending", body = api::webhooks::WebhookDelivery),
+        (status = 404, response = ProblemResponse)))]
+async fn retry_delivery(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Result<Segments<(MessageId,)>, Problem>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let Segments((id,)) = path?;
+    send_again(&app, caller.tenant, id, &write).await
+}
+
+async fn send_again(
+    app: &App,
+    tenant: TenantId,
+    id: MessageId,
+    write: &IdempotentWrite,
+) -> Result<Response, Problem> {
+    let found = app.find::<Webhook>(tenant, Webhook::key_of(WebhookId::of_message(id))).await?;
+    let (webhook, _) = found.ok_or_else(Problem::not_found)?;
+    if webhook.paused.is_some() {
+        return Err(Problem::new(Code::Conflict).detail("the webhook is paused"));
+    }
+    let (written, queued) = retry_message(app, tenant, id, write).await?;
+    let pending = Delivery { due: queued.due.or(Some(queued.queued_at)), ..queued };
+    Ok(written.respond(StatusCode::OK, &api::webhooks::WebhookDelivery::from(pending)))
+}
+
+fn key(path: Named) -> Result<RecordKey, Problem> {
+    path.map(|Segments((id,))| Webhook::key_of(id))
+}

@@ -1,0 +1,67 @@
+//! `/v1/whoami`: returns the identity and the rights of the caller. It accepts any valid key.
+
+use api::whoami::{TenantOfKey, Whoami};
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use protocol::tenants::Tenant;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::Principal;
+use web::error::Problem;
+use web::query::NoQuery;
+use web::reads;
+
+use crate::keys::scope_names;
+
+/// The routes of this file.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(whoami))
+}
+
+/// The caller: an operator with its rights, or a key or user of a tenant with its scopes
+#[utoipa::path(get, path = "/v1/whoami", tag = "keys",
+    operation_id = "whoami",
+    responses((status = 200, description = "Kind, name and rights of the key", body = Whoami)))]
+async fn whoami(
+    State(app): State<App>,
+    caller: Principal,
+    _: NoQuery,
+) -> Result<Response, Problem> {
+    let cached = match caller {
+        Principal::Operator(key) => {
+            let caller = Whoami::Operator {
+                key_id: key.id.0,
+                name: key.name.to_string(),
+                rights: key.rights.names().map(str::to_owned).collect(),
+                expires_at: key.expires_at.map(|at| at.to_string()),
+            };
+            return Ok(axum::Json(caller).into_response());
+        }
+        Principal::User(session) => {
+            let caller = Whoami::User {
+                key_id: session.issuer.key.0,
+                name: session.user.name.to_string(),
+                role: session.user.role,
+                scopes: scope_names(session.scopes()),
+                tenant: shown(&session.issuer.tenant),
+                expires_at: session.expires_at.to_string(),
+            };
+            return Ok(axum::Json(caller).into_response());
+        }
+        Principal::ApiKey(cached) => cached,
+    };
+    // The key cache does not have the expiry.
+    let fetched = app.fetch(reads::key(cached.tenant.id, cached.key)).await?;
+    Ok(fetched.render(|key, _| Whoami::ApiKey {
+        key_id: key.id.0,
+        name: key.name.to_string(),
+        scopes: scope_names(key.scopes),
+        tenant: shown(&cached.tenant),
+        expires_at: key.expires_at.map(|at| at.to_string()),
+    }))
+}
+
+fn shown(tenant: &Tenant) -> TenantOfKey {
+    TenantOfKey { id: tenant.id.to_string(), name: tenant.name.to_string() }
+}

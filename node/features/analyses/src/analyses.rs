@@ -1,0 +1,294 @@
+//! `/v1/analyses` and `/v1/sources`: checks measurements and events for anomalies and threats. One log entry stores an
+//! analysis, updates the baselines of its source and reports a finding.
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use actors::analyses::{BadField, FINDING, Kind, Observation, Source};
+use actors::clock;
+use api::List;
+use api::records::{DeletedRecord, Resource, Versioned};
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::Time;
+use protocol::id::AnalysisId;
+use protocol::jobs::Priority;
+use protocol::outbox::Event;
+use protocol::records::timers::Timer;
+use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Write};
+use protocol::webhooks::ANALYSIS_FINDING;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::{App, CommittedWrite};
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::conditions::Conditions;
+use web::error::{InvalidField, MISTAKES_MAX, Problem};
+use web::idempotency::{Idempotency, IdempotentWrite};
+use web::json::fields::priorities;
+use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::optimistic::{Cost, contended, replacing};
+use web::query::{FromQuery, Keyed, NoQuery, Page, Parameters, Query, Read, key};
+use web::records::internal;
+
+const FIELDS_MAX: usize = 64;
+const KEPT_MS: u64 = 7 * 86_400_000;
+const TURN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Locks that serialize the requests of this node for one source. Concurrent updates would conflict and be repeated.
+static TURNS: [Mutex<()>; 1024] = [const { Mutex::const_new(()) }; 1024];
+/// Maps a source to its lock. It is random, so that a tenant cannot choose names that share another tenant's lock.
+static TURN_HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+
+/// The routes of this file.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(create, list))
+        .routes(routes!(get))
+        .routes(routes!(sources))
+        .routes(routes!(source, delete_source))
+}
+
+/// An analysis as it is stored.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct StoredAnalysis {
+    key: RecordKey,
+    pub analysis: api::analyses::Analysis,
+    pub processing_ms: f64,
+    expires_at: Time,
+}
+
+impl Collection for StoredAnalysis {
+    const NAME: &'static str = "analyses";
+    const IS_PERSONAL: bool = true;
+    /// The tenant's quota and the expiry bound them.
+    const RECORDS_MAX: u64 = u64::MAX;
+
+    fn key(&self) -> RecordKey {
+        self.key.clone()
+    }
+
+    fn indexes(&self) -> Vec<IndexEntry> {
+        vec![by_verdict(&self.analysis.assessment.verdict)]
+    }
+
+    fn timer(&self) -> Option<Timer> {
+        Some(RecordId::of::<Self>(self.key()).expiry(self.expires_at))
+    }
+}
+
+fn by_verdict(verdict: &str) -> IndexEntry {
+    IndexEntry { index: RecordKey::constant("verdict"), value: RecordKey::of_id(verdict) }
+}
+
+impl Resource for StoredAnalysis {
+    type Shown = api::analyses::Analysis;
+
+    fn show(self, _: Versioned) -> api::analyses::Analysis {
+        self.analysis
+    }
+}
+
+/// Body of `POST /v1/analyses`.
+#[derive(Debug)]
+pub struct Analyze {
+    pub kind: Kind,
+    pub source: RecordKey,
+    pub data: Vec<(String, Value)>,
+    pub priority: Priority,
+}
+
+request_schemas!(Analyze = "CreateAnalysis");
+
+impl FromShape for Analyze {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let kind = object.required("type", |kind| kind.one_of(&Kind::NAMES));
+        let source = object.required("source", |source| {
+            source.about("Names the baselines").example("web-1").parsed(RecordKey::parse)
+        });
+        let data = data(object);
+        let priority = object.optional("priority", |priority| {
+            priority.about("Is passed on with a finding").one_of(&priorities())
+        });
+        Some(Self {
+            kind: kind?,
+            source: source?,
+            data: data?,
+            priority: priority.unwrap_or_default(),
+        })
+    }
+}
+
+/// Reads the field `data`.
+pub fn data(object: &mut Object<'_, '_>) -> Option<Vec<(String, Value)>> {
+    object.required("data", |data| {
+        let data = data.about("Numbers by name, or the fields of an event; `at` is their time");
+        data.map(0..=FIELDS_MAX, |_, value| value.json())
+    })
+}
+
+impl Analyze {
+    /// Runs the analysis and stores it under `key`.
+    pub async fn run(
+        self,
+        app: &App,
+        caller: &Caller<JOBS_WRITE>,
+        key: RecordKey,
+        write: &IdempotentWrite,
+        status: StatusCode,
+    ) -> Result<(CommittedWrite, api::analyses::Analysis), Problem> {
+        let (Self { kind, source: name, data, priority }, began, now) =
+            (self, Instant::now(), clock::wall());
+        let observation = Observation::read(kind, data, now).map_err(invalid)?;
+        let turn =
+            &TURNS[TURN_HASHER.hash_one((caller.tenant, name.as_str())) as usize % TURNS.len()];
+        let _turn =
+            tokio::time::timeout(TURN_TIMEOUT, turn.lock()).await.map_err(|_| contended())?;
+        let decide = || async {
+            let found = app.find(caller.tenant, name.clone()).await?;
+            let (mut source, version) = found.unwrap_or_else(|| (Source::new(name.clone()), 0));
+            let assessment = source.observe(&observation);
+            let analysis = api::analyses::Analysis {
+                id: key.to_string(),
+                status: "completed".to_owned(),
+                kind: kind.name().to_owned(),
+                source: name.to_string(),
+                priority: priority.name().to_owned(),
+                at: observation.at.to_string(),
+                assessment: assessment
+                    .map_err(|error| Problem::invalid("/data", error.to_string()))?,
+                created_at: now.to_string(),
+            };
+            let mut transaction = replacing(&source, version)?;
+            if analysis.assessment.score >= FINDING {
+                transaction.writes.push(Write::Publish(
+                    Event::new(ANALYSIS_FINDING, &analysis).map_err(internal)?,
+                ));
+            }
+            let processing_ms = began.elapsed().as_secs_f64() * 1e3;
+            let expires_at = now.plus_ms(KEPT_MS);
+            let stored = StoredAnalysis { key: key.clone(), analysis, processing_ms, expires_at };
+            transaction.writes.push(Write::put(&stored).map_err(internal)?);
+            Ok((transaction, stored.analysis))
+        };
+        app.commit_decision(caller, write, (status, Cost::Units(1)), decide).await
+    }
+}
+
+fn invalid(mistakes: Vec<BadField>) -> Problem {
+    let field = |BadField { pointer, detail }| InvalidField { pointer, detail: detail.to_owned() };
+    Problem::validation(mistakes.into_iter().take(MISTAKES_MAX).map(field).collect())
+}
+
+/// Analyse a measurement or an event; its source learns from it
+#[utoipa::path(post, path = "/v1/analyses", tag = "analyses",
+    operation_id = "analyses_create",
+    responses((status = 201, description = "The analysis", body = api::analyses::Analysis)))]
+async fn create(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Analyze>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let key = RecordKey::of_id(AnalysisId(uuid::Uuid::now_v7().as_u128()));
+    let (written, analysis) =
+        body.value.run(&app, &caller, key, &write, StatusCode::CREATED).await?;
+    Ok(written.respond(StatusCode::CREATED, &analysis))
+}
+
+/// Query of the list.
+struct ByVerdict(Option<IndexEntry>, Page);
+
+impl FromQuery for ByVerdict {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let verdicts = ["normal", "anomaly", "threat", "learning"].map(|word| (word, word));
+        let index = parameters.one_of("verdict", &verdicts).map(by_verdict);
+        parameters.about("verdict", "Only analyses with this verdict");
+        Some(Self(index, Page::read(parameters)))
+    }
+}
+
+/// Analyses of the last seven days
+#[utoipa::path(get, path = "/v1/analyses", tag = "analyses",
+    operation_id = "analyses_list",
+    params(Query<Read<ByVerdict>>),
+    responses((status = 200, description = "A page", body = List<api::analyses::Analysis>)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(Read { query: ByVerdict(index, query), consistency }): Query<Read<ByVerdict>>,
+) -> Result<Response, Problem> {
+    app.list_records::<StoredAnalysis>(caller.tenant, index, Read { query, consistency }).await
+}
+
+/// One analysis
+#[utoipa::path(get, path = "/v1/analyses/{id}", tag = "analyses",
+    operation_id = "analyses_get",
+    params(("id" = String, Path, description = "The analysis"), Query<Read<()>>, Conditions),
+    responses((status = 200, description = "The analysis", body = api::analyses::Analysis),
+        (status = 304, description = "It has an entity tag of `If-None-Match`"),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Keyed,
+    Query(read): Query<Read<()>>,
+    conditions: Conditions,
+) -> Result<Response, Problem> {
+    app.get_record::<StoredAnalysis>(caller.tenant, key(path)?, read.consistency, &conditions).await
+}
+
+/// Sources of the tenant, by name
+#[utoipa::path(get, path = "/v1/sources", tag = "sources",
+    operation_id = "sources_list",
+    params(Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<api::analyses::AnalysisSource>)))]
+async fn sources(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(page): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    app.list_records::<Source>(caller.tenant, None, page).await
+}
+
+/// The baselines of a source
+#[utoipa::path(get, path = "/v1/sources/{name}", tag = "sources",
+    operation_id = "sources_get",
+    params(("name" = String, Path, description = "The source"), Query<Read<()>>, Conditions),
+    responses((status = 200, description = "The source", body = api::analyses::AnalysisSource),
+        (status = 304, description = "It has an entity tag of `If-None-Match`"),
+        (status = 404, response = ProblemResponse)))]
+async fn source(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Keyed,
+    Query(read): Query<Read<()>>,
+    conditions: Conditions,
+) -> Result<Response, Problem> {
+    app.get_record::<Source>(caller.tenant, key(path)?, read.consistency, &conditions).await
+}
+
+/// Delete the baselines of a source, so that it learns anew
+#[utoipa::path(delete, path = "/v1/sources/{name}", tag = "sources",
+    operation_id = "sources_delete",
+    params(("name" = String, Path, description = "The source"), Conditions),
+    responses((status = 200, description = "They are deleted", body = DeletedRecord),
+        (status = 404, response = ProblemResponse)))]
+async fn delete_source(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Keyed,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    app.delete_record(&caller, RecordId::of::<Source>(key(path)?), &conditions, &write).await
+}

@@ -1,0 +1,178 @@
+//! `/admin/v1/backups`: backups of the whole cluster, and the end of the hold after a restore, for operators.
+
+use actors::backup::{BackupError, BackupStatus, Manifest, began_ms};
+use api::List;
+use api::cluster::Resumed;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use protocol::nodes::Command;
+use protocol::versions::ProtocolRange;
+use protocol::{BackupId, Time};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::Operator;
+use web::error::{Code, Outcome, Problem};
+use web::idempotency::Idempotency;
+use web::json::{Empty, Json};
+use web::openapi::ProblemResponse;
+use web::query::{NoQuery, Segments};
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(begin, list)).routes(routes!(one)).routes(routes!(resume))
+}
+
+/// Begin a backup of the whole cluster
+#[utoipa::path(post, path = "/admin/v1/backups", tag = "cluster",
+    operation_id = "backups_create",
+    responses((status = 202, description = "Under way; done when its state is complete",
+            body = api::backups::Begun),
+        (status = 409, response = ProblemResponse)))]
+async fn begin(
+    State(app): State<App>,
+    operator: Operator,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    let write = operator.idempotent_write(&idempotency, body.digests);
+    let new = backup_id();
+    let running = app.system.backups.running().await.map_err(not_now)?;
+    // A repeated request may find the backup that the first one began.
+    if let Some(running) = running.filter(|_| idempotency.key().is_none()) {
+        return Err(not_now(BackupError::Busy(running)));
+    }
+    // The log entry only records that a backup was requested.
+    let name = new.to_string();
+    let written =
+        app.propose_meta(Command::DigestMarker, &write, Some(&name), StatusCode::ACCEPTED).await?;
+    let wanted = match &written.replayed {
+        Some(Some(sealed)) => BackupId::parse(&app.unseal(&write, sealed)?),
+        Some(None) | None => Ok(new),
+    };
+    let wanted = wanted.map_err(|_| Problem::new(Code::Internal))?;
+    begin_once(&app, wanted, written.replayed.is_some()).await.map_err(not_now)?;
+    let answer = api::backups::Begun { id: wanted.to_string(), state: "running".to_owned() };
+    Ok(written.respond(StatusCode::ACCEPTED, &answer))
+}
+
+/// Begins the backup, unless an earlier request with the same key already did. That one may have failed because
+/// another backup was running or its node stopped.
+async fn begin_once(app: &App, backup: BackupId, again: bool) -> Result<(), BackupError> {
+    if again && app.system.backups.get(backup).await?.is_some() {
+        return Ok(());
+    }
+    app.system.backups.start(backup).await
+}
+
+/// The newest backups, newest first
+#[utoipa::path(get, path = "/admin/v1/backups", tag = "cluster",
+    operation_id = "backups_list",
+    responses((status = 200, description = "At most a thousand", body = List<api::backups::Backup>),
+        (status = 409, response = ProblemResponse)))]
+async fn list(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Response, Problem> {
+    let all = app.system.backups.all().await.map_err(not_now)?;
+    let shown = all.into_iter().map(|(id, status)| show(id, status)).collect();
+    Ok(axum::Json(List::new(shown, None)).into_response())
+}
+
+/// One backup
+#[utoipa::path(get, path = "/admin/v1/backups/{id}", tag = "cluster",
+    operation_id = "backups_get",
+    params(("id" = String, Path, description = "The backup")),
+    responses((status = 200, description = "The backup", body = api::backups::Backup),
+        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+async fn one(
+    State(app): State<App>,
+    _: Operator,
+    path: Result<Segments<(BackupId,)>, Problem>,
+    _: NoQuery,
+) -> Result<Response, Problem> {
+    let Segments((id,)) = path?;
+    let found = app.system.backups.get(id).await;
+    let status = match found {
+        // Without a location for backups there is no backup of this name either.
+        Err(BackupError::NoLocation) | Ok(None) => return Err(Problem::not_found()),
+        Ok(Some(status)) => status,
+        Err(error) => return Err(not_now(error)),
+    };
+    Ok(axum::Json(show(id, status)).into_response())
+}
+
+/// Let a restored cluster send webhooks and callbacks and run schedules and watches
+#[utoipa::path(post, path = "/admin/v1/cluster/resume", tag = "cluster",
+    operation_id = "cluster_resume",
+    responses((status = 200, description = "The cluster is not held, or not any more",
+        body = Resumed)))]
+async fn resume(
+    State(app): State<App>,
+    operator: Operator,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    app.check_protocol(ProtocolRange::ADMISSION)?;
+    let write = operator.idempotent_write(&idempotency, body.digests);
+    let written = app.propose_meta(Command::Resume, &write, None, StatusCode::OK).await?;
+    Ok(written.respond(StatusCode::OK, &Resumed { resumed: true }))
+}
+
+fn not_now(error: BackupError) -> Problem {
+    let code = match &error {
+        BackupError::NoLocation | BackupError::Busy(_) => Code::Conflict,
+        BackupError::NoLeader => Code::NoLeader,
+        // The location does not answer; that is no conflict with the state of the cluster.
+        BackupError::Source(_) => Code::NotReady,
+    };
+    let problem = Problem::new(code).detail(error.to_string());
+    if code == Code::Conflict { problem } else { problem.outcome(Outcome::Unknown) }
+}
+
+fn show(id: BackupId, status: BackupStatus) -> api::backups::Backup {
+    let (state, reason) = match &status {
+        BackupStatus::Running => ("running", None),
+        BackupStatus::Complete(_) => ("complete", None),
+        BackupStatus::Failed(why) => ("failed", Some(why.clone())),
+        BackupStatus::Interrupted => ("cut_off", Some("its node died or lost the lead".to_owned())),
+        BackupStatus::Damaged(why) => ("damaged", Some(why.clone())),
+    };
+    let manifest =
+        if let BackupStatus::Complete(manifest) = status { Some(manifest) } else { None };
+    api::backups::Backup {
+        id: id.to_string(),
+        state: state.to_owned(),
+        started_at: Time(began_ms(id)).to_string(),
+        finished_at: manifest.as_ref().map(|manifest| manifest.finished_at.clone()),
+        reason,
+        node: manifest.as_ref().map(|manifest| manifest.node.to_string()),
+        release: manifest.as_ref().map(|manifest| manifest.release.clone()),
+        bytes: manifest.as_ref().map(|manifest| manifest.bytes()),
+        blobs: manifest.as_ref().map(|manifest| manifest.blobs()),
+        lost_blobs: manifest.as_ref().map_or(0, |manifest| manifest.lost_blobs()),
+        lost: manifest.as_ref().map(|manifest| manifest.lost.clone()).unwrap_or_default(),
+        groups: manifest.map(|manifest| groups(&manifest)).unwrap_or_default(),
+    }
+}
+
+fn groups(manifest: &Manifest) -> Vec<api::backups::BackupGroup> {
+    let show = |group: &actors::backup::Group| api::backups::BackupGroup {
+        shard: group.group,
+        index: group.index,
+        term: group.term,
+        digest: group.digest.to_string(),
+        rows: group.rows,
+        bytes: group.bytes,
+        sha256: group.sha256.to_string(),
+        blobs: group.blobs.count,
+        blob_bytes: group.blobs.bytes,
+    };
+    manifest.groups.iter().map(show).collect()
+}
+
+/// An id for a backup that begins now.
+#[must_use]
+pub fn backup_id() -> BackupId {
+    BackupId(uuid::Uuid::now_v7().as_u128())
+}

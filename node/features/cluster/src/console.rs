@@ -1,0 +1,278 @@
+//! `/console/`: the web console, out of the files in `node/console`.
+//!
+//! The page names the other files below a digest over all of them. So browsers can keep them for ever, and no
+//! page mixes files of two builds.
+
+use std::collections::BTreeMap;
+use std::io::Write as _;
+use std::sync::LazyLock;
+
+use axum::extract::Path;
+use axum::http::header::{
+    ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE,
+    LOCATION, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
+};
+use axum::http::{HeaderMap, HeaderName, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::routing;
+use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use protocol::Digest;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::error::Problem;
+use web::query::NoQuery;
+
+/// Content security policy: the console loads only files of this node, and no other page can frame it.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; \
+                      img-src 'self' data:; connect-src 'self'; frame-ancestors 'none'; \
+                      base-uri 'none'; form-action 'none'";
+/// The page itself is asked for each time, since the digest in it changes with each build.
+const PAGE_CACHE: &str = "no-cache";
+const FILE_CACHE: &str = "public, max-age=31536000, immutable";
+/// The folder under which the page names its files; the digest takes its place.
+const FOLDER: &str = "\"files/";
+const DIGEST_CHARACTERS: usize = 16;
+
+macro_rules! files {
+    ($($path:literal),* $(,)?) => {
+        &[$(($path, include_bytes!(concat!("../../../console/", $path)).as_slice())),*]
+    };
+}
+
+const PAGE: &str = include_str!("../../../console/index.html");
+/// Every other file, by its path.
+static FILES: &[(&str, &[u8])] = files![
+    "api.js",
+    "app.js",
+    "console.css",
+    "fonts/barlow-400.woff2",
+    "fonts/barlow-600.woff2",
+    "fonts/mono-400.woff2",
+    "hash.js",
+    "icon.svg",
+    "licences.txt",
+    "pages/audit.js",
+    "pages/backups.js",
+    "pages/cluster.js",
+    "pages/documents.js",
+    "pages/job.js",
+    "pages/jobs.js",
+    "pages/keys.js",
+    "pages/models.js",
+    "pages/operators.js",
+    "pages/plans.js",
+    "pages/playground.js",
+    "pages/quickstart.js",
+    "pages/search.js",
+    "pages/signin.js",
+    "pages/tenants.js",
+    "pages/usage.js",
+    "parts.js",
+    "problems.js",
+    "vendor.js",
+];
+
+static CONSOLE: LazyLock<Console> = LazyLock::new(Console::new);
+
+/// The files as they are sent; compressed once, when the first of them is asked for.
+struct Console {
+    digest: String,
+    page: File,
+    files: BTreeMap<&'static str, File>,
+}
+
+/// A file of the console with its media type.
+struct File {
+    media: &'static str,
+    plain: Bytes,
+    /// `None` for file formats that are already compressed.
+    gzip: Option<Bytes>,
+}
+
+impl Console {
+    fn new() -> Self {
+        let page = ("index.html", PAGE.as_bytes());
+        let mut marks = Vec::new();
+        for (path, content) in FILES.iter().chain([&page]) {
+            marks.extend_from_slice(&Digest::of(path).0);
+            marks.extend_from_slice(&Digest::of(content).0);
+        }
+        let mut digest = Digest::of(marks).to_string();
+        digest.truncate(DIGEST_CHARACTERS);
+        let page = PAGE.replace(FOLDER, &format!("\"{digest}/"));
+        let files =
+            FILES.iter().map(|&(path, content)| (path, File::new(path, Bytes::from(content))));
+        Self { page: File::new("index.html", page.into()), files: files.collect(), digest }
+    }
+}
+
+impl File {
+    fn new(path: &str, plain: Bytes) -> Self {
+        let (media, is_text) = match path.rsplit('.').next() {
+            Some("html") => ("text/html; charset=utf-8", true),
+            Some("css") => ("text/css; charset=utf-8", true),
+            Some("js") => ("text/javascript; charset=utf-8", true),
+            Some("svg") => ("image/svg+xml", true),
+            Some("woff2") => ("font/woff2", false),
+            Some(_) | None => ("text/plain; charset=utf-8", true),
+        };
+        let gzip = is_text.then(|| compressed(&plain)).flatten();
+        Self { media, plain, gzip }
+    }
+
+    fn respond(&self, cache: &'static str, headers: &HeaderMap) -> Response {
+        let always: [(HeaderName, &str); 6] = [
+            (CONTENT_TYPE, self.media),
+            (CACHE_CONTROL, cache),
+            (CONTENT_SECURITY_POLICY, POLICY),
+            (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+            (REFERRER_POLICY, "no-referrer"),
+            (VARY, "accept-encoding"),
+        ];
+        match self.gzip.as_ref().filter(|_| takes_gzip(headers)) {
+            Some(gzip) => (always, [(CONTENT_ENCODING, "gzip")], gzip.clone()).into_response(),
+            None => (always, self.plain.clone()).into_response(),
+        }
+    }
+}
+
+fn compressed(plain: &[u8]) -> Option<Bytes> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
+    encoder.write_all(plain).ok()?;
+    encoder.finish().ok().map(Bytes::from)
+}
+
+/// Whether `Accept-Encoding` names gzip, and not with a weight of 0.
+fn takes_gzip(headers: &HeaderMap) -> bool {
+    let accepted = headers.get_all(ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
+    accepted.flat_map(|value| value.split(',')).any(|one| {
+        let (name, weight) = one.split_once(';').unwrap_or((one, ""));
+        let weight = weight.trim().strip_prefix("q=").and_then(|q| q.parse::<f32>().ok());
+        name.trim().eq_ignore_ascii_case("gzip") && weight.is_none_or(|weight| weight > 0.0)
+    })
+}
+
+/// The routes of this file; none where the setting `http.console` is false.
+pub fn routes<S: Clone + Send + Sync + 'static>(is_on: bool) -> OpenApiRouter<S> {
+    if !is_on {
+        return OpenApiRouter::new();
+    }
+    OpenApiRouter::new()
+        .routes(routes!(page))
+        // Relative, so that it holds behind a proxy with a prefix.
+        .route("/console", routing::get(async || (StatusCode::SEE_OTHER, [(LOCATION, "console/")])))
+        .route("/console/{digest}/{*path}", routing::get(file))
+}
+
+/// The web console
+#[utoipa::path(get, path = "/console/", operation_id = "operations_console", tag = "operations",
+    responses((status = 200, description = "The page; it asks for a key", body = String,
+        content_type = "text/html")))]
+async fn page(_: NoQuery, headers: HeaderMap) -> Response {
+    CONSOLE.page.respond(PAGE_CACHE, &headers)
+}
+
+/// Another build has other files; a page that gets a 404 here loads itself again.
+async fn file(
+    Path((digest, path)): Path<(String, String)>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let file = CONSOLE.files.get(path.as_str()).filter(|_| digest == CONSOLE.digest);
+    Ok(file.ok_or_else(Problem::not_found)?.respond(FILE_CACHE, &headers))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::path::Path;
+
+    use axum::http::HeaderValue;
+
+    use super::*;
+
+    const BYTES_MAX: usize = 400 << 10;
+    /// Files that an operator's first page loads. It is the largest first page.
+    const FIRST: [&str; 11] = [
+        "api.js",
+        "app.js",
+        "console.css",
+        "fonts/barlow-400.woff2",
+        "fonts/barlow-600.woff2",
+        "fonts/mono-400.woff2",
+        "icon.svg",
+        "pages/cluster.js",
+        "parts.js",
+        "problems.js",
+        "vendor.js",
+    ];
+    const FIRST_BYTES_MAX: usize = 120 << 10;
+    /// Names of XML and of licences; nothing is loaded from there.
+    const NAMED: [&str; 1] = ["http://www.w3.org/"];
+
+    fn collect(folder: &Path, below: &str, found: &mut BTreeSet<String>) {
+        for entry in std::fs::read_dir(folder).unwrap() {
+            let entry = entry.unwrap();
+            let path = format!("{below}{}", entry.file_name().into_string().unwrap());
+            if entry.path().is_dir() {
+                collect(&entry.path(), &format!("{path}/"), found);
+            } else {
+                found.insert(path);
+            }
+        }
+    }
+
+    #[test]
+    fn the_list_has_every_file_of_the_folder() {
+        let mut there = BTreeSet::new();
+        collect(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../console"), "", &mut there);
+        let listed =
+            FILES.iter().map(|(path, _)| (*path).to_owned()).chain(["index.html".to_owned()]);
+        assert_eq!(listed.collect::<BTreeSet<_>>(), there);
+    }
+
+    #[test]
+    fn the_files_stay_within_their_budget() {
+        let all = FILES.iter().map(|(_, content)| content.len()).sum::<usize>() + PAGE.len();
+        assert!(all <= BYTES_MAX, "{all} bytes in the binary");
+        let sent = |file: &File| file.gzip.as_ref().unwrap_or(&file.plain).len();
+        let first = FIRST.iter().map(|path| sent(&CONSOLE.files[path])).sum::<usize>();
+        let first = first + sent(&CONSOLE.page);
+        assert!(first <= FIRST_BYTES_MAX, "{first} bytes at the first visit");
+    }
+
+    #[test]
+    fn no_file_refers_to_another_host_or_breaks_the_policy() {
+        let texts = FILES.iter().filter(|(path, _)| *path != "licences.txt");
+        let texts =
+            texts.filter_map(|(path, content)| Some((*path, std::str::from_utf8(content).ok()?)));
+        for (path, text) in texts.chain([("index.html", PAGE)]) {
+            let text = NAMED.iter().fold(text.to_owned(), |text, name| text.replace(name, ""));
+            for wrong in ["http://", "https://", "style=", "innerHTML", "<script>"] {
+                let allowed = path == "vendor.js" && wrong == "innerHTML";
+                assert!(allowed || !text.contains(wrong), "{path} has {wrong}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_page_names_files_that_there_are() {
+        let page = String::from_utf8(CONSOLE.page.plain.to_vec()).unwrap();
+        let named: Vec<_> = page.split(&format!("\"{}/", CONSOLE.digest)).skip(1).collect();
+        assert!(named.len() > 4, "{page}");
+        for rest in named {
+            let path = rest.split('"').next().unwrap();
+            assert!(CONSOLE.files.contains_key(path), "{path}");
+        }
+    }
+
+    #[test]
+    fn gzip_is_sent_to_those_who_take_it() {
+        let takes = |value: &'static str| {
+            takes_gzip(&[(ACCEPT_ENCODING, HeaderValue::from_static(value))].into_iter().collect())
+        };
+        assert!(takes("gzip, deflate, br") && takes("br, GZIP;q=0.5"));
+        assert!(!takes("br") && !takes("gzip;q=0") && !takes("") && !takes_gzip(&HeaderMap::new()));
+    }
+}

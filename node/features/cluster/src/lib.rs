@@ -1,0 +1,23 @@
+//! What operators see and change: nodes, events, backups, models and the web console.
+
+use utoipa_axum::router::OpenApiRouter;
+use web::app::App;
+
+pub mod backups;
+mod cluster;
+pub mod cluster_metrics;
+pub mod console;
+mod events;
+mod models;
+mod nodes;
+pub mod ready;
+
+/// The routes of this crate.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .merge(models::routes())
+        .merge(cluster::routes())
+        .merge(events::routes())
+        .merge(nodes::routes())
+        .merge(backups::routes())
+}

@@ -1,0 +1,284 @@
+//! Readiness and load of a node. It is ready when its groups have leaders and it has applied what was committed at
+//! its start.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use actors::System;
+use actors::jobs::WorkerState;
+use actors::remote::{ClusterTransport, PeerState, PeerTransport as _};
+use axum::http::HeaderValue;
+use protocol::nodes::{ClusterMap, NODES_MAX, REPLICAS};
+use protocol::versions::ProtocolRange;
+use protocol::{GroupId, NodeId};
+use raft::Group;
+use raft::node::Votes;
+use server::tls::Tls;
+use web::report::{DiskReport, GroupReport, HttpCertificate, ProtocolVersions, Report, Settings};
+use web::status::{Check, Load, Status};
+
+/// State of the node, for the probes.
+#[derive(Debug)]
+pub struct NodeStatus {
+    system: System,
+    transport: ClusterTransport,
+    tls: Option<Tls>,
+    /// The commit index of each group when it was first seen here.
+    seen: Mutex<BTreeMap<GroupId, u64>>,
+    /// When another node last reported that it leads a group.
+    reported_leaders: Mutex<BTreeMap<GroupId, Instant>>,
+}
+
+/// Time without a leader after which this node reports it: no election begins before 1.5 s, and an idle leader
+/// sends a heartbeat every 0.6 s.
+const MOMENT: Duration = Duration::from_millis(1_200);
+
+impl NodeStatus {
+    /// Observes a running node.
+    #[must_use]
+    pub fn new(system: System, transport: ClusterTransport, tls: Option<Tls>) -> Self {
+        Self { system, transport, tls, seen: Mutex::default(), reported_leaders: Mutex::default() }
+    }
+
+    fn map(&self) -> Option<Arc<ClusterMap>> {
+        self.system.host.map().borrow().clone()
+    }
+
+    fn settings(&self) -> Settings {
+        let settings = self.system.slots.settings();
+        let identity = self.system.slots.identity();
+        let checkpoint_s = self.system.host.checkpoint_every().as_secs();
+        Settings {
+            slots: settings.slots,
+            delay_ms: settings.delay.as_millis() as u64,
+            engine: identity.engine.clone(),
+            model: identity.name.clone(),
+            model_sha256: identity.sha256.clone(),
+            checkpoint_interval_s: checkpoint_s,
+            checkpoint_s,
+            has_backup_place: self.system.backups.has_place(),
+        }
+    }
+
+    fn peers_up(&self) -> usize {
+        let states = self.transport.states();
+        let states = states.borrow();
+        states.values().filter(|state| matches!(state, PeerState::Up { .. })).count()
+    }
+
+    fn leaders(&self) -> Check {
+        let Some(map) = self.map() else {
+            return check("leaders", false, "the cluster map is not known yet");
+        };
+        let reported = self.reported_leaders();
+        let without: Vec<String> = map
+            .groups
+            .keys()
+            .filter(|&&group| !self.is_led(group, &reported))
+            .map(GroupId::to_string)
+            .collect();
+        let detail = match without.len() {
+            0 => format!("{} groups have a leader", map.groups.len()),
+            _ => format!("no leader of group {}", without.join(", ")),
+        };
+        check("leaders", without.is_empty(), detail)
+    }
+
+    /// Whether the group has a leader with a quorum, as far as this node can tell. A recent contact with a leader
+    /// is enough: leadership is transferred often, and requests wait for that.
+    fn is_led(&self, group: GroupId, reported: &BTreeSet<GroupId>) -> bool {
+        let Some(group) = self.system.host.group(group) else { return reported.contains(&group) };
+        if group.since_leader_contact() < MOMENT {
+            return true;
+        }
+        match group.leader() {
+            Some(leader) if leader == self.system.host.node() => group.has_quorum(),
+            Some(leader) => self.is_up(leader),
+            None => false,
+        }
+    }
+
+    /// Groups whose leader has recently reported itself. For groups without a replica on this node there is no
+    /// other source.
+    fn reported_leaders(&self) -> BTreeSet<GroupId> {
+        let mut reported = self.reported_leaders.lock().unwrap_or_else(|_| std::process::abort());
+        let now = Instant::now();
+        for load in self.system.workers.loads().into_values() {
+            reported.extend(load.leads.into_iter().map(|group| (group, now)));
+        }
+        reported.retain(|_, at| now.duration_since(*at) < MOMENT);
+        reported.keys().copied().collect()
+    }
+
+    fn is_up(&self, node: NodeId) -> bool {
+        let states = self.transport.states();
+        let states = states.borrow();
+        matches!(states.get(&node.0), Some(PeerState::Up { .. }))
+    }
+
+    fn caught_up(&self) -> Check {
+        let mut seen = self.seen.lock().unwrap_or_else(|_| std::process::abort());
+        let mut behind = Vec::new();
+        for group in self.system.host.groups() {
+            let target = *seen.entry(group.id()).or_insert_with(|| group.committed());
+            if group.applied() < target {
+                behind.push(group.id().to_string());
+            }
+        }
+        let detail = match behind.len() {
+            0 => "every replica has what was committed at the start".to_owned(),
+            _ => format!("behind in group {}", behind.join(", ")),
+        };
+        check("caught_up", behind.is_empty(), detail)
+    }
+
+    fn votes(&self) -> Check {
+        match self.system.host.votes() {
+            Votes::Counted => check("votes", true, "no group waits for a vote of this node"),
+            Votes::Unknown => check("votes", false, "the cluster map has not been confirmed yet"),
+            Votes::Missing(groups) => {
+                let groups: Vec<String> = groups.iter().map(GroupId::to_string).collect();
+                let detail = format!("no vote here yet in group {}", groups.join(", "));
+                check("votes", false, detail)
+            }
+        }
+    }
+}
+
+impl NodeStatus {
+    /// Whether every version in use is loaded on this node; `built_in` always is.
+    fn model(&self, built_in: String) -> Check {
+        match self.system.models.warm() {
+            Ok(()) => check("model", true, built_in),
+            Err(why) => check("model", false, why),
+        }
+    }
+}
+
+impl Status for NodeStatus {
+    fn node(&self) -> Option<HeaderValue> {
+        HeaderValue::from_str(&self.system.host.node().to_string()).ok()
+    }
+
+    fn checks(&self) -> Vec<Check> {
+        let identity = self.system.slots.identity();
+        let model = format!("{} on {} {}", identity.name, identity.engine, identity.engine_version);
+        let stays = !self.system.host.is_shutting_down();
+        let detail = if stays { "serving" } else { "about to stop" };
+        let not_stopping = check("not_stopping", stays, detail);
+        let mut checks =
+            vec![self.leaders(), self.caught_up(), self.votes(), self.model(model), not_stopping];
+        if self.system.host.space().is_log_waiting() {
+            checks.push(check("log", false, "the log waits for disk space"));
+        }
+        checks
+    }
+
+    fn wire(&self) -> ProtocolVersions {
+        let ProtocolRange { min, max } = ProtocolRange::SUPPORTED;
+        ProtocolVersions { active: self.map().map(|map| map.protocol_version), min, max }
+    }
+
+    fn report(&self) -> Option<Report> {
+        let system = &self.system;
+        let host = &self.system.host;
+        let map = self.map();
+        let own = map.as_ref().and_then(|map| map.nodes.get(&host.node()));
+        let load = system.workers.loads().remove(&host.node());
+        let ahead = actors::clock::clock_offsets().into_iter();
+        let http_certificate = self.tls.as_ref().map(Tls::state);
+        Some(Report {
+            version: env!("CARGO_PKG_VERSION"),
+            wire: self.wire(),
+            state: own.map(|node| node.state.name().to_owned()),
+            settings: self.settings(),
+            pressure: load.as_ref().map_or(0.0, actors::jobs::WorkerLoad::pressure_s),
+            documents: load.map_or(0, |load| load.documents),
+            peers_up: self.peers_up(),
+            peers: map.as_ref().map_or(0, |map| map.nodes.len().saturating_sub(1)),
+            certificate_expires_at: host.peers().trust().expires_at().to_string(),
+            http_certificate: http_certificate.map(|state| HttpCertificate {
+                expires_at: state.expires_at.to_string(),
+                problem: state.problem,
+            }),
+            clocks_ahead_ms: ahead.map(|(node, ms)| (node.to_string(), ms)).collect(),
+            damage: host.damage().into_iter().map(|damage| damage.why).collect(),
+            disk: DiskReport {
+                full: host.space().is_full(),
+                free_bytes: host.space().free(),
+                reserve_bytes: host.space().reserve(),
+                damaged_blobs: system.blobs.corruptions(),
+                lost_content: system.blobs.lost().len(),
+            },
+            groups: host.groups().iter().map(group_report).collect(),
+        })
+    }
+
+    fn load(&self) -> Load {
+        let loads = self.system.workers.loads();
+        let working = loads.values().filter(|load| load.state == WorkerState::Working);
+        let working: Vec<_> = working.collect();
+        let backlog: u64 =
+            self.system.cluster_stats.all().values().map(|node_stats| node_stats.backlog).sum();
+        // Leased tasks are in both numbers; scans are only in that of the nodes.
+        let documents = loads.values().map(|load| load.documents).sum::<u64>().max(backlog);
+        let per_s: f64 = working.iter().map(|load| load.documents_per_s()).sum();
+        wanted(working.len().max(1) as u64, documents as f64 / per_s.max(0.001))
+    }
+}
+
+/// The load of a cluster with this number of nodes that needs `drain_s` seconds for its backlog.
+fn wanted(nodes: u64, drain_s: f64) -> Load {
+    /// Time for the backlog above which another node is worthwhile.
+    const DRAIN_S: f64 = 30.0;
+    /// Largest growth at a time, because measurements under load are only roughly right.
+    const GROWTH_MAX: u64 = 2;
+    let pressure = drain_s / DRAIN_S;
+    let least = nodes.min(REPLICAS as u64);
+    let most = (nodes * GROWTH_MAX).min(NODES_MAX as u64);
+    let wanted = ((nodes as f64 * pressure).ceil() as u64).clamp(least, most.max(least));
+    Load::new(pressure, nodes, wanted)
+}
+
+fn group_report(group: &Group) -> GroupReport {
+    let open = group.is_owner();
+    let applied = group.applied();
+    let followers = group.members().iter().filter_map(|member| member.lag).max().unwrap_or(0);
+    let lag = if open { followers } else { group.committed().saturating_sub(applied) };
+    let checkpoint = group.checkpoint();
+    GroupReport {
+        group: group.id().0,
+        replica_id: group.replica().0,
+        leader: group.leader().map(|leader| leader.to_string()),
+        owned: open,
+        open,
+        epoch: group.view().epoch().0,
+        applied,
+        lag,
+        checkpoint_index: checkpoint.index,
+        checkpoint_age_s: checkpoint.at.elapsed().as_secs(),
+    }
+}
+
+fn check(name: &'static str, ok: bool, detail: impl Into<String>) -> Check {
+    Check { name, ok, detail: detail.into() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_wanted_nodes_follow_the_time_that_the_backlog_takes() {
+        let nodes = |nodes, drain_s| wanted(nodes, drain_s).desired_nodes;
+        assert_eq!(nodes(3, 0.0), 3, "three replicas need three nodes");
+        assert_eq!(nodes(1, 0.0), 1);
+        assert_eq!(nodes(6, 15.0), 3);
+        assert_eq!(nodes(6, 30.0), 6);
+        assert_eq!(nodes(6, 31.0), 7);
+        assert_eq!(nodes(6, 3_000.0), 12, "no more than twice as many at once");
+        assert_eq!(nodes(150, 3_000.0), 200);
+        assert!((wanted(3, 60.0).pressure - 2.0).abs() < 1e-9);
+    }
+}

@@ -1,0 +1,298 @@
+//! `/v1/documents`: a tenant's texts with their titles and metadata.
+
+use actors::blobs::{BlobError, TenantBlobs};
+use actors::indexes::unless_lost;
+use api::documents::StoredDocument;
+use api::records::DeletedRecord;
+use axum::Extension;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use protocol::documents::{Change, Unit, Update};
+use protocol::id::DocumentId;
+use protocol::jobs::Blob;
+use protocol::{Digest, TenantId};
+use serde_json::Value;
+use serde_json::value::RawValue;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::admission::storing;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::conditions::{Conditions, tagged};
+use web::error::{Code, Problem};
+use web::idempotency::{Idempotency, IdempotentWrite};
+use web::json::{BodyDigests, Json, WithStored};
+use web::openapi::ProblemResponse;
+use web::query::{Consistency, FromQuery, NoQuery, Parameters, Query, Read, Segments, key};
+use web::records::internal;
+use web::replies::Once;
+
+mod diff;
+mod fields;
+pub mod history;
+mod list;
+pub mod redline;
+mod store;
+
+use fields::Patch;
+pub(crate) use fields::collection;
+pub use fields::{Create, NewText, check_title, metadata, new_id, text};
+pub use list::all;
+pub use store::{change_documents, required_version, stored_document};
+
+const ALL: &str = "/v1/documents";
+const ONE: &str = "/v1/documents/{id}";
+/// The largest whole number that every reader of JSON holds exactly.
+pub const NUMBER_MAX: u64 = (1 << 53) - 1;
+
+/// The document id in the request path.
+pub type Named = Result<Segments<(DocumentId,)>, Problem>;
+
+/// The routes of documents.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    let own = OpenApiRouter::new()
+        .routes(routes!(list::list, create))
+        .routes(routes!(get, patch, delete));
+    own.routes(routes!(put_text)).merge(history::routes()).merge(redline::routes())
+}
+
+/// Store a document
+#[utoipa::path(post, path = ALL, tag = "documents", operation_id = "documents_create",
+    responses((status = 201, description = "The document", body = StoredDocument)))]
+async fn create(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Create>,
+) -> Result<Response, Problem> {
+    store_new(&app, &caller, &idempotency, body).await
+}
+
+/// Stores a new document, from a text or from an uploaded file.
+pub async fn store_new(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    idempotency: &Idempotency,
+    body: Json<Create>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(idempotency, body.digests);
+    let is_file = body.value.is_file();
+    let create = async |grant| {
+        let (change, note) = match body.value.into_change(app, caller, grant).await {
+            Ok(found) => found,
+            Err(problem) => (replay_only(problem, &write)?, None),
+        };
+        write_one(app, caller, change, &write, StatusCode::CREATED, note).await
+    };
+    if !is_file {
+        return Box::pin(create(None)).await;
+    }
+    let once = Once::new(app, caller, idempotency, body.digests).demand(storing(1));
+    Ok(tagged(once.status(StatusCode::CREATED).respond(|grant| create(Some(grant))).await?, 1))
+}
+
+/// The metadata of a document as it is stored.
+pub(super) async fn stored_metadata(
+    blobs: &TenantBlobs,
+    metadata: Option<Blob>,
+) -> Result<Box<RawValue>, BlobError> {
+    match metadata {
+        Some(blob) => blobs.json(blob).await,
+        None => Ok(RawValue::from_string("{}".to_owned()).unwrap_or_default()),
+    }
+}
+
+/// The content of a document that a client has named; 410 if it is lost.
+pub(super) fn content_of<T>(id: DocumentId, read: Result<T, BlobError>) -> Result<T, Problem> {
+    unless_lost(read)?.ok_or_else(|| Problem::content_lost(id))
+}
+
+/// The parameters that choose what is shown of a document.
+#[derive(Debug, Default)]
+pub struct Parts {
+    pub text: bool,
+    pub version: Option<u64>,
+}
+
+impl FromQuery for Parts {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let text = parameters.flag("text");
+        let version = parameters.integer("version", 1..=NUMBER_MAX);
+        parameters.about("text", "With the text");
+        parameters.about(
+            "version",
+            "An earlier version of the text. Title and metadata are the current ones",
+        );
+        Some(Self { text, version })
+    }
+}
+
+/// A [`StoredDocument`] in a response.
+#[derive(serde::Serialize)]
+struct Shown {
+    #[serde(flatten)]
+    document: WithStored<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    text: Option<String>,
+}
+
+/// One document
+#[utoipa::path(get, path = ONE, tag = "documents", operation_id = "documents_get",
+    params(("id" = String, Path, description = "The document"), Query<Read<Parts>>, Conditions),
+    responses((status = 200, description = "The document", body = StoredDocument),
+        (status = 304, description = "It has an entity tag of `If-None-Match`"),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(Read { query: parts, consistency }): Query<Read<Parts>>,
+    conditions: Conditions,
+) -> Result<Response, Problem> {
+    let Segments((id,)) = path?;
+    read(&app, caller.tenant, id, &parts, consistency, &conditions).await
+}
+
+/// The response with one document.
+pub async fn read(
+    app: &App,
+    tenant: TenantId,
+    id: DocumentId,
+    parts: &Parts,
+    consistency: Consistency,
+    conditions: &Conditions,
+) -> Result<Response, Problem> {
+    let (document, served) = stored_document(app, tenant, id, consistency).await?;
+    let metadata = stored_metadata(&app.system.blobs.of(tenant), document.metadata).await;
+    let metadata = content_of(id, metadata)?;
+    let mut shown = StoredDocument::new(document.clone(), Value::Null);
+    let mut _memory = None;
+    let version = parts.version.unwrap_or(document.version);
+    if parts.text || version != document.version {
+        let history::TextAt { text, written_at, memory } =
+            history::text_at(app, tenant, &document, version).await?;
+        _memory = memory;
+        if version != document.version {
+            shown.version = version;
+            shown.updated_at = written_at.to_string();
+            shown.characters = Unit::Char.count(&text) as u64;
+            shown.sha256 = Digest::of(&text).to_string();
+        }
+        shown.text = parts.text.then_some(text);
+    }
+    // Only short fields pass through a `Value`.
+    let text = shown.text.take();
+    let shown = Shown { document: WithStored::new(shown, "metadata", metadata), text };
+    conditions.select((Extension(served), axum::Json(shown)).into_response(), version)
+}
+
+/// Replace the text of a document
+#[utoipa::path(put, path = "/v1/documents/{id}/text", tag = "documents", operation_id = "documents_put_text",
+    params(("id" = String, Path, description = "The document"), Conditions),
+    responses((status = 200, description = "The new version", body = StoredDocument),
+        (status = 404, response = ProblemResponse)))]
+async fn put_text(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+    body: Json<NewText>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    caller.check_size(1, body.value.0.len() as u64)?;
+    let fields = Update { text: Some(body.value.0), ..Update::default() };
+    update(&app, &caller, key(path)?, fields, &conditions, &write).await
+}
+
+/// Replace the title or the metadata of a document
+#[utoipa::path(patch, path = ONE, tag = "documents", operation_id = "documents_update",
+    params(("id" = String, Path, description = "The document"), Conditions),
+    responses((status = 200, description = "The new version", body = StoredDocument),
+        (status = 404, response = ProblemResponse)))]
+async fn patch(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+    body: Json<Patch>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    update(&app, &caller, key(path)?, body.value.0, &conditions, &write).await
+}
+
+/// Delete a document with all its versions
+#[utoipa::path(delete, path = ONE, tag = "documents", operation_id = "documents_delete",
+    params(("id" = String, Path, description = "The document"), Conditions),
+    responses((status = 200, description = "It is deleted", body = DeletedRecord),
+        (status = 404, response = ProblemResponse)))]
+async fn delete(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let Segments((id,)) = path?;
+    let body = DeletedRecord { id: id.to_string(), deleted: true };
+    remove(&app, &caller, id, &conditions, &idempotency, &body).await
+}
+
+/// Deletes a document and answers with a body.
+pub async fn remove(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    id: DocumentId,
+    conditions: &Conditions,
+    idempotency: &Idempotency,
+    body: &impl serde::Serialize,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(idempotency, BodyDigests::of_nothing());
+    let if_version = required_version(app, caller.tenant, id, conditions).await?;
+    let (written, _) =
+        change_documents(app, caller, Change::Delete { id, if_version }, &write, StatusCode::OK)
+            .await?;
+    Ok(written.respond(StatusCode::OK, body))
+}
+
+async fn update(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    id: DocumentId,
+    update: Update,
+    conditions: &Conditions,
+    write: &IdempotentWrite,
+) -> Result<Response, Problem> {
+    let if_version = required_version(app, caller.tenant, id, conditions).await?;
+    let change = Change::Update { id, if_version, update };
+    write_one(app, caller, change, write, StatusCode::OK, None).await
+}
+
+/// The change for a request whose file or version is missing. It names no existing document, so a repeated request
+/// gets its first response and every other one 404.
+fn replay_only(problem: Problem, write: &IdempotentWrite) -> Result<Change, Problem> {
+    if problem.code() != Code::NotFound || write.key.is_none() {
+        return Err(problem);
+    }
+    Ok(Change::Update { id: new_id(), if_version: None, update: Update::default() })
+}
+
+async fn write_one(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    change: Change,
+    write: &IdempotentWrite,
+    status: StatusCode,
+    note: Option<String>,
+) -> Result<Response, Problem> {
+    let (written, changed) = change_documents(app, caller, change, write, status).await?;
+    let document = changed.documents.into_iter().next().ok_or_else(|| internal(()))?;
+    let document = StoredDocument { note, ..document };
+    Ok(tagged(written.respond(status, &document), document.version))
+}

@@ -1,0 +1,99 @@
+//! The redline that turns one text into another: lines first, then the words of changed lines. When the time is up,
+//! the rest is replaced in larger pieces, which is still correct.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use api::documents::{Replacement, TextRange};
+use protocol::documents::Unit;
+use similar::{Algorithm, DiffTag, capture_diff_slices_deadline};
+
+const TIME_LIMIT: Duration = Duration::from_secs(1);
+
+/// Bytes of the old text, and the bytes of the new text that replace them.
+type Hunk = [Range<usize>; 2];
+
+/// Neighbouring changes are joined if there are more than `changes_max`.
+pub(super) fn diff(old: &str, new: &str, unit: Unit, changes_max: usize) -> Vec<Replacement> {
+    let texts = [old, new];
+    let deadline = Instant::now() + TIME_LIMIT;
+    let lines = refine(texts, [0..old.len(), 0..new.len()], |before, _| before == '\n', deadline);
+    let is_word_end =
+        |before: char, after: char| !before.is_alphanumeric() || !after.is_alphanumeric();
+    let hunks: Vec<Hunk> =
+        lines.into_iter().flat_map(|lines| refine(texts, lines, is_word_end, deadline)).collect();
+    let mut changes = Vec::new();
+    let mut byte = 0;
+    let mut end = 0;
+    for joined in hunks.chunks(hunks.len().div_ceil(changes_max).max(1)) {
+        let [from, to] =
+            [0, 1].map(|side| joined[0][side].start..joined[joined.len() - 1][side].end);
+        let start = end + unit.count(&old[byte..from.start]);
+        (byte, end) = (from.end, start + unit.count(&old[from]));
+        changes
+            .push(Replacement { range: TextRange { start, end }, replacement: new[to].to_owned() });
+    }
+    changes
+}
+
+/// The parts of a hunk that differ, in pieces that end where `is_cut` says.
+fn refine(
+    texts: [&str; 2],
+    hunk: Hunk,
+    is_cut: fn(char, char) -> bool,
+    deadline: Instant,
+) -> Vec<Hunk> {
+    if Instant::now() >= deadline {
+        return vec![hunk];
+    }
+    let pieces = [0, 1].map(|side| pieces(&texts[side][hunk[side].clone()], is_cut));
+    let mut ends = hunk.map(|range| range.start);
+    let mut hunks = Vec::new();
+    for step in
+        capture_diff_slices_deadline(Algorithm::Myers, &pieces[0], &pieces[1], Some(deadline))
+    {
+        let (tag, old, new) = step.as_tag_tuple();
+        let hunk = [(0, old), (1, new)].map(|(side, range): (usize, _)| {
+            let start = ends[side];
+            ends[side] += range.map(|piece| pieces[side][piece].len()).sum::<usize>();
+            start..ends[side]
+        });
+        hunks.extend((tag != DiffTag::Equal).then_some(hunk));
+    }
+    hunks
+}
+
+fn pieces(text: &str, is_cut: fn(char, char) -> bool) -> Vec<&str> {
+    let pairs = text.chars().zip(text.char_indices().skip(1));
+    let cuts = pairs.filter(|&(before, (_, after))| is_cut(before, after)).map(|(_, (at, _))| at);
+    let mut start = 0;
+    let all = cuts.chain([text.len()]).map(|end| &text[std::mem::replace(&mut start, end)..end]);
+    all.filter(|piece| !piece.is_empty()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+
+    use super::*;
+
+    #[test]
+    fn a_diff_gives_the_new_text_with_any_number_of_changes() {
+        let mut random = StdRng::seed_from_u64(1);
+        for round in 0..1_000 {
+            let [old, new]: [String; 2] = [round % 30, round % 23].map(|length| {
+                (0..length)
+                    .map(|_| ["a", "ö", " ", "😀", "\r\n"][random.random_range(0..5)])
+                    .collect()
+            });
+            let (changes, mut text) =
+                (diff(&old, &new, Unit::Char, round % 7 + 1), old.chars().collect::<Vec<_>>());
+            assert!(changes.len() <= round % 7 + 1);
+            for Replacement { range, replacement } in changes.iter().rev() {
+                text.splice(range.start..range.end, replacement.chars());
+            }
+            assert_eq!(String::from_iter(text), new);
+        }
+    }
+}

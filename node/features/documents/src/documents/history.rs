@@ -1,0 +1,222 @@
+//! The versions of a document: their list, their texts, the difference of two, and the return to one.
+
+use std::sync::LazyLock;
+
+use actors::documents::edit;
+use actors::shares::{Permit, Pool};
+use api::List;
+use api::documents::{DocumentDiff, DocumentVersion, StoredDocument};
+use axum::Extension;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use protocol::documents::{
+    Change, Document, Splice, TEXT_CHARS_MAX, Unit, Update, Version, WHOLE_TEXT_EVERY,
+};
+use protocol::{TenantId, Time};
+use tokio::task::spawn_blocking;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::conditions::Conditions;
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Json, Object, request_schemas};
+use web::memory::{self, READ_WAIT};
+use web::openapi::ProblemResponse;
+use web::query::{Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Segments};
+use web::records::internal;
+
+use super::redline::CHANGES_MAX;
+use super::{NUMBER_MAX, Named, content_of, store};
+use crate::documents::store::{required_version, stored_document, values};
+
+/// Diffs that a node computes at a time. One of long texts takes a second and many times their memory.
+static DIFFS: LazyLock<Pool> = LazyLock::new(|| Pool::new("diffs", 2, 1));
+
+/// The text of a version.
+#[derive(Debug)]
+pub struct TextAt {
+    pub text: String,
+    pub written_at: Time,
+    /// Counts the text until it is dropped.
+    pub memory: Option<Permit>,
+}
+
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(versions)).routes(routes!(diff)).routes(routes!(restore))
+}
+
+/// The text of a version and its time; 404 if it is not kept. Edits are undone from the next whole text.
+pub async fn text_at(
+    app: &App,
+    tenant: TenantId,
+    document: &Document,
+    version: u64,
+) -> Result<TextAt, Problem> {
+    let blobs = app.system.blobs.of(tenant);
+    if version == document.version {
+        let memory = memory::for_read(tenant, document.text.blob.bytes as usize).await?;
+        let text = content_of(document.id, blobs.text(document.text.blob).await)?;
+        return Ok(TextAt { text, written_at: document.updated_at, memory });
+    }
+    let whole = version.next_multiple_of(WHOLE_TEXT_EVERY).min(document.version);
+    let query = store::query::<Version>(
+        Some(Version::record(document.id, version - 1)),
+        WHOLE_TEXT_EVERY as usize,
+        Order::Ascending,
+    );
+    let mut chain = values::<Version>(app, tenant, query, Consistency::Linearizable).await?.values;
+    chain.retain(|link| link.document == document.id && link.version <= whole);
+    let wanted =
+        chain.first().filter(|first| first.version == version).ok_or_else(Problem::not_found)?;
+    let newest = chain.last().and_then(|last| last.text).unwrap_or(document.text.blob);
+    let undone: u64 = chain[1..].iter().filter_map(|link| link.undo).map(|undo| undo.bytes).sum();
+    let bytes = ((newest.bytes + undone) as usize).min(TEXT_CHARS_MAX * size_of::<char>());
+    let memory = memory::for_read(tenant, bytes).await?;
+    let mut text = content_of(document.id, blobs.text(newest).await)?;
+    for link in chain[1..].iter().rev() {
+        let Some(undo) = link.undo else { continue };
+        let splices: Vec<Splice> = content_of(document.id, blobs.json(undo).await)?;
+        text = edit::apply(&text, &splices).ok_or_else(|| internal(()))?;
+    }
+    Ok(TextAt { text, written_at: wanted.created_at, memory })
+}
+
+/// The kept versions of a document
+#[utoipa::path(get, path = "/v1/documents/{id}/versions", tag = "documents", operation_id = "documents_versions",
+    params(("id" = String, Path, description = "The document"), Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<DocumentVersion>),
+        (status = 404, response = ProblemResponse)))]
+async fn versions(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(read): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    version_page(&app, &caller, path, read).await
+}
+
+/// The response with a page of the kept versions. A wrong cursor is reported before a wrong path.
+pub async fn version_page(
+    app: &App,
+    caller: &Caller<JOBS_READ>,
+    path: Named,
+    Read { query: page, consistency }: Read<Page>,
+) -> Result<Response, Problem> {
+    let cursors = app.cursors()?;
+    let scope = caller.tenant.to_string();
+    let list = format!("versions {:?}", path.as_ref().ok().map(|path| path.0.0));
+    let after = page
+        .after(&cursors, &scope, &list)?
+        .and_then(|bytes| bytes.try_into().ok())
+        .map(u64::from_be_bytes);
+    let Segments((id,)) = path?;
+    let (document, _) = stored_document(app, caller.tenant, id, consistency).await?;
+    let after =
+        after.unwrap_or(if page.order == Order::Ascending { 0 } else { document.version + 1 });
+    let query =
+        store::query::<Version>(Some(Version::record(id, after)), page.limit + 1, page.order);
+    let rows = values::<Version>(app, caller.tenant, query, consistency).await?;
+    let is_cut = rows.has_more && rows.values.iter().all(|row| row.document == id);
+    let mut own = rows.values.into_iter().filter(|row| row.document == id);
+    let show = |Version { version, author, created_at, .. }| DocumentVersion {
+        version,
+        author,
+        created_at: created_at.to_string(),
+    };
+    let shown: Vec<_> = own.by_ref().take(page.limit).map(show).collect();
+    let last = shown.last().filter(|_| is_cut || own.next().is_some());
+    let next = last.map(|last| page.next(&cursors, &scope, &list, &last.version.to_be_bytes()));
+    Ok((Extension(rows.served), axum::Json(List::new(shown, next))).into_response())
+}
+
+/// Query of a diff: the two versions, and the unit of offsets.
+#[derive(Debug)]
+struct Compared {
+    from: Option<u64>,
+    to: Option<u64>,
+    unit: Unit,
+}
+
+impl FromQuery for Compared {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let [from, to] = ["from", "to"].map(|name| parameters.integer(name, 1..=NUMBER_MAX));
+        let unit = parameters.one_of("unit", &Unit::NAMES).unwrap_or_default();
+        parameters.about("from", "The version before `to` if absent");
+        parameters.about("to", "The current version if absent");
+        parameters.about("unit", "The unit of offsets; `char` if absent");
+        Some(Self { from, to, unit })
+    }
+}
+
+/// The redline that turns one version of a document into another
+#[utoipa::path(get, path = "/v1/documents/{id}/diff", tag = "documents", operation_id = "documents_diff",
+    params(("id" = String, Path, description = "The document"), Query<Compared>),
+    responses((status = 200, description = "At most 1,000 changes", body = DocumentDiff),
+        (status = 404, response = ProblemResponse)))]
+async fn diff(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(Compared { from, to, unit }): Query<Compared>,
+) -> Result<Response, Problem> {
+    let turn = DIFFS.take(caller.tenant, 1, READ_WAIT).await?;
+    let (document, served) =
+        stored_document(&app, caller.tenant, path?.0.0, Consistency::Linearizable).await?;
+    let to = to.unwrap_or(document.version);
+    // The turn bounds the memory of both texts.
+    let old = text_at(&app, caller.tenant, &document, from.unwrap_or(to - 1).max(1)).await?.text;
+    let new = text_at(&app, caller.tenant, &document, to).await?.text;
+    let (changes, _) =
+        spawn_blocking(move || (super::diff::diff(&old, &new, unit, CHANGES_MAX), turn))
+            .await
+            .map_err(internal)?;
+    Ok((Extension(served), axum::Json(DocumentDiff { changes })).into_response())
+}
+
+/// Body of a restore: the number of the version to return to.
+#[derive(Debug)]
+struct Restore(u64);
+
+request_schemas!(Restore = "RestoreDocument");
+
+impl FromShape for Restore {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        object.required("version", |version| version.integer(1..=NUMBER_MAX)).map(Self)
+    }
+}
+
+/// Make the text of an earlier version the next version
+#[utoipa::path(post, path = "/v1/documents/{id}/restore", tag = "documents", operation_id = "documents_restore",
+    params(("id" = String, Path, description = "The document"), Conditions),
+    responses((status = 200, description = "The new version", body = StoredDocument),
+        (status = 404, response = ProblemResponse)))]
+async fn restore(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+    body: Json<Restore>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let tenant = caller.tenant;
+    let id = path?.0.0;
+    let version = body.value.0;
+    let earlier = match stored_document(&app, tenant, id, Consistency::Linearizable).await {
+        Ok((document, _)) => Box::pin(text_at(&app, tenant, &document, version)).await,
+        Err(problem) => Err(problem),
+    };
+    let (change, _memory) = match earlier {
+        Ok(TextAt { text, memory, .. }) => {
+            let if_version = required_version(&app, tenant, id, &conditions).await?;
+            let update = Update { text: Some(text), ..Update::default() };
+            (Change::Update { id, if_version, update }, memory)
+        }
+        Err(problem) => (super::replay_only(problem, &write)?, None),
+    };
+    super::write_one(&app, &caller, change, &write, StatusCode::OK, None).await
+}

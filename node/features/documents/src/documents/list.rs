@@ -1,0 +1,156 @@
+//! Lists of documents, without their texts.
+
+use actors::indexes::unless_lost;
+use api::List;
+use api::documents::StoredDocument;
+use axum::Extension;
+use axum::extract::State;
+use axum::response::{IntoResponse as _, Response};
+use protocol::TenantId;
+use protocol::documents::Document;
+use protocol::id::DocumentId;
+use protocol::records::RecordKey;
+use search::words::fold;
+use serde_json::Value;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ};
+use web::error::Problem;
+use web::json::WithStored;
+use web::memory::{self, PAGE_BYTES_MAX};
+use web::query::{Consistency, FromQuery, Order, PAGE_LIMIT_MAX, Page, Parameters, Query, Read};
+use web::served::Served;
+
+use super::store::{self, values};
+use super::{ALL, stored_metadata};
+
+/// Pages of records that one page of a list looks through for a title.
+const PAGES_SCANNED_MAX: usize = 10;
+/// Most bytes of a document in a list, without its metadata.
+const ROW_BYTES_MAX: usize = 2 << 10;
+
+/// Query of `GET /v1/documents`.
+#[derive(Debug)]
+pub(super) struct Listing {
+    collection: Option<RecordKey>,
+    title: Option<String>,
+    page: Page,
+}
+
+impl FromQuery for Listing {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let collection = parameters.parsed("collection", RecordKey::parse);
+        let title = parameters.text("title").map(|title| folded(&title));
+        parameters.about("collection", "Only documents of this collection");
+        parameters.about("title", "Part of the title, in any case");
+        Some(Self { collection, title, page: Page::read(parameters) })
+    }
+}
+
+fn folded(title: &str) -> String {
+    title.split(' ').map(fold).collect::<Vec<_>>().join(" ")
+}
+
+/// Documents of the tenant, without their texts
+#[utoipa::path(get, path = ALL, tag = "documents", operation_id = "documents_list",
+    params(Query<Read<Listing>>),
+    responses((status = 200, body = List<StoredDocument>,
+        description = "A page. A rare `title` may fill it in part, or not at all: `next_cursor` goes on")))]
+pub(super) async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(Read { query: listing, consistency }): Query<Read<Listing>>,
+) -> Result<Response, Problem> {
+    let cursors = app.cursors()?;
+    let scope = caller.tenant.to_string();
+    let after = listing.page.after(&cursors, &scope, ALL)?.and_then(|bytes| bytes.try_into().ok());
+    let after = after.map(|bytes| DocumentId(u128::from_be_bytes(bytes)));
+    let mut found = listing.scan(&app, caller.tenant, after, consistency).await?;
+    let bytes = found.cut_to_page(listing.page.limit);
+    let next = found.last.map(|id| listing.page.next(&cursors, &scope, ALL, &id.0.to_be_bytes()));
+    let _memory = memory::for_read(caller.tenant, bytes).await?;
+    let blobs = app.system.blobs.of(caller.tenant);
+    let mut shown = Vec::new();
+    for document in found.documents {
+        // Lost metadata is `null`, so that the client can still find and delete the document.
+        let metadata = unless_lost(stored_metadata(&blobs, document.metadata).await)?;
+        let document = StoredDocument::new(document, Value::Null);
+        shown.push(WithStored::new(document, "metadata", metadata));
+    }
+    Ok((found.served.map(Extension), axum::Json(List::new(shown, next))).into_response())
+}
+
+impl Listing {
+    /// Reads documents until a page is full or [`PAGES_SCANNED_MAX`] pages of records are read.
+    async fn scan(
+        &self,
+        app: &App,
+        tenant: TenantId,
+        after: Option<DocumentId>,
+        consistency: Consistency,
+    ) -> Result<Found, Problem> {
+        let limit = if self.title.is_some() { PAGE_LIMIT_MAX } else { self.page.limit };
+        let mut found = Found { documents: Vec::new(), last: after, served: None };
+        for _ in 0..PAGES_SCANNED_MAX {
+            let after = found.last.map(Document::record);
+            let mut query = store::query::<Document>(after, limit, self.page.order);
+            query.index = self.collection.clone().map(Document::in_collection);
+            let rows = values::<Document>(app, tenant, query, consistency).await?;
+            found.last = rows.values.last().filter(|_| rows.has_more).map(|last| last.id);
+            found.served = Some(rows.served);
+            found.documents.extend(rows.values.into_iter().filter(|row| self.matches(row)));
+            if found.last.is_none() || found.documents.len() >= self.page.limit {
+                break;
+            }
+        }
+        Ok(found)
+    }
+
+    fn matches(&self, document: &Document) -> bool {
+        let Some(part) = &self.title else { return true };
+        document.title.as_deref().is_some_and(|title| folded(title).contains(part))
+    }
+}
+
+/// The documents that match a [`Listing`].
+struct Found {
+    documents: Vec<Document>,
+    /// The last document that was read, if more follow.
+    last: Option<DocumentId>,
+    served: Option<Served>,
+}
+
+impl Found {
+    /// Keeps the documents that fit into a page, and returns the bytes to reserve for it.
+    fn cut_to_page(&mut self, limit: usize) -> usize {
+        let mut bytes = 0;
+        let fitting = self.documents.iter().take(limit).take_while(|document| {
+            bytes += ROW_BYTES_MAX + document.metadata.map_or(0, |blob| blob.bytes as usize);
+            bytes <= PAGE_BYTES_MAX
+        });
+        let rows = fitting.count();
+        if self.documents.len() > rows {
+            self.documents.truncate(rows);
+            self.last = self.documents.last().map(|last| last.id);
+        }
+        bytes
+    }
+}
+
+/// All documents of a tenant, for clients that know no pages. More than 10,000 are refused.
+pub async fn all(app: &App, caller: &Caller<JOBS_READ>) -> Result<Vec<Document>, Problem> {
+    const MAX: usize = PAGES_SCANNED_MAX * PAGE_LIMIT_MAX;
+    let _memory = memory::for_read(caller.tenant, PAGE_BYTES_MAX).await?;
+    let mut all: Vec<Document> = Vec::new();
+    while all.len() < MAX {
+        let after = all.last().map(|last| Document::record(last.id));
+        let query =
+            store::query::<Document>(after, PAGE_LIMIT_MAX.min(MAX - all.len()), Order::Ascending);
+        let rows = values(app, caller.tenant, query, Consistency::Linearizable).await?;
+        all.extend(rows.values);
+        if !rows.has_more {
+            return Ok(all);
+        }
+    }
+    Err(Problem::too_large(MAX as u64, MAX as u64 + 1)
+        .detail(format!("more than {MAX} documents: use {ALL}")))
+}

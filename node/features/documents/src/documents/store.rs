@@ -1,0 +1,163 @@
+//! Reads documents from the owner of a tenant, and sends it changes.
+
+use actors::documents::Changed;
+use axum::http::StatusCode;
+use protocol::documents::{Change, Document, NotProposed, Payload};
+use protocol::id::DocumentId;
+use protocol::peer::{ChangeRequest, OwnerRequest, OwnerResponse};
+use protocol::records::{self, Collection, RecordId, RecordKey};
+use protocol::versions::ProtocolRange;
+use protocol::{TenantId, codec};
+use web::admission::{Admitted, storing};
+use web::app::{App, CommittedWrite, RoutedResponse};
+use web::auth::{Caller, JOBS_WRITE};
+use web::conditions::Conditions;
+use web::error::{Code, Outcome, Problem};
+use web::idempotency::IdempotentWrite;
+use web::query::{Consistency, Order};
+use web::reads::{self, Fetched};
+use web::records::internal;
+use web::served::Served;
+
+/// A larger change reaches the owner as a blob, because all requests to a node share a window of 8 MiB.
+const CHANGE_INLINE_MAX: usize = 32 << 10;
+
+/// A page of decoded records.
+pub(super) struct Values<C> {
+    pub(super) values: Vec<C>,
+    pub(super) has_more: bool,
+    pub(super) served: Served,
+}
+
+pub(super) fn query<C: Collection>(
+    after: Option<RecordId>,
+    limit: usize,
+    order: Order,
+) -> records::Query {
+    let collection = Some(RecordKey::constant(C::NAME));
+    records::Query {
+        collection,
+        index: None,
+        after,
+        limit: limit as u32,
+        ascending: order == Order::Ascending,
+    }
+}
+
+/// The current version of a document; 404 if there is none.
+pub async fn stored_document(
+    app: &App,
+    tenant: TenantId,
+    id: DocumentId,
+    consistency: Consistency,
+) -> Result<(Document, Served), Problem> {
+    let (record, served) = app.record(tenant, Document::record(id), consistency).await?;
+    Ok((record.value().map_err(internal)?, served))
+}
+
+/// The version to which the headers of a request bind the change of a document.
+pub async fn required_version(
+    app: &App,
+    tenant: TenantId,
+    id: DocumentId,
+    conditions: &Conditions,
+) -> Result<Option<u64>, Problem> {
+    let now = async {
+        match stored_document(app, tenant, id, Consistency::Linearizable).await {
+            Err(problem) if problem.code() == Code::NotFound => Ok(None),
+            found => Ok(Some(found?.0.version)),
+        }
+    };
+    conditions.bind(now).await
+}
+
+/// Commits a change as one request of the caller. `status` is that of a success.
+pub async fn change_documents(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    change: Change,
+    write: &IdempotentWrite,
+    status: StatusCode,
+) -> Result<(CommittedWrite, Changed), Problem> {
+    app.check_protocol(ProtocolRange::WORKLOADS)?;
+    let blobs = app.system.blobs.of(caller.tenant);
+    let json = serde_json::to_vec(&change).map_err(internal)?;
+    let demand = storing(change.bytes());
+    let is_deletion = matches!(change, Change::Delete { .. });
+    drop(change);
+    let change = if json.len() <= CHANGE_INLINE_MAX {
+        // The owner admits the change before it stores anything.
+        if !is_deletion {
+            app.check_disk(demand.bytes)?;
+        }
+        Payload::Inline(json)
+    } else {
+        match caller.admit(app, write, demand).await? {
+            Admitted::Work(grant) => Payload::Stored(app.system.blobs.put(grant, json).await?),
+            Admitted::Repeated(first) => {
+                let sealed = first.replayed.clone().flatten().ok_or_else(|| internal(()))?;
+                let changed = blobs.unpack(&codec::decode(&sealed).map_err(internal)?).await?;
+                return Ok((*first, changed));
+            }
+        }
+    };
+    let (billing, _held) = caller.billing(app);
+    let idempotency = app.idempotency_record(write, None)?;
+    let request_info = *write.audit_info(status).ok_or_else(|| internal(()))?;
+    let claim = app.claim(write, idempotency.as_ref()).await?;
+    let request = Box::new(ChangeRequest { change, billing, idempotency, request_info });
+    let response =
+        Box::pin(app.request(caller.tenant, OwnerRequest::ChangeDocuments(caller.tenant, request)))
+            .await;
+    let mut result = Payload::Inline(Vec::new());
+    let response = response.and_then(|response| proposal_of(response, &mut result));
+    app.release_claim(claim, &response).await;
+    let written = response?.written().map_err(|problem| explained(problem, &result))?;
+    let changed = blobs
+        .unpack(&result)
+        .await
+        .map_err(|error| Problem::from(error).outcome(Outcome::Unknown))?;
+    Ok((written, changed))
+}
+
+pub(super) async fn values<C: Collection>(
+    app: &App,
+    tenant: TenantId,
+    query: records::Query,
+    consistency: Consistency,
+) -> Result<Values<C>, Problem> {
+    app.check_protocol(ProtocolRange::RECORDS)?;
+    let Fetched { value: page, served, .. } =
+        app.fetch_with(reads::records(tenant, query), consistency).await?;
+    let values = page.records.iter().map(|(_, record)| record.value()).collect::<Result<_, _>>();
+    Ok(Values { values: values.map_err(internal)?, has_more: page.has_more, served })
+}
+
+/// Replaces the conflict of a failed redline with the reason that the owner has found.
+fn explained(problem: Problem, result: &Payload) -> Problem {
+    let (Code::Conflict, Payload::Inline(json)) = (problem.code(), result) else { return problem };
+    let changed = serde_json::from_slice::<Changed>(json).unwrap_or_default();
+    let refused =
+        changed.redlines.into_iter().find_map(|redline| Some((redline.reason?, redline.id)));
+    let Some((reason, id)) = refused else { return problem };
+    match DocumentId::parse(&id) {
+        Ok(id) if reason == "content_lost" => Problem::content_lost(id),
+        Ok(_) | Err(_) => Problem::malformed(format!("the document is unchanged: {reason}")),
+    }
+}
+
+/// Separates the answer to the proposal from the result of the change.
+fn proposal_of(routed: RoutedResponse, result: &mut Payload) -> Result<RoutedResponse, Problem> {
+    if let OwnerResponse::DocumentsChanged(response, changed) = routed.response {
+        *result = changed;
+        return Ok(RoutedResponse { response: *response, ..routed });
+    }
+    let OwnerResponse::DocumentsUnchanged(reason) = routed.response else { return Ok(routed) };
+    let problem = match reason {
+        NotProposed::DiskFull => Problem::new(Code::DiskFull),
+        NotProposed::TooLarge { what, limit, got } => {
+            Problem::too_large(limit, got).detail(format!("{what}: {got} is more than {limit}"))
+        }
+    };
+    Err(problem.outcome(Outcome::NotApplied))
+}

@@ -1,0 +1,18 @@
+//! Documents with their versions and redlines, search, and answers.
+
+use utoipa_axum::router::OpenApiRouter;
+use web::app::App;
+
+pub mod answers;
+mod documents;
+pub mod search;
+
+pub use documents::{
+    Create, NUMBER_MAX, Named, NewText, Parts, all, change_documents, check_title, history,
+    metadata, new_id, read, redline, remove, required_version, store_new, stored_document, text,
+};
+
+/// The routes of this crate.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().merge(documents::routes()).merge(search::routes()).merge(answers::routes())
+}

@@ -1,0 +1,283 @@
+//! `POST /v1/search`: the passages of a tenant's documents that fit a question, by words and by meaning.
+
+use std::sync::LazyLock;
+
+use actors::admission::Grant;
+use actors::indexes::{SearchResponse, unless_lost};
+use actors::shares::{CpuTime, Pool, share_of_cores};
+use api::List;
+use api::search::PassageHit;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::TenantId;
+use protocol::documents::Unit;
+use protocol::documents::search::{
+    self as owner, DEFAULT_ENCODER, Encoder, Match, Mode, PassageMatch, Passages, Tag,
+};
+use protocol::jobs::Blob;
+use protocol::peer::{OwnerRequest, OwnerResponse};
+use protocol::versions::ProtocolRange;
+use search::IsLate;
+use search::outline::{Cursor, Outline};
+use serde::Serialize;
+use serde_json::value::RawValue;
+use tokio::task::spawn_blocking;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::{App, CommittedWrite, unanswered};
+use web::auth::{Caller, JOBS_READ};
+use web::error::{Code, Outcome, Problem};
+use web::idempotency::Idempotency;
+use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
+use web::memory::READ_WAIT;
+use web::query::NoQuery;
+use web::records::internal;
+use web::replies::Once;
+use web::served::Served;
+
+use crate::documents;
+
+pub mod indexes;
+pub mod occurrences;
+
+pub(super) const QUESTION_CHARS_MAX: usize = 4_000;
+pub const PASSAGES_MAX: usize = search::ranking::DEPTH;
+const MODES: [(&str, Mode); 3] =
+    [("hybrid", Mode::Hybrid), ("text", Mode::Text), ("vector", Mode::Vector)];
+
+/// A longer text is searched on another thread.
+const INLINE_BYTES_MAX: u64 = 8 << 10;
+const LONG_TEXTS_MAX: usize = 12;
+
+/// Long texts that a node holds and searches at a time.
+static LONG_TEXTS: LazyLock<Pool> =
+    LazyLock::new(|| Pool::new("searched_texts", LONG_TEXTS_MAX, share_of_cores()));
+
+/// The routes of all searches.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(passages))
+        .merge(occurrences::routes())
+        .merge(indexes::routes())
+}
+
+/// A search for passages.
+#[derive(Debug)]
+pub struct Search {
+    pub question: String,
+    pub tags: Vec<Tag>,
+    pub mode: Mode,
+    pub limit: usize,
+    /// Also finds the headings of the hits, which takes a pass over their documents.
+    pub with_outlines: bool,
+}
+
+/// The result of a [`Search`].
+#[derive(Debug)]
+pub struct Retrieved {
+    pub hits: Vec<Hit>,
+    /// That of the first line of each hit.
+    pub outlines: Vec<Outline>,
+    pub weights: Vec<(String, f32)>,
+    pub encoder: Option<Encoder>,
+}
+
+/// A [`PassageHit`] with its metadata as it is stored.
+#[derive(Debug, Serialize)]
+pub struct Hit {
+    pub document_id: String,
+    pub(super) version: u64,
+    pub title: Option<String>,
+    pub metadata: Box<RawValue>,
+    pub(super) start: usize,
+    end: usize,
+    pub text: String,
+    pub score: f32,
+    text_score: Option<f32>,
+    vector_score: Option<f32>,
+}
+
+request_schemas!(Search = "SearchPassages");
+
+impl FromShape for Search {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let mode = object.optional("mode", |mode| mode.about("`hybrid` if absent").one_of(&MODES));
+        let limit =
+            object.optional("limit", |limit| limit.about("10 if absent").integer(1..=PASSAGES_MAX));
+        let tags = tags(object);
+        let question = object.required("query", question)?;
+        Some(Self {
+            question,
+            tags,
+            mode: mode.unwrap_or(Mode::Hybrid),
+            limit: limit.unwrap_or(10),
+            with_outlines: false,
+        })
+    }
+}
+
+pub fn question(item: Item<'_, '_>) -> Option<String> {
+    item.text(1..=QUESTION_CHARS_MAX)
+}
+
+/// Reads the fields `collection` and `filter`.
+pub(super) fn tags(object: &mut Object<'_, '_>) -> Vec<Tag> {
+    Tag::all(documents::collection(object).as_ref(), documents::metadata(object, "filter").as_ref())
+}
+
+/// Find passages by words and by meaning
+#[utoipa::path(post, path = "/v1/search", tag = "search", operation_id = "search_passages",
+    responses((status = 200, description = "The best passages first", body = List<PassageHit>)))]
+async fn passages(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Search>,
+) -> Result<Response, Problem> {
+    let once = Once::new(&app, &caller, &idempotency, body.digests);
+    let compute = async |grant| {
+        let (admitted, found) =
+            body.value.run_counted(&app, &caller, grant, &idempotency, body.digests).await?;
+        Ok(admitted.respond(StatusCode::OK, &List::new(found.hits, None)))
+    };
+    once.respond(compute).await
+}
+
+impl Search {
+    pub fn hybrid(question: String, tags: Vec<Tag>, limit: usize) -> Self {
+        Self { question, tags, mode: Mode::Hybrid, limit, with_outlines: false }
+    }
+
+    /// Searches, and counts a request of the caller if that succeeded.
+    pub async fn run_counted(
+        self,
+        app: &App,
+        caller: &Caller<JOBS_READ>,
+        grant: Grant,
+        idempotency: &Idempotency,
+        body: BodyDigests,
+    ) -> Result<(CommittedWrite, Retrieved), Problem> {
+        let found = Box::pin(self.run(app, grant)).await?;
+        let write = caller.idempotent_write(idempotency, body);
+        Ok((Box::pin(app.transact(caller, Vec::new(), Vec::new(), &write)).await?, found))
+    }
+
+    pub async fn run(self, app: &App, grant: Grant) -> Result<Retrieved, Problem> {
+        let tenant = grant.tenant();
+        let Self { question, tags, mode, limit, with_outlines } = self;
+        let (response, _) =
+            ask_owner(app, tenant, owner::Request::Passages { question, tags, mode, limit })
+                .await?;
+        let SearchResponse::Passages(Passages { mut passages, weights, encoder }) = response else {
+            return Err(internal(()));
+        };
+        // Each text is read once.
+        passages.sort_by_key(|passage| (passage.of.id, passage.bytes.start));
+        let blobs = app.system.blobs.of(tenant);
+        let mut time = CpuTime::OF_SEARCH;
+        let mut hits = Vec::new();
+        for own in passages.chunk_by(is_same_document) {
+            let metadata = documents::stored_metadata(&blobs, own[0].metadata).await;
+            let Some(metadata) = unless_lost(metadata)? else { continue };
+            let matches = own.to_vec();
+            let read = in_text(app, tenant, own[0].of.text, &mut time, move |text, is_late| {
+                (!is_late()).then(|| hits_in(text, matches, &metadata, with_outlines))
+            });
+            if let Some(found) = read.await? {
+                hits.extend(found.ok_or_else(|| internal(()))?);
+            }
+        }
+        hits.sort_by(|a, b| b.0.score.total_cmp(&a.0.score));
+        let (hits, outlines) = hits.into_iter().unzip();
+        Ok(Retrieved { hits, outlines, weights, encoder })
+    }
+}
+
+/// Reads a text and searches it within the time that the request has left. `None` if the text is lost.
+async fn in_text<T: Send + 'static>(
+    app: &App,
+    tenant: TenantId,
+    text: Blob,
+    time: &mut CpuTime,
+    search: impl FnOnce(&str, IsLate<'_>) -> Option<T> + Send + 'static,
+) -> Result<Option<T>, Problem> {
+    let is_long = text.bytes > INLINE_BYTES_MAX;
+    let place = if is_long { Some(LONG_TEXTS.take(tenant, 1, READ_WAIT).await?) } else { None };
+    let Some(text) = unless_lost(app.system.blobs.of(tenant).text(text).await)? else {
+        return Ok(None);
+    };
+    let mut left = *time;
+    let run = move || {
+        let _place = place;
+        let found = left.spend(|is_late| search(&text, is_late));
+        (found, left)
+    };
+    let (found, left) = if is_long { spawn_blocking(run).await.map_err(internal)? } else { run() };
+    *time = left;
+    found.map(Some).ok_or_else(|| unanswered(&actors::OwnerError::Deadline))
+}
+
+/// The hits of one text, from matches with ascending starts. `None` if one is not in the text.
+fn hits_in(
+    whole: &str,
+    matches: Vec<PassageMatch>,
+    metadata: &RawValue,
+    with_outlines: bool,
+) -> Option<Vec<(Hit, Outline)>> {
+    let mut cursor = with_outlines.then(|| Cursor::new(whole));
+    let mut hits = Vec::new();
+    let mut counted = 0;
+    let mut start = 0;
+    for PassageMatch { of, title, bytes, text_score, vector_score, .. } in matches {
+        let Match { id, version, score, .. } = of;
+        let text = whole.get(bytes.clone())?.to_owned();
+        start += Unit::Char.count(whole.get(counted..bytes.start)?);
+        counted = bytes.start;
+        let outline = cursor.as_mut().map(|cursor| cursor.at(bytes.start).clone());
+        let hit = Hit {
+            document_id: id.to_string(),
+            version,
+            title,
+            metadata: metadata.to_owned(),
+            start,
+            end: start + Unit::Char.count(&text),
+            text,
+            score,
+            text_score,
+            vector_score,
+        };
+        hits.push((hit, outline.unwrap_or_default()));
+    }
+    Some(hits)
+}
+
+fn is_same_document(a: &PassageMatch, b: &PassageMatch) -> bool {
+    a.of.id == b.of.id
+}
+
+async fn ask_owner(
+    app: &App,
+    tenant: TenantId,
+    request: owner::Request,
+) -> Result<(SearchResponse, Served), Problem> {
+    app.check_protocol(ProtocolRange::WORKLOADS)?;
+    let response = app.request(tenant, OwnerRequest::Search(tenant, Box::new(request))).await?;
+    let served = response.served();
+    let OwnerResponse::Found(json) = response.known()? else { return Err(internal(())) };
+    match serde_json::from_slice(&json) {
+        Ok(SearchResponse::Behind) => Err(Problem::new(Code::NotReady)
+            .detail("the search index is being built")
+            .outcome(Outcome::NotApplied)),
+        Ok(SearchResponse::NoEncoder) => Err(no_encoder()),
+        response => Ok((response.map_err(internal)?, served)),
+    }
+}
+
+fn no_encoder() -> Problem {
+    let detail = format!(
+        "vectors need a sentence encoder, which an operator adds with `skep model install {DEFAULT_ENCODER}`"
+    );
+    Problem::new(Code::Conflict).detail(detail)
+}

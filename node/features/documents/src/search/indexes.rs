@@ -1,0 +1,132 @@
+//! `/v1/indexes`: the state of a tenant's indexes, and new generations of its vector index.
+
+use actors::indexes::SearchResponse;
+use api::List;
+use api::search::IndexStatus;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::documents::search::{self as owner, DEFAULT_ENCODER, Encoder, Generations};
+use protocol::{Name, TenantId};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::error::{Code, Outcome, Problem};
+use web::idempotency::{Idempotency, IdempotentWrite};
+use web::json::{Empty, FromShape, Json, Object, request_schemas};
+use web::model_choice;
+use web::optimistic::{Cost, replacing};
+use web::query::NoQuery;
+use web::records::internal;
+
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(list)).routes(routes!(rebuild)).routes(routes!(rollback))
+}
+
+/// The text index first, then the generations of the vector index.
+pub async fn status(app: &App, tenant: TenantId) -> Result<Vec<IndexStatus>, Problem> {
+    match super::ask_owner(app, tenant, owner::Request::Status).await? {
+        (SearchResponse::Status(all), _) => Ok(all),
+        _ => Err(internal(())),
+    }
+}
+
+/// The indexes of the tenant, and how far they are
+#[utoipa::path(get, path = "/v1/indexes", tag = "indexes", operation_id = "indexes_list",
+    responses((status = 200, description = "All indexes", body = List<IndexStatus>)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    _: NoQuery,
+) -> Result<axum::Json<List<IndexStatus>>, Problem> {
+    Ok(axum::Json(List::new(status(&app, caller.tenant).await?, None)))
+}
+
+/// Body of a request to rebuild the vector index, with the name of the encoder if it chooses one.
+#[derive(Debug)]
+struct Rebuild(Option<Name>);
+
+request_schemas!(Rebuild = "RebuildIndex");
+
+impl FromShape for Rebuild {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        Some(Self(object.optional("model", |name| {
+            name.about("An encoder; `encoder` if absent").parsed(Name::parse)
+        })))
+    }
+}
+
+/// Build a new vector index beside the active one, and switch if its recall is good
+#[utoipa::path(post, path = "/v1/indexes/rebuild", tag = "indexes", operation_id = "indexes_rebuild",
+    responses((status = 202, description = "All indexes", body = List<IndexStatus>)))]
+async fn rebuild(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Rebuild>,
+) -> Result<Response, Problem> {
+    app.sync_map().await?;
+    let chosen = match body.value.0.filter(|name| name.as_str() != DEFAULT_ENCODER) {
+        None => (
+            DEFAULT_ENCODER.to_owned(),
+            app.map()?.models.encoder(DEFAULT_ENCODER).ok_or_else(super::no_encoder)?,
+        ),
+        Some(name) => {
+            model_choice::usable(&app, caller.key().map(|key| &key.tenant), &name, "/model")
+                .await?;
+            let encoder = app.map()?.models.encoder(name.as_str());
+            (
+                name.to_string(),
+                encoder.ok_or_else(|| Problem::invalid("/model", "must name an encoder"))?,
+            )
+        }
+    };
+    start(&app, &caller, Some(chosen), &caller.idempotent_write(&idempotency, body.digests)).await
+}
+
+/// Go back to the previous vector index, after it has caught up
+#[utoipa::path(post, path = "/v1/indexes/rollback", tag = "indexes", operation_id = "indexes_rollback",
+    responses((status = 202, description = "All indexes", body = List<IndexStatus>)))]
+async fn rollback(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    start(&app, &caller, None, &caller.idempotent_write(&idempotency, body.digests)).await
+}
+
+/// Starts a generation with an encoder, or with that of the previous generation.
+async fn start(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    chosen: Option<(String, Encoder)>,
+    write: &IdempotentWrite,
+) -> Result<Response, Problem> {
+    let decide = || async {
+        let (now, read) =
+            app.find::<Generations>(caller.tenant, Generations::record().key).await?.unzip();
+        let map = app.map()?;
+        let previous = now
+            .as_ref()
+            .and_then(|now| now.previous.clone())
+            .filter(|it| map.models.has(it.encoder));
+        let none = || {
+            Problem::new(Code::Conflict)
+                .detail("there is no previous index, or its encoder was removed")
+        };
+        let (model, encoder) = chosen
+            .clone()
+            .or_else(|| previous.map(|it| (it.model, it.encoder)))
+            .ok_or_else(none)?;
+        Ok((replacing(&Generations::rebuild(now, model, encoder), read.unwrap_or(0))?, ()))
+    };
+    let (written, ()) =
+        app.commit_decision(caller, write, (StatusCode::ACCEPTED, Cost::Units(0)), decide).await?;
+    let all =
+        status(app, caller.tenant).await.map_err(|problem| problem.outcome(Outcome::Unknown))?;
+    Ok(written.respond(StatusCode::ACCEPTED, &List::new(all, None)))
+}

@@ -1,0 +1,300 @@
+//! Full-text search with one hit for each occurrence. The owner ranks documents, and this node finds the places.
+
+use std::ops::Range;
+
+use actors::indexes::SearchResponse;
+use actors::shares::CpuTime;
+use api::List;
+use api::search::Occurrence;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use protocol::documents::Unit;
+use protocol::documents::search::{self as owner, Match, Tag};
+use protocol::id::DocumentId;
+use protocol::records::RecordKey;
+use protocol::{TenantId, codec};
+use search::IsLate;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ};
+use web::error::Problem;
+use web::memory::PAGE_BYTES_MAX;
+use web::openapi::ProblemResponse;
+use web::query::{Consistency, FromQuery, Order, PAGE_LIMIT_MAX, Page, Parameters, Query};
+use web::records::internal;
+use web::served::Served;
+
+use super::{INLINE_BYTES_MAX, in_text};
+use crate::documents::{Named, stored_document};
+
+const BUFFER_MAX: u64 = 1_000;
+/// A page ends after this many bytes of text were read, each document counting as at least [`INLINE_BYTES_MAX`].
+const READ_BYTES_MAX: u64 = 64 << 20;
+/// Most bytes of a hit in JSON, without its context.
+const HIT_BYTES_MAX: usize = 256;
+
+/// The rank of a document and the number of an occurrence in it.
+type Position = (usize, usize);
+
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(in_all)).routes(routes!(in_one))
+}
+
+/// A full-text search.
+#[derive(Debug, Clone)]
+pub struct Find {
+    text: String,
+    query: search::query::Query,
+    collection: Option<RecordKey>,
+    buffer: usize,
+    unit: Unit,
+}
+
+/// A page of hits.
+#[derive(Debug, Default)]
+pub struct Found {
+    hits: Vec<Occurrence>,
+    next: Option<Position>,
+    served: Option<Served>,
+}
+
+impl Found {
+    /// The hits for a client without cursors, which takes a short page for the last one; 413 if it is not.
+    pub fn complete(self, limit: usize) -> Result<Vec<Occurrence>, Problem> {
+        if self.next.is_none() || self.hits.len() >= limit {
+            return Ok(self.hits);
+        }
+        let detail = format!(
+            "the hits are too long, or in more than {READ_BYTES_MAX} bytes of text: use /v1/documents/search"
+        );
+        Err(Problem::too_large(READ_BYTES_MAX, READ_BYTES_MAX + 1).detail(detail))
+    }
+}
+
+impl FromQuery for Find {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let query = parameters.required("q", |text| {
+            search::query::Query::parse(text).map(|query| (text.to_owned(), query))
+        });
+        let collection = parameters.parsed("collection", RecordKey::parse);
+        let buffer = parameters.integer("buffer", 0..=BUFFER_MAX).unwrap_or(50) as usize;
+        let unit = parameters.one_of("unit", &Unit::NAMES).unwrap_or_default();
+        parameters.about("q", "Words, phrases in quotes, `prefix*` and `fuzzy~1`; all must occur");
+        parameters.about("collection", "Only documents of this collection");
+        parameters.about("buffer", "Characters of context on each side; 50 if absent");
+        parameters.about("unit", "The unit of offsets; `char` if absent");
+        query.map(|(text, query)| Self { text, query, collection, buffer, unit })
+    }
+}
+
+/// Query of a search with its pagination parameters.
+#[derive(Debug)]
+struct Paged(Find, Page);
+
+impl FromQuery for Paged {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let find = Find::from_query(parameters);
+        let page = Page::read(parameters);
+        parameters
+            .about("order", "Only `asc`: the best document first, and its hits from the beginning");
+        if page.order == Order::Descending {
+            parameters.mistake("order", "must be asc");
+        }
+        Some(Self(find?, page))
+    }
+}
+
+/// Find words in all documents
+#[utoipa::path(get, path = "/v1/documents/search", tag = "documents", operation_id = "documents_search",
+    params(Query<Paged>),
+    responses((status = 200, description = "A page of occurrences", body = List<Occurrence>)))]
+async fn in_all(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(query): Query<Paged>,
+) -> Result<Response, Problem> {
+    respond(&app, caller.tenant, Ok(None), query).await
+}
+
+/// Find words in one document
+#[utoipa::path(get, path = "/v1/documents/{id}/search", tag = "documents", operation_id = "documents_search_one",
+    params(("id" = String, Path, description = "The document"), Query<Paged>),
+    responses((status = 200, description = "A page of occurrences", body = List<Occurrence>),
+        (status = 404, response = ProblemResponse)))]
+async fn in_one(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(query): Query<Paged>,
+) -> Result<Response, Problem> {
+    respond(&app, caller.tenant, path.map(|path| Some(path.0.0)), query).await
+}
+
+async fn respond(
+    app: &App,
+    tenant: TenantId,
+    within: Result<Option<DocumentId>, Problem>,
+    Paged(find, page): Paged,
+) -> Result<Response, Problem> {
+    let cursors = app.cursors()?;
+    let scope = tenant.to_string();
+    let list = format!("search {:?}", within.as_ref().ok());
+    let from =
+        page.after(&cursors, &scope, &list)?.and_then(|position| codec::decode(&position).ok());
+    let Found { hits, next, served } =
+        find.run(app, tenant, within?, from.unwrap_or_default(), page.limit).await?;
+    let next = next
+        .and_then(|next| codec::encode(&next).ok())
+        .map(|next| page.next(&cursors, &scope, &list, &next));
+    Ok((served.map(Extension), Json(List::new(hits, next))).into_response())
+}
+
+impl Find {
+    /// The first `limit` occurrences.
+    pub async fn first(
+        &self,
+        app: &App,
+        tenant: TenantId,
+        within: Option<DocumentId>,
+        limit: usize,
+    ) -> Result<Found, Problem> {
+        self.run(app, tenant, within, Position::default(), limit).await
+    }
+
+    async fn run(
+        &self,
+        app: &App,
+        tenant: TenantId,
+        within: Option<DocumentId>,
+        (mut rank, mut skip): Position,
+        limit: usize,
+    ) -> Result<Found, Problem> {
+        let mut found = Found::default();
+        let mut read = 0;
+        let mut batch = limit.min(PAGE_LIMIT_MAX) + 1;
+        let mut time = CpuTime::OF_SEARCH;
+        let mut page_bytes = 0;
+        loop {
+            let (documents, served) = self.rank(app, tenant, within, rank..rank + batch).await?;
+            found.served = Some(served);
+            for &document in &documents {
+                if read > READ_BYTES_MAX {
+                    return Ok(Found { next: Some((rank, 0)), ..found });
+                }
+                let numbers = skip..skip + limit - found.hits.len() + 1;
+                let find = self.clone();
+                let hits = in_text(app, tenant, document.text, &mut time, move |text, is_late| {
+                    find.hits(document, text, numbers, is_late)
+                });
+                let hits = match (hits.await?, within) {
+                    (None, Some(id)) => return Err(Problem::content_lost(id)),
+                    (hits, _) => hits.unwrap_or_default(),
+                };
+                for (number, hit) in (skip..).zip(hits) {
+                    page_bytes += json_bytes(&hit);
+                    let is_full = page_bytes > PAGE_BYTES_MAX && !found.hits.is_empty();
+                    if is_full || found.hits.len() == limit {
+                        return Ok(Found { next: Some((rank, number)), ..found });
+                    }
+                    found.hits.push(hit);
+                }
+                (rank, skip, read) =
+                    (rank + 1, 0, read + document.text.bytes.max(INLINE_BYTES_MAX));
+            }
+            if documents.len() < batch {
+                return Ok(found);
+            }
+            batch = PAGE_LIMIT_MAX;
+        }
+    }
+
+    async fn rank(
+        &self,
+        app: &App,
+        tenant: TenantId,
+        within: Option<DocumentId>,
+        ranks: Range<usize>,
+    ) -> Result<(Vec<Match>, Served), Problem> {
+        if let Some(id) = within {
+            let (document, served) =
+                stored_document(app, tenant, id, Consistency::Linearizable).await?;
+            let is_wanted = self.collection.is_none() || self.collection == document.collection;
+            let only =
+                Match { id, version: document.version, text: document.text.blob, score: 1.0 };
+            return Ok((is_wanted.then_some(only).into_iter().collect(), served));
+        }
+        let query = self.text.clone();
+        let tags = Tag::all(self.collection.as_ref(), None);
+        match super::ask_owner(app, tenant, owner::Request::Documents { query, tags, ranks })
+            .await?
+        {
+            (SearchResponse::Documents(documents), served) => Ok((documents, served)),
+            _ => Err(internal(())),
+        }
+    }
+
+    /// Ends one hit after a page is full.
+    fn hits(
+        &self,
+        Match { id, version, score, .. }: Match,
+        text: &str,
+        numbers: Range<usize>,
+        is_late: IsLate<'_>,
+    ) -> Option<Vec<Occurrence>> {
+        let mut page_bytes = 0;
+        let mut hits = Vec::new();
+        let mut byte = 0;
+        let mut end = 0;
+        for bytes in
+            self.query.occurrences(text, numbers.end, is_late)?.into_iter().skip(numbers.start)
+        {
+            if page_bytes > PAGE_BYTES_MAX && hits.len() > 1 {
+                break;
+            }
+            (byte, end) = (bytes.end, end + self.unit.count(&text[byte..bytes.end]));
+            let from = bytes.start
+                - text[..bytes.start]
+                    .chars()
+                    .rev()
+                    .take(self.buffer)
+                    .map(char::len_utf8)
+                    .sum::<usize>();
+            let to = bytes.end
+                + text[bytes.end..].chars().take(self.buffer).map(char::len_utf8).sum::<usize>();
+            let [start, context_start] =
+                [bytes.start, from].map(|at| end - self.unit.count(&text[at..bytes.end]));
+            let context = text[from..to].to_owned();
+            hits.push(Occurrence {
+                document_id: id.to_string(),
+                version,
+                start,
+                end,
+                context,
+                context_start,
+                score,
+            });
+            page_bytes += hits.last().map_or(0, json_bytes);
+        }
+        Some(hits)
+    }
+}
+
+/// At least the size of a hit in a response.
+fn json_bytes(hit: &Occurrence) -> usize {
+    let escaped = hit.context.bytes().filter(|byte| matches!(byte, ..b' ' | b'"' | b'\\')).count();
+    HIT_BYTES_MAX + hit.context.len() + escaped * "u0000".len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_page_is_complete_only_at_the_end_of_the_hits() {
+        let page = |next| Found { next, ..Found::default() };
+        assert!(page(None).complete(10).is_ok());
+        assert!(page(Some((14, 0))).complete(10).is_err());
+    }
+}

@@ -1,0 +1,204 @@
+//! `/v1/jobs`: documents that all nodes score in the background.
+
+use api::List;
+use axum::extract::State;
+use axum::response::Response;
+use axum::routing::MethodFilter;
+use protocol::documents::search::History;
+use protocol::jobs::{JobType, Status};
+use protocol::peer::{Filter, OwnerRequest, OwnerResponse};
+use protocol::versions::ProtocolRange;
+use protocol::{JobId, Name, Time};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ};
+use web::error::{Code, Problem};
+use web::history::{Listing, Words};
+use web::json::fields::priorities;
+use web::openapi::ProblemResponse;
+use web::query::{FromQuery, Order, Page, Parameters, Query, Read, Segments, time};
+use web::{reads, signed};
+
+mod document;
+pub mod events;
+pub mod inputs;
+mod life;
+pub mod pages;
+mod poisoning;
+mod quarantine;
+pub mod result_lines;
+pub mod results;
+pub mod submission;
+mod summary;
+mod tasks;
+mod unique;
+
+const LIST: &str = "/v1/jobs";
+/// Longest text in a filter, in characters.
+const FILTER_CHARACTERS_MAX: usize = 200;
+/// Longest label of a document, in characters.
+const LABEL_CHARACTERS_MAX: usize = 1_000;
+/// Task inputs that are stored at the same time.
+const BLOBS_AT_ONCE: usize = 4;
+
+pub use poisoning::Reports;
+pub use summary::TaskTotals;
+/// The job id in the request path.
+pub type Named = Result<Segments<(JobId,)>, Problem>;
+
+/// The routes of this file.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(submission::submit, list))
+        .routes(routes!(get, life::delete))
+        .routes(routes!(tasks::tasks))
+        .routes(routes!(results::results))
+        .routes(routes!(summary::summary))
+        .routes(routes!(poisoning::report))
+        .routes(routes!(document::document))
+        .routes(routes!(events::events))
+        .routes(routes!(life::cancel))
+        .routes(routes!(life::pause))
+        .routes(routes!(life::resume))
+        .routes(routes!(life::retry))
+        .routes(routes!(life::queue))
+        .routes(routes!(quarantine::list))
+        .routes(routes!(quarantine::summary))
+        .routes(routes!(quarantine::release))
+        .routes(routes!(quarantine::confirm))
+        .routes(routes!(results::download))
+        .route(results::SIGNED, signed::refusing(MethodFilter::PUT))
+}
+
+/// The problem for a blob that is intact but has unexpected content, which is a defect.
+pub fn unread(_: impl std::error::Error) -> Problem {
+    Problem::new(Code::Internal)
+}
+
+/// Query of `GET /v1/jobs`: filters and the parameters of every list.
+struct Wanted {
+    page: Page,
+    words: Option<Words>,
+    filter: Filter,
+    kind: Option<JobType>,
+    name: Option<Name>,
+}
+
+impl FromQuery for Wanted {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let page = Page::read(parameters);
+        let statuses = Status::ALL.map(|status| (status.name(), status));
+        let statuses = parameters.some_of("status", &statuses);
+        let priority = parameters.one_of("priority", &priorities());
+        let kind = parameters.one_of("type", JobType::NAMES);
+        let since = parameters.parsed("since", time);
+        let until = parameters.parsed("until", time);
+        let error = parameters.parsed("error", short_text);
+        let name = parameters.parsed("name", |text| Name::parse(text.trim()));
+        parameters.about("name", "Part of the name, in any case");
+        parameters.about("since", "Submitted then or later");
+        parameters.about("until", "Submitted before");
+        parameters.about("error", "Text in what is told of the failure");
+        let statuses = statuses.unwrap_or_default();
+        Some(Self {
+            page,
+            words: Words::read(parameters),
+            filter: Filter { statuses, priority, since, until, error },
+            kind,
+            name,
+        })
+    }
+}
+
+/// The text of a filter.
+fn short_text(text: &str) -> Result<String, String> {
+    match text.chars().count() {
+        1..=FILTER_CHARACTERS_MAX => Ok(text.to_owned()),
+        _ => Err(format!("must be 1 to {FILTER_CHARACTERS_MAX} characters")),
+    }
+}
+
+/// Jobs of the tenant
+#[utoipa::path(get, path = LIST, tag = "jobs",
+    operation_id = "jobs_list",
+    params(Query<Read<Wanted>>),
+    responses((status = 200, body = List<api::jobs::Job>,
+        description = "A page. A filter that holds for few of many jobs may fill it in part, or not \
+            at all: `next_cursor` goes on")))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(Read { query, consistency }): Query<Read<Wanted>>,
+) -> Result<Response, Problem> {
+    let Wanted { page, words, filter, kind, name } = query;
+    let tenant = caller.tenant;
+    let ascending = page.order == Order::Ascending;
+    // Before the upgrade every job is a scan.
+    let has_types = app.check_protocol(ProtocolRange::JOB_DETAILS).is_ok();
+    let kind = kind.filter(|&kind| has_types || kind != JobType::Scan);
+    let has_details = name.is_some() || kind.is_some();
+    if has_details {
+        app.check_protocol(ProtocolRange::JOB_DETAILS)?;
+        kind.map_or(Ok(()), |kind| submission::check_type(&app, kind))?;
+    } else if filter != Filter::default() {
+        app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
+    }
+    let app = &app;
+    let page = &page;
+    let words = words.as_ref();
+    let listing = Listing { app, tenant, list: History::Jobs, page, words, consistency };
+    let rows = listing.rows_per_read();
+    let read = |after: Option<u128>| {
+        let after = after.map(JobId);
+        let limit = rows as u32;
+        let name = name.clone();
+        let filter = Box::new(filter.clone());
+        let request = if has_details {
+            OwnerRequest::FindJobsByDetails { name, kind, tenant, after, limit, ascending, filter }
+        } else if *filter == Filter::default() {
+            OwnerRequest::Jobs { tenant, after, limit: limit + 1, ascending }
+        } else {
+            OwnerRequest::FindJobs { tenant, after, limit, ascending, filter }
+        };
+        app.read(tenant, request, consistency)
+    };
+    let decode = |answer, group| {
+        let (jobs, last) = if let OwnerResponse::JobPage { jobs, next } = answer {
+            (jobs, next)
+        } else if let OwnerResponse::Jobs(mut jobs) = answer {
+            let more = jobs.len() > rows;
+            jobs.truncate(rows);
+            let last = jobs.last().filter(|_| more).map(|job| job.id);
+            (jobs, last)
+        } else {
+            return None;
+        };
+        let shown = jobs.iter().map(|job| (job.id.0, api::jobs::Job::of(job, group)));
+        Some((shown.collect(), last.map(|job| job.0)))
+    };
+    listing.respond(LIST, read, decode).await
+}
+
+/// One job
+#[utoipa::path(get, path = "/v1/jobs/{id}", tag = "jobs",
+    operation_id = "jobs_get",
+    params(("id" = String, Path, description = "The job"), Query<Read<()>>),
+    responses((status = 200, description = "The job", body = api::jobs::Job),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(Read { query: (), consistency }): Query<Read<()>>,
+) -> Result<Response, Problem> {
+    let Segments((job,)) = path?;
+    let fetched = app.fetch_with(reads::job(caller.tenant, job), consistency).await?;
+    Ok(fetched.render(|job, group| api::jobs::Job::of(&job, group)))
+}
+
+/// The end of a record that belongs to a job. The additional day is for the job to run.
+pub fn kept_until<const S: u8>(caller: &Caller<S>) -> Option<Time> {
+    let days = caller.key()?.tenant.limits().retention_days?;
+    Some(actors::clock::wall().plus_ms(days.saturating_add(1).saturating_mul(86_400_000)))
+}

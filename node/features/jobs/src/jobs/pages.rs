@@ -1,0 +1,30 @@
+//! Reads all results of a job over web pages into memory, for routes that return them without pagination.
+
+use api::jobs::Record;
+use protocol::TenantId;
+use protocol::jobs::Job;
+use web::app::App;
+use web::error::{Problem, unstored};
+
+use super::result_lines::{Reader, ended, lines};
+use super::unread;
+
+const BYTES_MAX: u64 = 16 << 20;
+
+pub async fn all(app: &App, tenant: TenantId, job: &Job) -> Result<Vec<Record>, Problem> {
+    let reader = Reader::new(app, app.map()?.shard_of(tenant), tenant, job);
+    let mut records = Vec::new();
+    let mut bytes = 0;
+    for (_, _, task) in ended(job) {
+        let content = reader.records(task).await.map_err(|error| unstored(&error))?;
+        bytes += content.len() as u64;
+        if bytes > BYTES_MAX {
+            let detail = "the results are too large for this route: use /v1/jobs/{id}/results";
+            return Err(Problem::too_large(BYTES_MAX, bytes).detail(detail));
+        }
+        for line in lines(&content) {
+            records.push(serde_json::from_slice(line).map_err(unread)?);
+        }
+    }
+    Ok(records)
+}

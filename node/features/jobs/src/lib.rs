@@ -1,0 +1,28 @@
+//! Scans, jobs, uploads, data sets, manifests and schedules.
+
+use utoipa_axum::router::OpenApiRouter;
+use web::app::App;
+
+mod datasets;
+mod jobs;
+mod mbom;
+pub mod recurring;
+mod scan;
+pub mod schedules;
+pub mod uploads;
+
+pub use jobs::{
+    Named, Reports, TaskTotals, events, inputs, kept_until, pages, result_lines, results,
+    submission, unread,
+};
+
+/// The routes of this crate.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .merge(scan::routes())
+        .merge(mbom::routes())
+        .merge(uploads::routes())
+        .merge(jobs::routes())
+        .merge(datasets::routes())
+        .merge(schedules::routes())
+}

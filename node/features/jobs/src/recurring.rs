@@ -1,0 +1,251 @@
+//! Storage and handlers that schedules and watches share. Each is a record with a timer and a short history. When the
+//! timer is due, the node runs a step: it submits a job, for example, or fetches a page.
+//!
+//! Invariant: a step commits only if the record still has the version that the step read, so it takes effect once even
+//! if several nodes run it.
+
+use api::records::{DeletedRecord, Resource, Versioned};
+use api::schedules::Recurrence;
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::jobs::Blob;
+use protocol::limits::BillingContext;
+use protocol::records::timers::{Action, Queue, Timer};
+use protocol::records::{Check, Collection, IndexEntry, RecordId, RecordKey, Transaction, Write};
+use protocol::{KeyId, TenantId, Time};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use web::app::{App, CommittedWrite};
+use web::auth::{Caller, JOBS_WRITE};
+use web::conditions::Conditions;
+use web::error::Problem;
+use web::idempotency::IdempotentWrite;
+use web::optimistic::{Cost, replacing};
+use web::query::{Page, Read};
+use web::records::internal;
+
+mod runner;
+
+pub use runner::run;
+pub use runner::{Step, reason};
+
+/// Entries of one history. A new one replaces the oldest.
+const HISTORY_MAX: u64 = 100;
+
+/// A kind of recurring work: schedules or watches.
+pub trait Routine: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {
+    /// Names of the collections of the records and of their histories.
+    const COLLECTIONS: (&'static str, &'static str);
+    const QUEUE: Queue;
+    /// Most records of one tenant.
+    const RECORDS_MAX: u64;
+    /// Steps of one tenant that run at a time. A node runs four times as many.
+    const RUNNING_MAX: usize;
+    type Shown: Serialize;
+    /// An entry of the history.
+    type Entry: Serialize + DeserializeOwned;
+
+    fn show(self, recurrence: Recurrence) -> Self::Shown;
+
+    fn blobs(&self) -> Vec<Blob>;
+
+    /// The first due time after a creation or a pause.
+    fn start(&self, now: Time) -> Option<Time>;
+
+    /// Does due work and commits it. It is called again as long as the record is due.
+    fn step(
+        step: Step<'_>,
+        record: Recurring<Self>,
+    ) -> impl Future<Output = Result<(), Problem>> + Send;
+}
+
+/// A schedule or a watch as it is stored.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Recurring<R> {
+    pub id: RecordKey,
+    pub due: Option<Time>,
+    is_paused: bool,
+    /// The API key whose limits and usage count the work; `None` for an operator.
+    key: Option<KeyId>,
+    /// Entries that the history has ever had.
+    entries: u64,
+    /// Set from a refusal by the limits until the work is admitted again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rest: Option<Rest>,
+    pub routine: R,
+}
+
+/// The wait of work that the limits have refused.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub enum Rest {
+    /// The tenant may not work. The record is neither read nor written until it may.
+    WithTenant,
+    /// Another limit has refused. The pauses between attempts grow with the time since the first refusal.
+    Backoff { since: Time, until: Time },
+}
+
+impl<R: Routine> Collection for Recurring<R> {
+    const NAME: &'static str = R::COLLECTIONS.0;
+    const IS_PERSONAL: bool = true;
+    const RECORDS_MAX: u64 = R::RECORDS_MAX;
+
+    fn key(&self) -> RecordKey {
+        self.id.clone()
+    }
+
+    fn blobs(&self) -> Vec<Blob> {
+        self.routine.blobs()
+    }
+
+    fn timer(&self) -> Option<Timer> {
+        let not_before = match self.rest {
+            None => Time(0),
+            Some(Rest::WithTenant) => Queue::RESTING,
+            Some(Rest::Backoff { until, .. }) => until,
+        };
+        self.due.map(|due| Timer { due: due.max(not_before), action: Action::Wake(R::QUEUE) })
+    }
+}
+
+impl<R: Routine> Resource for Recurring<R> {
+    type Shown = R::Shown;
+
+    fn show(self, versioned: Versioned) -> R::Shown {
+        let status = match (self.is_paused, self.due) {
+            (true, _) => "paused",
+            (false, Some(_)) => "active",
+            (false, None) => "ended",
+        };
+        let id = self.id.to_string();
+        let next_run_at = self.due.map(|due| due.to_string());
+        self.routine.show(Recurrence { id, status: status.to_owned(), next_run_at, versioned })
+    }
+}
+
+impl<R: Routine> Recurring<R> {
+    pub async fn create(
+        app: &App,
+        caller: &Caller<JOBS_WRITE>,
+        write: &IdempotentWrite,
+        id: RecordKey,
+        routine: R,
+    ) -> Result<(CommittedWrite, R::Shown), Problem> {
+        let mut record =
+            Self { id, due: None, is_paused: true, key: None, entries: 0, rest: None, routine };
+        record.resume(caller);
+        let decide = || async { Ok((replacing(&record, 0)?, record.clone())) };
+        let (written, created) = app
+            .commit_decision(caller, write, (StatusCode::CREATED, Cost::Units(0)), decide)
+            .await?;
+        let shown = created.show(written.versioned()?);
+        Ok((written, shown))
+    }
+
+    /// Answers `DELETE`. The history goes in the same entry.
+    pub async fn delete(
+        app: &App,
+        caller: &Caller<JOBS_WRITE>,
+        key: RecordKey,
+        conditions: &Conditions,
+        write: &IdempotentWrite,
+    ) -> Result<Response, Problem> {
+        let id = RecordId::of::<Self>(key.clone());
+        let mut checks = vec![(id.clone(), Check::Exists)];
+        checks.extend(app.checks(caller.tenant, id.clone(), conditions).await?);
+        let decide = || async {
+            // A missing record is refused by the check, after the Idempotency-Key was looked up.
+            let found = app.find::<Self>(caller.tenant, key.clone()).await?;
+            let (entries, version) =
+                found.map_or((0, 0), |(record, version)| (record.entries, version));
+            let history = (entries.saturating_sub(HISTORY_MAX)..entries)
+                .map(|number| Entry::<R>::id(&key, number));
+            let writes = history.chain([id.clone()]).map(Write::Delete).collect();
+            let checks = [&checks[..], &[(id.clone(), Check::Unchanged(version))]].concat();
+            Ok((Transaction { checks, writes, ..Transaction::default() }, ()))
+        };
+        let (written, ()) =
+            app.commit_decision(caller, write, (StatusCode::OK, Cost::Units(0)), decide).await?;
+        Ok(written.respond(StatusCode::OK, &DeletedRecord { id: key.to_string(), deleted: true }))
+    }
+
+    /// Answers `GET` for the history.
+    pub async fn history(
+        app: &App,
+        tenant: TenantId,
+        key: RecordKey,
+        page: Read<Page>,
+    ) -> Result<Response, Problem> {
+        app.record(tenant, RecordId::of::<Self>(key.clone()), page.consistency).await?;
+        app.list_records::<Entry<R>>(tenant, Some(by_parent(key)), page).await
+    }
+
+    pub fn pause(&mut self) {
+        (self.is_paused, self.due) = (true, None);
+    }
+
+    /// Ends a pause. From now on the work counts for the caller's API key, which may replace a revoked one.
+    pub fn resume(&mut self, caller: &Caller<JOBS_WRITE>) {
+        self.key = caller.key().map(|key| key.key).or(self.key);
+        self.rest = None;
+        if std::mem::take(&mut self.is_paused) {
+            self.due = self.routine.start(actors::clock::median_wall_clock());
+        }
+    }
+
+    pub fn billing(&self) -> BillingContext {
+        BillingContext { key: self.key, slot: None }
+    }
+
+    /// The writes that add an entry to the history. The record must be stored with them.
+    pub fn log(&mut self, value: R::Entry) -> Result<Vec<Write>, Problem> {
+        let entry = Entry::<R> { parent: self.id.clone(), number: self.entries, value };
+        let oldest =
+            self.entries.checked_sub(HISTORY_MAX).map(|number| Entry::<R>::id(&self.id, number));
+        self.entries += 1;
+        Ok(oldest
+            .map(Write::Delete)
+            .into_iter()
+            .chain([Write::put(&entry).map_err(internal)?])
+            .collect())
+    }
+}
+
+/// The record of one entry in the history of a schedule or a watch.
+#[derive(Serialize, Deserialize)]
+struct Entry<R: Routine> {
+    parent: RecordKey,
+    number: u64,
+    value: R::Entry,
+}
+
+impl<R: Routine> Entry<R> {
+    fn id(parent: &RecordKey, number: u64) -> RecordId {
+        RecordId::of::<Self>(RecordKey::of_id(format_args!("{parent}/{number:012}")))
+    }
+}
+
+impl<R: Routine> Collection for Entry<R> {
+    const NAME: &'static str = R::COLLECTIONS.1;
+    const IS_PERSONAL: bool = true;
+    const RECORDS_MAX: u64 = R::RECORDS_MAX * (HISTORY_MAX + 1);
+
+    fn key(&self) -> RecordKey {
+        Self::id(&self.parent, self.number).key
+    }
+
+    fn indexes(&self) -> Vec<IndexEntry> {
+        vec![by_parent(self.parent.clone())]
+    }
+}
+
+impl<R: Routine> Resource for Entry<R> {
+    type Shown = R::Entry;
+
+    fn show(self, _: Versioned) -> R::Entry {
+        self.value
+    }
+}
+
+fn by_parent(value: RecordKey) -> IndexEntry {
+    IndexEntry { index: RecordKey::constant("parent"), value }
+}

@@ -1,0 +1,274 @@
+//! `/v1/schedules`: jobs that are submitted by a cron expression or at an interval.
+
+use actors::clock;
+use api::List;
+use api::records::{DeletedRecord, Resource as _};
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::Name;
+use protocol::id::ScheduleId;
+use protocol::limits::BillingContext;
+use protocol::records::{RecordKey, Transaction};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::admission::{Admitted, storing};
+use web::app::App;
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::conditions::Conditions;
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::fields::zone;
+use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::optimistic::Cost;
+use web::query::{Keyed, NoQuery, Page, Query, Read, key};
+use web::reads;
+use web::records::internal;
+
+use crate::jobs::submission::{Prepared, Submit};
+use crate::recurring::Recurring;
+
+mod firing;
+mod local_time;
+mod timetable;
+
+pub use firing::Schedule;
+use timetable::{CatchUp, Rhythm, Timetable};
+
+const EVERY_S_MAX: u64 = 366 * 86_400;
+
+type Stored = Recurring<Schedule>;
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(create, list))
+        .routes(routes!(get, delete))
+        .routes(routes!(runs))
+        .routes(routes!(pause))
+        .routes(routes!(resume))
+        .routes(routes!(trigger))
+}
+
+/// Body of `POST /v1/schedules`.
+struct Create {
+    rhythm: Option<Rhythm>,
+    time_zone: Option<Name>,
+    catch_up: CatchUp,
+    job: Submit,
+}
+
+request_schemas!(Create = "CreateSchedule");
+
+impl FromShape for Create {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let cron = object.optional("cron", |cron| {
+            cron.about("Five fields, or six with seconds first")
+                .example("30 2 * * MON-FRI")
+                .parsed(Rhythm::cron)
+        });
+        let every_s = object.optional("every_s", |s| {
+            s.about("Instead of `cron`").integer(1..=EVERY_S_MAX).map(Rhythm::EveryS)
+        });
+        let time_zone =
+            object.optional("time_zone", |name| zone(name.about("That of the tenant if absent")));
+        let catch_up = object.optional("catch_up", |rule| {
+            rule.about("The overdue ticks that still run; `last` if absent").one_of(&CatchUp::NAMES)
+        });
+        let job =
+            object.required("job", |job| job.named("ScheduledJob").object(Submit::from_shape));
+        Some(Self {
+            rhythm: cron.xor(every_s),
+            time_zone,
+            catch_up: catch_up.unwrap_or(CatchUp::Last),
+            job: job?,
+        })
+    }
+}
+
+/// Create a schedule
+#[utoipa::path(post, path = "/v1/schedules", tag = "schedules",
+    operation_id = "schedules_create",
+    responses((status = 201, description = "The schedule", body = api::schedules::Schedule)))]
+async fn create(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Create>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let Create { rhythm, time_zone, catch_up, job } = body.value;
+    let rhythm = rhythm.ok_or_else(|| Problem::invalid("/cron", "give either cron or every_s"))?;
+    if job.spec.run_at.is_some() {
+        return Err(Problem::invalid("/job/run_at", "cannot be given in a schedule"));
+    }
+    if job.unique_key.is_some() {
+        return Err(Problem::invalid("/job/unique_key", "cannot be given in a schedule"));
+    }
+    caller.check_size(0, body.digests.bytes)?;
+    let (tenant, _) = app.fetch(reads::tenant(caller.tenant)).await?.value;
+    let time_zone = time_zone.or(tenant.time_zone).as_ref().map_or("UTC", Name::as_str).to_owned();
+    let timetable = Timetable { rhythm, time_zone, catch_up };
+    if timetable.after(clock::wall()).next().is_none() {
+        return Err(Problem::invalid("/cron", "matches no time in the future"));
+    }
+    let callback_secret =
+        app.callback_secret(caller.tenant, job.profile.callback_url.as_deref())?;
+    let grant = match caller.admit(&app, &write, storing(job.demand().bytes)).await? {
+        Admitted::Work(grant) => grant,
+        Admitted::Repeated(first) => {
+            let sealed = first.replayed.clone().flatten().ok_or_else(|| internal(()))?;
+            let created: Stored =
+                serde_json::from_str(&app.unseal(&write, &sealed)?).map_err(internal)?;
+            let shown = created.show(first.versioned()?);
+            return Ok(first.respond(
+                StatusCode::CREATED,
+                &api::schedules::Schedule { callback_secret, ..shown },
+            ));
+        }
+    };
+    let Prepared { profile, spec, tasks, .. } =
+        job.prepare(&app, &caller, grant).await.map_err(|problem| problem.within("/job"))?;
+    let schedule =
+        Schedule { timetable, profile, spec, tasks, submitted: 0, missed: 0, last_refusal: None };
+    let id = RecordKey::of_id(ScheduleId(uuid::Uuid::now_v7().as_u128()));
+    let (written, shown) = Stored::create(&app, &caller, &write, id, schedule).await?;
+    Ok(written.respond(StatusCode::CREATED, &api::schedules::Schedule { callback_secret, ..shown }))
+}
+
+/// Submit the job of a schedule now; its ticks stay as they are
+#[utoipa::path(post, path = "/v1/schedules/{id}/trigger", tag = "schedules",
+    operation_id = "schedules_trigger",
+    params(("id" = String, Path, description = "The schedule")),
+    responses((status = 200, description = "The run", body = api::schedules::ScheduleRun),
+        (status = 404, response = ProblemResponse)))]
+async fn trigger(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Keyed,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let key = key(path)?;
+    let now = clock::wall();
+    let billing = BillingContext { key: caller.key().map(|key| key.key), slot: None };
+    let decide = || async {
+        let found = app.find::<Stored>(caller.tenant, key.clone()).await?;
+        let (mut schedule, version) = found.ok_or_else(Problem::not_found)?;
+        let (admission, run) = schedule.submit(billing, now, now);
+        let run = api::schedules::ScheduleRun { ticks: 0, ..run };
+        let mut transaction =
+            Transaction { admission, writes: schedule.log(run.clone())?, checks: Vec::new() };
+        transaction.replace(&schedule, version).map_err(internal)?;
+        Ok((transaction, run))
+    };
+    let (written, run) =
+        app.commit_decision(&caller, &write, (StatusCode::OK, Cost::Units(0)), decide).await?;
+    Ok(written.respond(StatusCode::OK, &run))
+}
+
+/// Schedules of the tenant
+#[utoipa::path(get, path = "/v1/schedules", tag = "schedules",
+    operation_id = "schedules_list",
+    params(Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<api::schedules::Schedule>)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(page): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    app.list_records::<Stored>(caller.tenant, None, page).await
+}
+
+/// One schedule
+#[utoipa::path(get, path = "/v1/schedules/{id}", tag = "schedules",
+    operation_id = "schedules_get",
+    params(("id" = String, Path, description = "The schedule"), Query<Read<()>>, Conditions),
+    responses((status = 200, description = "The schedule", body = api::schedules::Schedule),
+        (status = 304, description = "It has an entity tag of `If-None-Match`"),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Keyed,
+    Query(read): Query<Read<()>>,
+    conditions: Conditions,
+) -> Result<Response, Problem> {
+    app.get_record::<Stored>(caller.tenant, key(path)?, read.consistency, &conditions).await
+}
+
+/// Delete a schedule and its runs
+#[utoipa::path(delete, path = "/v1/schedules/{id}", tag = "schedules",
+    operation_id = "schedules_delete",
+    params(("id" = String, Path, description = "The schedule"), Conditions),
+    responses((status = 200, description = "It is deleted", body = DeletedRecord),
+        (status = 404, response = ProblemResponse)))]
+async fn delete(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Keyed,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    Stored::delete(&app, &caller, key(path)?, &conditions, &write).await
+}
+
+/// The last 100 runs of a schedule
+#[utoipa::path(get, path = "/v1/schedules/{id}/runs", tag = "schedules",
+    operation_id = "schedules_runs",
+    params(("id" = String, Path, description = "The schedule"), Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<api::schedules::ScheduleRun>),
+        (status = 404, response = ProblemResponse)))]
+async fn runs(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Keyed,
+    Query(page): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    Stored::history(&app, caller.tenant, key(path)?, page).await
+}
+
+/// Pause a schedule
+#[utoipa::path(post, path = "/v1/schedules/{id}/pause", tag = "schedules",
+    operation_id = "schedules_pause",
+    params(("id" = String, Path, description = "The schedule")),
+    responses((status = 200, description = "It is paused", body = api::schedules::Schedule),
+        (status = 404, response = ProblemResponse)))]
+async fn pause(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Keyed,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    app.change_record(&caller, key(path)?, &write, Cost::Free, Stored::pause).await
+}
+
+/// Resume a schedule; from now on it counts for the key of this request
+#[utoipa::path(post, path = "/v1/schedules/{id}/resume", tag = "schedules",
+    operation_id = "schedules_resume",
+    params(("id" = String, Path, description = "The schedule")),
+    responses((status = 200, description = "It is active", body = api::schedules::Schedule),
+        (status = 404, response = ProblemResponse)))]
+async fn resume(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Keyed,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    app.change_record(&caller, key(path)?, &write, Cost::Units(0), |schedule: &mut Stored| {
+        schedule.resume(&caller)
+    })
+    .await
+}

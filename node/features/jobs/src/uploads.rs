@@ -1,0 +1,218 @@
+//! `/v1/uploads`: files of a tenant. A file is announced, gets its content through a signed URL, and is completed.
+
+use std::sync::Arc;
+
+use api::List;
+use api::records::{DeletedRecord, Resource as _};
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Response;
+use axum::routing::MethodFilter;
+use protocol::id::FileId;
+use protocol::peer::OwnerRequest;
+use protocol::records::{Admission, Check, Transaction};
+use protocol::versions::ProtocolRange;
+use protocol::{Command, Reply};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::{App, CommittedWrite};
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::body::BodyStream;
+use web::conditions::Conditions;
+use web::context::Context;
+use web::error::{Code, Problem};
+use web::idempotency::Idempotency;
+use web::json::{BodyDigests, Empty, Json};
+use web::openapi::{Binary, ProblemResponse};
+use web::optimistic::contended;
+use web::query::{NoQuery, Page, Query, Read, Segments};
+use web::signed::{self, Signed};
+
+use crate::uploads::content::{admit_content, receive};
+use crate::uploads::file::stored_file;
+
+mod announce;
+mod changes;
+mod content;
+mod file;
+mod read;
+mod spool;
+
+pub use changes::{Changes, Contents};
+pub use content::Uploads;
+pub use content::arrived_file;
+pub use file::{FILES_MAX, File};
+pub use read::file_bytes;
+pub use read::file_text;
+pub use read::read_file;
+pub use read::{FileText, unreadable, whole_text};
+pub(super) use spool::{Spool, disk};
+
+const ONE: &str = "/v1/uploads/{id}";
+const SIGNED: &str = "/signed/files/{id}";
+/// Actor in the audit for a request to a signed URL.
+const ACTOR: &str = "signed-url";
+/// Attempts to write a file while other requests change it.
+const ATTEMPTS_MAX: usize = 8;
+
+type Named = Result<Segments<(FileId,)>, Problem>;
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(announce::announce, list))
+        .routes(routes!(get, delete))
+        .routes(routes!(complete))
+        .routes(routes!(put))
+        .route(SIGNED, signed::refusing(MethodFilter::GET))
+}
+
+/// Send the content of a file to its `upload_url`; a repetition replaces it
+#[utoipa::path(put, path = SIGNED, tag = "signed",
+    operation_id = "signed_put_file",
+    params(("id" = String, Path, description = "The file"),
+        ("tenant" = String, Query), ("expires" = u64, Query), ("signature" = String, Query)),
+    request_body(content = inline(Binary), content_type = "application/octet-stream"),
+    responses((status = 200, description = "It survives the loss of any node", body = api::uploads::UploadedFile),
+        (status = 403, response = ProblemResponse), (status = 409, response = ProblemResponse),
+        (status = 413, response = ProblemResponse), (status = 422, response = ProblemResponse)))]
+async fn put(
+    State(app): State<App>,
+    Signed(tenant): Signed,
+    path: Named,
+    Extension(context): Extension<Arc<Context>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Problem> {
+    let Segments((id,)) = path?;
+    let open = async || match stored_file(&app, tenant, id).await? {
+        (file, _) if file.is_complete => {
+            Err(Problem::new(Code::Conflict).detail("the file is complete"))
+        }
+        found => Ok(found),
+    };
+    let (mut file, mut version) = open().await?;
+    // Content that is longer than its announced size is wrong, not too large.
+    let bytes_max = if file.size.is_some() { usize::MAX } else { file.bytes_max as usize };
+    let length = axum::body::HttpBody::size_hint(&body).exact().or(file.size);
+    let body = BodyStream::begin(&headers, body, bytes_max)?;
+    let grant = admit_content(&app, tenant, &file, length).await.map_err(Problem::closing)?;
+    let admission = match app.check_protocol(ProtocolRange::ADMISSION) {
+        Ok(()) => Admission::Upload(file.next_upload()),
+        Err(_) => Admission::Free,
+    };
+    let pieces = futures::stream::try_unfold(body, |mut body| async {
+        Ok(body.next().await?.map(|piece| (piece, body)))
+    });
+    let content = receive(&app, grant, &file, Box::pin(pieces)).await?;
+    let mut info = context.request_info(ACTOR.to_owned(), None, content.sha256, StatusCode::OK);
+    // The signature is a credential.
+    info.path.truncate(info.path.find('?').unwrap_or(info.path.len()));
+    file.content = Some(content);
+    for _ in 0..ATTEMPTS_MAX {
+        let checks = vec![(File::record(id), Check::Unchanged(version))];
+        let transaction =
+            Transaction { checks, admission: admission.clone(), writes: vec![file.write()?] };
+        let command = Box::new(Command::Transact(tenant, Box::new(transaction)));
+        let request = OwnerRequest::Propose {
+            command,
+            idempotency: None,
+            request_info: Some(Box::new(info.clone())),
+        };
+        match app.request(tenant, request).await?.written() {
+            Err(problem) if problem.code() == Code::Conflict => version = open().await?.1,
+            written => return respond(written?, file),
+        }
+    }
+    Err(Problem::new(Code::Overloaded).detail("other requests keep changing the file"))
+}
+
+/// Complete a file, so that its content no longer changes
+#[utoipa::path(post, path = "/v1/uploads/{id}/complete", tag = "uploads",
+    operation_id = "uploads_complete",
+    params(("id" = String, Path, description = "The file")),
+    responses((status = 200, description = "It is complete", body = api::uploads::UploadedFile),
+        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+async fn complete(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let Segments((id,)) = path?;
+    for _ in 0..ATTEMPTS_MAX {
+        let (file, version) = arrived_file(&app, caller.tenant, id).await?;
+        let checks = vec![(File::record(id), file.same_content(version))];
+        let file = file.completed();
+        let written = match app.transact(&caller, checks, vec![file.write()?], &write).await {
+            Err(problem) if problem.code() == Code::Conflict => continue,
+            written => written?,
+        };
+        app.feature::<Uploads>()?.remove_objects(caller.tenant, vec![id]);
+        return respond(written, file);
+    }
+    Err(contended())
+}
+
+fn respond(written: CommittedWrite, file: File) -> Result<Response, Problem> {
+    let Reply::Transacted(versions) = &written.reply else { return Err(Code::Internal.into()) };
+    let shown = file.show((*versions.first().ok_or(Code::Internal)?).into());
+    Ok(written.respond(StatusCode::OK, &shown))
+}
+
+/// Files of the tenant, oldest first
+#[utoipa::path(get, path = "/v1/uploads", tag = "uploads",
+    operation_id = "uploads_list",
+    params(Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<api::uploads::UploadedFile>)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(page): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    app.list_records::<File>(caller.tenant, None, page).await
+}
+
+/// One file
+#[utoipa::path(get, path = ONE, tag = "uploads",
+    operation_id = "uploads_get",
+    params(("id" = String, Path, description = "The file"), Query<Read<()>>, Conditions),
+    responses((status = 200, description = "The file", body = api::uploads::UploadedFile),
+        (status = 304, description = "It has an entity tag of `If-None-Match`"),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(Read { query: (), consistency }): Query<Read<()>>,
+    conditions: Conditions,
+) -> Result<Response, Problem> {
+    let Segments((id,)) = path?;
+    app.get_record::<File>(caller.tenant, File::record(id).key, consistency, &conditions).await
+}
+
+/// Delete a file; jobs and documents keep their texts
+#[utoipa::path(delete, path = ONE, tag = "uploads",
+    operation_id = "uploads_delete",
+    params(("id" = String, Path, description = "The file"), Conditions),
+    responses((status = 200, description = "It is deleted", body = DeletedRecord),
+        (status = 404, response = ProblemResponse)))]
+async fn delete(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    let Segments((id,)) = path?;
+    let deleted = app.delete_record(&caller, File::record(id), &conditions, &write).await?;
+    app.feature::<Uploads>()?.remove_objects(caller.tenant, vec![id]);
+    Ok(deleted)
+}

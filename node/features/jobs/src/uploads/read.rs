@@ -1,0 +1,145 @@
+//! The bytes, the documents and the text of an uploaded file, for other handlers.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use actors::admission::Grant;
+use actors::parsers;
+use actors::shares::Pool;
+use bytes::Bytes;
+use formats::{Document, Format, Item, Options, ReadError};
+use protocol::TenantId;
+use protocol::id::FileId;
+use protocol::jobs::Blob;
+use protocol::records::Collection as _;
+use tokio::sync::mpsc::Receiver;
+use web::app::App;
+use web::error::{Code, Outcome, Problem, unstored};
+
+use super::file::File;
+use super::spool::Spool;
+use crate::uploads::content::arrived_file;
+
+/// Longest text of a file or a row. As JSON it fits into a blob, even if every character is escaped.
+const CHARACTERS_MAX: usize = 5_000_000;
+const POINTER: &str = "/file_id";
+/// Parts that are on their way from the blobs to a parser at a time.
+static PARTS: LazyLock<Pool> = LazyLock::new(|| Pool::new("read_parts", 6, 4));
+/// Longest wait for a permit of [`PARTS`].
+const PART_WAIT: Duration = Duration::from_secs(20);
+
+/// A file as one text.
+#[derive(Debug)]
+pub struct FileText {
+    pub name: Option<String>,
+    /// Rows are separated by blank lines.
+    pub text: String,
+    /// The guesses with which the file was read.
+    pub note: Option<String>,
+}
+
+/// The text that a reader of the file sees.
+pub async fn file_text(app: &App, grant: Grant, id: &str) -> Result<FileText, Problem> {
+    let file = named_file(app, grant.tenant(), id).await?;
+    let items = read_file(app, grant, &file, Options::default()).await?;
+    let (text, note) = whole_text(items, POINTER).await?;
+    Ok(FileText { name: file.name, text, note })
+}
+
+/// The content as it was uploaded, and the format that its name stands for; 413 if it is larger.
+pub async fn file_bytes(
+    app: &App,
+    tenant: TenantId,
+    id: &str,
+    bytes_max: usize,
+) -> Result<(Bytes, Option<Format>), Problem> {
+    let file = named_file(app, tenant, id).await?;
+    let parts = file.blobs();
+    let size: u64 = parts.iter().map(|part| part.bytes).sum();
+    if size > bytes_max as u64 {
+        return Err(Problem::too_large(bytes_max as u64, size));
+    }
+    let mut bytes = Vec::with_capacity(size as usize);
+    for part in parts {
+        bytes.extend_from_slice(&read_part(app, tenant, part).await?);
+    }
+    Ok((bytes.into(), file.name.as_deref().and_then(Format::of_name)))
+}
+
+/// Gives a file to a parser. The format follows from its name.
+pub async fn read_file(
+    app: &App,
+    grant: Grant,
+    file: &File,
+    options: Options,
+) -> Result<Receiver<Result<Item, ReadError>>, Problem> {
+    let tenant = grant.tenant();
+    let mut spool = Spool::new(app, grant);
+    for part in file.blobs() {
+        let _turn = PARTS.take(tenant, 1, PART_WAIT).await?;
+        spool.push(&read_part(app, tenant, part).await?).await?;
+    }
+    let format = file.name.as_deref().and_then(Format::of_name);
+    Ok(parsers::read(
+        grant,
+        spool.content().await?,
+        Options { format, characters_max: Some(CHARACTERS_MAX), ..options },
+    ))
+}
+
+async fn named_file(app: &App, tenant: TenantId, id: &str) -> Result<File, Problem> {
+    let id = FileId::parse(id).map_err(|_| Problem::not_found())?;
+    Ok(Box::pin(arrived_file(app, tenant, id)).await?.0)
+}
+
+async fn read_part(app: &App, tenant: TenantId, part: Blob) -> Result<Bytes, Problem> {
+    let group = app.map()?.shard_of(tenant);
+    app.system.blobs.get(group, tenant, part).await.map_err(|error| unstored(&error))
+}
+
+/// 422 with the cause, or 429 or 503 if the file is not at fault.
+pub fn unreadable(pointer: &str, error: &ReadError) -> Problem {
+    if let ReadError::ShareUsed(share) = error {
+        return Problem::share_used(parsers::POOL, *share);
+    }
+    if let ReadError::Unavailable(_) = error {
+        return Problem::new(Code::Overloaded)
+            .detail(error.to_string())
+            .outcome(Outcome::NotApplied);
+    }
+    Problem::invalid(pointer, error.to_string())
+}
+
+/// The documents of a file, joined by blank lines, and the guesses with which it was read.
+pub async fn whole_text(
+    mut items: Receiver<Result<Item, ReadError>>,
+    pointer: &str,
+) -> Result<(String, Option<String>), Problem> {
+    let mut all = String::new();
+    let mut characters = 0;
+    let mut notes = Vec::new();
+    while let Some(item) = items.recv().await {
+        match item.map_err(|error| unreadable(pointer, &error))? {
+            Item::Note(note) => notes.push(note),
+            Item::Document(Document { error: Some(ReadError::EmptyField(_)), .. }) => {}
+            Item::Document(Document { error: Some(error), row, .. }) => {
+                return Err(Problem::invalid(
+                    pointer,
+                    format!("row {}: {error}", row.unwrap_or(1)),
+                ));
+            }
+            Item::Document(Document { text, .. }) => {
+                let joint = if all.is_empty() { "" } else { "\n\n" };
+                characters += joint.len() + text.chars().count();
+                all.extend([joint, &text]);
+            }
+        }
+        if characters > CHARACTERS_MAX {
+            return Err(Problem::too_large(CHARACTERS_MAX as u64, characters as u64));
+        }
+    }
+    if all.is_empty() {
+        return Err(unreadable(pointer, &ReadError::Empty));
+    }
+    Ok((all, (!notes.is_empty()).then(|| notes.join("; "))))
+}

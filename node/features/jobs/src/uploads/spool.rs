@@ -1,0 +1,84 @@
+//! A file on its way through this node: in memory while it is small, else in a temporary file.
+
+use std::io;
+use std::path::Path;
+use std::sync::LazyLock;
+
+use actors::admission::Grant;
+use actors::blobs::{BlobError, disk_share};
+use actors::parsers::Content;
+use actors::shares::{Permit, Pool};
+use tempfile::{NamedTempFile, TempPath};
+use tokio::io::AsyncWriteExt as _;
+use web::app::App;
+use web::error::{Problem, unstored};
+
+use super::Uploads;
+
+/// Bytes of a file that wait in memory.
+const BUFFER_BYTES: usize = 128 << 10;
+const POOL: &str = "spooled_kib";
+/// Disk space for the files that pass through at a time, in KiB: of all tenants, and of one.
+static ROOM_KIB: LazyLock<Pool> = LazyLock::new(|| Pool::new(POOL, 8 << 20, 4 << 20));
+
+/// A buffer for one file that moves to disk when it grows large.
+pub(crate) struct Spool<'a> {
+    app: &'a App,
+    buffer: Vec<u8>,
+    file: Option<(tokio::fs::File, TempPath)>,
+    grant: Grant,
+    room: Vec<Permit>,
+}
+
+impl<'a> Spool<'a> {
+    pub(crate) fn new(app: &'a App, grant: Grant) -> Self {
+        Self { app, buffer: Vec::new(), file: None, grant, room: Vec::new() }
+    }
+
+    pub(crate) async fn push(&mut self, piece: &[u8]) -> Result<(), Problem> {
+        let bytes = self.buffer.len() + piece.len();
+        if bytes <= BUFFER_BYTES {
+            self.buffer.extend_from_slice(piece);
+            return Ok(());
+        }
+        self.app.check_disk(bytes as u64)?;
+        let tenant = self.grant.tenant();
+        if let Some(share_kib) = disk_share(self.grant.room()).map(|bytes| (bytes >> 10) as usize)
+            && ROOM_KIB.held_by(tenant) + (bytes >> 10) > share_kib
+        {
+            return Err(Problem::share_used(POOL, share_kib));
+        }
+        self.room.push(ROOM_KIB.try_take(tenant, bytes >> 10)?);
+        let dir = &self.app.feature::<Uploads>()?.spool;
+        self.write(dir, piece).await.map_err(disk)
+    }
+
+    /// Takes the content. Its disk space counts until the spool is dropped.
+    pub(crate) async fn content(&mut self) -> Result<Content, Problem> {
+        let rest = std::mem::take(&mut self.buffer);
+        let Some((mut file, path)) = self.file.take() else {
+            return Ok(Content::Memory(rest.into()));
+        };
+        file.write_all(&rest).await.map_err(disk)?;
+        file.flush().await.map_err(disk)?;
+        Ok(Content::Disk(path))
+    }
+
+    async fn write(&mut self, dir: &Path, piece: &[u8]) -> io::Result<()> {
+        let (file, _) = match &mut self.file {
+            Some(open) => open,
+            none => {
+                // The cache directory may be deleted at any time.
+                tokio::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).await?;
+                let (file, path) = NamedTempFile::new_in(dir)?.into_parts();
+                none.insert((file.into(), path))
+            }
+        };
+        file.write_all(&std::mem::take(&mut self.buffer)).await?;
+        file.write_all(piece).await
+    }
+}
+
+pub(crate) fn disk(error: io::Error) -> Problem {
+    unstored(&BlobError::Disk(error))
+}

@@ -1,0 +1,114 @@
+//! `/v1/crawls`: submits a job of the type `crawl`. The routes of jobs show and control it.
+
+use actors::work::workload::crawl::{
+    CONCURRENCY_MAX, DEPTH_MAX, PAGES_MAX, PATTERN_CHARS_MAX, PATTERNS_MAX, Rules,
+};
+use api::jobs::Submitted;
+use axum::extract::State;
+use axum::response::Response;
+use jobs::submission::{Submit, submitted};
+use protocol::jobs::JobType;
+use protocol::{JobId, Name};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::admission::Admitted;
+use web::app::{App, CommittedWrite};
+use web::auth::{Caller, JOBS_WRITE};
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
+use web::query::NoQuery;
+
+use crate::extract::{self, problem_at};
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(crawl))
+}
+
+/// Body of `POST /v1/crawls`.
+#[derive(Debug)]
+struct Crawl(Submit);
+
+request_schemas!(Crawl = "SubmitCrawl");
+
+impl FromShape for Crawl {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let rules = Rules {
+            url: object.required("url", extract::url).unwrap_or_default(),
+            include: object.optional("include", patterns).unwrap_or_default(),
+            exclude: object.optional("exclude", patterns).unwrap_or_default(),
+            format: object.optional("format", extract::format).unwrap_or_default(),
+            ..bounds(object, "max_depth", "max_pages")
+        };
+        let mut job = Submit::new(JobType::Crawl, vec![rules.document()]);
+        job.profile.name = object.optional("name", |name| name.parsed(Name::parse));
+        job.profile.callback_url = object.optional("callback_url", extract::url);
+        Some(Self(job))
+    }
+}
+
+/// Reads the numbers of a crawl, two of them from fields with these names.
+pub fn bounds(object: &mut Object<'_, '_>, depth: &str, pages: &str) -> Rules {
+    let depth = object.optional(depth, |depth| depth.about("2 if absent").integer(0..=DEPTH_MAX));
+    let pages = object.optional(pages, |pages| pages.about("20 if absent").integer(1..=PAGES_MAX));
+    let concurrency = object.optional("concurrency", |pages| {
+        pages.about("Most pages at a time; 2 if absent").integer(1..=CONCURRENCY_MAX)
+    });
+    let rules = Rules::default();
+    Rules {
+        max_depth: depth.unwrap_or(rules.max_depth),
+        max_pages: pages.unwrap_or(rules.max_pages),
+        concurrency: concurrency.unwrap_or(rules.concurrency),
+        ..rules
+    }
+}
+
+fn patterns(list: Item<'_, '_>) -> Option<Vec<String>> {
+    let list = list.about("Beginnings of paths; `*` is any text, and a last `$` is the end");
+    list.list(0..=PATTERNS_MAX, |item| item.example("/docs/").parsed(pattern))
+}
+
+pub fn pattern(text: &str) -> Result<String, String> {
+    if text.starts_with(['/', '*']) && text.chars().count() <= PATTERN_CHARS_MAX {
+        return Ok(text.to_owned());
+    }
+    Err(format!("must begin with / or * and have at most {PATTERN_CHARS_MAX} characters"))
+}
+
+/// Crawl a site, as a job
+#[utoipa::path(post, path = "/v1/crawls", tag = "extract",
+    operation_id = "extract_crawl",
+    responses((status = 202, description = "The job; it has a result for each page", body = Submitted)))]
+async fn crawl(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Crawl>,
+) -> Result<Response, Problem> {
+    let written = submit(&app, &caller, &idempotency, body.digests, body.value.0).await?;
+    submitted(&app, caller.tenant, written)
+}
+
+/// Submits a job whose documents have URLs as their ids, unless one of them may not be fetched.
+pub async fn submit(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    idempotency: &Idempotency,
+    body: BodyDigests,
+    job: Submit,
+) -> Result<CommittedWrite, Problem> {
+    let write = caller.idempotent_write(idempotency, body);
+    caller.check_size(job.documents.len(), body.bytes)?;
+    let grant = match caller.admit(app, &write, job.demand()).await? {
+        Admitted::Work(grant) => grant,
+        Admitted::Repeated(first) => return Ok(*first),
+    };
+    for document in &job.documents {
+        let checked = app.system.outbound.check(&document.id).await;
+        checked.map_err(|error| problem_at("/url")(error.into()))?;
+    }
+    let id = JobId(uuid::Uuid::now_v7().as_u128());
+    Box::pin(job.prepare(app, caller, grant)).await?.propose(app, caller, id, &write).await
+}

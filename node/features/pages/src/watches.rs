@@ -1,0 +1,191 @@
+//! `/v1/watches`: pages whose main text is compared at an interval.
+
+use actors::outbound;
+use api::List;
+use api::records::DeletedRecord;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use jobs::recurring::Recurring;
+use protocol::id::WatchId;
+use protocol::records::RecordKey;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::conditions::Conditions;
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::optimistic::Cost;
+use web::query::{Keyed, NoQuery, Page, Query, Read, key};
+
+mod check;
+mod difference;
+
+pub use check::Watch;
+
+const EVERY_S: std::ops::RangeInclusive<u64> = 60..=366 * 86_400;
+
+type Stored = Recurring<Watch>;
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(create, list))
+        .routes(routes!(get, delete))
+        .routes(routes!(events))
+        .routes(routes!(pause))
+        .routes(routes!(resume))
+}
+
+request_schemas!(Watch = "CreateWatch");
+
+impl FromShape for Watch {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let url = object.required("url", |url| {
+            url.example("https://site.example/terms").parsed(outbound::parse_url)
+        });
+        let every_s = object.required("every_s", |s| s.integer(EVERY_S));
+        let callback_url = object.optional("callback_url", |url| {
+            let url = url.about("Gets a signed message for each change");
+            url.example("https://receiver.example/pages").parsed(outbound::parse_url)
+        });
+        let threshold = object.optional("threshold", |share| {
+            share.about("Least share of changed words; any change if absent").number(0.0..=1.0)
+        });
+        Some(Self {
+            url: url?.into(),
+            every_s: every_s?,
+            callback_url: callback_url.map(String::from),
+            threshold: threshold.unwrap_or_default(),
+            progress: check::Progress::default(),
+        })
+    }
+}
+
+/// Watch a page; the first check runs at once
+#[utoipa::path(post, path = "/v1/watches", tag = "watches",
+    operation_id = "watches_create",
+    responses((status = 201, description = "The watch", body = api::watches::Watch)))]
+async fn create(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Watch>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let watch = body.value;
+    app.check_url("/url", &watch.url).await?;
+    if let Some(url) = &watch.callback_url {
+        app.check_url("/callback_url", url).await?;
+    }
+    let callback_secret = app.callback_secret(caller.tenant, watch.callback_url.as_deref())?;
+    let id = RecordKey::of_id(WatchId(uuid::Uuid::now_v7().as_u128()));
+    let (written, shown) = Stored::create(&app, &caller, &write, id, watch).await?;
+    Ok(written.respond(StatusCode::CREATED, &api::watches::Watch { callback_secret, ..shown }))
+}
+
+/// Watches of the tenant
+#[utoipa::path(get, path = "/v1/watches", tag = "watches",
+    operation_id = "watches_list",
+    params(Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<api::watches::Watch>)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(page): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    app.list_records::<Stored>(caller.tenant, None, page).await
+}
+
+/// One watch
+#[utoipa::path(get, path = "/v1/watches/{id}", tag = "watches",
+    operation_id = "watches_get",
+    params(("id" = String, Path, description = "The watch"), Query<Read<()>>, Conditions),
+    responses((status = 200, description = "The watch", body = api::watches::Watch),
+        (status = 304, description = "It has an entity tag of `If-None-Match`"),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Keyed,
+    Query(read): Query<Read<()>>,
+    conditions: Conditions,
+) -> Result<Response, Problem> {
+    app.get_record::<Stored>(caller.tenant, key(path)?, read.consistency, &conditions).await
+}
+
+/// Delete a watch and its events
+#[utoipa::path(delete, path = "/v1/watches/{id}", tag = "watches",
+    operation_id = "watches_delete",
+    params(("id" = String, Path, description = "The watch"), Conditions),
+    responses((status = 200, description = "It is deleted", body = DeletedRecord),
+        (status = 404, response = ProblemResponse)))]
+async fn delete(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Keyed,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    Stored::delete(&app, &caller, key(path)?, &conditions, &write).await
+}
+
+/// The last 100 events of a watch
+#[utoipa::path(get, path = "/v1/watches/{id}/events", tag = "watches",
+    operation_id = "watches_events",
+    params(("id" = String, Path, description = "The watch"), Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<api::watches::WatchEvent>),
+        (status = 404, response = ProblemResponse)))]
+async fn events(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Keyed,
+    Query(page): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    Stored::history(&app, caller.tenant, key(path)?, page).await
+}
+
+/// Pause a watch
+#[utoipa::path(post, path = "/v1/watches/{id}/pause", tag = "watches",
+    operation_id = "watches_pause",
+    params(("id" = String, Path, description = "The watch")),
+    responses((status = 200, description = "It is paused", body = api::watches::Watch),
+        (status = 404, response = ProblemResponse)))]
+async fn pause(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Keyed,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    app.change_record(&caller, key(path)?, &write, Cost::Free, Stored::pause).await
+}
+
+/// Resume a watch; from now on it counts for the key of this request
+#[utoipa::path(post, path = "/v1/watches/{id}/resume", tag = "watches",
+    operation_id = "watches_resume",
+    params(("id" = String, Path, description = "The watch")),
+    responses((status = 200, description = "It is active", body = api::watches::Watch),
+        (status = 404, response = ProblemResponse)))]
+async fn resume(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Keyed,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Empty>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    app.change_record(&caller, key(path)?, &write, Cost::Units(0), |watch: &mut Stored| {
+        watch.resume(&caller)
+    })
+    .await
+}

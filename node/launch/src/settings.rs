@@ -1,0 +1,51 @@
+//! Passes the settings in the launcher's environment to its nodes as `--set key=value`, so that the saved command
+//! of a node means the same without that environment.
+
+use std::collections::BTreeSet;
+
+use config::{DEFAULTS, Meaning, Variables};
+
+/// `key=value` of each setting in the environment of this process, ordered by key; then the settings in
+/// `SKEP_SET`, which take precedence.
+pub fn from_environment(flag_variables: BTreeSet<String>) -> Vec<String> {
+    let mut settings = settings(config::environment(), flag_variables);
+    let over = std::env::var("SKEP_SET").unwrap_or_default();
+    settings.extend(config::set_lines(&over).map(str::to_owned));
+    settings
+}
+
+fn settings(environment: Vec<(String, String)>, flag_variables: BTreeSet<String>) -> Vec<String> {
+    // The defaults can always be parsed: tests do it.
+    let variables = Variables::new(&DEFAULTS.parse().unwrap_or_default(), flag_variables);
+    let setting = |(name, value): (String, String)| match variables.meaning(&name, &value) {
+        Meaning::Setting(key) => Some((key, value)),
+        // Nodes inherit a misspelt variable and refuse it.
+        Meaning::Misspelt | Meaning::Foreign | Meaning::None => None,
+    };
+    let mut settings: Vec<_> = environment.into_iter().filter_map(setting).collect();
+    settings.sort();
+    config::put_earlier_first(&mut settings, |(key, _)| key);
+    settings.into_iter().map(|(key, value)| format!("{key}={value}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_become_flags_and_nothing_else_does() {
+        let names = [
+            "SKEP_INFERENCE__SLOTS",
+            "SKEP_ENGINE_DELAY_MS",
+            "SKEP_HTTP_SERVICE_PORT",
+            "SKEP_PER_DAY",
+            "SKEP_KEY",
+            "PATH",
+        ];
+        let environment = names.map(|name| (name.to_owned(), "7".to_owned()));
+        assert_eq!(
+            settings(environment.into(), ["SKEP_PER_DAY".to_owned()].into()),
+            ["inference.delay_ms=7", "inference.slots=7"]
+        );
+    }
+}

@@ -1,0 +1,55 @@
+//! The list of commands in `skep --help`, by topic. clap itself knows only one list.
+
+use clap::Command;
+
+/// Every command that the help shows, under its heading.
+const GROUPS: [(&str, &[&str]); 6] = [
+    ("Get started", &["dev", "demo", "whoami", "completions"]),
+    ("Documents", &["documents", "search", "ask", "index", "extract", "crawl", "watch"]),
+    ("Scans and analyses", &["scan", "file", "quarantine", "dataset", "mbom", "analysis"]),
+    ("Background work", &["job", "schedule", "webhook", "outbox"]),
+    ("Accounts", &["tenant", "plan", "key", "user", "limits", "usage", "audit"]),
+    (
+        "Operate a cluster",
+        &["serve", "init", "cluster", "operator-key", "model", "doctor", "config"],
+    ),
+];
+
+/// Replaces the list of subcommands in the help by one with headings.
+pub(super) fn grouped(command: Command) -> Command {
+    let bold = *command.get_styles().get_literal();
+    let header = *command.get_styles().get_header();
+    let names = GROUPS.iter().flat_map(|(_, names)| names.iter());
+    let width = names.map(|name| name.len()).max().unwrap_or(0);
+    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    for (heading, names) in GROUPS {
+        template += &format!("\n{header}{heading}:{header:#}\n");
+        for name in names {
+            let about = command.find_subcommand(name).and_then(Command::get_about);
+            let about = about.map(ToString::to_string).unwrap_or_default();
+            template += &format!("  {bold}{name:width$}{bold:#}  {about}\n");
+        }
+    }
+    template += &format!("\n{header}Options:{header:#}\n{{options}}\n\n");
+    template += "Run `skep help COMMAND` for the flags of a command.";
+    command.help_template(template)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory as _;
+
+    use super::*;
+    use crate::commands::Cli;
+
+    #[test]
+    fn every_visible_command_is_in_one_group() {
+        let command = Cli::command();
+        let visible = command.get_subcommands().filter(|command| !command.is_hide_set());
+        let mut visible: Vec<&str> = visible.map(Command::get_name).collect();
+        let mut grouped = GROUPS.map(|(_, names)| names).concat();
+        visible.sort_unstable();
+        grouped.sort_unstable();
+        assert_eq!(grouped, visible);
+    }
+}

@@ -1,0 +1,59 @@
+//! Flags for the settings of a node, the same for every command that uses them.
+
+use std::path::PathBuf;
+
+use config::Sources;
+
+/// Flags that say where settings come from.
+#[derive(Debug, clap::Args)]
+pub(super) struct Settings {
+    /// A file with settings
+    #[arg(long, env = "SKEP_CONFIG", value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Any setting; the variable has one per line
+    #[arg(long, env = "SKEP_SET", value_name = "KEY=VALUE", value_parser = pairs)]
+    set: Vec<Pairs>,
+}
+
+/// Keys and values of settings: one from a flag, or one from each line of the flag's environment variable.
+#[derive(Debug, Clone)]
+struct Pairs(Vec<(String, String)>);
+
+impl Settings {
+    /// All sources, weakest first. `named` has the settings with a flag of their own.
+    pub(super) fn sources(&self, named: &[(&str, &Option<String>)]) -> Sources<'_> {
+        let mut flags: Vec<_> = self.set.iter().flat_map(|pairs| pairs.0.clone()).collect();
+        for (key, value) in named {
+            flags.extend(value.iter().map(|value| ((*key).to_owned(), value.clone())));
+        }
+        Sources {
+            file: self.config.as_deref(),
+            environment: config::environment(),
+            flag_variables: super::variables::of_flags(),
+            flags,
+        }
+    }
+}
+
+fn pairs(text: &str) -> Result<Pairs, &'static str> {
+    let pair = |line: &str| {
+        let (key, value) = line.split_once('=').ok_or("must be KEY=VALUE")?;
+        Ok((key.trim().to_owned(), value.to_owned()))
+    };
+    config::set_lines(text).map(pair).collect::<Result<_, _>>().map(Pairs)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_variable_has_a_setting_per_line_and_a_value_may_hold_commas_and_equals_signs() {
+        let text = "\nnode.labels=zone=a,rack=7\n  http.shutdown_timeout_s =3\n";
+        let wanted = [("node.labels", "zone=a,rack=7"), ("http.shutdown_timeout_s", "3")];
+        let got = pairs(text).unwrap().0;
+        assert_eq!(got, wanted.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        assert!(pairs("").unwrap().0.is_empty());
+        assert_eq!(pairs("http.shutdown_timeout_s=3\nslots").unwrap_err(), "must be KEY=VALUE");
+    }
+}

@@ -1,0 +1,63 @@
+//! The HTTP API: the routes of all features in one table.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use actors::system::SupervisedTask;
+use axum::http::Extensions;
+use config::Config;
+use documents::answers::LanguageModel;
+use jobs::recurring::{self, Routine};
+use jobs::schedules::Schedule;
+use jobs::uploads::Uploads;
+use jobs::{Reports, TaskTotals};
+use pages::watches::Watch;
+use utoipa_axum::router::OpenApiRouter;
+use web::app::App;
+use web::{context, docs, health, openapi, records};
+
+#[cfg(test)]
+mod tests;
+
+/// The routes of a node. The API document at `/openapi.json` is made from this table.
+pub(crate) fn routes(app: App, has_console: bool) -> Result<axum::Router, serde_json::Error> {
+    let http_state = app.http_state.clone();
+    let (router, _) = docs::publish(table().merge(cluster::console::routes(has_console)))?;
+    Ok(context::complete(router.with_state(app), http_state))
+}
+
+/// Makes the state of the features, or says which setting is wrong.
+pub(crate) fn features(config: &Config, data: &Path) -> Result<Extensions, String> {
+    let mut features = Extensions::new();
+    features.insert(Arc::new(Uploads::start(config, data)));
+    features.insert(Arc::new(TaskTotals::default()));
+    features.insert(Arc::new(Reports::default()));
+    if let Some(model) = LanguageModel::of(&config.answers)? {
+        features.insert(Arc::new(model));
+    }
+    Ok(features)
+}
+
+/// Starts schedules and watches in the supervision tree. They run until the result is dropped.
+pub(crate) fn start_recurring(app: &App) -> [SupervisedTask; 2] {
+    [supervise::<Schedule>(app, "schedules"), supervise::<Watch>(app, "watches")]
+}
+
+fn supervise<R: Routine>(app: &App, name: &'static str) -> SupervisedTask {
+    let for_task = app.clone();
+    app.system.supervise(name, move || recurring::run::<R>(for_task.clone()))
+}
+
+fn table() -> OpenApiRouter<App> {
+    OpenApiRouter::with_openapi(openapi::base())
+        .merge(health::routes())
+        .merge(docs::routes())
+        .merge(records::routes())
+        .merge(accounts::routes())
+        .merge(cluster::routes())
+        .merge(jobs::routes())
+        .merge(documents::routes())
+        .merge(pages::routes())
+        .merge(analyses::routes())
+        .merge(compat::routes())
+}

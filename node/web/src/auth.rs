@@ -1,0 +1,300 @@
+//! Authentication and authorization: extractors that a handler names first, so that the credential is checked
+//! before query, headers and body.
+
+use std::sync::Arc;
+
+use actors::key_cache::{CachedKey, KeyLookupError, SlotGuard};
+use axum::extract::{FromRequestParts, MatchedPath};
+use axum::http::HeaderMap;
+use axum::http::request::Parts;
+use protocol::keys::{self, Scope, is_admin_key};
+use protocol::limits::BillingContext;
+use protocol::operators::{FIRST_KEY, OperatorKey, Right};
+use protocol::tenants::Status;
+use protocol::{TenantId, peer};
+
+use crate::app::App;
+use crate::context::{CallerIdentity, Context};
+use crate::error::{Code, Problem};
+use crate::headers::{self, Credential, X_TENANT_ID};
+use crate::idempotency::{Idempotency, IdempotencyScope, IdempotentWrite, OPERATOR};
+use crate::json::BodyDigests;
+use crate::rights;
+
+pub mod users;
+
+use users::{Session, TOKEN_PREFIX};
+
+/// The route that also answers on a node that reaches no majority, so that operators can look at a damaged cluster.
+/// Such a node may not know yet that a key was revoked.
+const WITHOUT_MAJORITY: &str = "/admin/v1/cluster";
+
+/// Scopes as parameters of [`Caller`].
+pub const SCAN: u8 = Scope::Scan as u8;
+pub const JOBS_READ: u8 = Scope::JobsRead as u8;
+pub const JOBS_WRITE: u8 = Scope::JobsWrite as u8;
+pub const KEYS_READ: u8 = Scope::KeysRead as u8;
+pub const KEYS_WRITE: u8 = Scope::KeysWrite as u8;
+pub const USAGE_READ: u8 = Scope::UsageRead as u8;
+pub const AUDIT_READ: u8 = Scope::AuditRead as u8;
+/// Any key, even of a suspended tenant.
+pub const ANY: u8 = u8::MAX;
+/// Any key of a tenant that is not suspended.
+pub const WORK: u8 = u8::MAX - 1;
+
+/// The holder of the credential of a request.
+#[derive(Debug, Clone)]
+pub enum Principal {
+    ApiKey(Arc<CachedKey>),
+    User(Box<Session>),
+    Operator(Box<OperatorKey>),
+}
+
+impl Principal {
+    /// The API key whose limits and usage count the requests. Only operators have none.
+    pub fn metered_key(&self) -> Option<&Arc<CachedKey>> {
+        match self {
+            Self::ApiKey(key) => Some(key),
+            Self::User(session) => Some(&session.issuer),
+            Self::Operator(_) => None,
+        }
+    }
+
+    /// Operators are limited by their rights instead.
+    fn scopes(&self) -> keys::Scopes {
+        match self {
+            Self::ApiKey(key) => key.scopes,
+            Self::User(session) => session.scopes(),
+            Self::Operator(_) => keys::Scopes::all(),
+        }
+    }
+
+    /// The name in audits.
+    fn name(&self) -> String {
+        match self {
+            Self::ApiKey(key) => key.key_prefix.clone(),
+            Self::User(session) => format!("user:{}", session.user.name),
+            Self::Operator(key) if key.id == FIRST_KEY => OPERATOR.to_owned(),
+            Self::Operator(key) => format!("{OPERATOR}:{}", key.id.0),
+        }
+    }
+
+    async fn of(app: &App, headers: &HeaderMap, route: &str) -> Result<Self, Problem> {
+        let credential = Credential::read(headers)?;
+        let text = credential.expose();
+        // The rare kinds are boxed, because every request would otherwise have a larger future.
+        Ok(if is_admin_key(text) {
+            Self::Operator(Box::new(Box::pin(operator_key(app, &credential, route)).await?))
+        } else if text.starts_with(TOKEN_PREFIX) {
+            Self::User(Box::new(Box::pin(Session::of(app, text)).await?))
+        } else {
+            Self::ApiKey(authenticate(app, text).await?)
+        })
+    }
+
+    /// Authenticates the caller, and checks the right of an operator key for the route. `tenant` gives the one that an
+    /// operator acts for.
+    async fn identify(
+        parts: &Parts,
+        app: &App,
+        tenant: impl Fn() -> TenantId,
+    ) -> Result<Self, Problem> {
+        let route = parts.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
+        let principal = Self::of(app, &parts.headers, route).await?;
+        let key = principal.metered_key();
+        let tenant = key.map_or_else(tenant, |key| key.tenant.id);
+        let key = key.map(|key| key.key);
+        record_caller(parts, CallerIdentity { tenant, actor: principal.name(), key });
+        if let Self::Operator(key) = &principal {
+            let right = rights::needed(&parts.method, route);
+            if !key.rights.has(right) {
+                return Err(lacks(right));
+            }
+        }
+        Ok(principal)
+    }
+}
+
+impl FromRequestParts<App> for Principal {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        Self::identify(parts, app, || TenantId::CLUSTER).await
+    }
+}
+
+/// The caller of a tenant route: an API key or a user with the scope `S`, or an operator who names the tenant.
+#[derive(Debug)]
+pub struct Caller<const S: u8> {
+    pub tenant: TenantId,
+    pub principal: Principal,
+}
+
+impl<const S: u8> Caller<S> {
+    /// See [`Principal::metered_key`].
+    pub fn key(&self) -> Option<&Arc<CachedKey>> {
+        self.principal.metered_key()
+    }
+
+    /// Who is billed for the request, and its concurrency slot, which is held until it is dropped.
+    pub fn billing(&self, app: &App) -> (BillingContext, Option<SlotGuard>) {
+        let Some(key) = self.key() else { return (BillingContext::default(), None) };
+        let held = app.system.key_cache.acquire_slot(key);
+        let slot = held.as_ref().map(SlotGuard::slot);
+        (BillingContext { key: Some(key.key), slot }, held)
+    }
+
+    /// 413 for a request that is larger than the plan allows.
+    pub fn check_size(&self, documents: usize, bytes: u64) -> Result<(), Problem> {
+        let Some(key) = self.key() else { return Ok(()) };
+        let limits = key.tenant.limits();
+        for (most, got) in [(limits.max_documents, documents as u64), (limits.max_bytes, bytes)] {
+            if let Some(most) = most.filter(|&most| got > most) {
+                return Err(Problem::too_large(most, got));
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses documents at once if they exceed a whole limit, or if the owner has reported that a limit is
+    /// exhausted.
+    pub fn check_exhausted(&self, app: &App, documents: usize) -> Result<(), Problem> {
+        let dry = self.key().and_then(|key| {
+            let never = peer::never_fits(key.limits(), documents as u64);
+            never.or_else(|| app.system.key_cache.exhausted(key))
+        });
+        dry.map_or(Ok(()), |refusal| Err(crate::app::refused(refusal)))
+    }
+
+    /// The scopes that this caller may give to a new key.
+    pub fn scopes(&self) -> keys::Scopes {
+        self.principal.scopes()
+    }
+
+    /// The Idempotency-Key of the caller. A tenant's key is scoped to the tenant. An operator's is scoped to the
+    /// cluster, because the tenant's keys must not read responses to operators, which may contain secrets.
+    pub fn idempotent_write(
+        &self,
+        idempotency: &Idempotency,
+        body: BodyDigests,
+    ) -> IdempotentWrite {
+        let note = idempotency.request_info(body);
+        let scope = match &self.principal {
+            Principal::ApiKey(_) | Principal::User(_) => IdempotencyScope::Tenant(self.tenant),
+            Principal::Operator(_) => IdempotencyScope::Operators(Some(self.tenant)),
+        };
+        IdempotentWrite::new(scope, idempotency, body, note)
+    }
+}
+
+impl<const S: u8> FromRequestParts<App> for Caller<S> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        let named = headers::tenant_id(&parts.headers);
+        let tenant = || operators_tenant(named.clone());
+        let principal =
+            Principal::identify(parts, app, || tenant().unwrap_or(TenantId::CLUSTER)).await?;
+        admit::<S>(&principal)?;
+        let Some(key) = principal.metered_key() else {
+            return Ok(Self { tenant: tenant()?, principal });
+        };
+        if named?.is_some() {
+            return Err(headers::mistake(&X_TENANT_ID, "is for operators only"));
+        }
+        Ok(Self { tenant: key.tenant.id, principal })
+    }
+}
+
+/// An operator, on a route that tenants cannot use.
+#[derive(Debug, Clone, Copy)]
+pub struct Operator;
+
+impl Operator {
+    /// The operator's Idempotency-Key, scoped to the cluster.
+    pub fn idempotent_write(self, idempotency: &Idempotency, body: BodyDigests) -> IdempotentWrite {
+        let note = idempotency.request_info(body);
+        IdempotentWrite::new(IdempotencyScope::Operators(None), idempotency, body, note)
+    }
+}
+
+impl FromRequestParts<App> for Operator {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        match Principal::from_request_parts(parts, app).await? {
+            Principal::Operator(_) => Ok(Self),
+            Principal::ApiKey(_) | Principal::User(_) => Err(Problem::scope_missing("operator")),
+        }
+    }
+}
+
+fn record_caller(parts: &Parts, caller: CallerIdentity) {
+    if let Some(context) = parts.extensions.get::<Arc<Context>>() {
+        context.set_caller(caller);
+    }
+}
+
+async fn operator_key(
+    app: &App,
+    credential: &Credential,
+    route: &str,
+) -> Result<OperatorKey, Problem> {
+    let digest = app.digest("operator", &[credential.expose().as_bytes()])?;
+    let keys = &app.system.operators;
+    if route == WITHOUT_MAJORITY
+        && let Some(key) = keys.find_here(digest)
+    {
+        return Ok(key);
+    }
+    let found = keys.find(digest).await.map_err(|error| crate::app::unanswered(&error))?;
+    found.ok_or_else(Problem::unauthenticated)
+}
+
+fn lacks(right: Right) -> Problem {
+    let detail = format!("the operator key lacks the right {}", right.name());
+    Problem::new(Code::ScopeMissing).detail(detail)
+}
+
+fn operators_tenant(named: Result<Option<&str>, Problem>) -> Result<TenantId, Problem> {
+    let Some(text) = named? else {
+        return Err(headers::mistake(&X_TENANT_ID, "an operator must name the tenant"));
+    };
+    TenantId::parse(text).map_err(|_| Problem::not_found())
+}
+
+async fn authenticate(app: &App, api_key: &str) -> Result<Arc<CachedKey>, Problem> {
+    let key = app.system.key_cache.authenticate(api_key).await;
+    key.map_err(|no| match no {
+        KeyLookupError::Unknown => Problem::unauthenticated(),
+        KeyLookupError::Unanswered(error) => crate::app::unanswered(&error),
+    })
+}
+
+/// Authenticates the caller again after the owner has invalidated the cached key.
+pub async fn reauthenticate(app: &App, headers: &HeaderMap) -> Result<Arc<CachedKey>, Problem> {
+    let principal = Principal::of(app, headers, "").await?;
+    admit::<WORK>(&principal)?;
+    principal.metered_key().cloned().ok_or_else(Problem::unauthenticated)
+}
+
+/// Checks that the caller of a long request still has the scope `S`, or is still an operator.
+pub async fn reauthorize<const S: u8>(app: &App, headers: &HeaderMap) -> Result<(), Problem> {
+    admit::<S>(&Principal::of(app, headers, "").await?)
+}
+
+/// Checks the status of the tenant before the scope. A suspended tenant may still read its identity, usage and
+/// audit.
+fn admit<const S: u8>(caller: &Principal) -> Result<(), Problem> {
+    let reads_itself = S == ANY || S == USAGE_READ || S == AUDIT_READ;
+    match caller.metered_key().map_or(Status::Active, |key| key.status) {
+        Status::Suspended if !reads_itself => return Err(Problem::new(Code::TenantSuspended)),
+        Status::Expired if !reads_itself => return Err(Problem::new(Code::TrialExpired)),
+        Status::Trial | Status::Active | Status::Suspended | Status::Expired => {}
+    }
+    let wanted = Scope::ALL.into_iter().find(|scope| *scope as u8 == S);
+    match wanted.filter(|&scope| !caller.scopes().has(scope)) {
+        Some(scope) => Err(Problem::scope_missing(scope.name())),
+        None => Ok(()),
+    }
+}

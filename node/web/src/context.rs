@@ -1,0 +1,418 @@
+//! The outermost HTTP layer. It gives each request an id and a trace, renders errors as problem+json, adds the common
+//! headers, updates the metrics and writes the access log.
+//!
+//! Invariant: every response has `X-Request-Id` and `traceparent`. Every response with a status of 400 or more is
+//! problem+json, even if the framework made it. Caches may store a response only if its handler says so.
+
+use std::net::SocketAddr;
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use actors::audit::Auditor;
+use actors::metrics::metrics;
+use axum::Router;
+use axum::body::{Body, HttpBody as _, to_bytes};
+use axum::extract::{ConnectInfo, MatchedPath, Request, State};
+use axum::http::header::{CACHE_CONTROL, CONTENT_LENGTH, VARY, WWW_AUTHENTICATE};
+use axum::http::{HeaderValue, Method, StatusCode};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::ready;
+use futures::stream::once;
+use opentelemetry::KeyValue;
+use protocol::audit::{Call, CallWithResponse, RequestInfo, shown_path};
+use protocol::id::base62_of_u128;
+use protocol::{Digest, KeyId, TenantId};
+use tracing::{Level, enabled, error, info};
+
+use crate::error::{Code, InLog, Problem};
+use crate::headers::{self, IDEMPOTENCY_KEY, SKEP_NODE, TRACEPARENT, Trace, X_REQUEST_ID};
+use crate::metrics::Metrics;
+use crate::served::{IDEMPOTENT_REPLAYED, NotInLog, PlacementReasons, Served};
+use crate::status::Status;
+use crate::telemetry;
+use crate::telemetry::traces::RequestSpan;
+
+/// Target of the access line. Operators' log filters name it, so it is not the path of this module.
+const ACCESS_TARGET: &str = "node::http::context";
+/// Route label of requests that match no route; the raw path is never a label.
+const UNMATCHED: &str = "unmatched";
+/// Actor in the audit for an unknown key.
+const UNKNOWN_ACTOR: &str = "unknown";
+const CLIENT_ID_CHARS_MAX: usize = 64;
+
+/// The parts of the node that the layer uses.
+#[derive(Clone)]
+pub struct HttpState {
+    /// Metrics of requests.
+    pub metrics: Arc<Metrics>,
+    /// Node id and readiness.
+    pub status: Arc<dyn Status>,
+    /// Writes audit records of refusals and reads; `None` without a cluster.
+    pub auditor: Option<Auditor>,
+}
+
+impl std::fmt::Debug for HttpState {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("HttpState").finish_non_exhaustive()
+    }
+}
+
+/// Data about a request for its handler; in the request's extensions, as an [`Arc`].
+#[derive(Debug)]
+pub struct Context {
+    /// `req_…`, also in `X-Request-Id`.
+    pub request_id: Arc<str>,
+    /// The trace that this call belongs to.
+    pub trace: Trace,
+    /// When the head of the request had arrived.
+    pub started: Instant,
+    line: Line,
+    caller: OnceLock<CallerIdentity>,
+    /// SHA-256 of the body, once it is read.
+    pub body: OnceLock<Digest>,
+}
+
+/// The caller, as far as the credential check has identified it.
+#[derive(Debug, Clone)]
+pub struct CallerIdentity {
+    /// The tenant that the call is for.
+    pub tenant: TenantId,
+    /// The masked key, or `operator`.
+    pub actor: String,
+    /// The key, if it is a tenant's.
+    pub key: Option<KeyId>,
+}
+
+impl Context {
+    /// Sets the caller for the access line and the audit; the credential check calls it once.
+    pub fn set_caller(&self, known: CallerIdentity) {
+        // After a second credential check, the first result stays.
+        let _ = self.caller.set(known);
+    }
+
+    /// The caller, once the credential is checked.
+    pub fn caller(&self) -> Option<&CallerIdentity> {
+        self.caller.get()
+    }
+
+    /// The request as the audit records it. `status` is that of the response.
+    pub fn request_info(
+        &self,
+        actor: String,
+        key: Option<KeyId>,
+        body: Digest,
+        status: StatusCode,
+    ) -> RequestInfo {
+        let Line { method, path, address, idempotent } = self.line.clone();
+        RequestInfo {
+            request: self.request_id.to_string(),
+            actor,
+            key,
+            method,
+            path,
+            address,
+            body,
+            status: status.as_u16(),
+            ms: u32::try_from(self.started.elapsed().as_millis()).unwrap_or(u32::MAX),
+            idempotent,
+        }
+    }
+}
+
+/// Completes a route table: adds the fallbacks for unknown paths and methods, then this layer. Call it last;
+/// routes that are added later have neither.
+pub fn complete(router: Router, http_state: HttpState) -> Router {
+    let router = router.fallback(unknown_path).method_not_allowed_fallback(unknown_method);
+    layered(router, http_state)
+}
+
+/// Adds only this layer, to a router with fallbacks of its own.
+pub fn layered(router: Router, http_state: HttpState) -> Router {
+    router.layer(from_fn_with_state(Arc::new(http_state), around))
+}
+
+/// A new request id: time-ordered, so that logs of several nodes sort.
+pub fn request_id() -> String {
+    // Uses the random numbers of this thread: `Uuid::now_v7` asks the kernel each time.
+    let id = uuid::Builder::from_unix_timestamp_millis(actors::clock::wall().0, &rand::random());
+    ["req_", &base62_of_u128(id.into_uuid().as_u128())].concat()
+}
+
+async fn unknown_path(method: Method, request: Request) -> Response {
+    // `OPTIONS *` asks about the server, not about a path.
+    if method == Method::OPTIONS && request.uri().path() == "*" {
+        return StatusCode::NO_CONTENT.into_response();
+    }
+    Problem::not_found().into_response()
+}
+
+/// The response to an unknown method of a known path. axum adds the header `Allow` outside of this layer.
+async fn unknown_method(method: Method) -> Response {
+    match method {
+        Method::OPTIONS => StatusCode::NO_CONTENT.into_response(),
+        _ => Problem::new(Code::MethodNotAllowed).into_response(),
+    }
+}
+
+async fn around(
+    State(http_state): State<Arc<HttpState>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let method = request.method().clone();
+    let route = request.extensions().get::<MatchedPath>().cloned();
+    let route = route.as_ref().map_or(UNMATCHED, MatchedPath::as_str);
+    let (trace, span) = RequestSpan::begin(request.headers(), &method, route);
+    let context = Arc::new(Context {
+        request_id: request_id().into(),
+        trace,
+        started: Instant::now(),
+        line: Line::of(&request),
+        caller: OnceLock::new(),
+        body: OnceLock::new(),
+    });
+    let path = request.uri().path().to_owned();
+    let client_id = request.headers().get(X_REQUEST_ID).map(printable);
+    let has_token = headers::has_bearer(request.headers());
+    request.extensions_mut().insert(Arc::clone(&context));
+
+    let active = http_state.metrics.request_began();
+    // A panic is a defect, but the client still gets a problem.
+    let answer =
+        AssertUnwindSafe(RequestSpan::run(span.as_ref(), next.run(request))).catch_unwind().await;
+    drop(active);
+    let response = answer.unwrap_or_else(|_panic| {
+        error!(%method, route, request_id = %context.request_id, "handler panicked");
+        Problem::new(Code::Internal).into_response()
+    });
+    let response = match context.caller() {
+        Some(caller) => crate::memory::counted(response, caller.tenant, &method).await,
+        None => response,
+    };
+    let mut response = rendered(response, &path, &context.request_id, &method);
+    if response.status() == StatusCode::UNAUTHORIZED {
+        metrics().auth_failures.inc();
+    }
+    if let Some(challenge) = challenge(&response, has_token) {
+        response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
+    }
+    if let Some(auditor) = &http_state.auditor
+        && needs_audit(auditor, &context.line, &response)
+    {
+        response = audit(auditor, &context, response).await;
+    }
+    decorate(&mut response, &http_state, &context);
+
+    let took = context.started.elapsed();
+    http_state.metrics.request_ended(&method, route, response.status(), took);
+    access_line(route, &response, took, &context, client_id.as_deref());
+    if let Some(span) = span {
+        end(span, &response, &http_state, &context);
+    }
+    response
+}
+
+/// The parts of the request line that the audit records.
+#[derive(Debug, Clone)]
+struct Line {
+    method: String,
+    path: String,
+    address: String,
+    idempotent: bool,
+}
+
+impl Line {
+    fn of(request: &Request) -> Self {
+        let from = request.extensions().get::<ConnectInfo<SocketAddr>>();
+        let path = request.uri().path_and_query().map_or("", |path| path.as_str());
+        Self {
+            method: printable_text(request.method().as_str()),
+            path: shown_path(path),
+            idempotent: request.headers().contains_key(IDEMPOTENCY_KEY),
+            address: from.map_or_else(String::new, |from| from.0.ip().to_string()),
+        }
+    }
+}
+
+/// Whether this layer must write an audit record: for refusals, for reads if the settings select them, and for
+/// writes without a record in the log.
+fn needs_audit(auditor: &Auditor, line: &Line, response: &Response) -> bool {
+    let status = response.status();
+    let extensions = response.extensions();
+    let committed = extensions.get::<InLog>().is_some()
+        || extensions.get::<Served>().is_some_and(|served| served.index.is_some());
+    let is_answered = status.is_success() || status == StatusCode::NOT_MODIFIED;
+    let is_read = || line.method == "GET" && is_answered && auditor.records_reads();
+    extensions.get::<NotInLog>().is_some()
+        || (!committed && (status.is_client_error() || is_read()))
+}
+
+async fn audit(auditor: &Auditor, context: &Context, response: Response) -> Response {
+    let known = context.caller();
+    let status = response.status();
+    if known.is_none() && status != StatusCode::UNAUTHORIZED {
+        // The credential was not checked, so the caller is unknown.
+        return response;
+    }
+    let (response, digest) = hashed(response).await;
+    let actor = known.map_or_else(|| UNKNOWN_ACTOR.to_owned(), |known| known.actor.clone());
+    let body = context.body.get().copied().unwrap_or_else(|| Digest::of(b""));
+    let request_info = context.request_info(actor, known.and_then(|known| known.key), body, status);
+    let code = response.extensions().get::<Code>();
+    let code = code.map_or("ok", |code| code.meaning().name).to_owned();
+    let replayed = response.headers().contains_key(IDEMPOTENT_REPLAYED);
+    let call = CallWithResponse {
+        call: Call { request_info, code, replayed, count: 1 },
+        response: digest,
+    };
+    match known {
+        Some(known) => auditor.enqueue(known.tenant, call),
+        None => auditor.enqueue_unknown_key(call),
+    }
+    response
+}
+
+/// A response with the SHA-256 of its body; the hash is zero for a streamed body.
+pub async fn hashed(response: Response) -> (Response, Digest) {
+    let (parts, body) = response.into_parts();
+    let Some(size) = body.size_hint().exact() else {
+        return (Response::from_parts(parts, body), Digest([0; 32]));
+    };
+    let (body, digest) = match to_bytes(body, usize::try_from(size).unwrap_or(usize::MAX)).await {
+        Ok(bytes) => {
+            let digest = Digest::of(&bytes);
+            (Body::from(bytes), digest)
+        }
+        // The client sees the body break off, as without this layer.
+        Err(error) => (Body::from_stream(once(ready(Err::<Bytes, _>(error)))), Digest([0; 32])),
+    };
+    (Response::from_parts(parts, body), digest)
+}
+
+/// Turns the problem of a handler, or an error of the framework, into problem+json.
+fn rendered(mut response: Response, path: &str, request_id: &str, method: &Method) -> Response {
+    let problem = response.extensions_mut().remove::<Problem>();
+    let status = response.status();
+    let problem = match problem {
+        Some(problem) => problem,
+        None if status.is_client_error() || status.is_server_error() => {
+            Problem::new(Code::of_status(status))
+        }
+        None => return response,
+    };
+    let code = problem.code();
+    let mut answer = problem.respond(path, request_id);
+    answer.extensions_mut().insert(code);
+    if method == Method::HEAD {
+        // The length is that of the response to GET.
+        let length = answer.body().size_hint().lower();
+        answer.headers_mut().insert(CONTENT_LENGTH, HeaderValue::from(length));
+        *answer.body_mut() = Body::empty();
+    }
+    answer
+}
+
+/// The header `WWW-Authenticate`: the required credential, and what was wrong with the token (RFC 6750, section
+/// 3).
+fn challenge(response: &Response, has_token: bool) -> Option<&'static str> {
+    let code = *response.extensions().get::<Code>()?;
+    if code == Code::ScopeMissing {
+        return Some(r#"Bearer realm="skep", error="insufficient_scope""#);
+    }
+    let refused = r#"Bearer realm="skep", error="invalid_token""#;
+    let asked = if has_token { refused } else { r#"Bearer realm="skep""# };
+    (code == Code::Unauthenticated).then_some(asked)
+}
+
+fn decorate(response: &mut Response, http_state: &HttpState, context: &Context) {
+    let served = response.extensions_mut().remove::<Served>().unwrap_or_default();
+    let headers = response.headers_mut();
+    served.write(headers);
+    headers.entry(CACHE_CONTROL).or_insert(headers::NOT_STORED);
+    headers.append(VARY, headers::BY_CALLER);
+    if let Ok(id) = HeaderValue::from_str(&context.request_id) {
+        headers.insert(X_REQUEST_ID, id);
+    }
+    headers.insert(TRACEPARENT, context.trace.header());
+    if let Some(node) = http_state.status.node() {
+        headers.insert(SKEP_NODE, node);
+    }
+}
+
+fn access_line(
+    route: &str,
+    response: &Response,
+    took: Duration,
+    context: &Context,
+    client_id: Option<&str>,
+) {
+    if !enabled!(target: ACCESS_TARGET, Level::INFO) {
+        return;
+    }
+    let status = response.status().as_u16();
+    let ms = took.as_millis() as u64;
+    let places = response.extensions().get::<PlacementReasons>();
+    let request_id = &context.request_id;
+    let trace_id = context.trace.id();
+    let tenant = context.caller.get().map(|known| known.tenant);
+    let written = telemetry::line(ACCESS_TARGET, "request", |line| {
+        line.text("method", &context.line.method);
+        line.text("route", route);
+        line.number("status", status.into());
+        line.number("ms", ms);
+        line.text("request_id", request_id);
+        line.text("trace_id", &trace_id);
+        if let Some(tenant) = tenant {
+            line.shown("tenant", tenant);
+        }
+        if let Some(places) = places {
+            line.shown("scored_by", places);
+        }
+        if let Some(client_id) = client_id {
+            line.any("client_request_id", client_id);
+        }
+    });
+    if written {
+        return;
+    }
+    info!(
+        target: ACCESS_TARGET,
+        method = context.line.method,
+        route,
+        status,
+        ms,
+        %request_id,
+        %trace_id,
+        tenant = tenant.map(tracing::field::display),
+        scored_by = places.map(tracing::field::display),
+        client_request_id = client_id,
+        "request"
+    );
+}
+
+/// Ends the span of a traced request.
+fn end(span: RequestSpan, response: &Response, http_state: &HttpState, context: &Context) {
+    let mut attributes = vec![KeyValue::new("skep.request_id", context.request_id.to_string())];
+    let node = http_state.status.node();
+    let node = node.as_ref().and_then(|node| node.to_str().ok());
+    attributes.extend(node.map(|node| KeyValue::new("skep.node", node.to_owned())));
+    let caller = context.caller();
+    attributes.extend(caller.map(|known| KeyValue::new("skep.tenant", known.tenant.to_string())));
+    span.end(response.status(), attributes);
+}
+
+fn printable(value: &HeaderValue) -> String {
+    printable_text(&String::from_utf8_lossy(value.as_bytes()))
+}
+
+/// Text of a client for the log: shortened, and with dots in place of unprintable characters.
+fn printable_text(text: &str) -> String {
+    text.chars()
+        .take(CLIENT_ID_CHARS_MAX)
+        .map(|character| if character.is_ascii_graphic() { character } else { '.' })
+        .collect()
+}

@@ -1,0 +1,474 @@
+//! Problems: the one place where a failure becomes a status and a body.
+//!
+//! A handler returns a [`Problem`]. It travels as a response extension to the context layer, which knows path and
+//! request id and renders it. Invariants: a rendered body without a report is below [`BODY_BYTES_MAX`]; `outcome`
+//! is present exactly on 5xx; every 401 and every 404 has the same body.
+
+mod blobs;
+mod code;
+
+use actors::shares::Busy;
+pub use api::error::{InvalidField, Outcome};
+use api::limits::unit_parameter;
+use axum::body::Body;
+use axum::http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+use protocol::id::DocumentId;
+use protocol::limits::Policy;
+
+pub use self::blobs::unstored;
+pub use self::code::{Code, Meaning};
+use crate::limit_headers::Tightest;
+use crate::served::Served;
+use crate::served::{IDEMPOTENT_REPLAYED, NotInLog};
+
+/// Media type of every error.
+pub const PROBLEM_JSON: &str = "application/problem+json";
+/// Most mistakes that one response lists.
+pub const MISTAKES_MAX: usize = 20;
+/// Size that a rendered problem stays below.
+pub const BODY_BYTES_MAX: usize = 4096;
+/// Waiting time in a 503 without a better estimate.
+const RETRY_AFTER_MS_DEFAULT: u64 = 1000;
+const DETAIL_CHARS_MAX: usize = 300;
+const POINTER_CHARS_MAX: usize = 120;
+const INSTANCE_CHARS_MAX: usize = 256;
+
+/// A failure on its way to the client.
+#[derive(Debug, Clone)]
+pub struct Problem {
+    code: Code,
+    // Boxed because it is the error side of every handler's result.
+    more: Box<More>,
+}
+
+/// The optional details of a problem.
+#[derive(Debug, Clone, Default)]
+struct More {
+    detail: Option<String>,
+    outcome: Option<Outcome>,
+    mistakes: Vec<InvalidField>,
+    reason: Option<&'static str>,
+    job_id: Option<String>,
+    document_id: Option<DocumentId>,
+    size: Option<(u64, u64)>,
+    /// The limit that is smaller than the request.
+    policy: Option<String>,
+    /// The log has an audit record of the refusal.
+    committed: bool,
+    /// The context layer writes an audit record, even for a 5xx.
+    needs_audit: bool,
+    /// This is the response to an earlier request with the same Idempotency-Key.
+    replayed: bool,
+    limit: Option<Limited>,
+    retry_after_ms: Option<u64>,
+    served: Option<Served>,
+    close: bool,
+    report: Option<serde_json::Value>,
+}
+
+/// What a 429 says about the limit that was reached.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Limited {
+    /// Name of the policy, e.g. `per_month`.
+    pub policy: String,
+    /// The limit itself.
+    pub limit: u64,
+    /// What remains of the limit.
+    pub remaining: u64,
+    /// Seconds until the limit is full again.
+    pub reset_s: u64,
+    /// Milliseconds after which the request is admitted, if no other comes in between.
+    pub retry_after_ms: u64,
+}
+
+impl Limited {
+    fn announce(&self, headers: &mut HeaderMap) {
+        let Self { policy, limit, remaining, retry_after_ms, .. } = self;
+        let limit = *limit;
+        let remaining = *remaining;
+        let reset_s = retry_after_ms.div_ceil(1000);
+        let window = match policy.as_str() {
+            "rate" | "key_rate" => ";w=1",
+            "per_minute" => ";w=60",
+            "per_day" => ";w=86400",
+            _ => "",
+        };
+        let unit = unit_parameter(Policy::of_name(policy));
+        let policies = format!("\"{policy}\";q={limit}{unit}{window}");
+        Tightest { policy, limit, remaining, reset_s }.insert(headers, &policies);
+    }
+}
+
+impl Problem {
+    /// A problem without details.
+    pub fn new(code: Code) -> Self {
+        let more = More { outcome: code.meaning().outcome, ..More::default() };
+        Self { code, more: Box::new(more) }
+    }
+
+    /// 401. It is the same for every reason, so that it does not reveal which keys exist.
+    pub fn unauthenticated() -> Self {
+        Self::new(Code::Unauthenticated)
+    }
+
+    /// 404. It is the same for foreign, missing and malformed ids.
+    pub fn not_found() -> Self {
+        Self::new(Code::NotFound)
+    }
+
+    /// 400 with a reason.
+    pub fn malformed(detail: impl Into<String>) -> Self {
+        Self::new(Code::Malformed).detail(detail)
+    }
+
+    /// 400 for mistakes in query or headers.
+    pub fn bad_request(mistakes: Vec<InvalidField>) -> Self {
+        Self::listing(Code::Malformed, mistakes)
+    }
+
+    /// 422 for mistakes in the body.
+    pub fn validation(mistakes: Vec<InvalidField>) -> Self {
+        Self::listing(Code::Validation, mistakes)
+    }
+
+    /// 422 for one mistake that is found after the body was parsed.
+    pub fn invalid(pointer: impl Into<String>, detail: impl Into<String>) -> Self {
+        Self::validation(vec![InvalidField { pointer: pointer.into(), detail: detail.into() }])
+    }
+
+    /// 422 for a URL that cannot be fetched.
+    pub fn fetch_failed(reason: &'static str, detail: String) -> Self {
+        let mistake = InvalidField { pointer: "/url".to_owned(), detail };
+        let mut problem = Self::listing(Code::FetchFailed, vec![mistake]);
+        problem.more.reason = Some(reason);
+        problem
+    }
+
+    /// 410 for a document whose content no replica has.
+    pub fn content_lost(document: DocumentId) -> Self {
+        let detail = format!("the content of {document} is lost on every replica");
+        let mut problem = Self::new(Code::ContentLost).detail(detail);
+        problem.more.document_id = Some(document);
+        problem
+    }
+
+    /// 413 with the limit and the size of the request.
+    pub fn too_large(limit: u64, got: u64) -> Self {
+        let mut problem = Self::new(Code::TooLarge);
+        problem.more.size = Some((limit, got));
+        problem
+    }
+
+    /// 413 for parts of a body: the limit and the size of the first part, and the location of each.
+    pub fn parts_too_large(limit: u64, got: u64, parts: Vec<InvalidField>) -> Self {
+        let mut problem = Self::listing(Code::TooLarge, parts);
+        problem.more.size = Some((limit, got));
+        problem
+    }
+
+    /// 402 for a request that is larger than a whole limit of the plan.
+    pub fn beyond_plan(policy: &str, limit: u64, got: u64) -> Self {
+        let detail =
+            format!("the plan has {limit} of {policy} in all, and the request takes {got}");
+        let mut problem = Self::new(Code::PlanLimit).detail(detail);
+        problem.more.size = Some((limit, got));
+        problem.more.policy = Some(policy.to_owned());
+        problem
+    }
+
+    /// 403 that names the missing scope.
+    pub fn scope_missing(scope: impl std::fmt::Display) -> Self {
+        Self::new(Code::ScopeMissing).detail(format!("the key lacks the scope {scope}"))
+    }
+
+    /// One of the four 429s. The detail is made here because only [`Code::QuotaExceeded`] may use the word
+    /// "quota".
+    pub fn limited(code: Code, limited: Limited) -> Self {
+        let mut problem = Self::new(code);
+        let title = code.meaning().title;
+        let Limited { policy, limit, remaining, .. } = &limited;
+        problem.more.detail = Some(format!("{title}: {policy} has {remaining} of {limit} left"));
+        problem.more.limit = Some(limited);
+        problem
+    }
+
+    /// 429 for a tenant that uses its whole share of a pool.
+    pub fn share_used(pool: &str, share: usize) -> Self {
+        let limited = Limited {
+            policy: pool.to_owned(),
+            limit: share as u64,
+            remaining: 0,
+            reset_s: 1,
+            retry_after_ms: RETRY_AFTER_MS_DEFAULT,
+        };
+        Self::limited(Code::ConcurrencyExceeded, limited)
+    }
+
+    /// Sets the detail. It has no effect on 401 and 404, whose bodies never differ.
+    #[must_use]
+    pub fn detail(mut self, detail: impl Into<String>) -> Self {
+        if !self.is_unaudited() {
+            self.more.detail = Some(detail.into());
+        }
+        self
+    }
+
+    /// Names the unfinished job that has the `unique_key` of a submission.
+    pub fn job_id(mut self, id: String) -> Self {
+        self.more.job_id = Some(id);
+        self
+    }
+
+    /// The detail, or else the title.
+    pub fn message(&self) -> &str {
+        self.more.detail.as_deref().unwrap_or_else(|| self.code.meaning().title)
+    }
+
+    /// Changes the limit that a 429 reports.
+    #[must_use]
+    pub fn limit(mut self, change: impl FnOnce(&mut Limited)) -> Self {
+        if let Some(limited) = &mut self.more.limit {
+            change(limited);
+        }
+        self
+    }
+
+    /// Sets the outcome of the request. It is ignored for a 4xx, which never changes anything.
+    #[must_use]
+    pub fn outcome(mut self, outcome: Outcome) -> Self {
+        if self.code.meaning().outcome.is_some() {
+            self.more.outcome = Some(outcome);
+        }
+        self
+    }
+
+    /// The outcome of a request that failed with a 5xx.
+    pub fn known_outcome(&self) -> Option<Outcome> {
+        self.more.outcome
+    }
+
+    /// Sets the time to wait, in milliseconds; the header has it in seconds, rounded up.
+    #[must_use]
+    pub fn retry_after_ms(mut self, wait: u64) -> Self {
+        self.more.retry_after_ms = Some(wait);
+        self
+    }
+
+    /// Sets the node that decided. It has no effect on 401 and 404: a foreign id must look like a missing one.
+    #[must_use]
+    pub fn served(mut self, served: Served) -> Self {
+        if !self.is_unaudited() {
+            self.more.served = Some(served);
+        }
+        self
+    }
+
+    /// Marks a refusal whose audit record is in the log.
+    pub fn in_log(mut self) -> Self {
+        self.more.committed = true;
+        self
+    }
+
+    /// Requests an audit record from the context layer, unless the log has one.
+    pub fn needs_audit(mut self) -> Self {
+        self.more.needs_audit = !self.more.committed;
+        self
+    }
+
+    /// Marks the response to an earlier request with the same Idempotency-Key.
+    pub fn replayed(mut self, replayed: bool) -> Self {
+        self.more.replayed = replayed;
+        self
+    }
+
+    /// Adds the report of the node, if the caller asked for it.
+    #[must_use]
+    pub fn report(mut self, report: Option<serde_json::Value>) -> Self {
+        self.more.report = report;
+        self
+    }
+
+    fn is_unaudited(&self) -> bool {
+        matches!(self.code, Code::Unauthenticated | Code::NotFound)
+    }
+
+    /// Closes the connection after the response, because the rest of the request was not read.
+    #[must_use]
+    pub fn closing(mut self) -> Self {
+        self.more.close = true;
+        self
+    }
+
+    /// Moves the pointers of the mistakes below a field of the body.
+    #[must_use]
+    pub fn within(mut self, field: &str) -> Self {
+        self.more.mistakes.iter_mut().for_each(|mistake| mistake.pointer.insert_str(0, field));
+        self
+    }
+
+    /// The code, e.g. for the log.
+    pub fn code(&self) -> Code {
+        self.code
+    }
+
+    fn listing(code: Code, mistakes: Vec<InvalidField>) -> Self {
+        let mut problem = Self::new(code);
+        if let [only] = mistakes.as_slice() {
+            problem.more.detail = Some(format!("{}: {}", only.pointer, only.detail));
+        }
+        problem.more.mistakes = mistakes;
+        problem
+    }
+
+    fn wait_ms(&self) -> Option<u64> {
+        let by_limit = self.more.limit.as_ref().map(|limit| limit.retry_after_ms);
+        let unavailable = self.code.meaning().status == StatusCode::SERVICE_UNAVAILABLE;
+        let by_status = unavailable.then_some(RETRY_AFTER_MS_DEFAULT);
+        self.more.retry_after_ms.or(by_limit).or(by_status)
+    }
+
+    fn body(&self, instance: &str, request_id: &str) -> api::error::Problem {
+        let meaning = self.code.meaning();
+        let limit = self.more.limit.as_ref();
+        let size = self.more.size;
+        let policy = limit.map(|limit| &limit.policy).or(self.more.policy.as_ref());
+        let size_limit = size.map(|(limit, _)| limit);
+        api::error::Problem {
+            kind: format!("/problems/{}", meaning.name),
+            title: meaning.title.to_owned(),
+            status: meaning.status.as_u16(),
+            detail: shorten(self.message(), DETAIL_CHARS_MAX),
+            instance: shorten(instance, INSTANCE_CHARS_MAX),
+            code: meaning.name.to_owned(),
+            request_id: request_id.to_owned(),
+            retryable: meaning.retryable,
+            outcome: self.more.outcome,
+            errors: self.more.mistakes.iter().take(MISTAKES_MAX).map(shorten_mistake).collect(),
+            reason: self.more.reason.map(str::to_owned),
+            job_id: self.more.job_id.clone(),
+            document_id: self.more.document_id.map(|id| id.to_string()),
+            policy: policy.map(|policy| shorten(policy, POINTER_CHARS_MAX)),
+            limit: limit.map(|limit| limit.limit).or(size_limit),
+            got: size.map(|(_, got)| got),
+            remaining: limit.map(|limit| limit.remaining),
+            reset_s: limit.map(|limit| limit.reset_s),
+            retry_after_ms: self.wait_ms(),
+        }
+    }
+
+    /// The JSON of this problem. Mistakes are dropped from the end until it fits.
+    pub fn render(&self, instance: &str, request_id: &str) -> Vec<u8> {
+        let mut body = self.body(instance, request_id);
+        loop {
+            // A struct of strings and integers always serializes; an empty body beats a panic.
+            let bytes = if instance.starts_with("/anno/") {
+                for_anno(&body)
+            } else {
+                serde_json::to_vec(&body).unwrap_or_default()
+            };
+            if bytes.len() < BODY_BYTES_MAX || body.errors.pop().is_none() {
+                return self.with_report(&body, bytes);
+            }
+        }
+    }
+
+    fn with_report(&self, body: &api::error::Problem, bytes: Vec<u8>) -> Vec<u8> {
+        #[derive(serde::Serialize)]
+        struct Reported<'a> {
+            #[serde(flatten)]
+            body: &'a api::error::Problem,
+            report: &'a serde_json::Value,
+        }
+        match &self.more.report {
+            Some(report) => serde_json::to_vec(&Reported { body, report }).unwrap_or(bytes),
+            None => bytes,
+        }
+    }
+
+    /// The complete response, for a request whose path and id are known.
+    pub fn respond(self, instance: &str, request_id: &str) -> Response {
+        let mut response = Response::new(Body::from(self.render(instance, request_id)));
+        *response.status_mut() = self.code.meaning().status;
+        let headers = response.headers_mut();
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static(PROBLEM_JSON));
+        if let Some(wait) = self.wait_ms() {
+            headers.insert(RETRY_AFTER, HeaderValue::from(wait.div_ceil(1000)));
+        }
+        if let Some(limited) = &self.more.limit {
+            limited.announce(headers);
+        }
+        if self.more.close {
+            headers.insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        if self.more.replayed {
+            headers.insert(IDEMPOTENT_REPLAYED, HeaderValue::from_static("true"));
+        }
+        if self.more.committed {
+            response.extensions_mut().insert(InLog);
+        }
+        if self.more.needs_audit {
+            response.extensions_mut().insert(NotInLog);
+        }
+        if let Some(served) = self.more.served {
+            response.extensions_mut().insert(served);
+        }
+        response
+    }
+}
+
+/// Response extension of a refusal that has an audit record in the log.
+#[derive(Debug, Clone, Copy)]
+pub struct InLog;
+
+/// A problem with the additional fields that clients of Anno read.
+fn for_anno(body: &api::error::Problem) -> Vec<u8> {
+    let mut fields = serde_json::json!(body);
+    fields["error"] = body.code.as_str().into();
+    fields["message"] = body.detail.as_str().into();
+    fields["retryAfter"] = body.retry_after_ms.map(|ms| ms.div_ceil(1000)).into();
+    fields.to_string().into()
+}
+
+impl From<Code> for Problem {
+    fn from(code: Code) -> Self {
+        Self::new(code)
+    }
+}
+
+impl From<Busy> for Problem {
+    fn from(busy: Busy) -> Self {
+        match busy {
+            Busy::Share { pool, share } => Self::share_used(pool, share),
+            Busy::Pool { .. } => Self::new(Code::Overloaded).detail(busy.to_string()),
+        }
+    }
+}
+
+impl IntoResponse for Problem {
+    /// Only marks the response; the context layer calls [`Problem::respond`].
+    fn into_response(self) -> Response {
+        let mut response = Response::new(Body::empty());
+        *response.status_mut() = self.code.meaning().status;
+        response.extensions_mut().insert(self);
+        response
+    }
+}
+
+fn shorten_mistake(mistake: &InvalidField) -> InvalidField {
+    InvalidField {
+        pointer: shorten(&mistake.pointer, POINTER_CHARS_MAX),
+        detail: shorten(&mistake.detail, DETAIL_CHARS_MAX),
+    }
+}
+
+fn shorten(text: &str, chars_max: usize) -> String {
+    match text.char_indices().nth(chars_max) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests;

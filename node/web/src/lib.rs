@@ -1,0 +1,37 @@
+//! What all routes share: authentication, parsing, errors and requests to owners. It knows no feature.
+
+pub mod admission;
+pub mod app;
+pub mod auth;
+pub mod body;
+pub mod callbacks;
+pub mod conditions;
+pub mod context;
+pub mod docs;
+pub mod error;
+pub mod event_stream;
+pub mod headers;
+pub mod health;
+pub mod history;
+pub mod idempotency;
+pub mod json;
+pub mod limit_headers;
+pub mod memory;
+pub mod metrics;
+pub mod model_choice;
+pub mod openapi;
+pub mod optimistic;
+pub mod query;
+pub mod reads;
+pub mod records;
+pub mod replies;
+pub mod report;
+pub mod restart;
+pub mod rights;
+pub mod served;
+pub mod signed;
+pub mod status;
+pub mod telemetry;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,225 @@
+//! Shared handlers of all collections: reading, listing, writing and deleting records, with cursors, entity tags
+//! and Idempotency-Keys. Also the export of all records of a tenant.
+
+use actors::key_cache::SlotGuard;
+use api::List;
+use api::records::{ExportedRecord, Resource};
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use protocol::peer::{OwnerRequest, OwnerResponse};
+use protocol::records::{
+    self, Admission, Check, IndexEntry, Record, RecordId, RecordKey, Transaction, Write,
+};
+use protocol::versions::ProtocolRange;
+use protocol::{Command, Reply, TenantId, codec};
+use serde::Serialize;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::app::{App, CommittedWrite};
+use crate::auth::{Caller, Operator};
+use crate::conditions::{Conditions, tagged};
+use crate::error::{Code, Problem};
+use crate::idempotency::IdempotentWrite;
+use crate::json::WithStored;
+use crate::openapi::ProblemResponse;
+use crate::query::{Consistency, Order, Page, Query, Read, Segments};
+use crate::reads;
+use crate::served::Served;
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(export))
+}
+
+/// All records of a tenant, by collection and key
+#[utoipa::path(get, path = "/v1/tenants/{id}/records", tag = "tenants",
+    operation_id = "tenants_records",
+    params(("id" = String, Path, description = "The tenant"), Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<ExportedRecord>),
+        (status = 404, response = ProblemResponse)))]
+async fn export(
+    State(app): State<App>,
+    _: Operator,
+    path: Result<Segments<(TenantId,)>, Problem>,
+    Query(page): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    let Segments((tenant,)) = path?;
+    let show = |id: RecordId, record: Record| {
+        let stored: Box<serde_json::value::RawValue> = record.value().ok()?;
+        let exported = ExportedRecord {
+            collection: id.collection.to_string(),
+            key: id.key.to_string(),
+            personal: record.content.is_personal,
+            value: serde_json::Value::Null,
+            versioned: record.version().into(),
+        };
+        Some(WithStored::new(exported, "value", stored))
+    };
+    app.record_page(tenant, (None, None), page, show).await
+}
+
+impl App {
+    /// Reads a record; 404 if there is none.
+    pub async fn record(
+        &self,
+        tenant: TenantId,
+        id: RecordId,
+        consistency: Consistency,
+    ) -> Result<(Record, Served), Problem> {
+        self.check_protocol(ProtocolRange::RECORDS)?;
+        let fetched = self.fetch_with(reads::record(tenant, id), consistency).await?;
+        Ok((fetched.value, fetched.served))
+    }
+
+    /// Answers `GET` for one record.
+    pub async fn get_record<R: Resource>(
+        &self,
+        tenant: TenantId,
+        key: RecordKey,
+        consistency: Consistency,
+        conditions: &Conditions,
+    ) -> Result<Response, Problem> {
+        let (record, served) = self.record(tenant, RecordId::of::<R>(key), consistency).await?;
+        let shown = record.value::<R>().map_err(internal)?.show(record.version().into());
+        conditions.select((Extension(served), Json(shown)).into_response(), record.version)
+    }
+
+    /// Answers `GET` for a collection, or for its records with an index entry.
+    pub async fn list_records<R: Resource>(
+        &self,
+        tenant: TenantId,
+        index: Option<IndexEntry>,
+        page: Read<Page>,
+    ) -> Result<Response, Problem> {
+        let show =
+            |_, record: Record| Some(record.value::<R>().ok()?.show(record.version().into()));
+        self.record_page(tenant, (Some(R::NAME), index), page, show).await
+    }
+
+    /// Answers `PUT`: creates or replaces a record.
+    pub async fn put_record<R: Resource, const SCOPE: u8>(
+        &self,
+        caller: &Caller<SCOPE>,
+        value: R,
+        conditions: &Conditions,
+        request: &IdempotentWrite,
+    ) -> Result<Response, Problem> {
+        let checks = self.checks(caller.tenant, RecordId::of::<R>(value.key()), conditions).await?;
+        let writes = vec![Write::put(&value).map_err(internal)?];
+        let written = self.transact(caller, checks, writes, request).await?;
+        let Reply::Transacted(versions) = &written.reply else { return Err(internal(())) };
+        let version = *versions.first().ok_or_else(|| internal(()))?;
+        Ok(tagged(written.respond(StatusCode::OK, &value.show(version.into())), version.version))
+    }
+
+    /// Answers `DELETE`.
+    pub async fn delete_record<const SCOPE: u8>(
+        &self,
+        caller: &Caller<SCOPE>,
+        id: RecordId,
+        conditions: &Conditions,
+        request: &IdempotentWrite,
+    ) -> Result<Response, Problem> {
+        let mut checks = vec![(id.clone(), Check::Exists)];
+        checks.extend(self.checks(caller.tenant, id.clone(), conditions).await?);
+        let deleted = api::records::DeletedRecord { id: id.key.to_string(), deleted: true };
+        let written = self.transact(caller, checks, vec![Write::Delete(id)], request).await?;
+        Ok(written.respond(StatusCode::OK, &deleted))
+    }
+
+    /// The charge for some writes of a caller, and its concurrency slot. No limit refuses a deletion.
+    pub(crate) fn admission_of<const SCOPE: u8>(
+        &self,
+        caller: &Caller<SCOPE>,
+        writes: &[Write],
+        units: u64,
+    ) -> Result<(Admission, Option<SlotGuard>), Problem> {
+        if writes.iter().any(|write| matches!(write, Write::Put { .. })) {
+            self.check_disk(1)?;
+        } else if writes.iter().any(|write| matches!(write, Write::Delete(_))) {
+            return Ok((Admission::Free, None));
+        }
+        let (billing, held) = caller.billing(self);
+        Ok((Admission::Request { billing, units }, held))
+    }
+
+    /// Proposes a transaction that counts as one request of the caller, unless it only deletes.
+    pub async fn transact<const SCOPE: u8>(
+        &self,
+        caller: &Caller<SCOPE>,
+        checks: Vec<(RecordId, Check)>,
+        writes: Vec<Write>,
+        request: &IdempotentWrite,
+    ) -> Result<CommittedWrite, Problem> {
+        self.check_protocol(ProtocolRange::RECORDS)?;
+        let (admission, _held) = self.admission_of(caller, &writes, 0)?;
+        let command =
+            Command::Transact(caller.tenant, Box::new(Transaction { checks, admission, writes }));
+        self.propose(caller.tenant, command, request, None, StatusCode::OK).await?.written()
+    }
+
+    /// `If-Match` and `If-None-Match` as checks of a transaction.
+    pub async fn checks(
+        &self,
+        tenant: TenantId,
+        id: RecordId,
+        conditions: &Conditions,
+    ) -> Result<Vec<(RecordId, Check)>, Problem> {
+        let now = async {
+            match self.record(tenant, id.clone(), Consistency::Linearizable).await {
+                Ok((record, _)) => Ok(Some(record.version)),
+                Err(problem) if problem.code() == Code::NotFound => Ok(None),
+                Err(problem) => Err(problem),
+            }
+        };
+        let exists = conditions.needs_resource().then_some(Check::Exists);
+        let check = conditions.bind(now).await?.map(Check::Version).or(exists);
+        Ok(check.map(|check| (id, check)).into_iter().collect())
+    }
+
+    async fn record_page<T: Serialize>(
+        &self,
+        tenant: TenantId,
+        (collection, index): (Option<&'static str>, Option<IndexEntry>),
+        Read { query: page, consistency }: Read<Page>,
+        show: impl Fn(RecordId, Record) -> Option<T>,
+    ) -> Result<Response, Problem> {
+        self.check_protocol(ProtocolRange::RECORDS)?;
+        let cursors = self.cursors()?;
+        let scope = tenant.to_string();
+        let list = collection.unwrap_or_default();
+        let query = records::Query {
+            collection: collection.map(RecordKey::constant),
+            index,
+            after: page.after(&cursors, &scope, list)?.and_then(|id| codec::decode_key(&id).ok()),
+            limit: page.limit as u32,
+            ascending: page.order == Order::Ascending,
+        };
+        let request = OwnerRequest::Records(tenant, Box::new(query));
+        self.read(tenant, request, consistency).await?.render(|answer, _| {
+            let OwnerResponse::Records(records::Page { records, has_more }) = answer else {
+                return None;
+            };
+            let last =
+                records.last().filter(|_| has_more).and_then(|(id, _)| codec::encode_key(id).ok());
+            let shown = records.into_iter().map(|(id, record)| show(id, record));
+            Some(List::new(
+                shown.collect::<Option<_>>()?,
+                last.map(|id| page.next(&cursors, &scope, list, &id)),
+            ))
+        })
+    }
+}
+
+/// An internal error for a bug. Logs the source location and the type of the cause, but not its text, which may quote
+/// data of a tenant.
+#[track_caller]
+pub fn internal<E>(_: E) -> Problem {
+    let at = std::panic::Location::caller();
+    let cause = std::any::type_name::<E>();
+    tracing::error!(%at, cause, "unexpected value in a request handler");
+    Problem::new(Code::Internal)
+}

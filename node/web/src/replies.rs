@@ -1,0 +1,193 @@
+//! Keeps computed responses as long as their Idempotency-Keys, so that a repeated extraction, search or question does
+//! no work and gets the first response.
+//!
+//! A response is kept after its request was charged. If it is missing, because the node stopped in between or there
+//! was no room, the repeated request computes it again and counts as a request without units.
+
+use actors::admission::Grant;
+use axum::body::Body;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::Response;
+use bytes::Bytes;
+use protocol::admission::{Demand, REPLY_COLLECTIONS};
+use protocol::idempotency::RETENTION_MS;
+use protocol::jobs::Blob;
+use protocol::peer::OwnerRequest;
+use protocol::records::timers::Timer;
+use protocol::records::{Collection, RecordId, RecordKey, Transaction, Write};
+use protocol::{Command, Time};
+use serde::{Deserialize, Serialize};
+use tracing::warn;
+
+use crate::admission::Admitted;
+use crate::app::{App, CommittedWrite, refused};
+use crate::auth::Caller;
+use crate::error::Problem;
+use crate::idempotency::Idempotency;
+use crate::json::BodyDigests;
+use crate::records::internal;
+use crate::served::IDEMPOTENT_REPLAYED;
+
+/// The record of a response. Its names are those of the first release, which kept only extracted pages.
+#[derive(Serialize, Deserialize)]
+struct KeptReply {
+    key: RecordKey,
+    #[serde(rename = "page")]
+    body: Blob,
+    expires_at: Time,
+}
+
+impl Collection for KeptReply {
+    const NAME: &'static str = "extractions";
+    const IS_PERSONAL: bool = true;
+    const RECORDS_MAX: u64 = 10_000_000;
+
+    fn key(&self) -> RecordKey {
+        self.key.clone()
+    }
+
+    fn blobs(&self) -> Vec<Blob> {
+        vec![self.body]
+    }
+
+    fn timer(&self) -> Option<Timer> {
+        Some(RecordId::of::<Self>(self.key()).expiry(self.expires_at))
+    }
+}
+
+/// A request whose response is computed once.
+#[derive(Debug)]
+pub struct Once<'a, const S: u8> {
+    app: &'a App,
+    caller: &'a Caller<S>,
+    idempotency: &'a Idempotency,
+    body: BodyDigests,
+    demand: Demand,
+    status: StatusCode,
+    media_type: &'static str,
+}
+
+/// The next step of an admitted request.
+#[derive(Debug)]
+pub enum Step {
+    Compute(Keeper),
+    /// The outcome and the response body of the first request.
+    Repeat(Box<CommittedWrite>, Bytes),
+}
+
+/// The place for the response of a request. It has no key if the response is not kept.
+#[derive(Debug)]
+pub struct Keeper {
+    pub grant: Grant,
+    key: Option<RecordKey>,
+}
+
+impl<'a, const S: u8> Once<'a, S> {
+    /// A request without units or content, whose success is a 200 with JSON.
+    pub fn new(
+        app: &'a App,
+        caller: &'a Caller<S>,
+        idempotency: &'a Idempotency,
+        body: BodyDigests,
+    ) -> Self {
+        let demand = Demand::default();
+        Self {
+            app,
+            caller,
+            idempotency,
+            body,
+            demand,
+            status: StatusCode::OK,
+            media_type: "application/json",
+        }
+    }
+
+    pub fn demand(self, demand: Demand) -> Self {
+        Self { demand, ..self }
+    }
+
+    pub fn status(self, status: StatusCode) -> Self {
+        Self { status, ..self }
+    }
+
+    pub fn media_type(self, media_type: &'static str) -> Self {
+        Self { media_type, ..self }
+    }
+
+    /// Admits the request and runs `compute`, which charges it and returns its response.
+    pub async fn respond<F: Future<Output = Result<Response, Problem>>>(
+        self,
+        compute: impl FnOnce(Grant) -> F,
+    ) -> Result<Response, Problem> {
+        let Self { app, status, media_type, .. } = self;
+        let keeper = match Box::pin(self.admit()).await? {
+            Step::Compute(keeper) => keeper,
+            Step::Repeat(first, body) => {
+                let mut response = first.respond_written(status, body.into());
+                response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
+                return Ok(response);
+            }
+        };
+        let response = Box::pin(compute(keeper.grant)).await?;
+        if keeper.key.is_none() || response.headers().contains_key(IDEMPOTENT_REPLAYED) {
+            return Ok(response);
+        }
+        let (head, body) = response.into_parts();
+        let body = axum::body::to_bytes(body, usize::MAX).await.map_err(internal)?;
+        Box::pin(keeper.keep(app, body.clone())).await;
+        Ok(Response::from_parts(head, Body::from(body)))
+    }
+
+    /// Admits the request, or finds its first response.
+    pub async fn admit(self) -> Result<Step, Problem> {
+        let Self { app, caller, idempotency, body, demand, .. } = self;
+        let tenant = caller.tenant;
+        let key = match (idempotency.key(), body.parsed) {
+            (Some(key), Some(parsed)) => {
+                Some(RecordKey::of_id(app.digest("extraction", &[key.as_bytes(), &parsed])?))
+            }
+            _ => None,
+        };
+        let takes_units = demand.units > 0;
+        let write = caller.idempotent_write(idempotency, body);
+        let first = match caller.admit(app, &write, demand).await? {
+            Admitted::Repeated(first) => first,
+            Admitted::Work(grant) => {
+                let has_room =
+                    grant.room().check_reply().map_err(refused).and_then(|()| app.check_disk(1));
+                return match has_room {
+                    // Without the kept response, repeating the request would give its units for free.
+                    Err(problem) if takes_units && key.is_some() => Err(problem),
+                    _ => Ok(Step::Compute(Keeper { grant, key: key.filter(|_| has_room.is_ok()) })),
+                };
+            }
+        };
+        if let Some(key) = key
+            && let Some((kept, _)) = app.find::<KeptReply>(tenant, key).await?
+        {
+            return Ok(Step::Repeat(first, app.system.blobs.of(tenant).get(kept.body).await?));
+        }
+        Ok(Step::Compute(Keeper { grant: caller.admit_counted(app).await?, key: None }))
+    }
+}
+
+impl Keeper {
+    /// A failure is only logged, because the request is already charged.
+    pub async fn keep(self, app: &App, body: Bytes) {
+        debug_assert!(REPLY_COLLECTIONS.contains(&KeptReply::NAME));
+        let Self { grant, key: Some(key) } = self else { return };
+        let tenant = grant.tenant();
+        let kept = async {
+            let body = app.system.blobs.put(grant, body).await?;
+            let expires_at = actors::clock::wall().plus_ms(RETENTION_MS);
+            let writes = vec![Write::put(&KeptReply { key, body, expires_at }).map_err(internal)?];
+            let transaction = Box::new(Transaction { writes, ..Transaction::default() });
+            let request = OwnerRequest::propose(Box::new(Command::Transact(tenant, transaction)));
+            app.request(tenant, request).await?.written()
+        };
+        if let Err(problem) = kept.await {
+            warn!(%tenant, code = ?problem.code(), "response not kept for a repeated request");
+        }
+    }
+}

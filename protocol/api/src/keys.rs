@@ -1,0 +1,52 @@
+//! API keys in the HTTP API.
+
+use protocol::keys::Scope;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// An API key in a list.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Key {
+    pub key_id: u32,
+    pub name: String,
+    /// The masked key.
+    pub key_prefix: String,
+    #[schema(value_type = Vec<Scope>)]
+    pub scopes: Vec<String>,
+    #[schema(format = DateTime)]
+    pub created_at: String,
+    #[schema(format = DateTime)]
+    pub expires_at: Option<String>,
+    /// To the minute.
+    pub last_used_at: Option<String>,
+}
+
+/// A new API key. The complete key is only shown once.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct NewKey {
+    pub api_key: String,
+    #[serde(flatten)]
+    pub key: Key,
+}
+
+/// Response to a revocation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = KeyDeleted)]
+pub struct Deleted {
+    pub key_id: u32,
+    pub deleted: bool,
+}
+
+/// Largest integer that every JSON parser reads exactly (RFC 8259, section 6).
+pub const UNLIMITED: u64 = (1 << 53) - 1;
+
+/// Usage in the format of the published client.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct KeyUsage {
+    pub total_calls: u64,
+    pub documents_scanned: u64,
+    pub tokens_used: u64,
+    pub cost_dollars: f64,
+    /// Remaining units of the month. The client expects an integer, so this is [`UNLIMITED`] if there is no limit.
+    pub quota_remaining: u64,
+}

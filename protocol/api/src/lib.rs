@@ -1,0 +1,71 @@
+//! JSON types of the responses of the HTTP API. The HTTP layer parses requests field by field, without these
+//! types, so that it can report all mistakes at once.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+pub mod analyses;
+pub mod audit;
+pub mod backups;
+pub mod cluster;
+pub mod datasets;
+pub mod documents;
+pub mod error;
+pub mod events;
+pub mod extract;
+pub mod jobs;
+pub mod keys;
+pub mod limits;
+pub mod mbom;
+pub mod models;
+pub mod operators;
+pub mod outbox;
+pub mod plans;
+pub mod quarantine;
+pub mod records;
+pub mod scan;
+pub mod schedules;
+pub mod search;
+pub mod tenants;
+pub mod uploads;
+pub mod usage;
+pub mod users;
+pub mod watches;
+pub mod webhooks;
+pub mod whoami;
+mod words;
+
+/// A page of a list.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct List<T> {
+    /// Always `list`.
+    pub object: String,
+    pub data: Vec<T>,
+    /// Whether there is another page, at `next_cursor`.
+    pub has_more: bool,
+    pub next_cursor: Option<String>,
+}
+
+impl<T> List<T> {
+    /// A page of a list. A cursor means that there is another page.
+    #[must_use]
+    pub fn new(data: Vec<T>, next_cursor: Option<String>) -> Self {
+        Self { object: "list".to_owned(), data, has_more: next_cursor.is_some(), next_cursor }
+    }
+}
+
+/// An amount of money in the smallest unit of its currency.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct Money {
+    pub amount_minor: u64,
+    /// Currency code of ISO 4217.
+    pub currency: String,
+}
+
+impl Money {
+    /// Converts millionths of a US dollar, rounded up to whole cents.
+    #[must_use]
+    pub fn usd_of_micros(micros: u64) -> Self {
+        Self { amount_minor: micros.div_ceil(10_000), currency: "USD".to_owned() }
+    }
+}

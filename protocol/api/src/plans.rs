@@ -1,0 +1,28 @@
+//! Plans in the HTTP API.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::tenants::Limits;
+
+/// A plan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Plan {
+    pub name: String,
+    #[serde(flatten)]
+    pub limits: Limits,
+    /// Price of one unit in millionths of a US dollar.
+    pub unit_price_micros: u64,
+    /// Price of a unit that the result cache answers.
+    pub cached_price_micros: u64,
+    pub features: Vec<String>,
+    /// Length of the trial in days; afterwards, requests of the tenant are rejected.
+    pub trial_days: Option<u32>,
+    /// Models that its tenants may choose besides the built-in one; `null` is all models.
+    #[serde(default)]
+    pub models: Option<Vec<String>>,
+    /// Model of requests that name none; `null` is the built-in one.
+    #[serde(default)]
+    pub default_model: Option<String>,
+    pub version: u64,
+}

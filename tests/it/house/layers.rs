@@ -1,0 +1,98 @@
+//! Checks which crate may depend on which, and how large the crates of the node may be.
+
+use super::{CRATES, dependencies, manifest, none, sources};
+
+/// Libraries that a crate must not use, because they belong to the layers above it.
+const KEPT_OUT: [(&str, &[&str]); 13] = [
+    (
+        "protocol",
+        &["tokio", "axum", "hyper", "reqwest", "ractor", "openraft", "raft", "actors", "api"],
+    ),
+    ("protocol/client", &["raft", "actors", "axum", "ractor", "openraft"]),
+    (
+        "raft",
+        &[
+            "axum",
+            "hyper",
+            "ractor",
+            "ractor_cluster",
+            "object_store",
+            "ort",
+            "rten",
+            "sled",
+            "api",
+        ],
+    ),
+    ("actors", &["axum", "hyper", "openraft", "ort", "rten", "tokenizers"]),
+    (
+        "actors/inference",
+        &["tokio", "axum", "hyper", "ractor", "openraft", "sled", "raft", "actors", "api"],
+    ),
+    ("node", &["openraft", "ractor", "ractor_cluster", "ort", "rten", "sled", "object_store"]),
+    ("protocol/api", &["tokio", "axum", "reqwest", "raft", "actors"]),
+    ("node/config", &["clap", "axum", "cli", "web", "launch"]),
+    ("node/web", &["clap", "cli", "launch", "server"]),
+    ("node/server", &["clap", "cli", "launch"]),
+    ("node/compat", &["clap", "cli", "launch"]),
+    ("node/cli", &["web", "actors", "raft", "axum", "config", "launch"]),
+    ("node/launch", &["web", "cli", "axum", "clap"]),
+];
+
+/// The folder of the feature crates.
+const FEATURES: &str = "node/features/";
+/// Libraries that no feature may use.
+const ABOVE_FEATURES: [&str; 4] = ["compat", "clap", "cli", "launch"];
+/// Crates that may use features besides the features themselves.
+const USE_FEATURES: [&str; 2] = ["node", "node/compat"];
+/// Features that may use the feature `jobs`. No other feature uses another.
+const USE_JOBS: [&str; 2] = ["node/features/documents", "node/features/pages"];
+/// An edit compiles its whole crate.
+const CRATE_LINES_MAX: usize = 12_000;
+
+#[test]
+fn every_crate_keeps_to_its_job() {
+    let features = CRATES.into_iter().filter(|name| name.starts_with(FEATURES));
+    let rules = KEPT_OUT.into_iter().chain(features.map(|name| (name, &ABOVE_FEATURES[..])));
+    let mut reached = Vec::new();
+    for (name, kept_out) in rules {
+        let named = dependencies(&manifest(name));
+        let past = kept_out.iter().filter(|library| named.contains(**library));
+        reached.extend(past.map(|library| format!("{name} keeps {library} out")));
+    }
+    none(&reached);
+}
+
+#[test]
+fn features_are_used_only_from_above() {
+    let mut reached = Vec::new();
+    for name in CRATES.into_iter().filter(|name| !USE_FEATURES.contains(name)) {
+        for library in dependencies(&manifest(name)) {
+            let is_feature = CRATES.contains(&format!("{FEATURES}{library}").as_str());
+            if is_feature && !(library == "jobs" && USE_JOBS.contains(&name)) {
+                reached.push(format!("{name} uses the feature {library}"));
+            }
+        }
+    }
+    none(&reached);
+}
+
+#[test]
+fn only_the_benchmarks_use_the_crate_of_the_binary() {
+    let uses_node = |name: &&str| dependencies(&manifest(name)).contains("node");
+    assert_eq!(CRATES.into_iter().filter(uses_node).collect::<Vec<_>>(), ["benches"]);
+}
+
+#[test]
+fn the_crates_of_the_node_are_small() {
+    let sources = sources();
+    let mut large = Vec::new();
+    for name in CRATES.into_iter().filter(|name| name.starts_with("node")) {
+        let folder = format!("{name}/src/");
+        let files = sources.iter().filter(|(path, _)| path.starts_with(&folder));
+        let lines: usize = files.map(|(_, text)| text.lines().count()).sum();
+        if lines > CRATE_LINES_MAX {
+            large.push(format!("{name} has {lines} lines"));
+        }
+    }
+    none(&large);
+}
