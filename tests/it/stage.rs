@@ -1,5 +1,6 @@
-//! Helpers for the tests: a cluster of three nodes, one cluster at a time, and tenants on it.
+//! Helpers for the tests: clusters of three nodes, and tenants on it.
 
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -10,20 +11,32 @@ use tokio::sync::Mutex;
 
 pub(crate) const NODES: usize = 3;
 
-// Two parallel clusters on two cores are slower than one after the other, and run into time limits.
-static TURN: Mutex<()> = Mutex::const_new(());
-
 /// Runs a test on three nodes. A failure panics while the cluster exists, so that its logs are kept.
 pub(crate) async fn on_three_nodes(
     options: Options,
     script: impl AsyncFnOnce(&mut Cluster) -> Result<()>,
 ) {
-    let _turn = TURN.lock().await;
     let played = match Cluster::start(NODES, options).await {
         Ok(mut cluster) => script(&mut cluster).await.map_err(|error| (error, Some(cluster))),
         Err(error) => Err((error, None)),
     };
     if let Err((error, _cluster)) = played {
+        panic!("{error:#}");
+    }
+}
+
+/// Runs a test on three nodes that other tests use at the same time. It may kill nothing, and change only its own
+/// tenants and plans. The cluster ends with the last of its tests.
+pub(crate) async fn on_shared_nodes(script: impl AsyncFnOnce(&Cluster) -> Result<()>) {
+    static SHARED: Mutex<Weak<Cluster>> = Mutex::const_new(Weak::new());
+    let mut shared = SHARED.lock().await;
+    let cluster = match shared.upgrade() {
+        Some(cluster) => cluster,
+        None => Arc::new(Cluster::start(NODES, Options::default()).await.expect("a cluster")),
+    };
+    *shared = Arc::downgrade(&cluster);
+    drop(shared);
+    if let Err(error) = script(&cluster).await {
         panic!("{error:#}");
     }
 }
