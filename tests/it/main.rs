@@ -53,6 +53,7 @@ mod tenants_list;
 mod tls;
 mod traces;
 mod trust;
+mod tutorial;
 mod unique_jobs;
 mod uploads;
 mod usage;
