@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
-use tests::{Options, Probe, READY_WITHIN, free_ports, until};
+use tests::{Probe, READY_WITHIN, free_ports, until};
 
 use crate::house::{read, root};
-use crate::stage::{NODES, on_three_nodes, skipped};
+use crate::stage::{NODES, skipped};
 
 const WILDCARD: char = '…';
 /// The port of the first node, as the pages name it.
@@ -25,18 +25,19 @@ const COMMANDS_WITHIN: Duration = Duration::from_secs(60);
 const PORT_ATTEMPTS_MAX: usize = 100;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_commands_of_the_tutorial_print_what_it_shows() {
+async fn the_commands_of_the_tutorial_print_what_it_shows() -> Result<()> {
     for tool in ["curl", "jq"] {
         if let Err(error) = Command::new(tool).arg("--version").output() {
-            return skipped("the tutorial", &format!("{tool}: {error}"));
+            skipped("the tutorial", &format!("{tool}: {error}"));
+            return Ok(());
         }
     }
-    check("node/docs/tutorial.md").await;
+    check("node/docs/tutorial.md").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_example_of_the_readme_prints_what_it_shows() {
-    check("README.md").await;
+async fn the_example_of_the_readme_prints_what_it_shows() -> Result<()> {
+    check("README.md").await
 }
 
 #[test]
@@ -48,16 +49,10 @@ fn a_wildcard_stands_for_any_text_within_a_line() {
     assert!(!is_shown("", "a warning"));
 }
 
-async fn check(page: &str) {
-    let text = read(&root().join(page));
-    // The harness gives this test its turn, and a directory that stays after a failure. The nodes are those of
-    // `skep dev`, because the pages depend on the file that it writes.
-    on_three_nodes(Options::default(), async |cluster| {
-        cluster.kill_all().await?;
-        let reader = Reader::new(cluster.launcher().directory())?;
-        reader.follow(&text).await.with_context(|| page.to_owned())
-    })
-    .await;
+async fn check(page: &str) -> Result<()> {
+    let _turn = tests::turn::take().await?;
+    let directory = tempfile::tempdir()?;
+    Reader::new(directory.path())?.follow(&read(&root().join(page))).await
 }
 
 /// The folders and ports of a person who follows a page.

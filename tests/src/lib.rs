@@ -17,7 +17,7 @@ pub mod disks;
 pub mod events;
 pub mod host;
 pub mod raw;
-mod turn;
+pub mod turn;
 
 pub use launch::corpus;
 pub use launch::{Ports, Probe, TenantKey, free_ports, until};

@@ -20,10 +20,10 @@ thread_local! {
     static HELD: RefCell<Weak<Turn>> = const { RefCell::new(Weak::new()) };
 }
 
-pub(crate) type Turn = SemaphorePermit<'static>;
+pub type Turn = SemaphorePermit<'static>;
 
 /// Waits for a turn. All clusters of one test share it, so that a test never waits for itself.
-pub(crate) async fn take() -> Result<Arc<Turn>> {
+pub async fn take() -> Result<Arc<Turn>> {
     if let Some(held) = HELD.with_borrow(Weak::upgrade) {
         return Ok(held);
     }

@@ -122,8 +122,11 @@ pub(super) fn typed(default: &Value, text: &str) -> Result<Value, &'static str> 
 mod tests {
     use super::*;
 
+    const FLAGS: [&str; 5] =
+        ["SKEP_DATA", "SKEP_HTTP_PORT", "SKEP_PER_DAY", "SKEP_WAIT_S", "SKEP_WAIT_TIMEOUT"];
+
     fn meaning(name: &str, value: &str) -> Meaning {
-        Variables::new(&crate::DEFAULTS.parse().unwrap(), ["SKEP_HTTP_PORT".to_owned()].into())
+        Variables::new(&crate::DEFAULTS.parse().unwrap(), FLAGS.map(str::to_owned).into())
             .meaning(name, value)
     }
 

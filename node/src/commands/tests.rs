@@ -63,6 +63,14 @@ fn no_variable_of_a_flag_is_taken_for_a_setting() {
 }
 
 #[test]
+fn the_variables_of_flags_include_those_of_subcommands_and_earlier_ones() {
+    let found = super::variables::of_flags();
+    for name in ["SKEP_DATA", "SKEP_PER_DAY", "SKEP_WAIT_S", "SKEP_WAIT_TIMEOUT"] {
+        assert!(found.contains(name), "{name}");
+    }
+}
+
+#[test]
 fn a_wait_is_limited_by_the_earlier_flag_too() {
     for command in [["job", "status"], ["cluster", "backup"]] {
         let job = (command[0] == "job").then_some("1");
