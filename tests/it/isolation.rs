@@ -110,6 +110,7 @@ async fn cursors_of_others_are_refused() {
     on_shared_nodes(async |cluster| {
         let ours = &account(cluster, "ours", json!({})).await?;
         let theirs = &account(cluster, "theirs", json!({})).await?;
+        new_key(cluster, 0, &theirs.key).await?;
         let page = call(cluster, 0, &theirs.key, "GET", "/v1/keys?limit=1", None).await?.ok(200)?;
         let cursor = text(&page, "next_cursor")?;
         call(cluster, 1, &theirs.key, "GET", &format!("/v1/keys?cursor={cursor}"), None)
