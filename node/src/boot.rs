@@ -5,6 +5,7 @@ use std::io;
 use std::num::NonZero;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use actors::audit::Signer;
@@ -40,7 +41,6 @@ mod peer_services;
 mod settings;
 
 use log::{Log, LostData};
-pub(crate) use membership::was_member;
 use membership::{EntryRequest, Member};
 use peer_services::PeerServices;
 use settings::{backup_settings, blob_settings, cache_settings, model_settings, outbox, storage};
@@ -107,8 +107,16 @@ pub struct Node {
     pub http: TcpListener,
     /// What the node registers in the cluster map: addresses, version, labels and keys.
     pub registration: Registration,
+    was_member: Arc<AtomicBool>,
     /// The runtime of the Raft tasks. It is the last field, so that it is dropped last.
     _raft: RaftThreads,
+}
+
+impl Node {
+    /// Whether this process has been a member of the cluster, even if it was removed since.
+    pub(crate) fn was_member(&self) -> bool {
+        self.was_member.load(Ordering::Acquire)
+    }
 }
 
 /// The runtime of Raft and the peer port. It may be dropped inside another runtime, so the drop does not wait for
@@ -187,6 +195,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let host = open_host(storage, &data, log, lost, &mut file, peers, raft.handle()).await?;
     peer_services.raft.set(Arc::clone(&host));
     let cookie = file.cookie().ok_or_else(|| failed("node.json has no cookie"))?;
+    let was_member = membership::watch_membership(&host);
     membership::finish_joining(&host, file, &data, &registration).await?;
 
     let blobs = Blobs::open(&data.join("blobs"), Arc::clone(&host), blob_settings(&config));
@@ -200,7 +209,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let replace_after = replace_after.map(|seconds| Duration::from_secs(u64::from(seconds)));
     raft.handle().spawn(raft::members::run(Arc::clone(&host), system.peer_health(), replace_after));
     info!(node = %identity.node, incarnation = me.incarnation, "node started");
-    Ok(Node { config, host, system, transport, http, registration, _raft: raft })
+    Ok(Node { config, host, system, transport, http, registration, was_member, _raft: raft })
 }
 
 async fn start_actors(

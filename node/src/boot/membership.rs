@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -311,15 +312,6 @@ async fn until_leader_lost(host: &NodeHost) {
     }
 }
 
-/// Whether the local cluster map contains this start of the node.
-pub(crate) fn was_member(host: &NodeHost) -> bool {
-    let start_id = host.peers().identity().start.start_id;
-    let map = host.map();
-    let map = map.borrow();
-    let known = map.as_ref().and_then(|map| map.nodes.get(&host.node()));
-    known.is_some_and(|known| known.registration.start_id == start_id)
-}
-
 /// Returns when the local cluster map contains this start of the node.
 async fn until_in_map(host: &NodeHost) {
     let node = host.node();
@@ -333,4 +325,17 @@ async fn until_in_map(host: &NodeHost) {
         // The host has stopped, so `node.json` is not written any more.
         std::future::pending().await
     }
+}
+
+/// Remembers that the local cluster map has contained this start of the node. The map itself no longer shows it once
+/// the removal of the node is applied.
+pub(super) fn watch_membership(host: &Arc<NodeHost>) -> Arc<AtomicBool> {
+    let was_member = Arc::new(AtomicBool::new(false));
+    let host = Arc::clone(host);
+    let seen = Arc::clone(&was_member);
+    tokio::spawn(async move {
+        until_in_map(&host).await;
+        seen.store(true, Ordering::Release);
+    });
+    was_member
 }

@@ -324,7 +324,7 @@ async fn core_ended(
 
 /// Handles the report of the cluster that this process is not the node, or no longer.
 fn not_the_node(node: &boot::Node, data: &Path, reason: Reason) -> Result<End, Failure> {
-    if reason == Reason::Removed && boot::was_member(&node.host) {
+    if reason == Reason::Removed && node.was_member() {
         // Requests through this node would wait for an owner in vain.
         node.host.mark_removed();
         return Ok(End::Removed);
