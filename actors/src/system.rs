@@ -131,7 +131,11 @@ impl System {
         key_cache.start(deps.router.clone());
         let indexes = deps.start_indexes();
         let (fail, failed) = watch::channel(false);
-        let start = tree::Start { deps: deps.for_shards(&key_cache, &indexes), fail };
+        let start = tree::Start {
+            host: Arc::clone(&deps.host),
+            deps: deps.for_shards(&key_cache, &indexes),
+            fail,
+        };
         let (supervisor, _) = Actor::spawn(None, NodeSupervisor, start).await?;
         let supervisor = BoundedRef::new(supervisor, CHANGES_MAX);
         let transport = Arc::default();

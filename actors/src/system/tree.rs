@@ -35,6 +35,7 @@ pub(super) struct NodeSupervisor;
 
 /// Arguments of the [`NodeSupervisor`].
 pub(super) struct Start {
+    pub(super) host: Arc<NodeHost>,
     pub(super) deps: ShardDeps,
     /// Set when the tree gives up and the node should end.
     pub(super) fail: watch::Sender<bool>,
@@ -43,6 +44,7 @@ pub(super) struct Start {
 /// State of the [`NodeSupervisor`].
 pub(super) struct Tree {
     me: ActorRef<BoundedMessage<Change>>,
+    host: Arc<NodeHost>,
     deps: ShardDeps,
     fail: watch::Sender<bool>,
     shards: BTreeMap<GroupId, Shard>,
@@ -67,8 +69,8 @@ impl Actor for NodeSupervisor {
         me: ActorRef<Self::Msg>,
         start: Start,
     ) -> Result<Tree, ActorProcessingErr> {
-        let Start { deps, fail } = start;
-        Ok(Tree { me, deps, fail, shards: BTreeMap::new(), failures: BTreeMap::new() })
+        let Start { host, deps, fail } = start;
+        Ok(Tree { me, host, deps, fail, shards: BTreeMap::new(), failures: BTreeMap::new() })
     }
 
     async fn handle(
@@ -152,6 +154,10 @@ impl Tree {
         // An actor that was killed on purpose is no longer in the tree, and the actor of a task reports by itself.
         let Some((&id, _)) = found else { return };
         let Some(Shard { group, owner, .. }) = self.remove(id) else { return };
+        // At the end of the process, the runtime drops the actors in any order.
+        if self.host.is_shutting_down() {
+            return;
+        }
         let failures = self.failures.entry(id).or_default();
         let pause = failures.record();
         error!(group = %id, failures = failures.count(), cause, "the actors of a shard failed");
