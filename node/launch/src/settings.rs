@@ -11,6 +11,9 @@ pub fn from_environment(flag_variables: BTreeSet<String>) -> Vec<String> {
     let mut settings = settings(config::environment(), flag_variables);
     let over = std::env::var("SKEP_SET").unwrap_or_default();
     settings.extend(config::set_lines(&over).map(str::to_owned));
+    // Nodes do not inherit this variable, which takes precedence over the setting.
+    let filter = std::env::var("SKEP_LOG").ok().filter(|filter| !filter.is_empty());
+    settings.extend(filter.map(|filter| format!("log.filter={filter}")));
     settings
 }
 

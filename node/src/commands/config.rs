@@ -3,6 +3,7 @@
 use cli::failure::{Exit, Failure};
 use cli::output::Output;
 use config::{ConfigError, Remarks};
+use web::telemetry;
 
 use super::settings::Settings;
 
@@ -22,7 +23,11 @@ pub(super) fn run(command: Command, output: Output) -> Result<(), Failure> {
     let sources = settings.sources(&[]);
     let wrong = |error: ConfigError| Failure::new(Exit::Usage, error.to_string());
     let table = config::merged(&sources).map_err(wrong)?;
-    let Remarks { ignored, encoding } = config::load(&sources).map_err(wrong)?.remarks;
+    let config = config::load(&sources).map_err(wrong)?;
+    let filter = telemetry::filter_from_environment(&config.log.filter);
+    telemetry::admits_access_lines(&filter)
+        .map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
+    let Remarks { ignored, encoding } = config.remarks;
     if !ignored.is_empty() {
         output.note(&format!("ignored, because they are no settings: {}", ignored.join(" ")));
     }

@@ -4,6 +4,7 @@
 //! Invariant: every response has `X-Request-Id` and `traceparent`. Every response with a status of 400 or more is
 //! problem+json, even if the framework made it. Caches may store a response only if its handler says so.
 
+use crate::telemetry::ACCESS_TARGET;
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, OnceLock};
@@ -36,8 +37,6 @@ use crate::status::Status;
 use crate::telemetry;
 use crate::telemetry::traces::RequestSpan;
 
-/// Target of the access line. Operators' log filters name it, so it is not the path of this module.
-const ACCESS_TARGET: &str = "node::http::context";
 /// Route label of requests that match no route; the raw path is never a label.
 const UNMATCHED: &str = "unmatched";
 /// Actor in the audit for an unknown key.
@@ -359,7 +358,7 @@ fn access_line(
     let request_id = &context.request_id;
     let trace_id = context.trace.id();
     let tenant = context.caller.get().map(|known| known.tenant);
-    let written = telemetry::line(ACCESS_TARGET, "request", |line| {
+    let written = telemetry::line("request", |line| {
         line.text("method", &context.line.method);
         line.text("route", route);
         line.number("status", status.into());

@@ -26,6 +26,8 @@ use tracing_subscriber::{EnvFilter, Layer as _};
 
 use self::file::LogFile;
 
+/// Target of the access line. Operators' log filters name it, so it is not the path of this module.
+pub(crate) const ACCESS_TARGET: &str = "node::http::context";
 /// Most lines that wait for the disk.
 const LINES_MAX: usize = 16 * 1024;
 const LOG_NAME: &str = "skep.log";
@@ -62,7 +64,7 @@ pub enum Error {
         cause: io::Error,
     },
     /// `SKEP_LOG` or the setting cannot be read.
-    #[error("log filter: {0}")]
+    #[error("log.filter or SKEP_LOG: {0}")]
     Filter(#[from] tracing_subscriber::filter::ParseError),
     /// Another subscriber is installed.
     #[error("a log is open already")]
@@ -104,6 +106,7 @@ pub fn start(data: &Path, format: Format, filter: &str) -> Result<Guard, Error> 
     let writer = thread.spawn(move || write(file, &received));
     let writer = writer.map_err(|cause| Error::File { path, cause })?;
 
+    let has_access_lines = admits_access_lines(filter)?;
     let sink = Sink(lines.clone());
     let allowed = EnvFilter::try_new(filter)?.and(filter_fn(discreet));
     let file_layer = match format {
@@ -115,17 +118,24 @@ pub fn start(data: &Path, format: Format, filter: &str) -> Result<Guard, Error> 
         .with(file_layer.with_filter(allowed))
         .with(stderr.with_filter(LevelFilter::WARN).with_filter(filter_fn(ours)))
         .try_init()?;
-    if format == Format::Json {
+    if format == Format::Json && has_access_lines {
         // A second start would have failed above.
         let _ = LINES.set(lines.clone());
     }
     Ok(Guard { lines, writer: Some(writer) })
 }
 
-/// Writes an INFO line of JSON for `target`; `fields` adds the fields after the message. Returns `false` if the
-/// log has another format or is not open; then the caller must use `tracing`. The caller has checked that the
-/// filter admits the line.
-pub fn line(target: &str, message: &str, fields: impl FnOnce(&mut Fields)) -> bool {
+/// Whether a filter lets access lines pass, or why it cannot be read. The installed subscriber cannot be asked: with
+/// filters on its layers, `enabled!` is true also for lines that all of them drop.
+pub fn admits_access_lines(filter: &str) -> Result<bool, Error> {
+    let probe = tracing_subscriber::registry().with(EnvFilter::try_new(filter)?);
+    let is_enabled = || tracing::enabled!(target: ACCESS_TARGET, Level::INFO);
+    Ok(tracing::subscriber::with_default(probe, is_enabled))
+}
+
+/// Writes an access line as JSON; `fields` adds the fields after the message. Returns `false` if the log has another
+/// format, is not open, or has a filter against these lines; then the caller must use `tracing`.
+pub(crate) fn line(message: &str, fields: impl FnOnce(&mut Fields)) -> bool {
     let Some(lines) = LINES.get() else { return false };
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let mut line = Fields(Vec::with_capacity(LINE_BYTES));
@@ -137,7 +147,7 @@ pub fn line(target: &str, message: &str, fields: impl FnOnce(&mut Fields)) -> bo
     line.text("level", "INFO");
     line.text("message", message);
     fields(&mut line);
-    line.text("target", target);
+    line.text("target", ACCESS_TARGET);
     line.0.extend_from_slice(b"}\n");
     send(lines, line.0);
     true
@@ -260,6 +270,19 @@ impl Drop for Line<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_filter_decides_on_access_lines() {
+        for (filter, expected) in [
+            ("info", true),
+            ("warn", false),
+            ("info,node::http::context=off", false),
+            ("warn,node::http=info", true),
+        ] {
+            assert_eq!(admits_access_lines(filter).unwrap(), expected, "{filter}");
+        }
+        assert!(admits_access_lines("node=bogus").is_err());
+    }
 
     #[test]
     fn ractor_never_says_more_than_info() {
