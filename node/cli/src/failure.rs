@@ -3,7 +3,7 @@
 use std::io;
 use std::process::ExitCode;
 
-use client::ClientError;
+use client::{ClientError, Outcome};
 
 /// The exit codes of `skep`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,6 +107,11 @@ fn hint_for(error: &ClientError) -> Option<&'static str> {
         }
         ClientError::Problem(problem) if problem.detail.contains("X-Tenant-Id") => {
             Some("an operator's key acts for a tenant: name it with --tenant")
+        }
+        ClientError::Problem(problem)
+            if problem.status == 504 && problem.outcome == Outcome::Unknown =>
+        {
+            Some("the change may have been made or not: check it, and repeat the command if needed")
         }
         ClientError::Setup(why) if why.contains("is not trusted") => {
             Some("name the authority of its certificate with --ca or SKEP_CA")
