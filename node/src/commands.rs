@@ -4,11 +4,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use cli::failure::Failure;
-use cli::{
-    Context, Global, analysis, audit, dataset, documents, extract, file, init, job, key, limits,
-    mbom, model, operator_key, outbox, plan, quarantine, scan, schedule, search, tenant, usage,
-    user, watch, webhook,
-};
+use cli::{Context, Global};
 use inference::worker;
 
 mod cluster;
@@ -43,81 +39,13 @@ enum Command {
     Dev(dev::Args),
     /// Run a node
     Serve(serve::Args),
-    /// Make the first operator key, once, on the node's own machine
-    Init,
-    /// Scan files or stdin
-    Scan(scan::Args),
-    /// Upload files, list and delete them
-    #[command(subcommand)]
-    File(file::Command),
-    /// Review the quarantined documents of a job
-    #[command(subcommand)]
-    Quarantine(quarantine::Command),
-    /// Submit jobs and read their results
-    #[command(subcommand)]
-    Job(job::Command),
-    /// List and retry callbacks that have not been delivered
-    #[command(subcommand)]
-    Outbox(outbox::Command),
-    /// Print the main content of a page or a file
-    Extract(extract::ExtractArgs),
-    /// Crawl a site, as a job
-    Crawl(extract::CrawlArgs),
-    /// Find anomalies in numbers and threats in events
-    #[command(subcommand)]
-    Analysis(analysis::Command),
-    /// Submit jobs by a cron expression or at an interval
-    #[command(subcommand)]
-    Schedule(schedule::Command),
-    /// Watch pages for changes
-    #[command(subcommand)]
-    Watch(watch::Command),
-    /// Manage webhooks and their deliveries
-    #[command(subcommand)]
-    Webhook(webhook::Command),
-    /// Manage the catalogue of data sets
-    #[command(subcommand)]
-    Dataset(dataset::Command),
-    /// Import, read, change and search documents
-    #[command(subcommand, alias = "document")]
-    Documents(documents::Command),
     #[command(flatten)]
-    Search(search::Command),
-    /// Sign and verify manifests of approved batches
-    #[command(subcommand)]
-    Mbom(mbom::Command),
-    /// Manage tenants (operator)
-    #[command(subcommand)]
-    Tenant(tenant::Command),
-    /// Manage users and issue their tokens
-    #[command(subcommand)]
-    User(user::Command),
-    /// Manage keys
-    #[command(subcommand)]
-    Key(key::Command),
-    /// Manage operator keys and their rights (operator)
-    #[command(subcommand)]
-    OperatorKey(operator_key::Command),
-    /// Show whose key this is and what it may do
-    Whoami,
-    /// Manage plans (operator)
-    #[command(subcommand)]
-    Plan(plan::Command),
-    /// Show the limits of a key, and explain them
-    Limits(limits::Args),
-    /// Show the usage of a tenant
-    Usage(usage::Args),
-    /// List, export and verify the audit of a tenant or of the cluster
-    #[command(subcommand)]
-    Audit(audit::Command),
+    Client(cli::commands::Command),
     /// Look at the cluster and change it (operator)
     #[command(subcommand)]
     Cluster(cluster::Command),
     /// Check this machine, a data directory and the cluster
     Doctor(doctor::Args),
-    /// Manage models (operator), and evaluate detectors
-    #[command(subcommand)]
-    Model(model::Command),
     /// Run scripted demonstrations on a temporary cluster
     #[command(subcommand)]
     Demo(demo::Command),
@@ -151,34 +79,9 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
     match command {
         Command::Dev(args) => dev::run(args, context.output).await,
         Command::Serve(args) => serve::run(args).await,
-        Command::Init => init::run(context).await,
-        Command::Scan(args) => scan::run(args, context).await,
-        Command::File(command) => file::run(command, context).await,
-        Command::Quarantine(command) => quarantine::run(command, context).await,
-        Command::Job(command) => job::run(command, context).await,
-        Command::Extract(args) => extract::extract(args, context).await,
-        Command::Crawl(args) => extract::crawl(args, context).await,
-        Command::Dataset(command) => dataset::run(command, context).await,
-        Command::Outbox(command) => outbox::run(command, context).await,
-        Command::Analysis(command) => analysis::run(command, context).await,
-        Command::Schedule(command) => schedule::run(command, context).await,
-        Command::Watch(command) => watch::run(command, context).await,
-        Command::Webhook(command) => webhook::run(command, context).await,
-        Command::User(command) => user::run(command, context).await,
-        Command::Documents(command) => documents::run(command, context).await,
-        Command::Search(command) => search::run(command, context).await,
-        Command::Mbom(command) => mbom::run(command, context).await,
-        Command::Tenant(command) => tenant::run(command, context).await,
-        Command::Key(command) => key::run(command, context).await,
-        Command::OperatorKey(command) => operator_key::run(command, context).await,
-        Command::Whoami => operator_key::whoami(context).await,
-        Command::Plan(command) => plan::run(command, context).await,
-        Command::Limits(args) => limits::run(args, context).await,
-        Command::Usage(args) => usage::run(args, context).await,
-        Command::Audit(command) => audit::run(command, context).await,
+        Command::Client(command) => cli::commands::run(command, context).await,
         Command::Cluster(command) => cluster::run(command, context).await,
         Command::Doctor(args) => doctor::run(args, context).await,
-        Command::Model(command) => model::run(command, context).await,
         // Blocks this thread, because the process has no other work.
         Command::ModelWorker => worker::run().map_err(|error| Failure::failed(error.to_string())),
         Command::ParserWorker => Ok(formats::worker::run()?),

@@ -3,15 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use actors::system::SupervisedTask;
 use axum::http::Extensions;
 use config::Config;
 use documents::answers::LanguageModel;
-use jobs::recurring::{self, Routine};
-use jobs::schedules::Schedule;
 use jobs::uploads::Uploads;
 use jobs::{Reports, TaskTotals};
-use pages::watches::Watch;
 use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
 use web::{context, docs, health, openapi, records};
@@ -36,16 +32,6 @@ pub(crate) fn features(config: &Config, data: &Path) -> Result<Extensions, Strin
         features.insert(Arc::new(model));
     }
     Ok(features)
-}
-
-/// Starts schedules and watches in the supervision tree. They run until the result is dropped.
-pub(crate) fn start_recurring(app: &App) -> [SupervisedTask; 2] {
-    [supervise::<Schedule>(app, "schedules"), supervise::<Watch>(app, "watches")]
-}
-
-fn supervise<R: Routine>(app: &App, name: &'static str) -> SupervisedTask {
-    let for_task = app.clone();
-    app.system.supervise(name, move || recurring::run::<R>(for_task.clone()))
 }
 
 fn table() -> OpenApiRouter<App> {

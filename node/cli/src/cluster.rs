@@ -1,6 +1,7 @@
 //! `skep cluster`: show and change the cluster, through one of its nodes.
 
 use client::cluster::{NodeChange, Plan};
+use futures::future::LocalBoxFuture;
 
 use crate::Context;
 use crate::failure::{Exit, Failure};
@@ -67,7 +68,12 @@ pub enum Command {
     },
 }
 
-pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
+/// Runs a command. The future is boxed here, because the binary would otherwise compile it.
+pub fn run(command: Command, context: &Context) -> LocalBoxFuture<'_, Result<(), Failure>> {
+    Box::pin(dispatch(command, context))
+}
+
+async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     let output = context.output;
     match command {

@@ -3,6 +3,7 @@
 pub mod analysis;
 pub mod audit;
 pub mod cluster;
+pub mod commands;
 mod context;
 pub mod dataset;
 pub mod documents;

@@ -28,6 +28,7 @@ use axum::extract::ConnectInfo;
 use axum::http::header::{CONNECTION, EXPECT};
 use axum::http::{HeaderMap, HeaderValue, Method, Request};
 use config::PlainHttp;
+use futures::future::BoxFuture;
 use hyper::body::{Frame, Incoming, SizeHint};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -94,7 +95,21 @@ impl Default for Limits {
 
 /// Serves until `shutdown` is cancelled and then until the requests in flight have ended or
 /// [`Limits::drain_time`] is over. Runs on the caller's runtime.
-pub async fn serve(
+///
+/// The future is boxed here, because the binary would otherwise compile it.
+pub fn serve(
+    listener: TcpListener,
+    router: Router,
+    http_state: HttpState,
+    limits: Limits,
+    fast_path: Option<FastPath>,
+    tls: Option<Tls>,
+    shutdown: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(accept_all(listener, router, http_state, limits, fast_path, tls, shutdown))
+}
+
+async fn accept_all(
     listener: TcpListener,
     router: Router,
     http_state: HttpState,

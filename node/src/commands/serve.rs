@@ -246,7 +246,7 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
         streams: Streams::until(stop.clone()),
         features: routes::features(config, data).map_err(|why| Failure::new(Exit::Usage, why))?,
     });
-    let recurring = routes::start_recurring(&app);
+    let recurring = [jobs::schedules::start(&app), pages::watches::start(&app)];
     let router = routes::routes(app, config.http.console)
         .map_err(|error| Failure::failed(error.to_string()))?;
     let limits = server::Limits {

@@ -4,6 +4,7 @@
 //! Invariant: a step commits only if the record still has the version that the step read, so it takes effect once even
 //! if several nodes run it.
 
+use actors::system::SupervisedTask;
 use api::records::{DeletedRecord, Resource, Versioned};
 use api::schedules::Recurrence;
 use axum::http::StatusCode;
@@ -26,7 +27,6 @@ use web::records::internal;
 
 mod runner;
 
-pub use runner::run;
 pub use runner::{Step, reason};
 
 /// Entries of one history. A new one replaces the oldest.
@@ -248,4 +248,10 @@ impl<R: Routine> Resource for Entry<R> {
 
 fn by_parent(value: RecordKey) -> IndexEntry {
     IndexEntry { index: RecordKey::constant("parent"), value }
+}
+
+/// Runs the records of the kind `R` in the supervision tree, until the result is dropped.
+pub fn supervise<R: Routine>(app: &App, name: &'static str) -> SupervisedTask {
+    let for_task = app.clone();
+    app.system.supervise(name, move || runner::run::<R>(for_task.clone()))
 }

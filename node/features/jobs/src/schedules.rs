@@ -1,6 +1,7 @@
 //! `/v1/schedules`: jobs that are submitted by a cron expression or at an interval.
 
 use actors::clock;
+use actors::system::SupervisedTask;
 use api::List;
 use api::records::{DeletedRecord, Resource as _};
 use axum::extract::State;
@@ -27,7 +28,7 @@ use web::reads;
 use web::records::internal;
 
 use crate::jobs::submission::{Prepared, Submit};
-use crate::recurring::Recurring;
+use crate::recurring::{self, Recurring};
 
 mod firing;
 mod local_time;
@@ -271,4 +272,9 @@ async fn resume(
         schedule.resume(&caller)
     })
     .await
+}
+
+/// Runs the schedules of the shards that this node owns, until the result is dropped.
+pub fn start(app: &App) -> SupervisedTask {
+    recurring::supervise::<Schedule>(app, "schedules")
 }

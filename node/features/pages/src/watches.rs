@@ -1,12 +1,13 @@
 //! `/v1/watches`: pages whose main text is compared at an interval.
 
 use actors::outbound;
+use actors::system::SupervisedTask;
 use api::List;
 use api::records::DeletedRecord;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use jobs::recurring::Recurring;
+use jobs::recurring::{self, Recurring};
 use protocol::id::WatchId;
 use protocol::records::RecordKey;
 use utoipa_axum::router::OpenApiRouter;
@@ -188,4 +189,9 @@ async fn resume(
         watch.resume(&caller)
     })
     .await
+}
+
+/// Runs the watches of the shards that this node owns, until the result is dropped.
+pub fn start(app: &App) -> SupervisedTask {
+    recurring::supervise::<Watch>(app, "watches")
 }

@@ -37,7 +37,7 @@ const DUE_MAX: usize = 4096;
 type Running = HashMap<tokio::task::Id, (TenantId, RecordId)>;
 
 /// Starts a step for each due record of the kind `R`, until the future is dropped.
-pub async fn run<R: Routine>(app: App) {
+pub(super) async fn run<R: Routine>(app: App) {
     let mut steps = JoinSet::new();
     let mut running = Running::new();
     let mut ticks = raft::ticks::ticks(INTERVAL);
