@@ -17,7 +17,8 @@ use crate::stage::{account, same, skipped};
 /// This package uses an installed browser and downloads none.
 const PACKAGE: &str = "playwright-core@1";
 const SCRIPT: &str = include_str!("../../fixtures/pages.js");
-const WITHIN: Duration = Duration::from_secs(90);
+/// On two slow cores the browser needs more than a minute for each of its two pages.
+const WITHIN: Duration = Duration::from_secs(300);
 /// Expected responses for each of the two ways to send a key.
 const ANSWERED: [&str; 3] = ["keys-me_get 200", "limits-limits_check 200", "jobs-jobs_list 200"];
 
