@@ -1,4 +1,4 @@
-//! What all routes share: authentication, parsing, errors and requests to owners. It knows no feature.
+//! The parts that all routes share: authentication, parsing, errors and requests to owners. They know no feature.
 
 pub mod admission;
 pub mod app;

@@ -1,4 +1,4 @@
-//! What a response says about its origin: the owner, the log entry, and the nodes that scored it.
+//! The origin of a response: the owner, the log entry, and the nodes that scored it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

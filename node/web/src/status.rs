@@ -1,4 +1,4 @@
-//! What the probes and the outermost layer need to know about the node.
+//! The state of the node, for the probes and the outermost layer.
 
 use axum::http::HeaderValue;
 use protocol::versions::ProtocolRange;
@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 
 use crate::report::{ProtocolVersions, Report};
 
-/// What the probes need from the node.
+/// The state of the node that the probes report.
 pub trait Status: Send + Sync + 'static {
     /// The node id for `Skep-Node`, once it is known.
     fn node(&self) -> Option<HeaderValue>;

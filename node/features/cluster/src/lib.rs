@@ -1,4 +1,4 @@
-//! What operators see and change: nodes, events, backups, models and the web console.
+//! Routes for operators: nodes, events, backups, models and the web console.
 
 use utoipa_axum::router::OpenApiRouter;
 use web::app::App;

@@ -168,7 +168,7 @@ pub(super) async fn announce(
     Ok(written.respond(StatusCode::OK, &upload))
 }
 
-/// What an announcement says about the content of one file.
+/// The announced size and hash of one file.
 struct Expected {
     size: Option<u64>,
     sha256: Option<Digest>,
