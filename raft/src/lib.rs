@@ -4,7 +4,7 @@
 //! Only this crate uses openraft; its generic types appear only in [`types`].
 
 pub mod apply;
-mod background;
+pub mod background;
 pub mod backup;
 mod checkpoint;
 pub mod failpoint;

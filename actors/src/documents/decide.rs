@@ -14,8 +14,9 @@ use protocol::jobs::Blob;
 use protocol::records::{Check, RecordId, Write};
 use protocol::{Digest, TenantId, Time};
 use raft::Group;
+use raft::background::compute;
 use serde::{Deserialize, Serialize};
-use tokio::task::{JoinError, spawn_blocking};
+use tokio::task::JoinError;
 
 use super::edit::{self, Edited};
 use crate::admission::Grant;
@@ -288,8 +289,9 @@ impl Decider<'_> {
             (Some(old), text) => {
                 // An unchanged text is stored again, because the new version may refer to it.
                 let text = text.unwrap_or_else(|| old.clone());
+                let bytes = text.len() + old.len();
                 let (undo, text) =
-                    spawn_blocking(move || (edit::difference(&text, &old), text)).await?;
+                    compute(bytes, move || (edit::difference(&text, &old), text)).await?;
                 self.set_text(&mut document, text, undo.as_slice()).await?
             }
             (None, Some(text)) => self.replace_lost_text(&mut document, text).await?,
@@ -350,9 +352,10 @@ impl Decider<'_> {
         else {
             return refused("content_lost");
         };
+        let bytes = old.len();
         let edit =
             move || edit::redline(&old, &changes, unit, base).map(|new| (new.text == old, new));
-        match spawn_blocking(edit).await? {
+        match compute(bytes, edit).await? {
             Err(reason) => refused(reason),
             Ok((true, Edited { places, .. })) => Ok((result("unchanged", places), Vec::new())),
             Ok((false, Edited { text, undo, places })) => {
@@ -403,7 +406,7 @@ impl Decider<'_> {
         let (characters, content) = (Unit::Char.count(&text) as u64, bytes::Bytes::from(text));
         let hashed = content.clone();
         // The hash is computed while the disks sync.
-        let sha256 = spawn_blocking(move || Digest::of(hashed).to_string());
+        let sha256 = compute(hashed.len(), move || Digest::of(hashed).to_string());
         let blob = self.blobs.put(self.grant()?, content).await?;
         Ok(Text { blob, characters, sha256: sha256.await? })
     }

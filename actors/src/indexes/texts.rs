@@ -11,9 +11,9 @@ use protocol::documents::search::Tag;
 use protocol::id::DocumentId;
 use protocol::records::{Collection as _, Query, RecordKey};
 use raft::Group;
+use raft::background::compute;
 use rand::seq::SliceRandom as _;
 use search::text::Analysed;
-use tokio::task::spawn_blocking;
 use tracing::warn;
 
 use super::corpus::{Corpus, Prepared, State, TAGS_IN_MEMORY_MAX, Tags, key_of, tags_key_of};
@@ -149,9 +149,8 @@ impl Indexes {
         batch: Vec<Changed>,
     ) -> Result<(), IndexError> {
         let tenant = corpus.tenant;
-        if let Err(error) =
-            self.commit_if_large(corpus, batch.iter().map(Changed::bytes).sum()).await
-        {
+        let bytes = batch.iter().map(Changed::bytes).sum();
+        if let Err(error) = self.commit_if_large(corpus, bytes).await {
             warn!(%tenant, %error, "search index not written");
             return Err(IndexError::Behind);
         }
@@ -159,7 +158,7 @@ impl Indexes {
         let blobs = self.blobs.of(tenant);
         let mut lost: BTreeSet<_> = batch.iter().map(|changed| changed.document.id).collect();
         let contents = try_join_all(batch.into_iter().map(|changed| changed.read(&blobs))).await?;
-        let analysed = spawn_blocking(move || {
+        let analysed = compute(bytes as usize, move || {
             let all = contents.into_iter().flatten().map(Content::analyse);
             all.collect::<Result<Vec<_>, _>>()
         });

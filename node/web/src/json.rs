@@ -145,7 +145,9 @@ impl<S: Sync, T: FromShape> FromRequest<S> for Json<T> {
         if length <= INLINE_BYTES_MAX {
             return parse();
         }
-        tokio::task::spawn_blocking(parse).await.map_err(|_panic| Problem::new(Code::Internal))?
+        actors::shares::compute(length, parse)
+            .await
+            .map_err(|_panic| Problem::new(Code::Internal))?
     }
 }
 

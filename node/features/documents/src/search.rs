@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use actors::admission::Grant;
 use actors::indexes::{SearchResponse, unless_lost};
+use actors::shares::compute;
 use actors::shares::{CpuTime, Pool, share_of_cores};
 use api::List;
 use api::search::PassageHit;
@@ -22,7 +23,6 @@ use search::IsLate;
 use search::outline::{Cursor, Outline};
 use serde::Serialize;
 use serde_json::value::RawValue;
-use tokio::task::spawn_blocking;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::{App, CommittedWrite, unanswered};
@@ -208,13 +208,14 @@ async fn in_text<T: Send + 'static>(
     let Some(text) = unless_lost(app.system.blobs.of(tenant).text(text).await)? else {
         return Ok(None);
     };
+    let bytes = text.len();
     let mut left = *time;
     let run = move || {
         let _place = place;
         let found = left.spend(|is_late| search(&text, is_late));
         (found, left)
     };
-    let (found, left) = if is_long { spawn_blocking(run).await.map_err(internal)? } else { run() };
+    let (found, left) = if is_long { compute(bytes, run).await.map_err(internal)? } else { run() };
     *time = left;
     found.map(Some).ok_or_else(|| unanswered(&actors::OwnerError::Deadline))
 }

@@ -1,6 +1,7 @@
 //! `/v1/mbom`: signed manifests of approved batches. The key of a tenant is derived from the cluster's secret, so it
 //! is the same on every node.
 
+use actors::shares::compute;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -124,7 +125,7 @@ async fn create(
         key_id: key_id(key.verifying_key().as_bytes()),
         signature: String::new(),
     };
-    match tokio::task::spawn_blocking(move || sign(manifest, &key)).await {
+    match compute(body.digests.bytes as usize, move || sign(manifest, &key)).await {
         Ok(Ok(json)) => Ok(written.respond_written(StatusCode::OK, json)),
         Ok(Err(_)) | Err(_) => Err(Problem::new(Code::Internal)),
     }

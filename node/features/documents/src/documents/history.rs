@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 
 use actors::documents::edit;
+use actors::shares::compute;
 use actors::shares::{Permit, Pool};
 use api::List;
 use api::documents::{DocumentDiff, DocumentVersion, StoredDocument};
@@ -14,7 +15,6 @@ use protocol::documents::{
     Change, Document, Splice, TEXT_CHARS_MAX, Unit, Update, Version, WHOLE_TEXT_EVERY,
 };
 use protocol::{TenantId, Time};
-use tokio::task::spawn_blocking;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
@@ -169,8 +169,9 @@ async fn diff(
     // The turn bounds the memory of both texts.
     let old = text_at(&app, caller.tenant, &document, from.unwrap_or(to - 1).max(1)).await?.text;
     let new = text_at(&app, caller.tenant, &document, to).await?.text;
+    let bytes = old.len() + new.len();
     let (changes, _) =
-        spawn_blocking(move || (super::diff::diff(&old, &new, unit, CHANGES_MAX), turn))
+        compute(bytes, move || (super::diff::diff(&old, &new, unit, CHANGES_MAX), turn))
             .await
             .map_err(internal)?;
     Ok((Extension(served), axum::Json(DocumentDiff { changes })).into_response())
