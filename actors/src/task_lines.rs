@@ -146,7 +146,8 @@ impl ResultSource {
     /// The provenance of a result of the text with this SHA-256.
     #[must_use]
     pub fn provenance(&self, sha256: Digest, cached: bool) -> Provenance {
-        let (model, engine) = (Arc::clone(&self.model), Arc::clone(&self.engine));
+        let model = Arc::clone(&self.model);
+        let engine = Arc::clone(&self.engine);
         Provenance { model, engine, cached, sha256: sha256.to_string() }
     }
 

@@ -189,7 +189,8 @@ impl Decider<'_> {
 
     /// Reads a document, and makes the decision depend on what was read.
     fn read(&self, id: DocumentId, decision: &mut Decision) -> Result<Option<Document>, Failure> {
-        let (view, id) = (self.group.view(), Document::record(id));
+        let view = self.group.view();
+        let id = Document::record(id);
         let record = view.records.get(self.tenant, &id);
         decision
             .checks
@@ -220,7 +221,9 @@ impl Decider<'_> {
         redlines: &[Redline],
         decision: &mut Decision,
     ) -> Result<Vec<Option<Document>>, Failure> {
-        let (mut found, mut edited, mut searched) = (Vec::new(), 0, 0);
+        let mut found = Vec::new();
+        let mut edited = 0;
+        let mut searched = 0;
         for Redline { id, changes, .. } in redlines {
             let document = DocumentId::parse(id).map_or(Ok(None), |id| self.read(id, decision))?;
             let bytes = document.as_ref().map_or(0, |document| document.text.blob.bytes);
@@ -253,7 +256,8 @@ impl Decider<'_> {
         }
         let (text, metadata) =
             tokio::try_join!(self.put_text(text), self.put_json(value.as_ref()))?;
-        let (created_at, updated_at) = (self.now, self.now);
+        let created_at = self.now;
+        let updated_at = self.now;
         let mut document =
             Document { id, title, collection, metadata, version: 0, text, created_at, updated_at };
         let writes = self.next_version(&mut document, None)?;
@@ -385,8 +389,10 @@ impl Decider<'_> {
         document: &mut Document,
         undo: Option<Blob>,
     ) -> Result<Vec<Write>, Failure> {
-        let (id, version) = (document.id, document.version + 1);
-        (document.version, document.updated_at) = (version, self.now);
+        let id = document.id;
+        let version = document.version + 1;
+        document.version = version;
+        document.updated_at = self.now;
         let text = version.is_multiple_of(WHOLE_TEXT_EVERY).then_some(document.text.blob);
         let entry = Version {
             document: id,
@@ -403,7 +409,8 @@ impl Decider<'_> {
     }
 
     async fn put_text(&self, text: String) -> Result<Text, Failure> {
-        let (characters, content) = (Unit::Char.count(&text) as u64, bytes::Bytes::from(text));
+        let characters = Unit::Char.count(&text) as u64;
+        let content = bytes::Bytes::from(text);
         let hashed = content.clone();
         // The hash is computed while the disks sync.
         let sha256 = compute(hashed.len(), move || Digest::of(hashed).to_string());

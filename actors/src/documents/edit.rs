@@ -37,7 +37,8 @@ pub(super) fn redline(
 /// Applies splices that are sorted and do not overlap. `None` if they do not fit the text.
 #[must_use]
 pub fn apply(text: &str, splices: &[Splice]) -> Option<String> {
-    let (mut new, mut done) = (String::with_capacity(text.len()), 0);
+    let mut new = String::with_capacity(text.len());
+    let mut done = 0;
     for splice in splices {
         new.extend([text.get(done..splice.start)?, &splice.text]);
         done = splice.end;
@@ -64,12 +65,14 @@ fn replace_all(text: &str, changes: &[(Place, String)], unit: Unit) -> Result<Ed
     let mut ranges: Vec<_> = locate(text, changes, unit)?.into_iter().enumerate().collect();
     // The sort is stable, so insertions at one place keep their order.
     ranges.sort_by_key(|(_, range)| (range.start, range.end));
-    let (mut new, mut undo) = (String::with_capacity(text.len()), Vec::new());
+    let mut new = String::with_capacity(text.len());
+    let mut undo = Vec::new();
     let mut places = vec![TextRange { start: 0, end: 0 }; changes.len()];
-    let (mut done, mut end) = (0, 0);
+    let mut done = 0;
+    let mut end = 0;
     for (number, range) in ranges {
-        let (kept, replacement) =
-            (text.get(done..range.start).ok_or("overlap")?, &changes[number].1);
+        let kept = text.get(done..range.start).ok_or("overlap")?;
+        let replacement = &changes[number].1;
         new.extend([kept, replacement]);
         let start = end + unit.count(kept);
         (done, end) = (range.end, start + unit.count(replacement));
@@ -104,7 +107,8 @@ fn locate(
             Place::End => {}
         }
     }
-    let (mut rest, mut passed) = (text, 0);
+    let mut rest = text;
+    let mut passed = 0;
     for (&offset, byte) in &mut offsets {
         rest = skip(rest, offset - passed, unit).ok_or("out_of_range")?;
         (*byte, passed) = (text.len() - rest.len(), offset);

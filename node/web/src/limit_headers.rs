@@ -47,9 +47,9 @@ pub struct Tightest<'a> {
     pub policy: &'a str,
     /// The limit itself.
     pub limit: u64,
-    /// What is left of it.
+    /// Units that the caller may still use.
     pub remaining: u64,
-    /// Seconds until there is more of it.
+    /// Seconds until the limit grants more units.
     pub reset_s: u64,
 }
 

@@ -13,7 +13,7 @@ pub trait Status: Send + Sync + 'static {
     fn node(&self) -> Option<HeaderValue>;
     /// The conditions of readiness. The node is ready when all of them hold.
     fn checks(&self) -> Vec<Check>;
-    /// What `/readyz?verbose` shows besides the checks.
+    /// The details that `/readyz?verbose` shows besides the checks.
     fn report(&self) -> Option<Report> {
         None
     }
