@@ -52,7 +52,7 @@ pub(crate) fn read(
         texts.visible.push_str(&texts.hidden);
     }
     texts.visible.truncate(texts.visible.trim_end().len());
-    sink.whole(texts.visible)
+    sink.whole(crate::content::Content::of("body", texts.visible))
 }
 
 /// The entries that Word inserts when it opens the file. Converters put a whole page of HTML there.

@@ -18,6 +18,8 @@ pub enum ReadError {
     Empty,
     #[error("a PDF without text: scanned pages need OCR first")]
     OnlyImages,
+    #[error("has no text that can be read; {part}: {reason}")]
+    OnlyUnread { part: String, reason: String },
     #[error("encrypted: save it without a password")]
     Encrypted,
     #[error("damaged {format}: {cause}")]

@@ -6,6 +6,7 @@ use encoding_rs::Encoding;
 use memchr::memmem;
 
 use crate::archive::Archive;
+use crate::content::Content;
 use crate::error::ReadError;
 use crate::sink::{Format, Item, Options, Sink};
 use crate::text::{self, Text, TextError, formats};
@@ -15,10 +16,17 @@ use crate::{docx, epub, html, json_lines, pdf, separated, xlsx};
 const HEAD_BYTES: usize = 256 << 10;
 /// Largest file that is read into memory. JSON Lines and CSV in UTF-8 are read row by row instead.
 const WHOLE_MIB_MAX: u64 = 256;
+/// The name of the only part of a text.
+const BODY: &str = "body";
 const UTF_8_MARK: &[u8] = b"\xef\xbb\xbf";
 /// Office stores a file with a password in its older container, in a stream with this name.
 const OFFICE_CONTAINER: &[u8] = b"\xd0\xcf\x11\xe0";
 const OFFICE_ENCRYPTED: &[u8] = b"E\0n\0c\0r\0y\0p\0t\0e\0d\0P\0a\0c\0k\0a\0g\0e\0";
+
+/// One type for bytes and files, so that the readers are compiled once.
+trait Source: BufRead + Seek {}
+
+impl<T: BufRead + Seek> Source for T {}
 
 /// Reads the documents of a file in this process, without limits on memory and time. Files of users go through a
 /// [`Parser`](crate::process::Parser).
@@ -27,9 +35,14 @@ pub fn read(
     options: &Options,
     each: &mut dyn FnMut(Item) -> io::Result<()>,
 ) -> Result<(), ReadError> {
-    let sink = &mut Sink::new(options, each);
+    let nested = |bytes: &[u8], sink: &mut Sink<'_>| any(&mut io::Cursor::new(bytes), sink);
+    any(&mut file, &mut Sink::new(options, nested, each))
+}
+
+fn any(mut file: &mut dyn Source, sink: &mut Sink<'_>) -> Result<(), ReadError> {
+    let options = sink.options;
     let mut head = Vec::new();
-    file.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut head)?;
+    (&mut file).take(HEAD_BYTES as u64).read_to_end(&mut head)?;
     let unmarked = head.strip_prefix(UTF_8_MARK).unwrap_or(&head);
     if head.starts_with(b"PK\x03\x04") {
         packed(file, formats::packed(&head).unwrap_or("ZIP"), sink)?;
@@ -59,7 +72,7 @@ fn packed(
     } else if has("xl/workbook.xml") {
         xlsx::read(archive.into_file(), sink)
     } else if has(epub::CONTAINER) {
-        sink.whole(epub::text(&mut archive, sink.options.with_hidden)?)
+        sink.whole(Content::of(BODY, epub::text(&mut archive, sink.options.with_hidden)?))
     } else {
         Err(TextError::Format(format).into())
     }
@@ -126,25 +139,22 @@ fn declared(bytes: &[u8], format: Option<Format>) -> Option<Text> {
 
 /// Reads valid UTF-8 that begins with `head`.
 fn characters(content: impl BufRead, head: &str, sink: &mut Sink<'_>) -> Result<(), ReadError> {
-    let Options { format, with_hidden, characters_max, .. } = *sink.options;
+    let Options { format, characters_max, .. } = *sink.options;
     let too_large = ReadError::too_large(WHOLE_MIB_MAX, "MiB");
     match (format.map_or_else(|| guess(head, sink), Ok)?, characters_max) {
         (Format::JsonLines, _) => json_lines::read(content, head, sink),
         (Format::Csv, _) => separated::read(content, head, sink),
-        (Format::Html, _) if sink.options.keeps_html => {
-            sink.whole(at_most(content, WHOLE_MIB_MAX << 20, too_large)?)
+        (Format::Html, _) if !sink.options.keeps_html => {
+            let page = at_most(content, WHOLE_MIB_MAX << 20, too_large)?;
+            sink.whole(html::content(&page)?)
         }
-        (Format::Html, _) => {
-            sink.whole(html::text(&at_most(content, WHOLE_MIB_MAX << 20, too_large)?, with_hidden)?)
+        (Format::Html, _) | (Format::Text, None) => {
+            sink.whole(Content::of(BODY, at_most(content, WHOLE_MIB_MAX << 20, too_large)?))
         }
-        (Format::Text, None) => sink.whole(at_most(content, WHOLE_MIB_MAX << 20, too_large)?),
         (Format::Text, Some(most)) => {
             let bytes_max = (most * char::MAX.len_utf8()) as u64;
-            sink.whole(at_most(
-                content,
-                bytes_max,
-                ReadError::too_large(most as u64, "characters"),
-            )?)
+            let too_large = ReadError::too_large(most as u64, "characters");
+            sink.whole(Content::of(BODY, at_most(content, bytes_max, too_large)?))
         }
     }
 }

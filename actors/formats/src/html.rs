@@ -3,6 +3,7 @@
 use dom_query::{Document, NodeData, NodeRef};
 use encoding_rs::Encoding;
 
+use crate::content::Content;
 use crate::error::ReadError;
 
 /// The time of the parser grows with the square of the depth. Browsers stop at this depth, too.
@@ -83,13 +84,19 @@ struct Texts {
     hidden: Vec<String>,
 }
 
-pub(crate) fn text(html: &str, with_hidden: bool) -> Result<String, ReadError> {
+/// The text of a page as the part `body`, and its comments, code and attributes as hidden text.
+pub(crate) fn content(html: &str) -> Result<Content, ReadError> {
     check_depth(html)?;
-    let (document, mut texts) = (Document::from(with_end_tags(html)), Texts::default());
+    let document = Document::from(with_end_tags(html));
+    let mut texts = Texts::default();
     texts.take(document.root(), false);
-    let hidden = texts.hidden.iter().filter(|_| with_hidden);
-    let parts = [&texts.visible].into_iter().chain(hidden).map(|text| text.trim());
-    Ok(parts.filter(|text| !text.is_empty()).collect::<Vec<_>>().join("\n"))
+    let mut content = Content::of("body", texts.visible.trim().to_owned());
+    texts.hidden.iter().for_each(|text| content.hide("markup", text.trim().to_owned()));
+    Ok(content)
+}
+
+pub(crate) fn text(html: &str, with_hidden: bool) -> Result<String, ReadError> {
+    Ok(content(html)?.join(with_hidden).text)
 }
 
 /// XHTML has `<title/>` and `<script …/>`, after which a parser of HTML takes the rest of the page as their content.

@@ -40,7 +40,7 @@ pub(crate) fn read(
             }
             let mut document = Document { line: Some(number), ..Document::default() };
             let text = text(line, guessed.as_deref(), sink.options, &mut document);
-            sink.row(text, document)?;
+            sink.row(text.map(|text| crate::content::Content::of("row", text)), document)?;
         }
         bytes.clear();
     }
@@ -55,7 +55,8 @@ fn guess<'a>(lines: impl Iterator<Item = &'a str>, options: &Options) -> Option<
         *words += text.split_whitespace().count();
         *bytes += text.len();
     }
-    if options.column.is_some() || options.text_column(&sizes.keys().collect::<Vec<_>>()).is_some()
+    if !options.columns.is_empty()
+        || options.text_column(&sizes.keys().collect::<Vec<_>>()).is_some()
     {
         return None;
     }
@@ -84,7 +85,7 @@ fn text(
         document.fields.insert(name, fields[names[at]].clone());
     }
     let name = options.text_column(&names).map(|at| names[at]).or(guessed);
-    let name = name.or(options.column.as_deref()).unwrap_or("text").to_owned();
+    let name = name.or(options.columns.first().map(String::as_str)).unwrap_or("text").to_owned();
     let text = fields.remove(&name).map(strings).filter(|text| !text.trim().is_empty());
     text.ok_or_else(|| ReadError::EmptyField(crate::error::shortened(name)))
 }

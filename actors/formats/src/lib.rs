@@ -1,6 +1,7 @@
 //! Reads text out of files and web pages, in a process with limits.
 
 mod archive;
+mod content;
 mod docx;
 mod epub;
 mod error;
@@ -19,6 +20,7 @@ mod title;
 pub mod worker;
 mod xlsx;
 
+pub use content::{Origin, Place, Unread, bounded};
 pub use error::ReadError;
 pub use file::read;
 pub use sink::{Document, Format, Item, Options};

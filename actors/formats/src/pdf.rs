@@ -79,7 +79,7 @@ pub(crate) fn read(bytes: &[u8], sink: &mut Sink<'_>) -> Result<(), ReadError> {
     if sink.options.with_hidden && before.contains(char::is_alphanumeric) {
         text = format!("{}\n{before}", text.trim_end());
     }
-    sink.whole(text.trim().to_owned())
+    sink.whole(crate::content::Content::of("body", text.trim().to_owned()))
 }
 
 /// Refuses pages and forms that unpack to too much. When memory runs out, the library silently drops their rest.

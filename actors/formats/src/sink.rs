@@ -7,12 +7,18 @@ use std::io;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::error::ReadError;
+use crate::content::{Content, Joined, Origin, Unread};
+use crate::error::{ReadError, shortened};
 
 /// Names of the column or field with the text, unless the caller names another.
 const TEXT_NAMES: [&str; 2] = ["text", "content"];
 /// Most notes about one file.
 const NOTES_MAX: usize = 8;
+/// Levels of files inside of files, such as a document in a forwarded mail.
+const NESTING_MAX: usize = 4;
+
+/// Reads a file of any format.
+pub(crate) type ReadAny = fn(&[u8], &mut Sink<'_>) -> Result<(), ReadError>;
 
 /// How a file of plain characters is divided into documents. Binary formats are recognized by their content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,11 +49,13 @@ pub struct Options {
     pub format: Option<Format>,
     /// A name that browsers know, for files without a byte order mark.
     pub encoding: Option<String>,
-    /// The column or field with the text.
-    pub column: Option<String>,
+    /// The columns or fields with the text.
+    pub columns: Vec<String>,
+    /// Without [`Self::columns`], the text of a table's row has all its cells with the names of their columns.
+    pub all_columns: bool,
     /// Further columns or fields, for [`Document::fields`].
     pub fields: Vec<String>,
-    /// Also reads comments, scripts, descriptions of images and deleted text, where attacks may hide.
+    /// Also reads hidden text, where attacks may hide. Without [`Self::columns`], a row has all its strings.
     pub with_hidden: bool,
     /// Passes HTML on with its markup.
     pub keeps_html: bool,
@@ -58,7 +66,7 @@ pub struct Options {
 impl Options {
     /// Position of the column with the text among these names.
     pub(crate) fn text_column<S: AsRef<str>>(&self, names: &[S]) -> Option<usize> {
-        match &self.column {
+        match self.columns.first() {
             Some(column) => position(names, column),
             None => TEXT_NAMES.iter().find_map(|name| position(names, name)),
         }
@@ -92,6 +100,10 @@ pub struct Document {
     /// The values of [`Options::fields`]. Cells of a table are strings.
     pub fields: BTreeMap<String, Value>,
     pub text: String,
+    /// The places of the file that the text comes from.
+    pub origins: Vec<Origin>,
+    /// The parts of the file or the row that were left out.
+    pub unread: Vec<Unread>,
     /// Why this row has no text. The other rows are read all the same.
     pub error: Option<ReadError>,
 }
@@ -108,16 +120,33 @@ pub enum Item {
 pub(crate) struct Sink<'a> {
     pub(crate) options: &'a Options,
     each: &'a mut dyn FnMut(Item) -> io::Result<()>,
+    read_any: ReadAny,
+    /// Number of files around this one.
+    nesting: usize,
     documents: u64,
     notes: Vec<String>,
+    /// Parts outside of the rows, for the next document.
+    attached: Content,
+    /// Parts outside of the rows that were left out. All further documents report them.
+    unread: Vec<Unread>,
 }
 
 impl<'a> Sink<'a> {
     pub(crate) fn new(
         options: &'a Options,
+        read_any: ReadAny,
         each: &'a mut dyn FnMut(Item) -> io::Result<()>,
     ) -> Self {
-        Self { options, each, documents: 0, notes: Vec::new() }
+        Self {
+            options,
+            each,
+            read_any,
+            nesting: 0,
+            documents: 0,
+            notes: Vec::new(),
+            attached: Content::default(),
+            unread: Vec::new(),
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -126,42 +155,96 @@ impl<'a> Sink<'a> {
 
     pub(crate) fn note(&mut self, note: String) -> Result<(), ReadError> {
         if self.notes.len() < NOTES_MAX && !self.notes.contains(&note) {
-            (self.each)(Item::Note(crate::error::shortened(&note)))?;
+            (self.each)(Item::Note(shortened(&note)))?;
             self.notes.push(note);
         }
         Ok(())
     }
 
-    /// The text of a file that is one document.
-    pub(crate) fn whole(&mut self, text: String) -> Result<(), ReadError> {
-        let text = self.checked(text)?;
+    /// Adds parts of a file with rows that belong to no row, such as its properties. The next document gets their
+    /// text, and all further documents report those that are unread.
+    pub(crate) fn attach(&mut self, content: Content) {
+        self.attached.append(content);
+    }
+
+    /// Reads a file inside of this one, such as an attachment. All its documents become visible parts with its name;
+    /// if it cannot be read, it is unread.
+    pub(crate) fn nested(&self, name: &str, bytes: &[u8]) -> Content {
+        let mut content = Content::default();
+        if self.nesting == NESTING_MAX {
+            content.leave_out(name, ReadError::TooDeep);
+            return content;
+        }
+        let options = Options {
+            format: Format::of_name(name),
+            all_columns: true,
+            with_hidden: self.options.with_hidden,
+            characters_max: self.options.characters_max,
+            ..Options::default()
+        };
+        let mut each = |item| {
+            let Item::Document(Document { text, unread, error, .. }) = item else { return Ok(()) };
+            content.show(name, text);
+            for Unread { part, reason } in unread {
+                content.leave_out(format_args!("{name}: {part}"), reason);
+            }
+            error.into_iter().for_each(|error| content.leave_out(name, error));
+            Ok(())
+        };
+        let mut inner = Sink::new(&options, self.read_any, &mut each);
+        inner.nesting = self.nesting + 1;
+        match (self.read_any)(bytes, &mut inner) {
+            Ok(()) | Err(ReadError::Empty) => {}
+            Err(error) => content.leave_out(name, error),
+        }
+        content
+    }
+
+    /// The content of a file that is one document.
+    pub(crate) fn whole(&mut self, content: Content) -> Result<(), ReadError> {
+        let mut document = Document::default();
+        self.fill(&mut document, content)?;
         self.documents += 1;
-        Ok((self.each)(Item::Document(Document { text, ..Document::default() }))?)
+        Ok((self.each)(Item::Document(document))?)
     }
 
     /// The next row, with the fields of `document`.
     pub(crate) fn row(
         &mut self,
-        text: Result<String, ReadError>,
+        content: Result<Content, ReadError>,
         mut document: Document,
     ) -> Result<(), ReadError> {
         self.documents += 1;
         document.row = Some(self.documents);
         document.label.take_if(|label| label.is_empty());
-        match text.and_then(|text| self.checked(text)) {
-            Ok(text) => document.text = text,
-            Err(error) => document.error = Some(error),
-        }
+        document.error = content.and_then(|content| self.fill(&mut document, content)).err();
         Ok((self.each)(Item::Document(document))?)
     }
 
-    fn checked(&self, text: String) -> Result<String, ReadError> {
-        match self.options.characters_max {
-            Some(most) if text.len() > most && text.chars().count() > most => {
-                Err(ReadError::too_large(most as u64, "characters"))
-            }
-            _ if text.trim().is_empty() => Err(ReadError::Empty),
-            _ => Ok(text),
+    /// Counts a row that has no text, so that the later rows keep their numbers.
+    pub(crate) fn skip_row(&mut self) {
+        self.documents += 1;
+    }
+
+    fn fill(&mut self, document: &mut Document, mut content: Content) -> Result<(), ReadError> {
+        let mut attached = std::mem::take(&mut self.attached);
+        self.unread.extend(attached.take_unread());
+        content.append(attached);
+        self.unread.iter().for_each(|Unread { part, reason }| content.leave_out(part, reason));
+        let Joined { text, origins, unread } = content.join(self.options.with_hidden);
+        if let Some(most) = self.options.characters_max
+            && text.len() > most
+            && text.chars().count() > most
+        {
+            return Err(ReadError::too_large(most as u64, "characters"));
         }
+        if text.is_empty() {
+            let only = |Unread { part, reason }| ReadError::OnlyUnread { part, reason };
+            return Err(unread.into_iter().next().map_or(ReadError::Empty, only));
+        }
+        document.text = text;
+        document.origins = origins;
+        document.unread = unread;
+        Ok(())
     }
 }

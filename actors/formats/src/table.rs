@@ -54,7 +54,10 @@ pub(crate) fn read(
                 let text = row.get_mut(column).filter(|text| is_filled(text)).map(std::mem::take);
                 text.ok_or_else(|| ReadError::EmptyField(name.clone()))
             };
-        sink.row(text, Document { label, fields, ..Document::default() })?;
+        sink.row(
+            text.map(|text| crate::content::Content::of("row", text)),
+            Document { label, fields, ..Document::default() },
+        )?;
     }
     Ok(())
 }
@@ -68,7 +71,7 @@ fn header(rows: &[Row], options: &Options) -> Option<usize> {
         // Further down, "text" may be a value, for example in a column of types.
         options.text_column(&rows[at]).is_some_and(|column| {
             at <= first_wide
-                || options.column.is_some()
+                || !options.columns.is_empty()
                 || longest_column(&rows[at + 1..]) == Some(column)
         })
     };
@@ -87,7 +90,7 @@ fn column(header: &[String], rows: &[Row], sink: &mut Sink<'_>) -> Result<usize,
     if let Some(column) = sink.options.text_column(header) {
         return Ok(column);
     }
-    if let Some(wanted) = sink.options.column.clone() {
+    if let Some(wanted) = sink.options.columns.first().cloned() {
         return Err(ReadError::NoColumn {
             wanted,
             found: shortened(format!("{:?}", &header[..width(header)])),

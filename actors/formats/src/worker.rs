@@ -19,11 +19,6 @@ const NICENESS: i32 = 5;
 
 type Out = BufWriter<UnixStream>;
 
-/// One type for bytes and files, so that the readers are compiled once.
-trait Content: BufRead + Seek {}
-
-impl<T: BufRead + Seek> Content for T {}
-
 /// Serves the parent at the other end of stdin.
 pub fn run() -> io::Result<()> {
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
@@ -67,7 +62,11 @@ fn answer(call: Call, bytes: Vec<u8>, out: &mut Out) -> io::Result<()> {
     }
 }
 
-fn documents(content: &mut dyn Content, options: &Options, out: &mut Out) -> Result<(), ReadError> {
+fn documents(
+    content: impl BufRead + Seek,
+    options: &Options,
+    out: &mut Out,
+) -> Result<(), ReadError> {
     file::read(content, options, &mut |mut item| {
         let text = match &mut item {
             Item::Document(document) => std::mem::take(&mut document.text),

@@ -179,7 +179,7 @@ impl Files {
                 // Only a column says that a file of unknown format has rows.
                 format: format.or_else(|| self.column.is_none().then_some(Format::Text)),
                 encoding: self.encoding.map(|encoding| encoding.name().to_owned()),
-                column: self.column.clone(),
+                columns: self.column.iter().cloned().collect(),
                 ..options.clone()
             };
             found.read(&mut parser, &path, options, output)?;

@@ -85,7 +85,7 @@ fn a_named_column_is_taken_or_missed_by_name() {
     let table = "text,Antwort\na,b\n";
     let named = |name: &str| Options {
         format: Some(Format::Csv),
-        column: Some(name.into()),
+        columns: vec![name.into()],
         ..Options::default()
     };
     assert_eq!(read(table, &named("antwort")), ["b"]);

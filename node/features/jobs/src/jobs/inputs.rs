@@ -75,8 +75,12 @@ impl Inputs {
         tasks.expected = self.ids.len();
         let with_hidden = kind == JobType::Scan;
         let keeps_html = kind == JobType::Extract;
-        let options =
-            Options { column: self.column.clone(), with_hidden, keeps_html, ..Options::default() };
+        let options = Options {
+            columns: self.column.iter().cloned().collect(),
+            with_hidden,
+            keeps_html,
+            ..Options::default()
+        };
         let all = async {
             let mut read = ReadFiles::default();
             for (id, (file, version)) in self.files(tasks.app, tasks.grant.tenant()).await? {
