@@ -10,7 +10,7 @@ use dom_smoothie::{Config, Readability};
 use serde::{Deserialize, Serialize};
 use url::Url;
 
-use crate::html;
+use crate::{Unread, html};
 
 mod blocks;
 mod confidence;
@@ -68,6 +68,9 @@ pub struct Page {
     pub tokens_original: u64,
     pub tokens_extracted: u64,
     pub confidence: Option<f64>,
+    /// The parts whose text is missing from the content, such as frames.
+    #[serde(default)]
+    pub unread: Vec<Unread>,
 }
 
 /// Extracts the main content of HTML. The whole body is the content of a page in which no article is found.

@@ -5,7 +5,7 @@ use std::io::{Cursor, Read as _};
 use flate2::read::MultiGzDecoder;
 
 use super::{Options, Page, decode_declared, of_html, of_text};
-use crate::{Format, Item, ReadError, html, pdf, text};
+use crate::{Format, Item, ReadError, bounded, html, pdf, text};
 
 /// Largest content. The node holds it in memory, and the limits of the parser process do not apply there.
 const CONTENT_MIB_MAX: u64 = 16;
@@ -22,7 +22,7 @@ pub fn extract(bytes: &[u8], media_type: &str, options: &Options) -> Result<Page
     // Servers call all kinds of files HTML.
     let is_file = text::formats::packed(bytes).is_some() || pdf::is_pdf(bytes, Cursor::new(bytes))?;
     let page = if is_file {
-        of_text(&file_text(bytes)?, options)
+        of_file(bytes, options)?
     } else {
         let text = match decode_declared(bytes, &media_type) {
             Some(text) => text,
@@ -47,14 +47,16 @@ fn unpack(gzip: &[u8]) -> Result<Vec<u8>, ReadError> {
     Ok(bytes)
 }
 
-fn file_text(bytes: &[u8]) -> Result<String, ReadError> {
+fn of_file(bytes: &[u8], options: &Options) -> Result<Page, ReadError> {
     let mut text = String::new();
-    let options = crate::Options { format: Some(Format::Text), ..crate::Options::default() };
-    crate::read(Cursor::new(bytes), &options, &mut |item| {
+    let mut unread = Vec::new();
+    let as_text = crate::Options { format: Some(Format::Text), ..crate::Options::default() };
+    crate::read(Cursor::new(bytes), &as_text, &mut |item| {
         if let Item::Document(document) = item {
             text.extend([&document.text, "\n\n"]);
+            unread.extend(document.unread);
         }
         Ok(())
     })?;
-    Ok(text.trim_end().to_owned())
+    Ok(Page { unread: bounded(unread), ..of_text(text.trim_end(), options) })
 }
