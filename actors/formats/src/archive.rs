@@ -7,6 +7,7 @@ use zip::ZipArchive;
 
 use crate::error::ReadError;
 use crate::text;
+use crate::xml::Tree;
 
 /// An archive may grow by so much when it is unpacked.
 const UNPACKED_MIB_MAX: u64 = 256;
@@ -46,8 +47,13 @@ impl<R: Read + Seek> Archive<R> {
         self.zip.into_inner()
     }
 
-    /// The text of an entry.
-    pub(crate) fn text(&mut self, name: &str) -> Result<String, ReadError> {
+    /// Whether an entry is a folder or has no bytes.
+    pub(crate) fn is_blank(&mut self, name: &str) -> bool {
+        let index = self.zip.index_for_name(name);
+        index.is_some_and(|index| self.zip.by_index_raw(index).is_ok_and(|entry| entry.size() == 0))
+    }
+
+    pub(crate) fn bytes(&mut self, name: &str) -> Result<Vec<u8>, ReadError> {
         let damaged = |cause: &dyn std::fmt::Display| {
             ReadError::damaged(self.format, format!("{name}: {cause}"))
         };
@@ -59,9 +65,20 @@ impl<R: Read + Seek> Archive<R> {
         {
             return Err(damaged(&"larger than the archive says"));
         }
-        let decoded =
-            |bytes| text::decode(bytes).map(|text| text.content).map_err(|error| damaged(&error));
-        String::from_utf8(bytes).or_else(|error| decoded(error.into_bytes()))
+        Ok(bytes)
+    }
+
+    /// The text of an entry, in any encoding.
+    pub(crate) fn text(&mut self, name: &str) -> Result<String, ReadError> {
+        String::from_utf8(self.bytes(name)?).or_else(|error| {
+            let decoded = text::decode(error.into_bytes()).map(|text| text.content);
+            decoded.map_err(|error| ReadError::damaged(self.format, format!("{name}: {error}")))
+        })
+    }
+
+    /// The XML of an entry.
+    pub(crate) fn tree(&mut self, name: &str) -> Result<Tree, ReadError> {
+        Tree::parse(self.text(name)?, self.format)
     }
 
     /// Walks over the XML of an entry. An empty element has a start and an end; entities of a DTD stay unresolved.

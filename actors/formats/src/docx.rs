@@ -52,7 +52,12 @@ pub(crate) fn read(
         texts.visible.push_str(&texts.hidden);
     }
     texts.visible.truncate(texts.visible.trim_end().len());
-    sink.whole(crate::content::Content::of("body", texts.visible))
+    let mut content = crate::content::Content::of("body", texts.visible);
+    let chunks = inserted(archive)?;
+    let is_read =
+        |name: &str| PARTS.iter().any(|part| name.starts_with(part)) || chunks.contains(name);
+    content.append(crate::package::account(archive, sink, is_read));
+    sink.whole(content)
 }
 
 /// The entries that Word inserts when it opens the file. Converters put a whole page of HTML there.

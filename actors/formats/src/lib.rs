@@ -9,6 +9,8 @@ mod file;
 mod frame;
 pub mod html;
 mod json_lines;
+mod markup;
+mod package;
 pub mod page;
 mod pdf;
 pub mod process;
@@ -19,6 +21,7 @@ pub mod text;
 mod title;
 pub mod worker;
 mod xlsx;
+mod xml;
 
 pub use content::{Origin, Place, Unread, bounded};
 pub use error::ReadError;
