@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::shortened;
 
 /// Most entries in the `unread` of one document. The last one then counts the others.
-const UNREAD_MAX: usize = 20;
+pub const UNREAD_MAX: usize = 20;
 /// Most named parts of one document. The text of further parts counts as the last one's.
 const PARTS_MAX: usize = 1_000;
 

@@ -10,7 +10,7 @@ use crate::content::Content;
 use crate::error::ReadError;
 use crate::sink::{Format, Item, Options, Sink};
 use crate::text::{self, Text, TextError, formats};
-use crate::{docx, epub, html, json_lines, pdf, separated, xlsx};
+use crate::{docx, epub, html, json_lines, mail, pdf, separated, xlsx};
 
 /// The beginning of a file, by which its format and its separator are guessed.
 const HEAD_BYTES: usize = 256 << 10;
@@ -48,6 +48,13 @@ fn any(mut file: &mut dyn Source, sink: &mut Sink<'_>) -> Result<(), ReadError> 
         packed(file, formats::packed(&head).unwrap_or("ZIP"), sink)?;
     } else if formats::written(unmarked) == Some("PDF") || pdf::is_pdf(&head, &mut file)? {
         pdf::read(&whole(file)?, sink)?;
+    } else if matches!(options.format, None | Some(Format::Text)) && mail::begins(unmarked) {
+        if mail::is_mailbox(&head) {
+            file.rewind()?;
+            mail::read_mailbox(file, sink)?;
+        } else {
+            mail::read(&whole(file)?[head.len() - unmarked.len()..], sink)?;
+        }
     } else if head.len() == HEAD_BYTES && options.encoding.is_none() && is_utf_8(&mut file)? {
         let beginning =
             text::decode(String::from_utf8_lossy(unmarked).into_owned().into())?.content;

@@ -9,6 +9,7 @@ mod file;
 mod frame;
 pub mod html;
 mod json_lines;
+mod mail;
 mod markup;
 mod package;
 pub mod page;
@@ -23,7 +24,7 @@ pub mod worker;
 mod xlsx;
 mod xml;
 
-pub use content::{Origin, Place, Unread, bounded};
+pub use content::{Origin, Place, UNREAD_MAX, Unread, bounded};
 pub use error::ReadError;
 pub use file::read;
 pub use sink::{Document, Format, Item, Options};

@@ -1,5 +1,6 @@
 //! Tests of the readers.
 
 mod files;
+mod mail;
 mod page;
 mod samples;
