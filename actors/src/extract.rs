@@ -194,6 +194,7 @@ fn extraction(page: Page, format: Format, source: PageSource) -> Extraction {
         // Rounded, so that the number is the same after it was stored as JSON.
         tokens: TokenCounts { original, extracted, reduction: (reduction * 1e12).round() / 1e12 },
         confidence: page.confidence,
+        unread: parsers::unread(page.unread),
         source,
     }
 }

@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use api::files::Unread;
 use bytes::Bytes;
 use formats::process::{Parser, Request, Source};
 use formats::{Item, Options, ReadError};
@@ -70,6 +71,12 @@ pub fn read(
         }
     });
     receiver
+}
+
+/// Unread parts as the API shows them.
+#[must_use]
+pub fn unread(parts: Vec<formats::Unread>) -> Vec<Unread> {
+    parts.into_iter().map(|formats::Unread { part, reason }| Unread { part, reason }).collect()
 }
 
 async fn with_parser<T: Send + 'static>(

@@ -3,9 +3,11 @@
 use std::io::Write as _;
 use std::sync::{Arc, LazyLock};
 
+use api::files::Unread;
 use api::jobs::{Label, Record};
 use api::scan::Provenance;
 use bytes::Bytes;
+use formats::{Origin, Place};
 use inference::ModelIdentity;
 use protocol::{Digest, Name};
 use serde::{Deserialize, Serialize};
@@ -27,6 +29,12 @@ pub struct Document {
     /// The guesses with which its file was read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
+    /// The parts of its file or row that were left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unread: Vec<Unread>,
+    /// The places of its file that its content comes from.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub origins: Vec<Origin>,
 }
 
 impl Document {
@@ -34,6 +42,29 @@ impl Document {
     #[must_use]
     pub fn new(id: String, content: String) -> Self {
         Self { id, content, ..Self::default() }
+    }
+
+    /// Whether its result has more than the output of the model.
+    pub(crate) fn adds_to(&self, scored: &ScoredText) -> bool {
+        let has_spans = matches!(
+            &scored.result,
+            Ok(CachedResult { output: ModelOutput::Verdict(rendered), .. }) if !rendered.verdict.spans.is_empty()
+        );
+        self.note.is_some() || !self.unread.is_empty() || has_spans && !self.origins.is_empty()
+    }
+
+    /// Adds the account of its file to its result.
+    #[must_use]
+    pub fn annotate(self, mut record: Record) -> Record {
+        let spans = record.verdict.iter_mut().flat_map(|verdict| &mut Arc::make_mut(verdict).spans);
+        for span in spans {
+            match Place::at(&self.origins, span.start as usize) {
+                Some(Place::Field(name)) => span.field = Some(name.clone()),
+                Some(Place::Part(name)) => span.part = Some(name.clone()),
+                None => {}
+            }
+        }
+        Record { note: self.note, unread: self.unread, ..record }
     }
 }
 
@@ -151,13 +182,13 @@ impl ResultSource {
         Provenance { model, engine, cached, sha256: sha256.to_string() }
     }
 
-    /// Writes [`Self::provenance`] as the last fields of a JSON object, and closes the object.
+    /// Writes [`Self::provenance`] and an empty `unread` as the last fields of a JSON object, and closes the object.
     pub fn write_provenance(&self, out: &mut Vec<u8>, sha256: Digest, cached: bool) {
         let cached = if cached { "true" } else { "false" };
         let parts = [&*self.fields, r#","cached":"#, cached, r#","sha256":""#];
         parts.into_iter().for_each(|part| out.extend_from_slice(part.as_bytes()));
         out.extend_from_slice(&sha256.hex());
-        out.extend_from_slice(br#""}"#);
+        out.extend_from_slice(br#"","unread":[]}"#);
     }
 
     /// Writes the same JSON as [`Self::record`], but reuses the JSON of a verdict that was written before.
@@ -207,6 +238,7 @@ impl ResultSource {
             extraction: None,
             attempt,
             provenance: self.provenance(scored.sha256, scored.cached),
+            unread: Vec::new(),
             error: None,
             note: None,
         };

@@ -26,7 +26,8 @@ impl RenderedVerdict {
     }
 }
 
-/// The form in the result cache, which nodes of different builds share. `decided_by` follows from the other fields.
+/// The form in the result cache, which nodes of different builds share. `decided_by` follows from the other fields,
+/// and the place of a span in a file does not belong to the text.
 impl Serialize for RenderedVerdict {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Verdict {
@@ -39,6 +40,12 @@ impl Serialize for RenderedVerdict {
             confidence,
             spans,
         } = &*self.verdict;
+        let spans: Vec<_> = spans
+            .iter()
+            .map(|Span { start, end, text, reason, severity, .. }| {
+                (start, end, text, reason, severity)
+            })
+            .collect();
         (risk, quarantine, reasons, action, signals, confidence, spans).serialize(serializer)
     }
 }
@@ -53,7 +60,17 @@ impl<'de> Deserialize<'de> for RenderedVerdict {
             signals @ Signals { embedding, .. },
             confidence,
             spans,
-        ) = Deserialize::deserialize(deserializer)?;
+        ): (_, _, _, _, _, _, Vec<_>) = Deserialize::deserialize(deserializer)?;
+        let span = |(start, end, text, reason, severity)| Span {
+            start,
+            end,
+            text,
+            reason,
+            severity,
+            field: None,
+            part: None,
+        };
+        let spans = spans.into_iter().map(span).collect();
         let decided_by = decider(quarantine, embedding);
         Ok(Verdict { risk, quarantine, reasons, action, decided_by, signals, confidence, spans }
             .into())
@@ -107,5 +124,5 @@ fn span(span: inference::Span) -> Span {
         Severity::High => "high",
         Severity::Critical => "critical",
     };
-    Span { start, end, text, reason, severity: severity.to_owned() }
+    Span { start, end, text, reason, severity: severity.to_owned(), field: None, part: None }
 }

@@ -145,6 +145,8 @@ pub(super) mod tests {
             text: text.to_owned(),
             reason: "why".to_owned(),
             severity: "low".to_owned(),
+            field: None,
+            part: None,
         };
         let signals = Signals {
             heuristic: 0.5,

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::Context;
 use crate::failure::{Exit, Failure};
-use crate::input::Files;
+use crate::input::{Files, Read};
 use crate::output::Output;
 
 const IMPORTS_AT_ONCE: usize = 4;
@@ -153,7 +153,9 @@ async fn import(
     output: Output,
 ) -> Result<(), Failure> {
     let mut all = Vec::new();
-    for (read, _) in files.read(output)? {
+    let mut accounts = Vec::new();
+    for Read { document: read, unread, .. } in files.read(output)? {
+        accounts.push(unread);
         if read.content.chars().count() > TEXT_CHARS_MAX {
             return Err(Failure::failed(format!(
                 "{} has more than {TEXT_CHARS_MAX} characters; nothing was stored",
@@ -169,10 +171,12 @@ async fn import(
     let bar = output.bar(all.len() as u64, "documents");
     let mut stored = Vec::new();
     let mut failure = None;
+    let mut accounts = accounts.into_iter();
     for some in all.chunks(IMPORTS_AT_ONCE) {
         for created in join_all(some.iter().map(|new| client.create_document(new))).await {
+            let unread = accounts.next();
             match created {
-                Ok(created) => stored.push(created.body),
+                Ok(created) => stored.push(StoredDocument { unread, ..created.body }),
                 Err(error) => failure = Some(error),
             }
         }

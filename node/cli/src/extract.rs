@@ -5,6 +5,7 @@ use std::path::Path;
 use client::extract::{ExtractOptions, Format, Input, NewCrawl};
 
 use crate::failure::Failure;
+use crate::unread::{Report, Strict};
 use crate::{Context, input};
 
 const HTML_BYTES_MAX: u64 = 16 << 20;
@@ -18,6 +19,8 @@ pub struct ExtractArgs {
     /// Most headings, paragraphs and other blocks [default: all]
     #[arg(long, env = "SKEP_MAX_NODES", value_name = "N")]
     max_nodes: Option<u32>,
+    #[command(flatten)]
+    strict: Strict,
 }
 
 #[derive(Debug, clap::Args)]
@@ -53,9 +56,10 @@ fn format(text: &str) -> Result<Format, &'static str> {
 }
 
 pub async fn extract(args: ExtractArgs, context: &Context) -> Result<(), Failure> {
-    let ExtractArgs { source, content: Content { format }, max_nodes } = args;
+    let ExtractArgs { source, content: Content { format }, max_nodes, strict } = args;
     let output = context.output;
     let path = Path::new(&source);
+    let name = source.clone();
     let input = if source.contains("://") {
         Input::Url(source)
     } else if source.starts_with("file_") && !path.exists() {
@@ -66,8 +70,11 @@ pub async fn extract(args: ExtractArgs, context: &Context) -> Result<(), Failure
     };
     let options = ExtractOptions { format, max_nodes, confidence: None };
     let page = context.client()?.extract(&input, options).await?.body;
+    let mut report = Report::default();
+    report.print(&name, &page.unread, output);
     let Some(content) = page.content.as_ref().filter(|_| !output.is_json()) else {
-        return Ok(output.json(&page)?);
+        output.json(&page)?;
+        return report.check(strict);
     };
     // A page must not control the terminal.
     output.line(&content.replace(|sign: char| sign.is_control() && !"\n\t".contains(sign), ""))?;
@@ -76,7 +83,7 @@ pub async fn extract(args: ExtractArgs, context: &Context) -> Result<(), Failure
     let kept = tokens.extracted;
     let all = tokens.original;
     output.note(&format!("{kept} of {all} tokens, confidence {confidence:.2}"));
-    Ok(())
+    report.check(strict)
 }
 
 pub async fn crawl(args: CrawlArgs, context: &Context) -> Result<(), Failure> {

@@ -6,15 +6,17 @@ use std::io;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
+use client::Unread;
 use client::scan::{Depth, Document};
 use encoding_rs::Encoding;
 use formats::process::{Parser, Request, Source};
 use formats::text::{self, TextError};
-use formats::{Format, Item, Options, ReadError};
+use formats::{Format, Item, Options, Origin, ReadError};
 use protocol::{Digest, windows};
 
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
+use crate::unread::{Report, Strict};
 
 /// Largest input that is read into memory.
 const INPUT_BYTES_MAX: u64 = 1 << 30;
@@ -37,7 +39,7 @@ pub(super) fn depth(text: &str) -> Result<Depth, &'static str> {
 /// The files of a command.
 #[derive(Debug, clap::Args)]
 pub struct Paths {
-    /// Text, HTML, DOCX, EPUB or PDF, `-` for stdin; in JSON Lines, CSV and XLSX each row is a document
+    /// Text, HTML, PDF, office files, books or mail, `-` for stdin; in JSON, CSV, Parquet and sheets each row is a document
     #[arg(required = true, value_name = "FILE")]
     pub(super) files: Vec<PathBuf>,
     /// Take all files in and below a folder, except names that begin with a dot and links to folders
@@ -53,22 +55,24 @@ pub struct Files {
     /// Take every input as one JSON document per line: {"id", "content"}, for jobs also "label"
     #[arg(long, env = "SKEP_NDJSON")]
     ndjson: bool,
-    /// Take every text file as text, html, jsonl or csv [default: by its extension, else text]
+    /// Take every text file as text, html, json, jsonl or csv [default: by its extension, else text]
     #[arg(long, env = "SKEP_READ_AS", value_name = "FORMAT", value_parser = format)]
     read_as: Option<Format>,
-    /// The column or field with the text [default: text or content, else a guess]
+    /// The column or field with the text; may be repeated [default: a scan reads all]
     #[arg(long, env = "SKEP_COLUMN", value_name = "NAME")]
-    pub(super) column: Option<String>,
+    pub(super) column: Vec<String>,
     /// The encoding of files without a byte order mark, such as windows-1251 [default: by content]
     #[arg(long, env = "SKEP_ENCODING", value_name = "NAME", value_parser = encoding)]
     encoding: Option<&'static Encoding>,
     /// Name files and rows that cannot be read on stderr, and go on with the others
     #[arg(long, env = "SKEP_SKIP_UNREADABLE")]
     skip_unreadable: bool,
+    #[command(flatten)]
+    pub(super) strict: Strict,
 }
 
 fn format(name: &str) -> Result<Format, &'static str> {
-    Format::of_name(&format!(".{name}")).ok_or("must be text, html, jsonl or csv")
+    Format::of_name(&format!(".{name}")).ok_or("must be text, html, json, jsonl or csv")
 }
 
 fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
@@ -76,8 +80,14 @@ fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
         .ok_or("must be a name that browsers know, such as windows-1251")
 }
 
-/// A document and its label in a data set.
-type Labelled = (Document, Option<String>);
+/// A document of a file, with the reader's account of it.
+pub(super) struct Read {
+    pub(super) document: Document,
+    /// Its label in a data set.
+    pub(super) label: Option<String>,
+    pub(super) unread: Vec<Unread>,
+    pub(super) origins: Vec<Origin>,
+}
 
 /// Reads the text of a file, or of stdin for `-`. Prints its encoding on stderr unless it is UTF-8.
 pub(super) fn text(path: &Path, bytes_max: u64, output: Output) -> Result<String, TextError> {
@@ -150,13 +160,14 @@ fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
 
 impl Files {
     /// Reads the text that a reader of the files sees.
-    pub(super) fn read(&self, output: Output) -> Result<Vec<Labelled>, Failure> {
-        Ok(self.read_with(&Options::default(), output)?.documents)
+    pub(super) fn read(&self, output: Output) -> Result<Vec<Read>, Failure> {
+        let options = Options { all_columns: true, ..Options::default() };
+        Ok(self.accepted(self.read_with(&options, output)?)?.documents)
     }
 
     /// Reads the documents of a job. Their ids must differ.
-    pub(super) fn read_distinct(&self, output: Output) -> Result<Vec<Labelled>, Failure> {
-        self.read_with(&Options::default(), output)?.distinct()
+    pub(super) fn read_distinct(&self, output: Output) -> Result<Vec<Read>, Failure> {
+        self.accepted(self.read_with(&Options::default(), output)?)?.distinct()
     }
 
     /// Also reads comments, scripts and deleted text.
@@ -165,8 +176,14 @@ impl Files {
     }
 
     /// Reads the documents of a job that scans. Their ids must differ.
-    pub(super) fn read_for_scan(&self, output: Output) -> Result<Vec<Labelled>, Failure> {
-        self.read_with_hidden(output)?.distinct()
+    pub(super) fn read_for_scan(&self, output: Output) -> Result<Vec<Read>, Failure> {
+        self.accepted(self.read_with_hidden(output)?)?.distinct()
+    }
+
+    /// With `--strict`, a command stores and submits nothing of an input that was read in part.
+    fn accepted(&self, found: Found) -> Result<Found, Failure> {
+        found.report.check(self.strict).map_err(|failure| failure.with_hint("nothing was sent"))?;
+        Ok(found)
     }
 
     fn read_with(&self, options: &Options, output: Output) -> Result<Found, Failure> {
@@ -177,15 +194,16 @@ impl Files {
             let format = format.or_else(|| Format::of_name(&path.to_string_lossy()));
             let options = Options {
                 // Only a column says that a file of unknown format has rows.
-                format: format.or_else(|| self.column.is_none().then_some(Format::Text)),
+                format: format.or_else(|| self.column.is_empty().then_some(Format::Text)),
                 encoding: self.encoding.map(|encoding| encoding.name().to_owned()),
-                columns: self.column.iter().cloned().collect(),
+                columns: self.column.clone(),
                 ..options.clone()
             };
             found.read(&mut parser, &path, options, output)?;
         }
         let mut mistakes = std::mem::take(&mut found.mistakes);
         if self.skip_unreadable {
+            found.report.add(mistakes.len());
             mistakes.drain(..).for_each(|mistake| output.note(&format!("left out: {mistake}")));
         }
         // The other documents are not sent either: a file without a verdict looks clean.
@@ -209,19 +227,21 @@ fn listed(mut mistakes: Vec<String>) -> String {
 /// The documents and the input errors that were collected so far.
 #[derive(Default)]
 pub(super) struct Found {
-    pub(super) documents: Vec<Labelled>,
+    pub(super) documents: Vec<Read>,
     /// The file and the line or row of each document.
     places: Vec<String>,
     mistakes: Vec<String>,
     has_unread_file: bool,
+    pub(super) report: Report,
 }
 
 impl Found {
     /// The documents, or the places of those with the same id.
-    fn distinct(self) -> Result<Vec<Labelled>, Failure> {
+    fn distinct(self) -> Result<Vec<Read>, Failure> {
         let mut first_places = BTreeMap::new();
         let mut mistakes = Vec::new();
-        for ((Document { id, content, .. }, _), place) in self.documents.iter().zip(&self.places) {
+        for (read, place) in self.documents.iter().zip(&self.places) {
+            let Document { id, content, .. } = &read.document;
             // The windows of a long text have its length in their ids.
             let length = (windows::units(content) > 1).then(|| content.trim_end().chars().count());
             if let Some(first) = first_places.get(&(id, length)) {
@@ -248,10 +268,11 @@ impl Found {
         let real = path.canonicalize().ok().filter(|real| real.is_file() && path != Path::new("-"));
         let piped = if real.is_some() { Vec::new() } else { bytes(path)? };
         let source = real.as_deref().map_or(Source::Bytes(&piped), Source::Path);
+        self.report.next_file();
         let outcome = parser.call(Request::Documents(options), source, &mut |item| {
             match item {
                 Item::Note(note) => output.note(&format!("{}: {note}", name(path))),
-                Item::Document(document) => self.add(path, document),
+                Item::Document(document) => self.add(path, document, output),
             }
             ControlFlow::Continue(())
         });
@@ -267,8 +288,8 @@ impl Found {
         Ok(())
     }
 
-    fn add(&mut self, path: &Path, document: formats::Document) {
-        let formats::Document { row, line, id, label, text, error, .. } = document;
+    fn add(&mut self, path: &Path, document: formats::Document, output: Output) {
+        let formats::Document { row, line, id, label, text, error, unread, origins, .. } = document;
         let place = match (line, row) {
             (Some(line), _) => format!("{}:{line}", path.display()),
             (None, Some(row)) => format!("{}#{row}", name(path)),
@@ -277,10 +298,14 @@ impl Found {
         if let Some(error) = error {
             return self.mistakes.push(format!("{place}: {error}"));
         }
+        let unread =
+            unread.into_iter().map(|formats::Unread { part, reason }| Unread { part, reason });
+        let unread: Vec<_> = unread.collect();
+        self.report.print(&place, &unread, output);
         self.places.push(place.clone());
         let room = if windows::units(&text) > 1 { WINDOW_CHARACTERS } else { 0 };
         let id =
             short_id(id.filter(|id| !id.is_empty()).unwrap_or(place), ID_CHARACTERS_MAX - room);
-        self.documents.push((Document::new(id, text), label));
+        self.documents.push(Read { document: Document::new(id, text), label, unread, origins });
     }
 }

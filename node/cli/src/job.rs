@@ -7,7 +7,7 @@ use client::jobs::{Job, JobDetails, JobFilter, JobOptions, NewJob, Submitted};
 use client::scan::Depth;
 
 use crate::failure::Failure;
-use crate::input::{self, Files};
+use crate::input::{self, Files, Read};
 use crate::output::Output;
 use crate::{Context, windows};
 
@@ -316,16 +316,17 @@ async fn submit(args: Submit, context: &Context) -> Result<(), Failure> {
     let mut details = JobDetails::default();
     let read = if args.uploaded {
         details.inputs = args.files.paths.files.iter().map(|id| id.display().to_string()).collect();
-        details.column = args.files.column;
+        details.columns = args.files.column;
         Vec::new()
     } else if args.kind == "scan" {
         args.files.read_for_scan(context.output)?
     } else {
         args.files.read_distinct(context.output)?
     };
-    for (document, label) in read {
+    for Read { document, label, unread, .. } in read {
         documents.extend(windows::cut(document));
         labels.resize(documents.len(), label);
+        details.unread.resize(documents.len(), unread);
     }
     let client = context.client()?;
     let options = args.max_attempts.map(|max| JobOptions { max_attempts: Some(max) });

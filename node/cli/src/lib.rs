@@ -27,6 +27,7 @@ pub mod schedule;
 pub mod search;
 pub mod tenant;
 mod terms;
+mod unread;
 pub mod usage;
 pub mod user;
 pub mod watch;

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use client::scan::{Depth, Document, Finding};
+use formats::Place;
 use protocol::Digest;
 
 use crate::Context;
 use crate::failure::Failure;
-use crate::input::{self, Files};
+use crate::input::{self, Files, Found, Read};
 use crate::output::Output;
 use crate::windows::{self, Group, Results};
 
@@ -32,19 +33,14 @@ pub struct Args {
 }
 
 pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    let documents: Vec<_> = args
-        .files
-        .read_with_hidden(context.output)?
-        .documents
-        .into_iter()
-        .map(|(document, _)| document)
-        .collect();
+    let Found { documents, report, .. } = args.files.read_with_hidden(context.output)?;
     let mut findings = Vec::with_capacity(documents.len());
     if let Err(mut failure) = scan(&documents, args.depth, &mut findings, context).await {
         // The results so far are billed, so they are printed.
         if let Some(next) = documents.get(findings.len()).filter(|_| !findings.is_empty()) {
             print(&documents, &mut findings, context.output)?;
-            failure.message = format!("no results from {} on: {}", next.id, failure.message);
+            failure.message =
+                format!("no results from {} on: {}", next.document.id, failure.message);
         }
         return Err(failure);
     }
@@ -54,17 +50,18 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let total = findings.len();
         return Err(Failure::failed(format!("{quarantined} of {total} documents are dangerous")));
     }
-    Ok(())
+    report.check(args.files.strict)
 }
 
 async fn scan(
-    documents: &[Document],
+    documents: &[Read],
     depth: Option<Depth>,
     findings: &mut Vec<Finding>,
     context: &Context,
 ) -> Result<(), Failure> {
     let client = context.client()?;
-    let windows: Vec<_> = documents.iter().cloned().flat_map(windows::cut).collect();
+    let windows: Vec<_> =
+        documents.iter().map(|read| read.document.clone()).flat_map(windows::cut).collect();
     let bar = context.output.bar(windows.len() as u64, "scanning");
     let mut results = Results::default();
     let bytes_max =
@@ -117,8 +114,11 @@ fn batches(documents: &[Document], bytes_max: usize) -> Vec<&[Document]> {
 }
 
 /// Prints the findings, which are in the order of their documents.
-fn print(documents: &[Document], findings: &mut [Finding], output: Output) -> Result<(), Failure> {
-    let both = documents.iter().zip(findings);
+fn print(documents: &[Read], findings: &mut [Finding], output: Output) -> Result<(), Failure> {
+    let both = documents.iter().zip(findings).map(|(read, finding)| {
+        annotate(finding, read);
+        (&read.document, finding)
+    });
     if output.is_json() {
         for (document, finding) in both {
             let digest = || Digest::of(&document.content).to_string();
@@ -128,7 +128,11 @@ fn print(documents: &[Document], findings: &mut [Finding], output: Output) -> Re
         return Ok(());
     }
     let rows = both.map(|(document, finding)| {
-        let verdict = if finding.quarantine { "quarantine" } else { "allow" };
+        let verdict = match (finding.quarantine, finding.unread.is_empty()) {
+            (true, _) => "quarantine",
+            (false, true) => "allow",
+            (false, false) => "allow, partly read",
+        };
         let reasons = finding.reasons.iter().take(REASONS_SHOWN);
         let reasons: Vec<_> = reasons.map(|reason| placed(reason, finding, document)).collect();
         let risk = finding.risk.to_string();
@@ -137,7 +141,19 @@ fn print(documents: &[Document], findings: &mut [Finding], output: Output) -> Re
     Ok(output.table(&["DOCUMENT", "RISK", "VERDICT", "REASONS"], rows.collect())?)
 }
 
-/// A reason, and the line and column of the first place that has it.
+/// Adds the account of the file, because the server has seen only its text.
+fn annotate(finding: &mut Finding, read: &Read) {
+    finding.unread.clone_from(&read.unread);
+    for span in &mut finding.spans {
+        match Place::at(&read.origins, span.start as usize) {
+            Some(Place::Field(name)) => span.field = Some(name.clone()),
+            Some(Place::Part(name)) => span.part = Some(name.clone()),
+            None => {}
+        }
+    }
+}
+
+/// A reason, and the line and column of the first place that has it. The field or part follows, unless it is the body.
 fn placed(reason: &str, finding: &Finding, document: &Document) -> String {
     let Some(span) = finding.spans.iter().find(|span| span.reason == reason) else {
         return reason.to_owned();
@@ -147,5 +163,8 @@ fn placed(reason: &str, finding: &Finding, document: &Document) -> String {
     for character in document.content.chars().take(span.start as usize) {
         (line, column) = if character == '\n' { (line + 1, 1) } else { (line, column + 1) };
     }
-    format!("{reason} at {line}:{column}")
+    match span.field.as_ref().or(span.part.as_ref()).filter(|name| *name != "body") {
+        Some(name) => format!("{reason} at {line}:{column} in {name}"),
+        None => format!("{reason} at {line}:{column}"),
+    }
 }

@@ -38,36 +38,42 @@ function List() {
 const upload = (reload) =>
   ask(
     'Upload documents',
-    html`<${Field} label="Files: text, HTML, PDF, DOCX, EPUB, CSV or XLSX" name="files" type="file" multiple required />
+    html`<${Field} label="Files: text, HTML, PDF, office files, books, mail or tables" name="files" type="file" multiple required />
       <${Field} label="Collection (optional)" name="collection" maxlength="200" />`,
     {
       act: 'Upload',
       command: 'skep documents import FILE…',
       done: async (form) => {
-        const [files, failures] = [form.getAll('files'), []];
+        const [files, failures, partial] = [form.getAll('files'), [], []];
         for (const file of files) {
-          await store(file, form.get('collection').trim() || undefined).catch((error) => {
+          const stored = await store(file, form.get('collection').trim() || undefined).catch((error) => {
             const reason = error instanceof Problem ? (error.errors?.[0]?.detail ?? error.detail) : error.message;
             failures.push(html`<li><b>${file.name}</b>: ${reason}</li>`);
           });
+          for (const { part, reason } of stored?.unread ?? []) partial.push(html`<li><b>${file.name}</b>, ${part}: ${reason}</li>`);
         }
         reload();
         tell(`${some(files.length - failures.length, 'document')} stored`);
-        if (failures.length > 0) setTimeout(() => ask('These files were not stored', html`<ul>${failures}</ul>`));
+        const title = failures.length > 0 ? 'These files were not stored' : 'These parts were not read';
+        const left = html`<ul>${failures}</ul>${failures.length > 0 && partial.length > 0 && html`<p>These parts were not read:</p>`}<ul>${partial}</ul>`;
+        if (failures.length + partial.length > 0) setTimeout(() => ask(title, left));
       },
     },
   );
 
-async function store(file, collection) {
+/** Uploads a file and gives its id. */
+export async function send(file) {
   const { upload_urls: urls } = await call('createUpload', { body: { file_count: 1, file_names: [file.name] } });
   const [{ upload_url: url, headers, file_id: id }] = urls;
   // The page may connect only to its own node.
   const own = /\/(signed\/files\/.*)/u.exec(url);
-  if (!own) throw new Error('uploads go to an S3 bucket here; use skep documents import');
+  if (!own) throw new Error('uploads go to an S3 bucket here; use the command line');
   const answer = await fetch(new URL(own[1], ROOT), { method: 'PUT', headers, body: file });
   if (!answer.ok) throw new Error((await answer.json()).detail);
-  await call('createDocument', { body: { file_id: id, collection } });
+  return id;
 }
+
+const store = async (file, collection) => call('createDocument', { body: { file_id: await send(file), collection } });
 
 function One({ id, version, place }) {
   const path = { id };

@@ -386,12 +386,13 @@ function Results({ job }) {
 
 function Row({ one }) {
   const top = worst(one);
-  const made = [one.attempt > 1 && `attempt ${one.attempt}`, one.cached && 'from the cache'].filter(Boolean).join(', ');
+  const made = [one.unread?.length > 0 && `${some(one.unread.length, 'part')} not read`, one.attempt > 1 && `attempt ${one.attempt}`, one.cached && 'from the cache'].filter(Boolean).join(', ');
   return html`<td class=${`num ${one.quarantine ? 'bad' : ''}`}>${one.risk === undefined ? '–' : html`<b>${one.risk}</b>`}</td>
     <td><button type="button" class="link id" onClick=${() => showResult(one)}>${one.doc_id}</button></td>
     <td>${one.status === 'failed' ? html`<span class="bad">${one.error}</span>` : top ? html`${means(top.reason)} <q class="quiet">${top.text.slice(0, 160)}</q>` : (labels(one) ?? html`<span class="quiet">Nothing found</span>`)}</td>
     <td class="quiet">${made}</td>`;
 }
+const unreadOf = ({ unread = [] }) => unread.map(({ part, reason }) => `${part}: ${reason}`).join('; ');
 const labels = ({ labels: all }) =>
   all &&
   [...all]
@@ -407,6 +408,7 @@ const showResult = (one) =>
     html`<${Facts} rows=${[
       one.risk !== undefined && ['Risk', `${one.risk}, ${one.quarantine ? 'quarantine' : 'allow'}`],
       one.error && ['Error', html`<span class="bad">${one.error}</span>`],
+      one.unread?.length > 0 && ['Not read', unreadOf(one)],
       ['Attempt', one.attempt],
       ['Model', soft(one.model)],
       [
@@ -414,14 +416,14 @@ const showResult = (one) =>
         html`<span class="id">${one.sha256.slice(0, 16)}…</span> <${Copy} text=${one.sha256} what="SHA-256" />`,
       ],
     ]} />
-  <ul class="watch">${(one.spans ?? []).map(({ start, end, text, reason }) => html`<li>
-    <b>${means(reason)}</b> <span class="quiet small">characters ${n(start)} to ${n(end)}</span><br />
+  <ul class="watch">${(one.spans ?? []).map(({ start, end, text, reason, field, part }) => html`<li>
+    <b>${means(reason)}</b> <span class="quiet small">characters ${n(start)} to ${n(end)}${(field ?? part) && `, in ${field ?? part}`}</span><br />
     <span class="id quiet">${soft(reason)}</span><br /><q>${text}</q></li>`)}</ul>`,
   );
 
 const asCsv = (records) =>
   csv(
-    ['document', 'status', 'risk', 'quarantine', 'reasons', 'worst finding', 'attempt', 'cached', 'error'],
+    ['document', 'status', 'risk', 'quarantine', 'reasons', 'worst finding', 'attempt', 'cached', 'error', 'not read'],
     records.map((one) => [
       one.doc_id,
       one.status,
@@ -432,6 +434,7 @@ const asCsv = (records) =>
       one.attempt,
       one.cached,
       one.error,
+      unreadOf(one),
     ]),
   );
 const asLines = (records) => records.map((record) => `${JSON.stringify(record)}\n`).join('');

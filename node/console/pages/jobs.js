@@ -20,6 +20,7 @@ import {
   when,
 } from '../parts.js';
 import { useState } from '../vendor.js';
+import { send } from './documents.js';
 import Job from './job.js';
 
 const LOOKS = { queued: 'wait', running: 'busy', paused: 'wait', completed: 'on', failed: 'off', cancelled: 'wait' };
@@ -109,21 +110,31 @@ const Backlog = ({ queue }) =>
     ? `${some(queue.documents_waiting, 'document')} waiting, ${some(queue.tasks_running, 'task')} running.${queue.wait_p95_ms === null ? '' : ` Tasks waited ${span(queue.wait_p50_ms)}, at most ${span(queue.wait_p95_ms)} for 95 of 100.`}`
     : 'No documents wait.';
 
-/** Documents out of files and of a text: each file is one, or each line. */
-async function documentsOf(form) {
-  const byLine = form.get('each') === 'line';
+/** The content of a job. Files other than plain text go to the server's reader, which accounts for all their parts. */
+async function contentOf(form) {
   const files = form.getAll('files').filter(({ size }) => size > 0);
-  const texts = await Promise.all(files.map(async (file) => [file.name, await file.text()]));
-  if (form.get('text').trim()) texts.push(['text', form.get('text')]);
+  if (form.get('text').trim()) files.push(new File([form.get('text')], 'text'));
+  if (!files.length) throw new Error('Choose a file or write a text.');
+  const texts = await Promise.all(files.map(plainText));
+  if (!texts.includes(null)) return { documents: documentsOf(texts, form.get('each') === 'line') };
+  const inputs = [];
+  for (const file of files) inputs.push(await send(file));
+  return { inputs };
+}
+
+/** The name and the text of a file in UTF-8 that has no format, or else null. */
+async function plainText(file) {
+  if (!/(^text|\.(txt|text|md|log))$/iu.test(file.name)) return null;
+  const text = await file.text();
+  return /[\0\uFFFD]/u.test(text) ? null : [file.name, text];
+}
+
+/** Each text is one document, or each line. */
+function documentsOf(texts, byLine) {
   const documents = texts.flatMap(([name, text]) => {
-    if (!byLine && !name.endsWith('.jsonl')) return [{ id: name, content: text }];
-    const lines = text
-      .split(/\r?\n/u)
-      .map((line, i) => [i + 1, line])
-      .filter(([, line]) => line.trim());
-    return lines.map(([number, line]) =>
-      name.endsWith('.jsonl') ? ofJson(name, number, line) : { id: `${name}#${number}`, content: line },
-    );
+    if (!byLine) return [{ id: name, content: text }];
+    const lines = text.split(/\r?\n/u).map((line, i) => ({ id: `${name}#${i + 1}`, content: line }));
+    return lines.filter(({ content }) => content.trim());
   });
   const seen = new Map();
   // Two files may have one name; the API wants each id once.
@@ -132,18 +143,6 @@ async function documentsOf(form) {
     seen.set(id, times);
     return { id: times > 1 ? `${id} (${times})` : id, content };
   });
-}
-
-function ofJson(name, number, line) {
-  let row;
-  try {
-    row = JSON.parse(line);
-  } catch {
-    throw new Error(`Line ${number} of ${name} is not JSON.`);
-  }
-  const content = row?.content ?? row?.text;
-  if (typeof content !== 'string') throw new Error(`Line ${number} of ${name} has no text in “content” or “text”.`);
-  return { id: String(row.id ?? `${name}#${number}`), content };
 }
 
 /** Different each time, so that the result cache does not have them. */
@@ -165,8 +164,8 @@ function submit() {
   ask(
     'Submit documents',
     html`
-    <label><span>Files: text, Markdown, or JSON Lines with “id” and “content”</span>
-      <input type="file" name="files" multiple class="field" accept=".txt,.md,.text,.log,.html,.json,.jsonl,.csv,text/*" /></label>
+    <label><span>Files: text, HTML, PDF, office files, mail, JSON or tables</span>
+      <input type="file" name="files" multiple class="field" /></label>
     <label><span>Or a text</span><textarea name="text" class="field" rows="5"></textarea></label>
     <p><button type="button" class="link" onClick=${fill}>Fill in ${n(SAMPLES)} samples</button></p>
     <${Field} label="Name (may be empty)" name="name" maxlength="200" />
@@ -179,9 +178,8 @@ function submit() {
       act: 'Submit',
       command: 'skep job submit FILE… --wait',
       done: async (form) => {
-        const documents = await documentsOf(form);
-        if (!documents.length) throw new Error('Choose a file or write a text.');
-        const job = await call('submitJob', { body: { type: 'scan', name: form.get('name').trim() || undefined, documents, priority: form.get('priority') } });
+        const content = await contentOf(form);
+        const job = await call('submitJob', { body: { type: 'scan', name: form.get('name').trim() || undefined, ...content, priority: form.get('priority') } });
         tell(`Submitted ${some(job.documents, 'document')}`);
         location.hash = `#/jobs/${job.id}`;
       },

@@ -26,6 +26,9 @@ pub struct StoredDocument {
     /// The guesses with which its file was read. Only in the response that creates it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
+    /// The parts of its file that were left out. Only in the response that creates it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unread: Option<Vec<super::files::Unread>>,
 }
 
 impl StoredDocument {
@@ -43,6 +46,7 @@ impl StoredDocument {
             updated_at: document.updated_at.to_string(),
             text: None,
             note: None,
+            unread: None,
         }
     }
 }

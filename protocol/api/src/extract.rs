@@ -42,6 +42,9 @@ pub struct Extraction {
     /// Agreement of two extractors, from 0 to 1; `null` if it was turned off.
     pub confidence: Option<f64>,
     pub source: PageSource,
+    /// The parts of the page or file that were left out, other than its navigation and advertisements.
+    #[serde(default)]
+    pub unread: Vec<super::files::Unread>,
 }
 
 /// A block of the content, as plain text.

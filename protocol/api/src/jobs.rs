@@ -306,6 +306,9 @@ pub struct Record {
     pub attempt: u32,
     #[serde(flatten)]
     pub provenance: Provenance,
+    /// The parts of its file or row that were left out.
+    #[serde(default)]
+    pub unread: Vec<super::files::Unread>,
     /// Why the document failed; absent otherwise.
     #[serde(default)]
     pub error: Option<String>,
@@ -327,6 +330,7 @@ impl Serialize for Record {
             extraction,
             attempt,
             provenance,
+            unread,
             error,
             note,
         } = self;
@@ -350,6 +354,7 @@ impl Serialize for Record {
         }
         map.serialize_entry("attempt", attempt)?;
         provenance.write(&mut map)?;
+        map.serialize_entry("unread", unread)?;
         if let Some(error) = error {
             map.serialize_entry("error", error)?;
         }
@@ -377,6 +382,7 @@ mod tests {
             extraction: None,
             attempt: 2,
             provenance: provenance(),
+            unread: Vec::new(),
             error: None,
             note: None,
         };
@@ -391,9 +397,9 @@ mod tests {
         };
         let head = r#"{"doc_id":"d","status":"done","#;
         let texts = [
-            format!(r#"{head}{VERDICT},"attempt":2,{PROVENANCE}}}"#),
+            format!(r#"{head}{VERDICT},"attempt":2,{PROVENANCE},"unread":[]}}"#),
             format!(
-                r#"{head}"labels":[{{"label":"l","score":0.5}}],"embedding":[1.5],"attempt":2,{PROVENANCE},"error":"why"}}"#
+                r#"{head}"labels":[{{"label":"l","score":0.5}}],"embedding":[1.5],"attempt":2,{PROVENANCE},"unread":[],"error":"why"}}"#
             ),
         ];
         for (record, text) in [done, failed].into_iter().zip(texts) {

@@ -13,6 +13,7 @@ pub mod documents;
 pub mod error;
 pub mod events;
 pub mod extract;
+pub mod files;
 pub mod jobs;
 pub mod keys;
 pub mod limits;

@@ -6,6 +6,7 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 use utoipa::ToSchema;
 
+use crate::files::Unread;
 use crate::words::{Action, Decider, Severity};
 
 /// Strength of each detector, 0 to 1.
@@ -29,6 +30,12 @@ pub struct Span {
     /// `low`, `medium`, `high` or `critical`.
     #[schema(value_type = Severity)]
     pub severity: String,
+    /// In a row of an uploaded file, the column or field in which the span starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub field: Option<String>,
+    /// In another uploaded file, the part in which the span starts, such as `page 2`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part: Option<String>,
 }
 
 /// The verdict on one document.
@@ -106,15 +113,19 @@ pub struct ScanResult {
     pub verdict: Arc<Verdict>,
     #[serde(flatten)]
     pub provenance: Provenance,
+    /// Empty, because a text in the request is scanned whole.
+    #[serde(default)]
+    pub unread: Vec<Unread>,
 }
 
 impl Serialize for ScanResult {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { doc_id, verdict, provenance } = self;
+        let Self { doc_id, verdict, provenance, unread } = self;
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("doc_id", doc_id)?;
         verdict.write(&mut map)?;
         provenance.write(&mut map)?;
+        map.serialize_entry("unread", unread)?;
         map.end()
     }
 }
@@ -153,15 +164,19 @@ pub struct AnalyzeResult {
     pub verdict: Arc<Verdict>,
     #[serde(flatten)]
     pub provenance: Provenance,
+    /// Empty, because a text in the request is scanned whole.
+    #[serde(default)]
+    pub unread: Vec<Unread>,
 }
 
 impl Serialize for AnalyzeResult {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { text_id, verdict, provenance } = self;
+        let Self { text_id, verdict, provenance, unread } = self;
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("text_id", text_id)?;
         verdict.write(&mut map)?;
         provenance.write(&mut map)?;
+        map.serialize_entry("unread", unread)?;
         map.end()
     }
 }
@@ -207,14 +222,23 @@ pub(super) mod tests {
 
     #[test]
     fn results_are_written_as_they_are_read() {
-        let scanned =
-            ScanResult { doc_id: "d".to_owned(), verdict: verdict(), provenance: provenance() };
+        let scanned = ScanResult {
+            doc_id: "d".to_owned(),
+            verdict: verdict(),
+            provenance: provenance(),
+            unread: Vec::new(),
+        };
         let text = serde_json::to_string(&scanned).unwrap();
-        assert_eq!(text, format!(r#"{{"doc_id":"d",{VERDICT},{PROVENANCE}}}"#));
+        assert_eq!(text, format!(r#"{{"doc_id":"d",{VERDICT},{PROVENANCE},"unread":[]}}"#));
         assert_eq!(serde_json::from_str::<ScanResult>(&text).unwrap(), scanned);
-        let analyzed = AnalyzeResult { text_id: 3, verdict: verdict(), provenance: provenance() };
+        let analyzed = AnalyzeResult {
+            text_id: 3,
+            verdict: verdict(),
+            provenance: provenance(),
+            unread: Vec::new(),
+        };
         let text = serde_json::to_string(&analyzed).unwrap();
-        assert_eq!(text, format!(r#"{{"text_id":3,{VERDICT},{PROVENANCE}}}"#));
+        assert_eq!(text, format!(r#"{{"text_id":3,{VERDICT},{PROVENANCE},"unread":[]}}"#));
         assert_eq!(serde_json::from_str::<AnalyzeResult>(&text).unwrap(), analyzed);
     }
 }

@@ -39,6 +39,7 @@ pub mod watches;
 pub mod webhooks;
 
 pub use answer::{Answer, List, Meta, all_pages};
+pub use api::files::Unread;
 pub use api::records::DeletedRecord;
 #[allow(deprecated, reason = "users of the crate may have the old name")]
 pub use call::fresh_key;

@@ -61,6 +61,9 @@ pub struct Finding {
     pub cached: bool,
     #[serde(default)]
     pub sha256: Option<String>,
+    /// The parts of its file or row that were left out.
+    #[serde(default)]
+    pub unread: Vec<crate::Unread>,
 }
 
 /// A part of a document that raised its risk.
@@ -74,6 +77,12 @@ pub struct Span {
     pub reason: String,
     #[serde(default)]
     pub severity: Value,
+    /// The column or field of a row in which the span starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub field: Option<String>,
+    /// The part of a file in which the span starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part: Option<String>,
 }
 
 /// Response to a scan.

@@ -128,13 +128,20 @@ pub(super) fn output(task: Assignment, documents: Vec<Document>, pages: Vec<Page
             Err(error) => format!("{}: {error}", error.reason()),
         };
         let failure = ScoredText { sha256, result: Err(why), cached: false };
-        let failed =
-            Record { note: document.note, ..source.record(document.id, failure, task.attempt) };
-        let done = page.ok().and_then(|page| {
+        let failed = source.record(document.id.clone(), failure, task.attempt);
+        let failed = document.annotate(failed);
+        let done = page.ok().and_then(|mut page| {
+            page.unread.splice(..0, failed.unread.iter().cloned());
+            let unread = page.unread.clone();
             let (status, tokens) = ("done".to_owned(), page.tokens.extracted);
             let extraction = Some(Box::new(page));
-            let line =
-                serde_json::to_vec(&Record { status, extraction, error: None, ..failed.clone() });
+            let line = serde_json::to_vec(&Record {
+                status,
+                extraction,
+                unread,
+                error: None,
+                ..failed.clone()
+            });
             Some((line.ok().filter(|line| line.len() < line_bytes_max)?, tokens))
         });
         if let Some((line, tokens)) = done {

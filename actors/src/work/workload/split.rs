@@ -53,38 +53,37 @@ impl Split {
         mut results: impl Iterator<Item = (ScoredText, &'s ResultSource)>,
     ) -> Output {
         let mut counts = TaskResult::none(task.input);
-        let lines =
-            task_lines::lines_by(self.0, |(Document { id, error, note, .. }, long), line| {
-                let (result, units) = match long {
-                    Some(long) => (long.join(&mut results), long.units),
-                    None if error.is_some() => (None, 1),
-                    None => (results.next(), 1),
-                };
-                let (scored, source) = result.unwrap_or_else(|| {
-                    let result = Err(error.unwrap_or_default());
-                    (
-                        ScoredText { sha256: Digest::of(""), result, cached: false },
-                        ResultSource::of_unread(),
-                    )
-                });
-                match &scored.result {
-                    Ok(entry) => {
-                        counts.done += units;
-                        counts.cached += units * u32::from(scored.cached);
-                        counts.tokens += entry.words;
-                    }
-                    Err(_) => counts.failed += units,
-                }
-                match note {
-                    None => source.write(line, id, scored, task.attempt),
-                    Some(_) => {
-                        let mut record = source.record(id, scored, task.attempt);
-                        record.note = note;
-                        // Cannot fail: a record is serialized into a `Vec`.
-                        let _ = serde_json::to_writer(line, &record);
-                    }
-                }
+        let lines = task_lines::lines_by(self.0, |(mut document, long), line| {
+            let id = std::mem::take(&mut document.id);
+            let error = document.error.take();
+            let (result, units) = match long {
+                Some(long) => (long.join(&mut results), long.units),
+                None if error.is_some() => (None, 1),
+                None => (results.next(), 1),
+            };
+            let (scored, source) = result.unwrap_or_else(|| {
+                let result = Err(error.unwrap_or_default());
+                (
+                    ScoredText { sha256: Digest::of(""), result, cached: false },
+                    ResultSource::of_unread(),
+                )
             });
+            match &scored.result {
+                Ok(entry) => {
+                    counts.done += units;
+                    counts.cached += units * u32::from(scored.cached);
+                    counts.tokens += entry.words;
+                }
+                Err(_) => counts.failed += units,
+            }
+            if document.adds_to(&scored) {
+                let record = document.annotate(source.record(id, scored, task.attempt));
+                // Cannot fail: a record is serialized into a `Vec`.
+                let _ = serde_json::to_writer(line, &record);
+            } else {
+                source.write(line, id, scored, task.attempt);
+            }
+        });
         Output { lines, counts, next: None }
     }
 }

@@ -1,6 +1,7 @@
 //! `skep job tasks|results|summary|document|report`: prints the tasks of a job and the results of its documents.
 
 use bytes::Bytes;
+use client::Unread;
 use client::jobs::{Failure as Cause, ResultFilter};
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -9,6 +10,7 @@ use super::PAGE;
 use crate::Context;
 use crate::failure::Failure;
 use crate::output::Output;
+use crate::unread::{Report, Strict};
 use crate::windows::{self, Group, Results};
 
 #[derive(Debug, clap::Args)]
@@ -27,6 +29,8 @@ pub struct Wanted {
     /// Whether the document is quarantined: true or false
     #[arg(long, env = "SKEP_QUARANTINE")]
     quarantine: Option<bool>,
+    #[command(flatten)]
+    strict: Strict,
 }
 
 pub(super) async fn tasks(job: &str, context: &Context) -> Result<(), Failure> {
@@ -87,26 +91,35 @@ pub(super) async fn document(job: &str, id: &str, context: &Context) -> Result<(
 }
 
 pub(super) async fn print(wanted: Wanted, context: &Context) -> Result<(), Failure> {
-    let Wanted { job, status, reason, risk_from, quarantine } = wanted;
+    let Wanted { job, status, reason, risk_from, quarantine, strict } = wanted;
     let filter = ResultFilter { status, reason, risk_from, quarantine };
     let mut lines = context.client()?.find_results_stream(&job, &filter).await?;
     let complete = lines.meta.complete;
     let mut results = Results::default();
+    let mut report = Report::default();
     while let Some(line) = lines.body.next_line().await? {
         let of: ResultId = serde_json::from_slice(&line).unwrap_or_default();
+        if !of.doc_id.contains('#') || of.doc_id.ends_with("#1") {
+            report.next_file();
+        }
+        report.print(&of.doc_id, &of.unread, context.output);
+        report.add(usize::from(of.error.is_some()));
         print_results(results.push(&of.doc_id, line), context.output)?;
     }
     print_results(results.end(), context.output)?;
     if complete == Some(false) {
         context.output.note("The job is not over; these are the results so far.");
     }
-    Ok(())
+    report.check(strict)
 }
 
-/// The field of a result line that identifies its document.
+/// The fields of a result line that identify its document and say whether all of it was read.
 #[derive(Default, Deserialize)]
 struct ResultId {
     doc_id: String,
+    #[serde(default)]
+    unread: Vec<Unread>,
+    error: Option<String>,
 }
 
 fn print_results(groups: Vec<Group<Bytes>>, output: Output) -> Result<(), Failure> {

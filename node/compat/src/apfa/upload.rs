@@ -2,6 +2,7 @@
 
 use actors::admission::Grant;
 use actors::parsers::{self, Content};
+use api::files::Unread;
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
@@ -57,12 +58,13 @@ pub(super) async fn upload(
     let compute = async |grant| {
         let title = formats::title_of(&part.name);
         let bytes = part.content.len();
-        let new = part.document(grant, TEXT_CHARS_MAX).await?;
+        let (new, unread) = part.document(grant, TEXT_CHARS_MAX).await?;
         let (written, changed) =
             change_documents(&app, &caller, Change::Create(vec![new]), &write, StatusCode::CREATED)
                 .await?;
         let body = json!({"document_id": changed.documents.first().map(|document| &document.id), "filename": title,
-        "file_size_bytes": bytes, "upload_status": "accepted", "message": "Document uploaded successfully"});
+        "file_size_bytes": bytes, "upload_status": "accepted", "message": "Document uploaded successfully",
+        "unread": unread});
         Ok(written.respond(StatusCode::CREATED, &body))
     };
     once.respond(compute).await
@@ -98,8 +100,10 @@ pub(super) async fn batch(
         let mut results = Vec::new();
         let mut room = TEXT_CHARS_MAX;
         for part in &parts {
+            let mut unread = Vec::new();
             let (status, errors) = match part.document(grant, room).await {
-                Ok(new) => {
+                Ok((new, left_out)) => {
+                    unread = left_out;
                     room = room.saturating_sub(new.text.chars().count());
                     all.push(new);
                     ("accepted", Vec::new())
@@ -109,7 +113,7 @@ pub(super) async fn batch(
             };
             results.push(
             json!({"filename": formats::title_of(&part.name), "upload_id": null, "status": status,
-            "file_size_bytes": part.content.len(), "validation_errors": errors}),
+            "file_size_bytes": part.content.len(), "validation_errors": errors, "unread": unread}),
         );
         }
         let count = all.len();
@@ -144,21 +148,31 @@ fn checked(
 }
 
 impl Part {
-    async fn document(&self, grant: Grant, characters_max: usize) -> Result<NewDocument, Problem> {
+    /// The document, and the parts of the file that were left out.
+    async fn document(
+        &self,
+        grant: Grant,
+        characters_max: usize,
+    ) -> Result<(NewDocument, Vec<Unread>), Problem> {
         let format = Format::of_name(&self.name);
         let title = formats::title_of(&self.name);
-        let options =
-            Options { format, characters_max: Some(characters_max), ..Options::default() };
+        let options = Options {
+            format,
+            all_columns: true,
+            characters_max: Some(characters_max),
+            ..Options::default()
+        };
         let items = parsers::read(grant, Content::Memory(self.content.clone()), options);
-        let (text, _) = uploads::whole_text(items, "/file").await?;
+        let (text, account) = uploads::whole_text(items, "/file").await?;
         let metadata = Some(json!({"filename": title}));
-        Ok(NewDocument {
+        let document = NewDocument {
             id: documents::new_id(),
             title: Some(title),
             collection: None,
             metadata,
             text,
-        })
+        };
+        Ok((document, account.unread))
     }
 }
 

@@ -8,6 +8,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use jobs::uploads::Account;
 use protocol::documents::{Change, Unit, Update};
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
@@ -80,11 +81,11 @@ pub async fn store_new(
     let write = caller.idempotent_write(idempotency, body.digests);
     let is_file = body.value.is_file();
     let create = async |grant| {
-        let (change, note) = match body.value.into_change(app, caller, grant).await {
+        let (change, account) = match body.value.into_change(app, caller, grant).await {
             Ok(found) => found,
-            Err(problem) => (replay_only(problem, &write)?, None),
+            Err(problem) => (replay_only(problem, &write)?, Account::default()),
         };
-        write_one(app, caller, change, &write, StatusCode::CREATED, note).await
+        write_one(app, caller, change, &write, StatusCode::CREATED, Some(account)).await
     };
     if !is_file {
         return Box::pin(create(None)).await;
@@ -289,10 +290,13 @@ async fn write_one(
     change: Change,
     write: &IdempotentWrite,
     status: StatusCode,
-    note: Option<String>,
+    account: Option<Account>,
 ) -> Result<Response, Problem> {
     let (written, changed) = change_documents(app, caller, change, write, status).await?;
     let document = changed.documents.into_iter().next().ok_or_else(|| internal(()))?;
-    let document = StoredDocument { note, ..document };
+    let document = match account {
+        Some(Account { note, unread }) => StoredDocument { note, unread: Some(unread), ..document },
+        None => document,
+    };
     Ok(tagged(written.respond(status, &document), document.version))
 }

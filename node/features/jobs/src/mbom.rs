@@ -24,7 +24,7 @@ use web::query::NoQuery;
 const TEXT_MAX: usize = 400;
 const REASONS_MAX: usize = 256;
 /// Fields of results that a manifest leaves out. They are accepted, so that a client can send what it got.
-const LEFT_OUT: [&str; 10] = [
+const LEFT_OUT: [&str; 11] = [
     "action",
     "decided_by",
     "signals",
@@ -35,6 +35,7 @@ const LEFT_OUT: [&str; 10] = [
     "status",
     "attempt",
     "note",
+    "unread",
 ];
 
 /// The routes of this file.

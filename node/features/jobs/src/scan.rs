@@ -50,6 +50,8 @@ pub(crate) const CHARACTERS_MAX: usize = 20_000;
 pub(crate) const BODY_BYTES_MAX: usize = 64 << 20;
 /// Characters of a document's id.
 const ID_CHARACTERS_MAX: usize = 200;
+/// Results on a page, unless the request names another size.
+const PAGE_SIZE: usize = 100;
 /// Documents that an inference slot gets at a time.
 const CHUNK_DOCUMENTS: usize = 16;
 /// Bytes of a chunk of long documents. The scans of other tenants wait for the chunk that a slot has begun.
@@ -67,20 +69,25 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new().routes(routes!(scan)).routes(routes!(analyze))
 }
 
-/// Reads the fields that documents of scans and of jobs have in common.
+/// Reads the id and the content of a job's document.
 pub(crate) fn document(object: &mut Object<'_, '_>) -> Option<Document> {
     let id = object.required("id", |id| id.text(1..=ID_CHARACTERS_MAX));
     let content = object.required("content", |text| text.excess_is_413().text(1..=CHARACTERS_MAX));
     Some(Document::new(id?, content?))
 }
 
+/// Reads a document of a scan. A missing id is empty.
 fn document_with_metadata(object: &mut Object<'_, '_>) -> Option<Document> {
-    let document = document(object);
+    let id = object.optional("id", |id| {
+        id.about("`doc_N` by default, with N from 0").text(1..=ID_CHARACTERS_MAX)
+    });
+    // A folder may have an empty file, and the other files need their verdicts.
+    let content = object.required("content", |text| text.excess_is_413().text(0..=CHARACTERS_MAX));
     // The published client sends it.
     object.optional("metadata", |metadata| {
         metadata.about("For the caller's own use; it has no effect").json()
     });
-    document
+    Some(Document::new(id.unwrap_or_default(), content?))
 }
 
 /// Reports a validation error on the field `list` for every document that repeats an id.
@@ -112,18 +119,31 @@ impl FromShape for Scan {
     const BODY_BYTES_MAX: usize = BODY_BYTES_MAX;
 
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
-        let docs = object.required("docs", |docs| {
+        let mut docs = object.required("docs", |docs| {
             docs.excess_is_413().list(1..=DOCUMENTS_MAX, |doc| {
                 doc.named("ScanDocument").object(document_with_metadata)
             })
         });
-        if let Some(docs) = &docs {
+        if let Some(docs) = &mut docs {
+            for (number, doc) in docs.iter_mut().enumerate().filter(|(_, doc)| doc.id.is_empty()) {
+                doc.id = format!("doc_{number}");
+            }
             note_repeated(object, "docs", docs);
         }
         let page = object.optional("page", |page| page.integer(1..=1_000_000usize));
         let size = object.optional("page_size", |size| size.integer(1..=1_000usize));
         let depth = Depth::of_scan(object);
-        Some(Self { docs: docs?, depth, page: page.unwrap_or(1), page_size: size.unwrap_or(100) })
+        object.optional("dataset", |name| {
+            name.about("For the caller's own use; it has no effect").json()
+        });
+        let docs = docs?;
+        let page = page.unwrap_or(1);
+        // The published client always asks for the first page of this size, and takes it for all verdicts.
+        let page_size = match size.unwrap_or(PAGE_SIZE) {
+            PAGE_SIZE if page == 1 => docs.len().max(PAGE_SIZE),
+            size => size,
+        };
+        Some(Self { docs, depth, page, page_size })
     }
 }
 

@@ -47,7 +47,7 @@ pub use file::{FILES_MAX, File};
 pub use read::file_bytes;
 pub use read::file_text;
 pub use read::read_file;
-pub use read::{FileText, unreadable, whole_text};
+pub use read::{Account, FileText, unreadable, whole_text};
 pub(super) use spool::{Spool, disk};
 
 const ONE: &str = "/v1/uploads/{id}";

@@ -398,6 +398,18 @@ impl<'v> Item<'_, 'v> {
         Some(list)
     }
 
+    /// One value, or an array of such values. The API document shows the single value.
+    pub fn one_or_list<T>(
+        self,
+        most: usize,
+        mut read: impl FnMut(Item<'_, 'v>) -> Option<T>,
+    ) -> Option<Vec<T>> {
+        if matches!(self.value, Value::List(_)) {
+            return self.list(1..=most, read);
+        }
+        read(self).map(|one| vec![one])
+    }
+
     /// An object with known fields.
     pub fn object<T>(mut self, read: impl FnOnce(&mut Object<'_, 'v>) -> Option<T>) -> Option<T> {
         if let Some(draft) = self.draft {

@@ -57,6 +57,10 @@ pub struct JobDetails {
     pub inputs: Vec<String>,
     /// The column or field of these files that has the text.
     pub column: Option<String>,
+    /// Several such columns or fields, in place of [`Self::column`].
+    pub columns: Vec<String>,
+    /// For each document, in their order, the parts of its file that the caller left out. Its result repeats them.
+    pub unread: Vec<Vec<crate::Unread>>,
     /// While a job with this key is unfinished, the submission fails with 409, and `job_id` in the body of the
     /// problem names that job.
     pub unique_key: Option<String>,
@@ -113,10 +117,19 @@ impl Client {
         {
             document["label"] = json!(label);
         }
+        let documents = body["documents"].as_array_mut().into_iter().flatten();
+        for (document, unread) in documents.zip(&details.unread).filter(|(_, all)| !all.is_empty())
+        {
+            document["unread"] = json!(unread);
+        }
         let mut client = self.clone();
         if !details.inputs.is_empty() {
-            (body["inputs"], body["options"]["column"]) =
-                (json!(details.inputs), json!(details.column));
+            body["inputs"] = json!(details.inputs);
+            body["options"]["column"] = match &details.columns[..] {
+                [] => json!(details.column),
+                [column] => json!(column),
+                columns => json!(columns),
+            };
             if job.documents.is_empty() {
                 body["documents"].take();
             }

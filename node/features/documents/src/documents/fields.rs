@@ -2,7 +2,7 @@
 
 use actors::admission::Grant;
 use formats::{TITLE_CHARS_MAX, title_of};
-use jobs::uploads::file_text;
+use jobs::uploads::{Account, file_text};
 use protocol::documents::{Change, NewDocument, TEXT_CHARS_MAX, Update};
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
@@ -45,26 +45,26 @@ impl Create {
         self.file_id.is_some() && self.fields.text.is_none()
     }
 
-    /// The change that stores the document, and the guesses with which its file was read. Only a file needs a grant.
+    /// The change that stores the document, and the account of its file. Only a file needs a grant.
     pub async fn into_change(
         self,
         app: &App,
         caller: &Caller<JOBS_WRITE>,
         grant: Option<Grant>,
-    ) -> Result<(Change, Option<String>), Problem> {
+    ) -> Result<(Change, Account), Problem> {
         let Self { fields: Update { mut title, metadata, text }, file_id, collection } = self;
-        let (text, note) = match (text, file_id, grant) {
-            (Some(text), None, _) => (text, None),
+        let (text, account) = match (text, file_id, grant) {
+            (Some(text), None, _) => (text, Account::default()),
             (None, Some(id), Some(grant)) => {
                 let file = Box::pin(file_text(app, grant, &id)).await?;
                 title = title.or_else(|| file.name.as_deref().map(title_of));
-                (file.text, file.note)
+                (file.text, file.account)
             }
             _ => return Err(Problem::invalid("/text", "either text or file_id is required")),
         };
         caller.check_size(1, text.len() as u64)?;
         let document = NewDocument { id: new_id(), title, collection, metadata, text };
-        Ok((Change::Create(vec![document]), note))
+        Ok((Change::Create(vec![document]), account))
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use actors::admission::Grant;
-use actors::parsers::Content;
+use actors::parsers::{self, Content};
 use actors::task_lines::{self, Document};
 use formats::{Item, Options, ReadError};
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -31,7 +31,7 @@ const READ_WITHIN: Duration = Duration::from_secs(600);
 #[derive(Clone, Debug, Default)]
 pub struct Inputs {
     ids: Vec<String>,
-    pub(super) column: Option<String>,
+    pub(super) columns: Vec<String>,
     /// One of the files must belong to the upload with this `job_id`.
     pub upload: Option<JobId>,
 }
@@ -76,7 +76,7 @@ impl Inputs {
         let with_hidden = kind == JobType::Scan;
         let keeps_html = kind == JobType::Extract;
         let options = Options {
-            columns: self.column.iter().cloned().collect(),
+            columns: self.columns.clone(),
             with_hidden,
             keeps_html,
             ..Options::default()
@@ -179,7 +179,7 @@ impl<'a> Tasks<'a> {
         let mut items = read_file(self.app, self.grant, file, options).await?;
         let mut notes = Vec::new();
         while let Some(item) = items.recv().await {
-            let formats::Document { row, label, text, error, .. } = match item {
+            let formats::Document { row, label, text, error, unread, origins, .. } = match item {
                 Ok(Item::Note(note)) => {
                     notes.push(note);
                     continue;
@@ -198,6 +198,8 @@ impl<'a> Tasks<'a> {
                 label: label.map(|label| label.chars().take(LABEL_CHARACTERS_MAX).collect()),
                 error: error.map(|error| error.to_string()),
                 note: (!notes.is_empty()).then(|| notes.join("; ")),
+                unread: parsers::unread(unread),
+                origins,
             };
             self.add(document).await?;
         }

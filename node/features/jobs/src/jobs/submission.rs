@@ -6,10 +6,12 @@ use actors::jobs::{WorkerLoad, task_documents};
 use actors::outbound;
 use actors::task_lines::{self, Document};
 use actors::work::workload;
+use api::files::Unread;
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
+use formats::UNREAD_MAX;
 use futures::StreamExt as _;
 use protocol::admission::Demand;
 use protocol::jobs::{
@@ -36,6 +38,11 @@ use super::unique::UniqueKey;
 use super::{BLOBS_AT_ONCE, LABEL_CHARACTERS_MAX, LIST};
 use crate::scan::{self, Depth};
 use crate::uploads::{Changes, Uploads};
+
+/// Columns that a job may name.
+const COLUMNS_MAX: usize = 64;
+/// Characters in the name of a column or of an unread part, and in its reason.
+const NAME_CHARACTERS_MAX: usize = 200;
 
 /// Longest time until a job starts: a year. A later time is a mistake.
 const AHEAD_MS_MAX: u64 = 366 * 86_400_000;
@@ -70,7 +77,7 @@ impl FromShape for Submit {
         let run_at =
             object.optional("run_at", |at| at.about("Earliest start, within a year").parsed(ahead));
         let options = object.optional("options", |value| value.named("JobOptions").object(options));
-        let (attempts_max, depth, column) = options.unwrap_or_default();
+        let Options { attempts_max, depth, columns } = options.unwrap_or_default();
         let model = object.optional("model", |model| model.parsed(Name::parse));
         if model.is_some() && depth.is_some() {
             object.mistake("model", "cannot be given together with options.depth");
@@ -82,8 +89,8 @@ impl FromShape for Submit {
             Some(_) if kind.is_some_and(|kind| !runs_model(kind) && kind != JobType::Extract) => {
                 object.mistake("inputs", "is only for the types scan, embed and extract")
             }
-            Some(inputs) => inputs.column = column,
-            None if column.is_some() => object.mistake("options", "column is only for inputs"),
+            Some(inputs) => inputs.columns = columns,
+            None if !columns.is_empty() => object.mistake("options", "column is only for inputs"),
             None => {}
         }
         let callback_url = callback_url(object);
@@ -137,18 +144,37 @@ fn labelled(object: &mut Object<'_, '_>) -> Option<Document> {
             .about("Its class or answer in a data set, for the report of the job")
             .text(1..=LABEL_CHARACTERS_MAX)
     });
-    Some(Document { label, ..document? })
+    let unread = object.optional("unread", |all| {
+        let all =
+            all.about("The parts of its file that the caller left out; its result repeats them");
+        all.list(0..=UNREAD_MAX, |one| one.named("UnreadPart").object(unread))
+    });
+    Some(Document { label, unread: unread.unwrap_or_default(), ..document? })
 }
 
-/// The attempts of each task, the depth, and the column.
-fn options(object: &mut Object<'_, '_>) -> Option<(Option<u32>, Option<Depth>, Option<String>)> {
-    let max = object.optional("max_attempts", |max| {
+fn unread(object: &mut Object<'_, '_>) -> Option<Unread> {
+    let part = object.required("part", |part| part.text(0..=NAME_CHARACTERS_MAX));
+    let reason = object.required("reason", |reason| reason.text(0..=NAME_CHARACTERS_MAX));
+    Some(Unread { part: part?, reason: reason? })
+}
+
+/// The field `options`.
+#[derive(Default)]
+struct Options {
+    attempts_max: Option<u32>,
+    depth: Option<Depth>,
+    columns: Vec<String>,
+}
+
+fn options(object: &mut Object<'_, '_>) -> Option<Options> {
+    let attempts_max = object.optional("max_attempts", |max| {
         max.about("Attempts of each task").integer(1..=TASK_ATTEMPTS_MAX)
     });
-    let column = object.optional("column", |name| {
-        name.about("The column or field of `inputs` with the text").text(1..=200)
+    let columns = object.optional("column", |names| {
+        let names = names.about("The column or field of `inputs` with the text, or a list of them");
+        names.one_or_list(COLUMNS_MAX, |name| name.text(1..=NAME_CHARACTERS_MAX))
     });
-    Some((max, Depth::read(object), column))
+    Some(Options { attempts_max, depth: Depth::read(object), columns: columns.unwrap_or_default() })
 }
 
 /// A time within a year. A time in the past means at once.

@@ -6,8 +6,9 @@ use std::time::Duration;
 use actors::admission::Grant;
 use actors::parsers;
 use actors::shares::Pool;
+use api::files::Unread;
 use bytes::Bytes;
-use formats::{Document, Format, Item, Options, ReadError};
+use formats::{Document, Format, Item, Options, ReadError, UNREAD_MAX};
 use protocol::TenantId;
 use protocol::id::FileId;
 use protocol::jobs::Blob;
@@ -34,16 +35,23 @@ pub struct FileText {
     pub name: Option<String>,
     /// Rows are separated by blank lines.
     pub text: String,
-    /// The guesses with which the file was read.
+    pub account: Account,
+}
+
+/// The guesses with which a file was read, and the parts that were left out.
+#[derive(Debug, Default)]
+pub struct Account {
     pub note: Option<String>,
+    pub unread: Vec<Unread>,
 }
 
 /// The text that a reader of the file sees.
 pub async fn file_text(app: &App, grant: Grant, id: &str) -> Result<FileText, Problem> {
     let file = named_file(app, grant.tenant(), id).await?;
-    let items = read_file(app, grant, &file, Options::default()).await?;
-    let (text, note) = whole_text(items, POINTER).await?;
-    Ok(FileText { name: file.name, text, note })
+    let items =
+        read_file(app, grant, &file, Options { all_columns: true, ..Options::default() }).await?;
+    let (text, account) = whole_text(items, POINTER).await?;
+    Ok(FileText { name: file.name, text, account })
 }
 
 /// The content as it was uploaded, and the format that its name stands for; 413 if it is larger.
@@ -110,14 +118,15 @@ pub fn unreadable(pointer: &str, error: &ReadError) -> Problem {
     Problem::invalid(pointer, error.to_string())
 }
 
-/// The documents of a file, joined by blank lines, and the guesses with which it was read.
+/// The documents of a file, joined by blank lines, and its account.
 pub async fn whole_text(
     mut items: Receiver<Result<Item, ReadError>>,
     pointer: &str,
-) -> Result<(String, Option<String>), Problem> {
+) -> Result<(String, Account), Problem> {
     let mut all = String::new();
     let mut characters = 0;
     let mut notes = Vec::new();
+    let mut left_out = Vec::new();
     while let Some(item) = items.recv().await {
         match item.map_err(|error| unreadable(pointer, &error))? {
             Item::Note(note) => notes.push(note),
@@ -128,7 +137,13 @@ pub async fn whole_text(
                     format!("row {}: {error}", row.unwrap_or(1)),
                 ));
             }
-            Item::Document(Document { text, .. }) => {
+            Item::Document(Document { text, unread, .. }) => {
+                // Once the list is full, it ends with an entry that says that there are more.
+                if left_out.len() <= UNREAD_MAX {
+                    let new: Vec<_> =
+                        unread.into_iter().filter(|one| !left_out.contains(one)).collect();
+                    left_out.extend(new);
+                }
                 let joint = if all.is_empty() { "" } else { "\n\n" };
                 characters += joint.len() + text.chars().count();
                 all.extend([joint, &text]);
@@ -141,5 +156,6 @@ pub async fn whole_text(
     if all.is_empty() {
         return Err(unreadable(pointer, &ReadError::Empty));
     }
-    Ok((all, (!notes.is_empty()).then(|| notes.join("; "))))
+    let note = (!notes.is_empty()).then(|| notes.join("; "));
+    Ok((all, Account { note, unread: parsers::unread(formats::bounded(left_out)) }))
 }
