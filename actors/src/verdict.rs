@@ -14,6 +14,28 @@ pub struct RenderedVerdict {
 }
 
 impl RenderedVerdict {
+    /// A verdict without any risk. A model gives its bias as the score of an empty text.
+    #[must_use]
+    pub fn of_empty_text() -> Self {
+        let signals = Signals {
+            heuristic: 0.0,
+            embedding: 0.0,
+            unicode: 0.0,
+            compression_bomb: 0.0,
+            homoglyphs: 0.0,
+        };
+        Self::from(Verdict {
+            risk: 0,
+            quarantine: false,
+            reasons: Vec::new(),
+            action: "allow".to_owned(),
+            decided_by: None,
+            signals,
+            confidence: 1.0,
+            spans: Vec::new(),
+        })
+    }
+
     /// The fields of the verdict as JSON, without the braces.
     #[must_use]
     pub fn fields(&self) -> &str {

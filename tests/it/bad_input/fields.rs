@@ -240,8 +240,8 @@ fn documents(fields: &mut Fields<'_>, line: &str, field: &str, wrap: impl Fn(Val
         (json!([good, good]), vec![at("")]),
         (json!([null]), vec![at("/0")]),
         (json!([good, {"id": 1, "content": false}]), vec![at("/1/id"), at("/1/content")]),
-        (json!([{}]), vec![at("/0/id"), at("/0/content")]),
-        (json!([{"id": "", "content": ""}]), vec![at("/0/id"), at("/0/content")]),
+        (json!([{"id": "a"}]), vec![at("/0/content")]),
+        (json!([{"id": "", "content": "b"}]), vec![at("/0/id")]),
         (json!([{"id": "x".repeat(201), "content": "b"}]), vec![at("/0/id")]),
         (json!([{"id": "a", "content": "b", "surprise": 1}]), vec![at("/0/surprise")]),
     ] {
@@ -286,6 +286,10 @@ fn scans(fields: &mut Fields<'_>) {
 fn jobs(fields: &mut Fields<'_>) {
     const SUBMIT: &str = "POST /v1/jobs";
     documents(fields, SUBMIT, "documents", |list| json!({"type": "scan", "documents": list}));
+    for document in [json!({}), json!({"id": "", "content": ""})] {
+        let body = json!({"type": "scan", "documents": [document]});
+        fields.wrong(SUBMIT, &body, &["/documents/0/id", "/documents/0/content"]);
+    }
     let one = numbered(1);
     for kind in [json!("train"), json!(null), json!(1)] {
         fields.wrong(SUBMIT, &json!({"type": kind, "documents": one}), &["/type"]);

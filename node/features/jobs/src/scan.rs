@@ -184,8 +184,12 @@ async fn scan(
     let write = caller.idempotent_write(&idempotency, body.digests);
     let Scan { docs, page, page_size, depth } = body.value;
     let (ids, texts): (Vec<_>, Vec<_>) = docs.into_iter().map(|doc| (doc.id, doc.content)).unzip();
-    let (written, Scores { results, nodes, model }) =
+    let empty: Vec<_> = (0..texts.len()).filter(|&at| texts[at].is_empty()).collect();
+    let (written, Scores { mut results, nodes, model }) =
         admit_and_scan(&app, &caller, &write, body.digests.bytes, texts, depth).await?;
+    for at in empty {
+        results[at].rendered = Arc::new(RenderedVerdict::of_empty_text());
+    }
     let answer = scanned(source(&app, model.as_deref()), &ids, &results, page, page_size);
     Ok(scored_by(nodes, written.respond_written(StatusCode::OK, answer)))
 }

@@ -1,0 +1,144 @@
+//! A verdict covers the whole input, or it names the parts that were left out.
+
+use anyhow::Result;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tests::Cluster;
+
+use super::{BAD, GOOD};
+use crate::cli::Shell;
+use crate::stage::{account, call, on_shared_nodes, same, text};
+
+const PICTURE: &str = "scan.gif";
+
+/// A mail with a text and a picture.
+fn mail() -> String {
+    format!(
+        "Subject: Order\nContent-Type: multipart/mixed; boundary=b\n\n--b\n\n{GOOD}\n--b\n\
+         Content-Type: image/gif; name={PICTURE}\nContent-Transfer-Encoding: base64\n\nR0lGODlhAQABAAAAADs=\n--b--\n"
+    )
+}
+
+fn unread() -> Value {
+    json!([{"part": PICTURE, "reason": "not text but GIF"}])
+}
+
+/// A new tenant, and a folder with its files.
+struct Desk {
+    node: String,
+    key: String,
+    folder: TempDir,
+}
+
+impl Desk {
+    async fn new(cluster: &Cluster) -> Result<Self> {
+        let folder = tempfile::tempdir()?;
+        std::fs::write(folder.path().join("a.eml"), mail())?;
+        let row = json!({"input": GOOD, "output": GOOD, "turns": [{"note": BAD}]});
+        std::fs::write(folder.path().join("a.jsonl"), row.to_string())?;
+        let key = account(cluster, "whole", json!({})).await?.key;
+        Ok(Self { node: cluster.url(1), key, folder })
+    }
+
+    fn shell(&self) -> Shell<'_> {
+        Shell { node: &self.node, key: &self.key, directory: self.folder.path() }
+    }
+
+    async fn upload(&self, name: &str) -> Result<String> {
+        text(&self.shell().json(&format!("file upload {name}")).await?[0], "file_id")
+    }
+
+    /// Runs a job with these arguments, and returns its id and its first result.
+    async fn job(&self, arguments: &str) -> Result<(String, Value)> {
+        let job = self.shell().json(&format!("job submit --wait {arguments}")).await?;
+        let id = text(&job[0], "id")?;
+        let result = self.shell().json(&format!("job results {id}")).await?.remove(0);
+        Ok((id, result))
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_way_in_reports_an_unread_attachment() {
+    on_shared_nodes(async |cluster| {
+        let desk = Desk::new(cluster).await?;
+        let file = desk.upload("a.eml").await?;
+        same("scan", &desk.shell().json("scan a.eml").await?[0]["unread"], &unread())?;
+        same(
+            "import",
+            &desk.shell().json("documents import a.eml").await?[0]["unread"],
+            &unread(),
+        )?;
+        same("job", &desk.job("a.eml").await?.1["unread"], &unread())?;
+        same(
+            "job of an upload",
+            &desk.job(&format!("--uploaded {file}")).await?.1["unread"],
+            &unread(),
+        )?;
+        let body = json!({"file_id": file});
+        for (path, status) in [("/v1/documents", 201), ("/v1/extract", 200)] {
+            let answer =
+                call(cluster, 2, &desk.key, "POST", path, Some(&body)).await?.ok(status)?;
+            same(path, &answer["unread"], &unread())?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn strict_commands_fail_on_an_unread_part() {
+    on_shared_nodes(async |cluster| {
+        let desk = Desk::new(cluster).await?;
+        let (job, _) = desk.job("a.eml").await?;
+        let rows = [
+            ("scan a.eml", 0, "a.eml: not read: scan.gif: not text but GIF"),
+            ("scan --strict a.eml", 1, "1 part of the input was not read"),
+            ("scan --strict a.jsonl", 0, "\"unread\":[]"),
+            ("documents import --strict a.eml", 1, "nothing was sent"),
+            ("job submit --strict a.eml", 1, "nothing was sent"),
+            (&*format!("job results --strict {job}"), 1, "not read: scan.gif"),
+        ];
+        desk.shell().says(&rows).await?;
+        same("documents", desk.shell().json("documents list").await?.len(), 0)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_is_scanned_in_all_its_strings_unless_columns_narrow_it() {
+    on_shared_nodes(async |cluster| {
+        let desk = Desk::new(cluster).await?;
+        let file = desk.upload("a.jsonl").await?;
+        let scanned = desk.shell().json("scan a.jsonl").await?.remove(0);
+        for result in [scanned, desk.job(&format!("--uploaded {file}")).await?.1] {
+            same("verdict", &result["quarantine"], &json!(true))?;
+            same("field", &result["spans"][0]["field"], &json!("turns[0].note"))?;
+        }
+        for (second, is_found) in [("output", false), ("turns", true)] {
+            let (_, result) =
+                desk.job(&format!("--uploaded --column input --column {second} {file}")).await?;
+            same(second, &result["quarantine"], &json!(is_found))?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_page_of_the_default_size_has_every_verdict() {
+    on_shared_nodes(async |cluster| {
+        let key = account(cluster, "pages", json!({})).await?.key;
+        let mut docs = vec![json!({"content": GOOD}); 248];
+        docs.extend([json!({"content": ""}), json!({"content": BAD})]);
+        let mut body = json!({"docs": docs, "page": 1, "page_size": 100, "dataset": "mail"});
+        let answer = call(cluster, 0, &key, "POST", "/v1/scan", Some(&body)).await?.ok(200)?;
+        same("pages", &answer["total_pages"], &json!(1))?;
+        same("an empty text", &answer["results"][248]["risk"], &json!(0))?;
+        let last = &answer["results"][249];
+        same("the last", json!([last["doc_id"], last["quarantine"]]), json!(["doc_249", true]))?;
+        body["page"] = json!(3);
+        let answer = call(cluster, 0, &key, "POST", "/v1/scan", Some(&body)).await?.ok(200)?;
+        same("a later page", &answer["results"][0]["doc_id"], &json!("doc_200"))
+    })
+    .await;
+}
