@@ -182,6 +182,12 @@ impl ModelMetrics {
         }
     }
 
+    /// Starts the count of a version's failed processes, because an alert sees no increase in a series that begins
+    /// above 0.
+    pub fn version_loaded(&self, model: &str, version: &str) {
+        self.process_failures.with_label_values(&[model, version]);
+    }
+
     /// Counts a process of a version that crashed, hung or used too much memory.
     pub fn process_failed(&self, model: &str, version: &str) {
         self.process_failures.with_label_values(&[model, version]).inc();
@@ -251,16 +257,19 @@ pub fn metrics() -> &'static ActorMetrics {
 
 impl ActorMetrics {
     fn new() -> Self {
+        let scans_placed = counters(
+            "scan_batches_total",
+            "Batches of waiting requests, by the node that scored them",
+            "target",
+        );
+        // An alert sees no increase in a series that begins above 0.
+        scans_placed.with_label_values(&["fallback"]);
         Self {
             inference_seconds: timer("inference_duration_seconds", "Time to score a batch"),
             documents_scanned: counter("documents_scanned_total", "Scored documents"),
             documents_quarantined: counter("documents_quarantined_total", "Quarantined documents"),
             task_seconds: timer("worker_task_duration_seconds", "Time to run a task"),
-            scans_placed: counters(
-                "scan_batches_total",
-                "Batches of waiting requests, by the node that scored them",
-                "target",
-            ),
+            scans_placed,
             job_seconds: timer("job_processing_duration_seconds", "Time from submission to end"),
             jobs_completed: counters("jobs_completed_total", "Ended jobs", "status"),
             task_wait_seconds: timers("task_wait_seconds", "Time from ready to leased", "plan"),

@@ -201,6 +201,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'skep_build_info{job="skep", instance="a"}', values: '1x100'}
+      - {series: 'skep_errors_total{job="skep", instance="a", code="507"}', values: '0x5 3x25'}
       - {series: 'skep_api_requests_total{job="skep", instance="a", status="507", route="/v1/jobs"}', values: '0+1x30'}
       - {series: 'skep_api_requests_total{job="skep", instance="a", status="202", route="/v1/jobs"}', values: '0+999x30'}
     promql_expr_test:

@@ -122,7 +122,7 @@ groups:
   - name: skep-storage
     rules:
       - alert: SkepDiskFull
-        expr: sum by (job) (increase(skep_api_requests_total{status="507"}[10m])) > 0
+        expr: sum by (job) (increase(skep_errors_total{code="507"}[10m])) > 0
         labels: {severity: critical}
         annotations:
           summary: "Disks of {{ $labels.job }} are full"

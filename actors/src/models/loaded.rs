@@ -64,6 +64,7 @@ impl Loaded {
             engine_version: engine_version.to_owned(),
             precision: version.precision.to_string(),
         };
+        metrics().models.version_loaded(&identity.name, &identity.version);
         Some(Self {
             key,
             task: version.task,

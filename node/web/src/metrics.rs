@@ -69,6 +69,9 @@ impl Metrics {
         let make = MetricFactory(Registry::new_custom(Some("skep".to_owned()), None)?);
         let build = make.gauges("build_info", "Always 1; the version is the label", "version")?;
         build.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1);
+        let errors = make.counters("errors_total", "Responses with a 5xx status", "code")?;
+        // An alert sees no increase in a series that begins above 0.
+        errors.with_label_values(&[StatusCode::INSUFFICIENT_STORAGE.as_str()]);
         Ok(Self {
             requests: make.requests()?,
             request_seconds: make.timers(
@@ -77,7 +80,7 @@ impl Metrics {
                 "route",
             )?,
             active_requests: make.gauge("api_active_requests", "Requests being handled")?,
-            errors: make.counters("errors_total", "Responses with a 5xx status", "code")?,
+            errors,
             http_connections: make.gauge("http_connections", "Open client connections")?,
             http_connections_refused: make
                 .counter("http_connections_refused_total", "Refused client connections")?,

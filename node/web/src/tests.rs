@@ -263,6 +263,7 @@ async fn metrics_count_by_template_and_never_by_path() {
         "skep_api_requests_total{method=\"GET\",route=\"/things/{id}\",status=\"200\"} 2",
         "skep_api_requests_total{method=\"GET\",route=\"unmatched\",status=\"404\"} 1",
         "skep_api_active_requests 1",
+        "skep_errors_total{code=\"507\"} 0",
     ] {
         assert!(text.contains(line), "{line} in {text}");
     }
