@@ -2,7 +2,8 @@
 
 use std::iter;
 
-use croner::Cron;
+use croner::parser::{CronParser, FixedTimeRule};
+use croner::{Cron, CronError};
 use jiff::Timestamp;
 use protocol::Time;
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,8 @@ const CATCH_UP_MAX: usize = 100;
 /// Ticks that one step counts. The next step continues after them.
 const COUNTED_MAX: usize = 10_000;
 const CRON_BYTES_MAX: usize = 200;
+/// The number of values of each field of a cron expression, from the seconds to the weekdays.
+const FIELD_VALUES: [u32; 6] = [60, 60, 24, 31, 12, 7];
 
 /// The settings that determine the ticks of a schedule.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -37,9 +40,32 @@ impl Rhythm {
         if text.len() > CRON_BYTES_MAX || !text.is_ascii() {
             return Err(format!("must have at most {CRON_BYTES_MAX} ASCII characters"));
         }
-        text.parse::<Cron>().map_err(|error| format!("must be a cron expression: {error}"))?;
+        if let Some(step) = oversized_step(text) {
+            return Err(format!(
+                "has a step of {step}, which is longer than its field; use every_s for such an interval"
+            ));
+        }
+        parse(text).map_err(|error| format!("must be a cron expression: {error}"))?;
         Ok(Self::Cron(text.to_owned()))
     }
+}
+
+/// Lists and ranges of times are fixed times too, so each happens once when the clocks change.
+fn parse(text: &str) -> Result<Cron, CronError> {
+    CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard).build().parse(text)
+}
+
+/// A step begins again in each hour or day, so `*/90` in the minutes would tick every 60 minutes.
+fn oversized_step(text: &str) -> Option<u32> {
+    let fields: Vec<_> = text.split_whitespace().collect();
+    let has_seconds = fields.len() > 5;
+    fields.into_iter().zip(&FIELD_VALUES[usize::from(!has_seconds)..]).find_map(
+        |(field, &values)| {
+            let mut steps =
+                field.split(',').filter_map(|part| part.split_once('/')?.1.parse::<u32>().ok());
+            steps.find(|&step| step > values)
+        },
+    )
 }
 
 /// The overdue ticks that still run.
@@ -62,7 +88,7 @@ impl Timetable {
             Rhythm::EveryS(s) => {
                 return Box::new((1..).map(move |tick| time.plus_ms(tick * s * 1000)));
             }
-            Rhythm::Cron(text) => text.parse::<Cron>().ok(),
+            Rhythm::Cron(text) => parse(text).ok(),
         };
         let next = move |last: &Time| {
             let local =
@@ -106,6 +132,10 @@ mod tests {
             ("30 2 * * *", "2027-10-30T12:00:00Z", "31T00:30 01T01:30 02T01:30"),
             ("30 2 * * *", "2027-10-31T01:10:00Z", "01T01:30 02T01:30 03T01:30"),
             ("*/30 * * * *", "2027-10-31T00:30:00Z", "31T01:00 31T01:30 31T02:00"),
+            ("30 2,14 * * *", "2027-03-27T14:00:00Z", "28T01:00 28T12:30 29T00:30"),
+            ("30 2,14 * * *", "2027-10-30T14:00:00Z", "31T00:30 31T13:30 01T01:30"),
+            ("0,30 2 * * *", "2027-03-27T14:00:00Z", "28T01:00 29T00:00 29T00:30"),
+            ("30 1-3 * * *", "2027-10-30T14:00:00Z", "30T23:30 31T00:30 31T02:30"),
             ("0 0 30 2 *", "2027-01-01T00:00:00Z", ""),
         ] {
             let timetable = in_berlin(Rhythm::cron(cron).unwrap(), CatchUp::All);
@@ -113,6 +143,31 @@ mod tests {
             let found: Vec<_> = found.map(|tick| tick.to_string()[8..16].to_owned()).collect();
             assert_eq!(found.join(" "), ticks, "{cron} after {after}");
         }
+    }
+
+    #[test]
+    fn weekdays_count_from_sunday_and_either_field_selects_a_day() {
+        // 1 March 2027 is a Monday.
+        for (cron, days) in
+            [("0 0 12 ? * 2", "02 09 16 23 30"), ("0 12 */2 * MON", "01 03 05 07 08")]
+        {
+            let timetable = in_berlin(Rhythm::cron(cron).unwrap(), CatchUp::All);
+            let found = timetable.after(time("2027-03-01T00:00:00Z").unwrap()).take(5);
+            let found: Vec<_> = found.map(|tick| tick.to_string()[8..10].to_owned()).collect();
+            assert_eq!(found.join(" "), days, "{cron}");
+        }
+    }
+
+    #[test]
+    fn a_step_beyond_its_field_is_refused_but_a_stored_one_still_ticks() {
+        for cron in ["*/90 * * * *", "0 */36 * * *", "5,0-59/61 * * * * *", "0 0 */45 * *"] {
+            assert!(Rhythm::cron(cron).unwrap_err().contains("every_s"), "{cron}");
+        }
+        for cron in ["*/60 */24 * * *", "0 */45 * * * *", "@daily"] {
+            assert!(Rhythm::cron(cron).is_ok(), "{cron}");
+        }
+        let stored = in_berlin(Rhythm::Cron("*/90 * * * *".to_owned()), CatchUp::All);
+        assert_eq!(stored.after(Time(0)).next(), Some(Time(3_600_000)));
     }
 
     #[test]
