@@ -5,7 +5,7 @@ use client::watches::{NewWatch, Watch};
 
 use super::*;
 
-/// Serves a page with a price for each of ten items, or 404 without prices.
+/// Serves a page with a price for each of ten items, or 404 without prices. The page is empty if all are 0.
 async fn serve(prices: tokio::sync::watch::Receiver<Option<[u32; 10]>>) -> Result<String> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?.to_string();
@@ -14,7 +14,8 @@ async fn serve(prices: tokio::sync::watch::Receiver<Option<[u32; 10]>>) -> Resul
             format!("<p>Item {item} of our catalogue, with delivery, costs {price}.</p>")
         };
         let prices = prices.borrow().ok_or(StatusCode::NOT_FOUND)?;
-        let lines: String = prices.into_iter().enumerate().map(line).collect();
+        let priced = prices.into_iter().enumerate().filter(|&(_, price)| price > 0);
+        let lines: String = priced.map(line).collect();
         Ok::<_, StatusCode>(Html(format!("<html><body><article>{lines}</article></body></html>")))
     });
     tokio::spawn(axum::serve(listener, axum::Router::new().route("/prices", page)).into_future());
@@ -56,7 +57,8 @@ async fn small_changes_add_up_to_one_signed_diff_across_a_failover() -> Result<(
         prices.send(Some([6, 6, 5, 5, 5, 5, 5, 5, 5, 5]))?;
         check_now(&client, id).await?;
         restart_owner(cluster, &client).await?;
-        for page in [Some([6, 6, 5, 5, 5, 5, 5, 5, 5, 7]), None] {
+        let changed = Some([6, 6, 5, 5, 5, 5, 5, 5, 5, 7]);
+        for page in [changed, Some([0; 10]), changed, None] {
             prices.send(page)?;
             check_now(&client, id).await?;
             check_now(&client, id).await?;
@@ -65,8 +67,9 @@ async fn small_changes_add_up_to_one_signed_diff_across_a_failover() -> Result<(
         same(
             "events",
             events.iter().map(|event| &*event.kind).collect(),
-            vec!["watch.changed", "watch.failed"],
+            vec!["watch.changed", "watch.failed", "watch.failed"],
         )?;
+        same("the empty page", events[1].error.as_deref(), Some("the page has no text"))?;
         same(
             "changed words of 90",
             events[0].change.map(|share| (share * 90.0).round()),

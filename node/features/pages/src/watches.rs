@@ -24,6 +24,7 @@ use web::query::{Keyed, NoQuery, Page, Query, Read, key};
 
 mod check;
 mod difference;
+mod segments;
 
 pub use check::Watch;
 

@@ -103,6 +103,8 @@ impl Routine for Watch {
         let page =
             Box::pin(step.app.system.extractor.url(grant, &record.routine.url, options)).await;
         let error = match page.map(|page| page.content.unwrap_or_default()) {
+            // Servers send an empty page during a deployment or a failure.
+            Ok(text) if text.trim().is_empty() => "the page has no text".to_owned(),
             Ok(text) if text.len() > TEXT_BYTES_MAX => {
                 "the text of the page is longer than 2 MiB".to_owned()
             }
