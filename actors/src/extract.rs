@@ -18,6 +18,8 @@ use crate::{clock, parsers};
 
 mod fetch;
 pub(crate) mod robots;
+pub(crate) mod sitemap;
+pub(crate) mod spelling;
 
 use fetch::Fetcher;
 
@@ -48,6 +50,11 @@ pub enum ExtractError {
     RobotsStatus(u16),
     #[error("the server answered {0}")]
     Status(u16),
+    /// The server has asked for a pause before the next request.
+    #[error("{cause}")]
+    RetryLater { cause: Box<Self>, wait: Duration },
+    #[error("the file is not a sitemap")]
+    NoSitemap,
     #[error("the page redirects to another page of the crawl")]
     Duplicate,
     #[error("the page redirects to another origin or to an excluded path")]
@@ -78,13 +85,15 @@ impl ExtractError {
             Self::Outbound(OutboundError::Tls) => "tls",
             Self::Outbound(OutboundError::Timeout(_)) => "timeout",
             Self::Outbound(OutboundError::TooLarge(_)) => "too_large",
+            Self::Outbound(OutboundError::Encoding) => "encoding",
             Self::Outbound(OutboundError::Redirects) => "redirects",
             Self::Outbound(OutboundError::Rate) | Self::Busy | Self::ShareUsed { .. } => "busy",
             Self::Robots | Self::RobotsStatus(_) => "robots",
             Self::Status(_) => "status",
+            Self::RetryLater { cause, .. } => cause.reason(),
             Self::Duplicate => "duplicate",
             Self::Excluded => "excluded",
-            Self::Unreadable(_) => "unreadable",
+            Self::Unreadable(_) | Self::NoSitemap => "unreadable",
         }
     }
 }

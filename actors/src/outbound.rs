@@ -24,10 +24,14 @@ use tokio::time::{Instant, timeout, timeout_at};
 use url::{Host, Url};
 
 mod addresses;
+mod coding;
+mod retry_after;
 #[cfg(test)]
 mod tests;
 
 pub use addresses::AllowList;
+use coding::Coding;
+pub(crate) use retry_after::RETRY_AFTER_MAX;
 
 pub const URL_BYTES_MAX: usize = 2048;
 pub(crate) const REDIRECTS_MAX: usize = 5;
@@ -57,6 +61,8 @@ pub enum OutboundError {
     Timeout(Duration),
     #[error("the answer has more than {0} bytes")]
     TooLarge(usize),
+    #[error("the answer cannot be decoded: it is damaged, or not in gzip, deflate or br")]
+    Encoding,
     #[error("more than {REDIRECTS_MAX} redirects")]
     Redirects,
     #[error("too many requests wait for this host")]
@@ -102,9 +108,17 @@ enum NamedBy {
 pub struct Response {
     pub status: u16,
     pub headers: http::HeaderMap,
+    /// With a status of 2xx, it is decoded by its `Content-Encoding`.
     pub body: Bytes,
     /// The target of a redirect that is still to be followed.
     pub(crate) redirect: Option<Url>,
+}
+
+impl Response {
+    /// The time for which the server asks its client to wait.
+    pub(crate) fn retry_after(&self) -> Option<Duration> {
+        retry_after::retry_after(&self.headers, crate::clock::wall())
+    }
 }
 
 /// Name resolution and connections. Tests supply their own.
@@ -218,6 +232,12 @@ impl Outbound {
         self.send_to(request.url, request).await
     }
 
+    /// Unpacks a body that is a gzip file, within the size limit. Any other body stays as it is.
+    pub(crate) async fn unpacked(&self, body: Bytes) -> Result<Bytes, OutboundError> {
+        let codings = Vec::from_iter(body.starts_with(b"\x1f\x8b").then_some(Coding::Gzip));
+        coding::decode(body, codings, self.0.settings.bytes_max).await
+    }
+
     async fn follow(&self, request: &Request<'_>) -> Result<Response, OutboundError> {
         let mut url = request.url.to_owned();
         for _ in 0..=REDIRECTS_MAX {
@@ -250,7 +270,11 @@ impl Outbound {
         while let Some(part) = parts.next().await {
             body.extend_from_slice(&part.map_err(|error| body_error(&*error, bytes_max))?);
         }
-        Ok(Response { status, headers, body: body.into_boxed_slice().into(), redirect })
+        let mut body = Bytes::from(body.into_boxed_slice());
+        if head.status.is_success() {
+            body = coding::decode(body, coding::declared(&headers)?, bytes_max).await?;
+        }
+        Ok(Response { status, headers, body, redirect })
     }
 
     /// One request on a connection of its own. Idle connections to hosts that tenants choose would have no limit.
@@ -264,6 +288,10 @@ impl Outbound {
         let mut head = http::Request::builder().method(method).uri(url.as_str());
         for (name, value) in &request.headers {
             head = head.header(*name, value);
+        }
+        // A stream for the operator is not decoded.
+        if by == NamedBy::Tenant && request.reads_body {
+            head = head.header("accept-encoding", coding::ACCEPTED);
         }
         let head = head.header("user-agent", concat!("skep/", env!("CARGO_PKG_VERSION")));
         let request = head.body(Full::new(request.body.clone().unwrap_or_default()));

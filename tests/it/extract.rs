@@ -3,6 +3,7 @@
 mod admission;
 mod anno;
 mod crawls;
+mod manners;
 mod site;
 
 use anyhow::{Context, Result, ensure};

@@ -5,7 +5,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::extract::PageSource;
 use bytes::Bytes;
 use protocol::TenantId;
 use quick_cache::Weighter;
@@ -13,14 +12,16 @@ use quick_cache::sync::Cache;
 use tokio::time::{Instant, timeout};
 use url::Url;
 
+use super::ExtractError;
 use super::robots::Robots;
-use super::{ExtractError, Format, Options};
 use crate::admission::Grant;
-use crate::outbound::{Outbound, OutboundError, REDIRECTS_MAX, Request, parse_url};
+use crate::outbound::{Outbound, OutboundError, REDIRECTS_MAX, Request, Response, parse_url};
 
 const PAGES_BYTES_MAX: u64 = 32 << 20;
 const ROBOTS_BYTES_MAX: u64 = 16 << 20;
 const ROBOTS_AGE_MAX: Duration = Duration::from_secs(300);
+/// The pause after a 429 without `Retry-After`.
+const DEFAULT_WAIT: Duration = Duration::from_secs(2);
 /// Longer values of a response's headers are ignored.
 const HEADER_BYTES_MAX: usize = 256;
 /// Upper bound of the key and the headers of a cache entry.
@@ -66,6 +67,11 @@ impl Fetcher {
         fetched.map_err(|_| OutboundError::Timeout(limit))?
     }
 
+    /// The content of a file, which is unpacked if it is a gzip file.
+    pub(super) async fn file(&self, grant: Grant, url: Url) -> Result<Bytes, ExtractError> {
+        Ok(self.outbound.unpacked(self.get(grant, url).await?.body).await?)
+    }
+
     async fn follow(&self, grant: Grant, mut url: Url) -> Result<Fetched, ExtractError> {
         for _ in 0..=REDIRECTS_MAX {
             if !self.robots(grant, &url).await?.allows(&url) {
@@ -84,7 +90,7 @@ impl Fetcher {
             return match (response.status, cached) {
                 (304, Some(page)) => Ok(Fetched { not_modified: true, ..page }),
                 (200..300, _) => Ok(self.store(key, &response.headers, response.body)),
-                (status, _) => Err(ExtractError::Status(status)),
+                (status, _) => Err(refusal(ExtractError::Status(status), &response)),
             };
         }
         Err(OutboundError::Redirects.into())
@@ -114,14 +120,22 @@ impl Fetcher {
         page
     }
 
-    async fn robots(&self, grant: Grant, page: &Url) -> Result<Arc<Robots>, ExtractError> {
+    pub(super) async fn robots(
+        &self,
+        grant: Grant,
+        page: &Url,
+    ) -> Result<Arc<Robots>, ExtractError> {
         let key = (grant.tenant(), page.join("/robots.txt").map_err(|_| OutboundError::Url)?);
         self.robots.remove_if(&key, |(_, read_at)| read_at.elapsed() > ROBOTS_AGE_MAX);
         let read = async {
-            let response = self.outbound.send(&Request::get(key.1.as_str())).await;
-            let robots = match response.map(|response| (response.status, response.body)) {
-                Ok((200..300, file)) => Robots::parse(&unpacked(grant, file).await?),
-                Ok((status @ (429 | 500..), _)) => return Err(ExtractError::RobotsStatus(status)),
+            let robots = match self.outbound.send(&Request::get(key.1.as_str())).await {
+                // Object stores send a file in gzip if it was stored so, also without the header.
+                Ok(Response { status: 200..300, body, .. }) => {
+                    Robots::parse(&self.outbound.unpacked(body).await?)
+                }
+                Ok(response) if matches!(response.status, 429 | 500..) => {
+                    return Err(refusal(ExtractError::RobotsStatus(response.status), &response));
+                }
                 Ok(_) | Err(OutboundError::Redirects) => Robots::default(),
                 Err(error) => return Err(error.into()),
             };
@@ -131,14 +145,14 @@ impl Fetcher {
     }
 }
 
-/// Object stores send a file in gzip if it was stored so. A parser process unpacks it, within its limits.
-async fn unpacked(grant: Grant, file: Bytes) -> Result<Bytes, ExtractError> {
-    if !file.starts_with(b"\x1f\x8b") {
-        return Ok(file);
-    }
-    let options = Options { format: Format::Text, ..Options::default() };
-    let text = super::parse(grant, file, "text/plain".to_owned(), PageSource::default(), options);
-    Ok(Bytes::from(Box::pin(text).await?.content.unwrap_or_default()))
+/// Adds the pause to an error if the server has asked for one.
+fn refusal(cause: ExtractError, response: &Response) -> ExtractError {
+    let wait = match (response.status, response.retry_after()) {
+        (429 | 503, Some(wait)) => wait,
+        (429, None) => DEFAULT_WAIT,
+        _ => return cause,
+    };
+    ExtractError::RetryLater { cause: Box::new(cause), wait }
 }
 
 /// Weighs the entries of a cache by their bytes.

@@ -13,6 +13,7 @@ mod analyze;
 pub mod crawl;
 mod embed;
 mod extract;
+mod retries;
 mod scan;
 mod split;
 

@@ -41,6 +41,12 @@ pub struct CrawlArgs {
     /// Skip links whose path begins like this. May be repeated
     #[arg(long, env = "SKEP_CRAWL_EXCLUDE", value_name = "PATTERN")]
     exclude: Vec<String>,
+    /// Also fetch the pages in the sitemaps that robots.txt names, or else in /sitemap.xml
+    #[arg(long, env = "SKEP_CRAWL_SITEMAPS")]
+    sitemaps: bool,
+    /// Also fetch the pages in this sitemap
+    #[arg(long, env = "SKEP_CRAWL_SITEMAP_URL", value_name = "URL")]
+    sitemap_url: Option<String>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -87,10 +93,17 @@ pub async fn extract(args: ExtractArgs, context: &Context) -> Result<(), Failure
 }
 
 pub async fn crawl(args: CrawlArgs, context: &Context) -> Result<(), Failure> {
-    let CrawlArgs { url, content: Content { format }, max_depth, max_pages, include, exclude } =
-        args;
-    let crawl =
-        NewCrawl { url, format, max_depth, max_pages, include, exclude, ..NewCrawl::default() };
+    let crawl = NewCrawl {
+        url: args.url,
+        format: args.content.format,
+        max_depth: args.max_depth,
+        max_pages: args.max_pages,
+        include: args.include,
+        exclude: args.exclude,
+        sitemaps: args.sitemaps,
+        sitemap_url: args.sitemap_url,
+        ..NewCrawl::default()
+    };
     let job = context.client()?.crawl(&crawl).await?.body;
     if context.output.is_json() {
         return Ok(context.output.json(&job)?);

@@ -312,7 +312,8 @@ pub struct Record {
     /// Why the document failed; absent otherwise.
     #[serde(default)]
     pub error: Option<String>,
-    /// The guesses with which its file was read: encoding, format, header, column.
+    /// The guesses with which its file was read: encoding, format, header, column. For the first page of a crawl: the
+    /// sitemaps that were not read.
     #[serde(default)]
     pub note: Option<String>,
 }

@@ -36,6 +36,12 @@ pub struct NewCrawl {
     pub format: Format,
     pub name: Option<String>,
     pub callback_url: Option<String>,
+    /// Whether the pages in the sitemaps of the site are fetched too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub sitemaps: bool,
+    /// A sitemap or an index of sitemaps whose pages are fetched too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sitemap_url: Option<String>,
 }
 
 #[derive(Serialize)]

@@ -13,11 +13,14 @@ use protocol::jobs::{Assignment, JobType};
 use serde::{Deserialize, Serialize};
 use url::Url;
 
+use super::retries::Retries;
 use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload, extract};
-use crate::extract::{ExtractError, Options, robots};
+use crate::extract::{ExtractError, Options, robots, spelling};
 use crate::outbound::parse_url;
 use crate::task_lines;
 use crate::work::text;
+
+mod sitemaps;
 
 pub const CONCURRENCY_MAX: usize = 10;
 pub const DEPTH_MAX: u8 = 10;
@@ -39,6 +42,12 @@ pub struct Rules {
     pub include: Vec<String>,
     pub exclude: Vec<String>,
     pub format: Format,
+    /// Whether the sitemaps that robots.txt names are read. Earlier releases refuse this field and the next, so both
+    /// are written only if they are set.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub sitemaps: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sitemap_url: Option<String>,
 }
 
 impl Default for Rules {
@@ -52,6 +61,8 @@ impl Default for Rules {
             include,
             exclude,
             format,
+            sitemaps: false,
+            sitemap_url: None,
         }
     }
 }
@@ -62,6 +73,12 @@ impl Rules {
     pub fn document(&self) -> Document {
         // Cannot fail for texts and numbers.
         Document::new(self.url.clone(), serde_json::to_string(self).unwrap_or_default())
+    }
+
+    /// Whether a document is a crawl that reads sitemaps.
+    #[must_use]
+    pub fn has_sitemaps(document: &Document) -> bool {
+        Self::of(document).is_some_and(|rules| rules.sitemaps || rules.sitemap_url.is_some())
     }
 
     /// Reads the settings from a document. `None` if they are malformed or exceed a limit.
@@ -75,7 +92,8 @@ impl Rules {
             && (1..=PAGES_MAX).contains(&rules.max_pages)
             && (1..=CONCURRENCY_MAX).contains(&rules.concurrency)
             && is_short(&rules.include)
-            && is_short(&rules.exclude);
+            && is_short(&rules.exclude)
+            && rules.sitemap_url.as_deref().is_none_or(|url| parse_url(url).is_ok());
         is_valid.then_some(Self { url: parse_url(&rules.url).ok()?.into(), ..rules })
     }
 }
@@ -106,6 +124,7 @@ impl Workload for Crawl {
             let rules = documents.iter().map(Rules::of).collect::<Option<Vec<_>>>();
             let rules = rules.filter(|rules| !rules.is_empty());
             let rules = rules.ok_or_else(|| text("the input is no crawl"))?;
+            let has_sitemaps = documents.first().is_some_and(Rules::has_sitemaps);
             for (document, rules) in documents.iter_mut().zip(&rules) {
                 document.content.clone_from(&rules.url);
             }
@@ -115,9 +134,14 @@ impl Workload for Crawl {
             let mut frontier = stored.unwrap_or_else(|| Frontier::new(rules[0].clone()));
             let options =
                 Options { format: frontier.rules.format, all_links: true, ..extract::OPTIONS };
+            let retries = Retries::new(worker, task);
             let mut pages =
-                extract::pages(worker, task, &documents, options, frontier.rules.concurrency)
-                    .await?;
+                extract::pages(&retries, &documents, options, frontier.rules.concurrency).await?;
+            // Only the document of the first page has the settings for sitemaps.
+            let first = pages.first().and_then(|page| final_url(page.as_ref().ok()?));
+            if let Some(first) = first.filter(|_| has_sitemaps) {
+                documents[0].note = sitemaps::read(&retries, &mut frontier, &first).await?;
+            }
             pages.iter_mut().for_each(|page| frontier.advance(page));
             Ok(Output { next: frontier.into_task(), ..extract::output(task, documents, pages) })
         })
@@ -146,16 +170,17 @@ struct Frontier {
     queue: VecDeque<(String, u8)>,
     /// Number of pages that were ever queued.
     found: usize,
-    /// Every URL that was queued or was the target of a redirect.
+    /// Every URL that was queued or was the target of a redirect, in the form of [`spelling::of`].
     seen: BTreeSet<String>,
 }
 
 impl Frontier {
     fn new(mut rules: Rules) -> Self {
         for pattern in rules.include.iter_mut().chain(&mut rules.exclude) {
-            *pattern = robots::normalize(pattern);
+            *pattern = robots::pattern(pattern);
         }
-        let (queue, seen) = ([(rules.url.clone(), 0)].into(), [rules.url.clone()].into());
+        let queue = [(rules.url.clone(), 0)].into();
+        let seen = parse_url(&rules.url).iter().map(spelling::of).collect();
         Self { rules, origin: None, queue, found: 1, seen }
     }
 
@@ -167,25 +192,37 @@ impl Frontier {
             return;
         };
         let mut is_duplicate = false;
-        if let Some(Ok(url)) = page.source.final_url.as_deref().map(parse_url) {
+        if let Some(url) = final_url(page) {
             self.origin.get_or_insert_with(|| url.origin().ascii_serialization());
             if depth > 0 && self.excludes(&url) {
                 *result = Err(ExtractError::Excluded);
                 return;
             }
-            is_duplicate = asked != url.as_str() && !self.seen.insert(url.into());
+            let reached = spelling::of(&url);
+            let has_moved = !parse_url(&asked).is_ok_and(|asked| spelling::of(&asked) == reached);
+            is_duplicate = has_moved && !self.seen.insert(reached);
         }
         for url in page.links.iter().filter_map(|link| parse_url(&link.url).ok()) {
-            if depth >= self.rules.max_depth || self.found >= self.rules.max_pages {
+            if !self.has_room(depth) {
                 break;
             }
-            if self.wants(&url) && self.seen.insert(url.to_string()) {
-                self.queue.push_back((url.into(), depth + 1));
-                self.found += 1;
-            }
+            self.offer(url, depth);
         }
         if is_duplicate {
             *result = Err(ExtractError::Duplicate);
+        }
+    }
+
+    /// Whether a page at this depth may add another link.
+    fn has_room(&self, depth: u8) -> bool {
+        depth < self.rules.max_depth && self.found < self.rules.max_pages
+    }
+
+    /// Queues a link of a page at this depth, unless it is unwanted or known.
+    fn offer(&mut self, url: Url, depth: u8) {
+        if self.wants(&url) && self.seen.insert(spelling::of(&url)) {
+            self.queue.push_back((url.into(), depth + 1));
+            self.found += 1;
         }
     }
 
@@ -213,7 +250,11 @@ impl Frontier {
     }
 }
 
+fn final_url(page: &Extraction) -> Option<Url> {
+    parse_url(page.source.final_url.as_deref()?).ok()
+}
+
 fn is_in(patterns: &[String], url: &Url) -> bool {
-    let target = robots::target(url);
-    patterns.iter().any(|pattern| robots::matches(pattern, &target))
+    let target = robots::Target::of(url);
+    patterns.iter().any(|pattern| target.matches(pattern))
 }

@@ -1,7 +1,5 @@
 //! Jobs of the type `extract`: the main content of each document, which is a URL, HTML or the text of a file.
 
-use std::time::Duration;
-
 use api::extract::{Extraction, Format};
 use api::jobs::Record;
 use formats::ReadError;
@@ -9,23 +7,18 @@ use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::Digest;
 use protocol::jobs::{Assignment, TaskResult};
-use tokio::time::Instant;
 
+use super::retries::Retries;
 use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload};
-use crate::admission::Grant;
 use crate::blobs::BLOB_BYTES_MAX;
 use crate::cache::ScoredText;
 use crate::extract::{ExtractError, Options};
 use crate::outbound::parse_url;
 use crate::task_lines::{self, ResultSource};
-use crate::work::text;
 
 pub(super) const OPTIONS: Options =
     Options { format: Format::Markdown, max_nodes: None, confidence: true, all_links: false };
 pub(super) const PAGES_AT_ONCE: usize = 2;
-/// Time for which a page waits for a busy node before the attempt fails, and the pause between two tries.
-const BUSY_TIMEOUT: Duration = Duration::from_secs(60);
-const BUSY_PAUSE: Duration = Duration::from_millis(200);
 
 type PageResult = Result<Extraction, ExtractError>;
 
@@ -48,7 +41,8 @@ impl Workload for Extract {
         documents: Vec<Document>,
     ) -> BoxFuture<'a, Result<Output, TaskError>> {
         Box::pin(async move {
-            let pages = pages(worker, task, &documents, OPTIONS, PAGES_AT_ONCE).await?;
+            let retries = Retries::new(worker, task);
+            let pages = pages(&retries, &documents, OPTIONS, PAGES_AT_ONCE).await?;
             Ok(output(task, documents, pages))
         })
     }
@@ -56,46 +50,32 @@ impl Workload for Extract {
 
 /// One result for each document. A page that cannot be fetched or read fails alone.
 pub(super) async fn pages(
-    worker: &Worker,
-    task: Assignment,
+    retries: &Retries<'_>,
     documents: &[Document],
     options: Options,
     at_once: usize,
 ) -> Result<Vec<PageResult>, TaskError> {
-    let pages: Vec<_> = documents.iter().map(|one| page(worker, task, one, options)).collect();
+    let pages: Vec<_> = documents.iter().map(|one| page(retries, one, options)).collect();
     futures::stream::iter(pages).buffered(at_once).try_collect().await
 }
 
 async fn page(
-    worker: &Worker,
-    task: Assignment,
+    retries: &Retries<'_>,
     document: &Document,
     options: Options,
 ) -> Result<PageResult, TaskError> {
     if let Some(error) = &document.error {
         return Ok(Err(ExtractError::Unreadable(ReadError::NotText(error.clone()))));
     }
-    let (extractor, began) = (&worker.inner.extractor, Instant::now());
+    let extractor = retries.extractor();
     let content = document.content.trim();
-    let is_url = !content.contains(char::is_whitespace) && parse_url(content).is_ok();
+    if let Some(url) = parse_url(content).ok().filter(|_| !content.contains(char::is_whitespace)) {
+        return retries.run(Some(&url), || extractor.url(retries.grant(), content, options)).await;
+    }
     let media_type =
         if is_html(content) { "text/html; charset=utf-8" } else { "text/plain; charset=utf-8" };
-    while began.elapsed() < BUSY_TIMEOUT {
-        if !worker.change(task, |_| ()) {
-            return Err(TaskError::Unwanted);
-        }
-        let page = if is_url {
-            extractor.url(Grant::of_task(task), content, options).await
-        } else {
-            let bytes = document.content.clone().into();
-            extractor.bytes(Grant::of_task(task), bytes, media_type, options).await
-        };
-        if !page.as_ref().is_err_and(ExtractError::is_busy) {
-            return Ok(page);
-        }
-        tokio::time::sleep(BUSY_PAUSE).await;
-    }
-    Err(text(ExtractError::Busy))
+    let bytes = || document.content.clone().into();
+    retries.run(None, || extractor.bytes(retries.grant(), bytes(), media_type, options)).await
 }
 
 /// Whether trimmed content is HTML. Markdown may also begin with a tag, but then it has a paragraph in Markdown syntax

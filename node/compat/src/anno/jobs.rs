@@ -67,7 +67,7 @@ fn rules(object: &mut Object<'_, '_>) -> Option<Rules> {
     only(object, "extractContent", true);
     only(object, "renderJs", false);
     object.optional("strategy", |strategy| strategy.one_of(&[("bfs", ())]));
-    object.unsupported("sitemapUrl", "is not supported");
+    let sitemap_url = object.optional("sitemapUrl", extract::url);
     let mut include = object.optional("includePatterns", patterns).unwrap_or_default();
     let exclude = object.optional("excludePatterns", patterns).unwrap_or_default();
     let prefix = object.optional("pathPrefix", |path| path.example("/").parsed(crawls::pattern));
@@ -75,7 +75,7 @@ fn rules(object: &mut Object<'_, '_>) -> Option<Rules> {
         object.mistake("pathPrefix", "cannot be given together with includePatterns");
     }
     include.extend(prefix);
-    Some(Rules { include, exclude, ..crawls::bounds(object, "maxDepth", "maxPages") })
+    Some(Rules { include, exclude, sitemap_url, ..crawls::bounds(object, "maxDepth", "maxPages") })
 }
 
 /// Translates the regular expressions that a pattern of a path can express.

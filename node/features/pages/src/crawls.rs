@@ -34,11 +34,16 @@ request_schemas!(Crawl = "SubmitCrawl");
 
 impl FromShape for Crawl {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let sitemaps = object.optional("sitemaps", |wanted| {
+            wanted.about("Also fetch the pages that the sitemaps of the site list").boolean()
+        });
         let rules = Rules {
             url: object.required("url", extract::url).unwrap_or_default(),
             include: object.optional("include", patterns).unwrap_or_default(),
             exclude: object.optional("exclude", patterns).unwrap_or_default(),
             format: object.optional("format", extract::format).unwrap_or_default(),
+            sitemaps: sitemaps.unwrap_or_default(),
+            sitemap_url: object.optional("sitemap_url", extract::url),
             ..bounds(object, "max_depth", "max_pages")
         };
         let mut job = Submit::new(JobType::Crawl, vec![rules.document()]);
