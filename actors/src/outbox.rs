@@ -5,20 +5,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use protocol::TenantId;
 use protocol::id::MessageId;
 use protocol::outbox::{Command, Delivery, Event};
-use ring::hmac;
 use serde_json::{Value, json};
 use tracing::{debug, warn};
 
 use crate::clock;
 use crate::metrics::metrics;
-use crate::outbound::{Outbound, Request};
+use crate::outbound::{Outbound, RETRY_AFTER_MAX, Request, Response};
 use crate::owned_shard::OwnedShard;
 
 mod receiver;
@@ -40,6 +37,8 @@ const DUE_MAX: usize = 64;
 const TENANTS_MAX: usize = 256;
 /// The pause after a failed attempt begins with a second and doubles up to an hour.
 const PAUSE_MS_MAX: u64 = 3_600_000;
+/// The status with which a receiver says that it wants no more messages.
+const GONE: u16 = 410;
 
 /// The dependencies of message delivery.
 #[derive(Clone, Debug)]
@@ -98,15 +97,21 @@ impl Outbox {
         // The wait in a backup and in the hold of a restored cluster is no fault of the receiver.
         let tried_since = delivery.queued_at.max(owned.active_since().unwrap_or_default());
         let age = Duration::from_millis(owned.clock.now().ms_since(tried_since));
-        let (outcome, command) = match self.send(owned, delivery, receiver).await {
+        let response = self.send(owned, delivery, receiver).await;
+        let status = response.as_ref().ok().map(|response| response.status);
+        let retry_after = response.as_ref().ok().and_then(Response::retry_after);
+        let is_gone = status == Some(GONE) && receiver.is_webhook();
+        let (outcome, command) = match response.and_then(|response| accepted(response.status)) {
             Ok(()) => ("delivered", Command::Delivered(id)),
-            Err(error) if age >= self.dead_after => {
+            Err(error) if is_gone || age >= self.dead_after => {
                 warn!(%tenant, %id, error, "message is a dead letter");
-                receiver.pause(owned, tenant, &error).await;
+                let cause =
+                    if is_gone { "the URL is gone" } else { "deliveries failed for too long" };
+                receiver.pause(owned, tenant, format!("{cause}: {error}")).await;
                 ("dead", Command::Failed { id, error, pause_ms: None })
             }
             Err(error) => {
-                let pause = (1000 << delivery.attempts.min(20)).min(PAUSE_MS_MAX);
+                let pause = pause_ms(delivery.attempts, retry_after);
                 let pause_ms = Some(pause + rand::random_range(0..=pause / 10));
                 ("failed", Command::Failed { id, error, pause_ms })
             }
@@ -120,7 +125,7 @@ impl Outbox {
         owned: &OwnedShard,
         delivery: &Delivery,
         receiver: &Receiver,
-    ) -> Result<(), String> {
+    ) -> Result<Response, String> {
         let Delivery { message, created_at, .. } = delivery;
         let data = match &message.event {
             Event::JobEnded(job) => json!(api::jobs::Job::of(job, owned.group.id())),
@@ -128,25 +133,32 @@ impl Outbox {
         };
         let body = json!({"type": message.event.kind(), "timestamp": created_at.to_string(), "data": data}).to_string();
         let (id, now) = (message.id.to_string(), (clock::wall().0 / 1000).to_string());
-        let signature = hmac::sign(
-            &hmac::Key::new(hmac::HMAC_SHA256, &receiver.key),
-            format!("{id}.{now}.{body}").as_bytes(),
-        );
+        let signatures = receiver.signatures(&format!("{id}.{now}.{body}"));
         let headers = vec![
             ("content-type", "application/json".to_owned()),
             ("webhook-id", id),
             ("webhook-timestamp", now),
-            ("webhook-signature", format!("v1,{}", BASE64.encode(signature))),
+            ("webhook-signature", signatures),
         ];
         let request =
             Request { url: &receiver.url, headers, body: Some(body.into()), reads_body: false };
         let sent = tokio::time::timeout(receiver.timeout(), self.outbound.send(&request)).await;
         let sent = sent.map_err(|_| "the receiver did not answer in time")?;
-        match sent.map_err(|error| error.to_string())?.status {
-            200..300 => Ok(()),
-            status => Err(format!("the receiver answered {status}")),
-        }
+        sent.map_err(|error| error.to_string())
     }
+}
+
+fn accepted(status: u16) -> Result<(), String> {
+    match status {
+        200..300 => Ok(()),
+        status => Err(format!("the receiver answered {status}")),
+    }
+}
+
+/// The pause after a failed attempt. The receiver can lengthen it, but not shorten it.
+fn pause_ms(earlier_attempts: u32, retry_after: Option<Duration>) -> u64 {
+    let asked_ms = retry_after.unwrap_or_default().min(RETRY_AFTER_MAX).as_millis() as u64;
+    (1000 << earlier_attempts.min(20)).min(PAUSE_MS_MAX).max(asked_ms)
 }
 
 /// The attempts that run, and the tenant whose turn is next.
@@ -184,5 +196,17 @@ impl Running {
             }
         }
         taken
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_receiver_lengthens_the_pause_to_at_most_an_hour() {
+        let pause = |attempts, asked_s| pause_ms(attempts, Some(Duration::from_secs(asked_s)));
+        assert_eq!(pause_ms(2, None), 4_000);
+        assert_eq!([pause(0, 120), pause(3, 0), pause(0, u64::MAX)], [120_000, 8_000, 3_600_000]);
     }
 }

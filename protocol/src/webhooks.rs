@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::Time;
 use crate::outbox::WebhookId;
 use crate::records::{Collection, IndexEntry, RecordKey};
 
@@ -31,6 +32,16 @@ pub struct Webhook {
     pub sealed_secret: String,
     /// The reason, while the webhook is paused.
     pub paused: Option<String>,
+    /// Set by a rotation with an overlap.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<PreviousSecret>,
+}
+
+/// The secret that a rotation has replaced. Until it expires, messages are signed with it too.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PreviousSecret {
+    pub sealed_secret: String,
+    pub expires_at: Time,
 }
 
 impl Webhook {

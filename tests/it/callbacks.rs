@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use crate::python_client::{install, succeeded};
 use crate::stage::{account, call, eventually, on_three_nodes, restart_owner, same, skipped, text};
 
+mod manners;
 mod watches;
 mod webhooks;
 

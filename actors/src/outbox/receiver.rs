@@ -1,4 +1,4 @@
-//! The URL and the signing key for a message: derived for a callback, read from the record for a webhook.
+//! The URL and the signing keys for a message: derived for a callback, read from the record for a webhook.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use protocol::outbox::{Command, Message};
 use protocol::records::{RecordId, Transaction};
 use protocol::webhooks::Webhook;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use ring::hmac;
 use tracing::debug;
 
 use crate::owned_shard::OwnedShard;
@@ -41,7 +42,8 @@ pub fn seal(pepper: &Pepper, tenant: TenantId, key: &[u8]) -> Option<String> {
 /// The other end of one attempt.
 pub(super) struct Receiver {
     pub(super) url: String,
-    pub(super) key: Vec<u8>,
+    /// The current key, and during the overlap of a rotation also the previous one.
+    keys: Vec<Vec<u8>>,
     /// With the version of its record.
     webhook: Option<(Webhook, u64)>,
 }
@@ -63,7 +65,7 @@ impl Receiver {
         let pepper = Pepper::new(&map.secrets.pepper);
         let Some(id) = message.webhook() else {
             let key = callback_key(&pepper, tenant, &message.url);
-            return Ok(Self { url: message.url.clone(), key, webhook: None });
+            return Ok(Self { url: message.url.clone(), keys: vec![key], webhook: None });
         };
         let view = owned.group.view();
         let record = view.records.get(tenant, &RecordId::of::<Webhook>(Webhook::key_of(id)));
@@ -75,18 +77,34 @@ impl Receiver {
         }
         let key = unseal(&pepper, tenant, &webhook.sealed_secret);
         let key = key.ok_or_else(|| failed("the secret cannot be decrypted", None))?;
-        Ok(Self { url: webhook.url.clone(), key, webhook: Some((webhook, version)) })
+        let previous = webhook.previous.as_ref().filter(|old| owned.clock.now() < old.expires_at);
+        let mut keys = vec![key];
+        keys.extend(previous.and_then(|old| unseal(&pepper, tenant, &old.sealed_secret)));
+        Ok(Self { url: webhook.url.clone(), keys, webhook: Some((webhook, version)) })
+    }
+
+    /// The value of `webhook-signature`: one signature for each key.
+    pub(super) fn signatures(&self, content: &str) -> String {
+        let sign = |key: &Vec<u8>| {
+            let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), content.as_bytes());
+            format!("v1,{}", BASE64.encode(signature))
+        };
+        self.keys.iter().map(sign).collect::<Vec<_>>().join(" ")
+    }
+
+    pub(super) fn is_webhook(&self) -> bool {
+        self.webhook.is_some()
     }
 
     /// A callback has only the time limit of the outbound client.
     pub(super) fn timeout(&self) -> Duration {
-        if self.webhook.is_some() { WEBHOOK_TIMEOUT } else { Duration::MAX }
+        if self.is_webhook() { WEBHOOK_TIMEOUT } else { Duration::MAX }
     }
 
     /// Pauses a webhook and writes this to the audit. If the proposal is lost, the next failed message repeats it.
-    pub(super) async fn pause(&self, owned: &OwnedShard, tenant: TenantId, error: &str) {
+    pub(super) async fn pause(&self, owned: &OwnedShard, tenant: TenantId, reason: String) {
         let Some((webhook, version)) = &self.webhook else { return };
-        let paused = Some(format!("deliveries failed for too long: {error}"));
+        let paused = Some(reason);
         let mut pause = Transaction::default();
         let Ok(()) = pause.replace(&Webhook { paused, ..webhook.clone() }, *version) else {
             return;

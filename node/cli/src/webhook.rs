@@ -1,7 +1,7 @@
 //! `skep webhook`: webhooks and their deliveries.
 
 use client::all_pages;
-use client::webhooks::NewWebhook;
+use client::webhooks::{NewWebhook, Rotation};
 
 use crate::Context;
 use crate::failure::Failure;
@@ -47,6 +47,14 @@ pub enum Command {
         /// The webhook
         id: u32,
     },
+    /// Replace the secret of a webhook and print the new one, once
+    Rotate {
+        /// The webhook
+        id: u32,
+        /// How long the old secret signs beside the new one, in seconds; 0 ends it now [default: 86400]
+        #[arg(long, env = "SKEP_WEBHOOK_OVERLAP", value_name = "SECONDS")]
+        overlap: Option<u64>,
+    },
     /// Delete a webhook
     Delete {
         /// The webhook
@@ -77,6 +85,11 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Pause { id } => output.items(&[client.pause_webhook(id).await?.body], WEBHOOK)?,
         Command::Resume { id } => {
             output.items(&[client.resume_webhook(id).await?.body], WEBHOOK)?
+        }
+        Command::Rotate { id, overlap } => {
+            let rotation = Rotation { overlap_s: overlap, secret: None };
+            let rotated = client.rotate_webhook(id, &rotation).await?;
+            output.items(&[rotated.body], &["id", "secret", "previous_secret_expires_at"])?;
         }
         Command::Delete { id } => {
             client.delete_webhook(id).await?;

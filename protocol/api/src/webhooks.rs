@@ -18,9 +18,12 @@ pub struct Webhook {
     /// `active` or `paused`.
     pub status: String,
     pub pause_reason: Option<String>,
-    /// Verifies the signatures. Only the response to the creation has it.
+    /// Verifies the signatures. Only the responses to the creation and to a rotation have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
+    /// The end of the overlap of the last rotation. Until then, messages are also signed with the previous secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_secret_expires_at: Option<String>,
     #[serde(flatten)]
     pub versioned: Versioned,
 }
@@ -81,6 +84,9 @@ impl Resource for protocol::webhooks::Webhook {
             status: if self.paused.is_some() { "paused" } else { "active" }.to_owned(),
             pause_reason: self.paused,
             secret: None,
+            previous_secret_expires_at: self
+                .previous
+                .map(|previous| previous.expires_at.to_string()),
             versioned,
         }
     }

@@ -16,6 +16,15 @@ pub struct NewWebhook {
     pub secret: Option<String>,
 }
 
+/// The body of `POST /v1/webhooks/{id}/rotate`.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct Rotation {
+    /// Seconds for which the old secret signs too; a day if absent.
+    pub overlap_s: Option<u64>,
+    /// Random if absent.
+    pub secret: Option<String>,
+}
+
 impl Client {
     pub async fn create_webhook(&self, new: &NewWebhook) -> Result<Answer<Webhook>, ClientError> {
         self.json(Call::post(WEBHOOKS).json(new)?.idempotency_key(new_idempotency_key())).await
@@ -66,6 +75,16 @@ impl Client {
                 .idempotency_key(new_idempotency_key()),
         )
         .await
+    }
+
+    /// Replaces its secret. The answer has the new one.
+    pub async fn rotate_webhook(
+        &self,
+        id: u32,
+        rotation: &Rotation,
+    ) -> Result<Answer<Webhook>, ClientError> {
+        let call = Call::post(WEBHOOKS).segment(id.to_string()).segment("rotate");
+        self.json(call.json(rotation)?.idempotency_key(new_idempotency_key())).await
     }
 
     pub async fn delete_webhook(&self, id: u32) -> Result<Answer<DeletedWebhook>, ClientError> {

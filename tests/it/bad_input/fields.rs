@@ -172,6 +172,7 @@ fn recurring_and_analyses(fields: &mut Fields<'_>) {
         json!(""),
         json!("61 * * * *"),
         json!("*/0 * * * *"),
+        json!("*/90 * * * *"),
         json!("0 0 30 2 *"),
         json!("ä"),
     ] {
@@ -181,6 +182,8 @@ fn recurring_and_analyses(fields: &mut Fields<'_>) {
     fields.wrong("POST /v1/schedules", &json!({"every_s": 1, "job": embed}), &["/job/model"]);
     let webhook = json!({"url": "no URL", "events": ["job.begun"], "secret": "short"});
     fields.wrong("POST /v1/webhooks", &webhook, &["/url", "/events/0", "/secret"]);
+    let rotation = json!({"overlap_s": 604_801, "secret": "short"});
+    fields.wrong("POST /v1/webhooks/1/rotate", &rotation, &["/overlap_s", "/secret"]);
     let watch = json!({"every_s": 59, "threshold": 2});
     fields.wrong("POST /v1/watches", &watch, &["/url", "/every_s", "/threshold"]);
     for (kind, data, pointers) in [

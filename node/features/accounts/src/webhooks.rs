@@ -1,7 +1,7 @@
 //! `/v1/webhooks`: URLs that get chosen events of a tenant, and the history of their deliveries.
 
 use actors::pepper::Pepper;
-use actors::{outbound, outbox};
+use actors::{clock, outbound, outbox};
 use api::List;
 use api::records::Resource;
 use axum::extract::State;
@@ -14,7 +14,8 @@ use protocol::id::MessageId;
 use protocol::outbox::State::History;
 use protocol::outbox::{Delivery, WebhookId};
 use protocol::records::{Check, Collection, RecordId, RecordKey, Write};
-use protocol::webhooks::{EVENTS, Webhook};
+use protocol::versions::ProtocolRange;
+use protocol::webhooks::{EVENTS, PreviousSecret, Webhook};
 use serde::{Deserialize, Serialize};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -23,13 +24,16 @@ use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::Conditions;
 use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
-use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
+use web::json::{BodyDigests, Empty, FromShape, Item, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::optimistic::{Cost, replacing};
 use web::query::{NoQuery, Page, Query, Read, Segments};
 use web::records::internal;
 
 use crate::outbox::{list_messages, retry_message};
+
+const OVERLAP_S_DEFAULT: u64 = 86_400;
+const OVERLAP_S_MAX: u64 = 7 * 86_400;
 
 type Named = Result<Segments<(WebhookId,)>, Problem>;
 
@@ -40,6 +44,7 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
         .routes(routes!(get, delete))
         .routes(routes!(pause))
         .routes(routes!(resume))
+        .routes(routes!(rotate))
         .routes(routes!(deliveries))
         .routes(routes!(retry))
         .routes(routes!(retry_delivery))
@@ -77,18 +82,54 @@ impl FromShape for Create {
         let events = object.required("events", |events| {
             events.list(1..=EVENTS.len(), |event| event.one_of(&words).map(RecordKey::constant))
         });
-        let key = object.optional("secret", |secret| {
-            let secret = secret.about("`whsec_` and 16 to 64 bytes in base64; random if absent");
-            secret.example("whsec_AAAAAAAAAAAAAAAAAAAAAAAA").parsed(signing_key)
-        });
+        let key = object.optional("secret", secret);
         Some(Self { url: url?.into(), events: events?, key })
     }
+}
+
+/// Body of `POST /v1/webhooks/{id}/rotate`.
+struct Rotate {
+    overlap_s: u64,
+    key: Option<Vec<u8>>,
+}
+
+request_schemas!(Rotate = "RotateWebhook");
+
+impl FromShape for Rotate {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let overlap_s = object.optional("overlap_s", |s| {
+            s.about("Seconds for which the old secret signs too; a day if absent")
+                .integer(0..=OVERLAP_S_MAX)
+        });
+        let key = object.optional("secret", secret);
+        Some(Self { overlap_s: overlap_s.unwrap_or(OVERLAP_S_DEFAULT), key })
+    }
+}
+
+fn secret(item: Item<'_, '_>) -> Option<Vec<u8>> {
+    let item = item.about("`whsec_` and 16 to 64 bytes in base64; random if absent");
+    item.example("whsec_AAAAAAAAAAAAAAAAAAAAAAAA").parsed(signing_key)
 }
 
 fn signing_key(secret: &str) -> Result<Vec<u8>, &'static str> {
     let digits = secret.strip_prefix("whsec_").unwrap_or(secret).trim_end_matches('=');
     let key = BASE64.decode(digits).ok().filter(|key| (16..=64).contains(&key.len()));
     key.ok_or("must be whsec_ and 16 to 64 bytes in base64")
+}
+
+/// A secret, as the tenant sees it and as it is stored.
+struct NewSecret {
+    text: String,
+    sealed: String,
+}
+
+impl NewSecret {
+    /// Without a key, the secret is random.
+    fn new(app: &App, tenant: TenantId, key: Option<Vec<u8>>) -> Result<Self, Problem> {
+        let key = key.unwrap_or_else(|| rand::random::<[u8; 32]>().to_vec());
+        let sealed = outbox::seal(&Pepper::new(&app.map()?.secrets.pepper), tenant, &key);
+        Ok(Self { text: outbox::secret_text(&key), sealed: sealed.ok_or_else(|| internal(()))? })
+    }
 }
 
 /// Create a webhook
@@ -105,17 +146,22 @@ async fn create(
     let write = caller.idempotent_write(&idempotency, body.digests);
     let Create { url, events, key } = body.value;
     app.check_url("/url", &url).await?;
-    let key = key.unwrap_or_else(|| rand::random::<[u8; 32]>().to_vec());
-    let sealed = outbox::seal(&Pepper::new(&app.map()?.secrets.pepper), caller.tenant, &key);
-    let sealed_secret = sealed.ok_or_else(|| internal(()))?;
-    let unnumbered = Webhook { id: WebhookId(0), url, events, sealed_secret, paused: None };
+    let NewSecret { text, sealed } = NewSecret::new(&app, caller.tenant, key)?;
+    let unnumbered = Webhook {
+        id: WebhookId(0),
+        url,
+        events,
+        sealed_secret: sealed,
+        paused: None,
+        previous: None,
+    };
     let decide = || async {
         let (LastId(last), version) =
             app.find(caller.tenant, LastId::default().key()).await?.unwrap_or_default();
         let webhook = Webhook { id: WebhookId(last + 1), ..unnumbered.clone() };
         let mut transaction = replacing(&webhook, 0)?;
         transaction.replace(&LastId(last + 1), version).map_err(internal)?;
-        Ok((transaction, (webhook, outbox::secret_text(&key))))
+        Ok((transaction, (webhook, text.clone())))
     };
     let (written, (webhook, secret)) =
         app.commit_decision(&caller, &write, (StatusCode::CREATED, Cost::Units(0)), decide).await?;
@@ -215,6 +261,41 @@ async fn resume(
         webhook.paused = None
     })
     .await
+}
+
+/// Replace the secret of a webhook; during an overlap, messages have a signature for each secret
+#[utoipa::path(post, path = "/v1/webhooks/{id}/rotate", tag = "webhooks",
+    operation_id = "webhooks_rotate",
+    params(("id" = String, Path, description = "The webhook")),
+    responses((status = 200, description = "The webhook with its new secret", body = api::webhooks::Webhook),
+        (status = 404, response = ProblemResponse)))]
+async fn rotate(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Rotate>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let record = key(path)?;
+    // An owner of an earlier release would sign with the new secret alone.
+    app.check_protocol(ProtocolRange::ADMISSION)?;
+    let overlap_s = body.value.overlap_s;
+    let new = NewSecret::new(&app, caller.tenant, body.value.key)?;
+    let decide = || async {
+        let found = app.find::<Webhook>(caller.tenant, record.clone()).await?;
+        let (mut webhook, version) = found.ok_or_else(Problem::not_found)?;
+        let sealed_secret = std::mem::replace(&mut webhook.sealed_secret, new.sealed.clone());
+        let expires_at = clock::median_wall_clock().plus_ms(overlap_s * 1000);
+        webhook.previous = (overlap_s > 0).then_some(PreviousSecret { sealed_secret, expires_at });
+        Ok((replacing(&webhook, version)?, (webhook, new.text.clone())))
+    };
+    let (written, (webhook, secret)) =
+        app.commit_decision(&caller, &write, (StatusCode::OK, Cost::Units(0)), decide).await?;
+    let shown =
+        api::webhooks::Webhook { secret: Some(secret), ..webhook.show(written.versioned()?) };
+    Ok(written.respond(StatusCode::OK, &shown))
 }
 
 /// Deliveries of a webhook, in the order of their events

@@ -256,8 +256,14 @@ fn each_destination_has_one_due_message_and_dead_letters_expire() {
 fn a_webhook_gets_its_events_in_order_and_its_history_expires() {
     let mut script = Script::upgraded(create(BuiltInPlan::Enterprise));
     let (id, events) = (outbox::WebhookId(7), vec![RecordKey::constant("chosen")]);
-    let webhook =
-        Webhook { id, url: String::new(), events, sealed_secret: String::new(), paused: None };
+    let webhook = Webhook {
+        id,
+        url: String::new(),
+        events,
+        sealed_secret: String::new(),
+        paused: None,
+        previous: None,
+    };
     script.write(&[Write::put(&webhook).unwrap()]);
     let empty = script.machine.totals();
     let events = [("chosen", 1), ("other", 2), ("chosen", 3)]
