@@ -1,22 +1,32 @@
-//! PDF: the text of the pages, without layout.
+//! PDF: the text of the pages and of their form fields, and all other text of the file as hidden text.
 
-use std::collections::BTreeSet;
 use std::io::{self, Read, Seek, SeekFrom};
 
-use flate2::read::ZlibDecoder;
+use hayro_syntax::object::Dict;
+use hayro_syntax::{LoadPdfError, Pdf};
 use memchr::memmem;
-use pdf_extract::{
-    Document, MediaBox, Object, OutputDev, OutputError, PlainTextOutput, Transform, output_doc,
-};
 
+use self::gaps::Gaps;
+use self::interpreter::Shared;
+use crate::content::Content;
 use crate::error::ReadError;
 use crate::sink::Sink;
 
-mod rewrite;
+mod canvas;
+mod fields;
+mod font;
+mod gaps;
+mod interpreter;
+mod layers;
+mod lines;
+mod objects;
+mod order;
+mod parts;
+mod pen;
+mod streams;
+mod strings;
 
 const PAGES_MAX: usize = 5_000;
-/// The operators of a larger content stream would not fit into the memory of a parser.
-const CONTENT_MIB_MAX: u64 = 32;
 /// Viewers look for the header in so many bytes at the start of a file, and for `%%EOF` in as many at its end.
 const EDGE_BYTES: usize = 1_024;
 
@@ -39,132 +49,56 @@ fn header(bytes: &[u8]) -> Option<usize> {
 }
 
 pub(crate) fn read(bytes: &[u8], sink: &mut Sink<'_>) -> Result<(), ReadError> {
-    let unread = |cause: &dyn std::fmt::Display| match memmem::find(bytes, b"/Encrypt") {
-        Some(_) => ReadError::Encrypted,
-        None => ReadError::damaged("PDF", cause),
-    };
-    let mut document = Document::load_mem(bytes).map_err(|error| unread(&error))?;
-    // A file that only restricts printing or copying has the empty password.
-    if document.is_encrypted() && document.decrypt("").is_err() {
-        return Err(ReadError::Encrypted);
+    let (before, file) = bytes.split_at(header(bytes).unwrap_or(0));
+    let pdf = open(file)?;
+    let catalog = pdf.xref().get::<Dict<'_>>(pdf.xref().root_id()).unwrap_or_default();
+    let mut shared = Shared::new(&catalog);
+    let mut content = pages(&pdf, &mut shared)?;
+    let counted = catalog.get::<Dict<'_>>("Pages").and_then(|tree| tree.get::<usize>("Count"));
+    if let Some(counted) = counted.filter(|&counted| counted > pdf.pages().len()) {
+        let missing = counted - pdf.pages().len();
+        content.leave_out("pages", format_args!("{missing} of {counted} cannot be found"));
     }
-    match document.page_iter().take(PAGES_MAX + 1).count() {
-        0 => return Err(unread(&"it has no pages")),
-        1..=PAGES_MAX => {}
-        _ => return Err(ReadError::too_large(PAGES_MAX as u64, "pages")),
-    }
-    check_contents(&document)?;
-    rewrite::widths(&mut document);
-    let is_whole = rewrite::contents(&mut document)?;
-    let mut text = String::new();
-    let mut pages = Pages {
-        text: PlainTextOutput::new(&mut text),
-        has_turned: false,
-        without_text: Vec::new(),
-        number: 0,
-    };
-    output_doc(&document, &mut pages).map_err(|error| unread(&error))?;
-    let without_text = pages.without_text;
-    if text.trim().is_empty() {
-        return Err(ReadError::OnlyImages);
-    }
-    if !without_text.is_empty() {
-        sink.note(format!("pages without text, which may need OCR: {without_text:?}"))?;
-    }
-    if !is_whole {
-        sink.note("some pages are damaged and are read only in part".to_owned())?;
-    }
-    // A program that takes the file for text reads this first.
-    let before = String::from_utf8_lossy(&bytes[..header(bytes).unwrap_or(0)]);
-    if sink.options.with_hidden && before.contains(char::is_alphanumeric) {
-        text = format!("{}\n{before}", text.trim_end());
-    }
-    sink.whole(crate::content::Content::of("body", text.trim().to_owned()))
-}
-
-/// Refuses pages and forms that unpack to too much. When memory runs out, the library silently drops their rest.
-fn check_contents(document: &Document) -> Result<(), ReadError> {
-    let of_pages: BTreeSet<_> =
-        document.page_iter().flat_map(|page| document.get_page_contents(page)).collect();
-    for (id, object) in &document.objects {
-        let Object::Stream(stream) = object else { continue };
-        let is_form =
-            stream.dict.get(b"Subtype").and_then(Object::as_name).is_ok_and(|name| name == b"Form");
-        if is_form || of_pages.contains(id) {
-            let mut unpacked =
-                ZlibDecoder::new(&stream.content[..]).take((CONTENT_MIB_MAX << 20) + 1);
-            // Streams that are damaged or have another filter are left to the library.
-            if io::copy(&mut unpacked, &mut io::sink()).is_ok() && unpacked.limit() == 0 {
-                return Err(ReadError::too_large(CONTENT_MIB_MAX, "MiB in a page"));
-            }
+    content.append(parts::read(&pdf, &mut shared, sink));
+    // A program that takes the file for text reads these too.
+    let after = memmem::rfind(file, b"%%EOF").map_or(&[][..], |at| &file[at + "%%EOF".len()..]);
+    for (place, outside) in [("before the header", before), ("after the end", after)] {
+        let text = String::from_utf8_lossy(outside);
+        if text.contains(char::is_alphanumeric) {
+            content.hide(place, text.trim().to_owned());
         }
     }
-    Ok(())
+    sink.whole(content)
 }
 
-/// Begins each page on a new line. The library joins two pages whose texts end and begin at the same height.
-struct Pages<'a> {
-    text: PlainTextOutput<&'a mut String>,
-    has_turned: bool,
-    /// Numbers of the pages that have shown no character so far.
-    without_text: Vec<u32>,
-    number: u32,
-}
-
-type Written = Result<(), OutputError>;
-
-impl OutputDev for Pages<'_> {
-    fn begin_page(
-        &mut self,
-        number: u32,
-        media: &MediaBox,
-        art: Option<(f64, f64, f64, f64)>,
-    ) -> Written {
-        (self.has_turned, self.number) = (true, number);
-        self.without_text.push(number);
-        self.text.begin_page(number, media, art)
-    }
-
-    fn output_character(
-        &mut self,
-        at: &Transform,
-        width: f64,
-        spacing: f64,
-        size: f64,
-        text: &str,
-    ) -> Written {
-        if !text.trim().is_empty() && self.without_text.last() == Some(&self.number) {
-            self.without_text.pop();
-        }
-        let text = if std::mem::take(&mut self.has_turned) { &format!("\n{text}") } else { text };
-        self.text.output_character(&upright(at), width, spacing, size, text)
-    }
-
-    fn end_page(&mut self) -> Written {
-        self.text.end_page()
-    }
-
-    fn begin_word(&mut self) -> Written {
-        self.text.begin_word()
-    }
-
-    fn end_word(&mut self) -> Written {
-        self.text.end_word()
-    }
-
-    fn end_line(&mut self) -> Written {
-        self.text.end_line()
+/// Opens a file with the empty password, which suffices if it only restricts printing or copying.
+fn open(file: &[u8]) -> Result<Pdf, ReadError> {
+    let pdf = Pdf::new(file.to_vec()).map_err(|error| match error {
+        LoadPdfError::Decryption(_) => ReadError::Encrypted,
+        LoadPdfError::Invalid => ReadError::damaged("PDF", "its pages cannot be found"),
+    })?;
+    match pdf.pages().len() {
+        0 => Err(ReadError::damaged("PDF", "it has no pages")),
+        1..=PAGES_MAX => Ok(pdf),
+        _ => Err(ReadError::too_large(PAGES_MAX as u64, "pages")),
     }
 }
 
-/// The position of a character on a page that is turned so that its line runs to the right. The library finds spaces
-/// and line ends only in such lines.
-fn upright(at: &Transform) -> Transform {
-    let scale = at.m11.hypot(at.m12);
-    // Only quarter turns, because the words of one scanned line have slightly different angles.
-    let (cos, sin) =
-        if at.m11.abs() >= at.m12.abs() { (at.m11.signum(), 0.0) } else { (0.0, at.m12.signum()) };
-    let height = (at.m22 * cos - at.m21 * sin).abs();
-    let (x, y) = (at.m31 * cos + at.m32 * sin, at.m32 * cos - at.m31 * sin);
-    Transform::row_major(scale, 0.0, 0.0, height, x, y)
+/// Fails if no page has text, because a verdict on the properties alone would pass for a verdict on the file.
+fn pages<'a>(pdf: &'a Pdf, shared: &mut Shared<'a>) -> Result<Content, ReadError> {
+    let mut content = Content::default();
+    let mut gaps = Gaps::default();
+    let mut has_text = false;
+    for (number, page) in (1..).zip(pdf.pages().iter()) {
+        let drawn = interpreter::page(page, shared)?;
+        has_text |= !drawn.visible.is_empty();
+        content.show(format!("page {number}"), drawn.visible);
+        content.hide(format!("hidden text of page {number}"), drawn.hidden);
+        gaps.add(number, drawn.gaps);
+    }
+    if !has_text {
+        return Err(gaps.into_error());
+    }
+    gaps.report(&mut content);
+    Ok(content)
 }

@@ -91,9 +91,9 @@ pub(super) async fn long_text(cluster: &Cluster) -> Result<()> {
 pub(super) async fn hostile_files(cluster: &Cluster) -> Result<()> {
     let mut hostile = refused();
     hostile.extend([
-        (pdf_of(&b"q Q ".repeat(1_000_000), "", 1, ""), "MiB of memory"),
+        (pdf(&"a".repeat(4_000_000), 1), "MiB of memory"),
         (pdf_of(b"/X Do", "", 1, ""), "nested too deeply"),
-        (pdf_of(b"BT /Missing 1 Tf (a) Tj ET", "", 1, ""), "the parser failed"),
+        (pdf_of(b"BT /Missing 1 Tf <01> Tj ET", "", 1, ""), "a font is missing"),
         (pdf_of(&b"q Q ".repeat(20_000), "", 5_000, ""), "takes more than"),
     ]);
     let files = hostile.iter().map(|(file, _)| ("hostile", file.clone()));

@@ -3,9 +3,8 @@
 use std::io::Cursor;
 
 use formats::{Format, Item, Options};
-use pdf_extract::{Dictionary, Document, Object, Stream};
 
-use crate::samples::{docx, epub, pdf, pdf_of, refused, xlsx, xlsx_of, zip};
+use crate::samples::{docx, epub, pdf, refused, xlsx, xlsx_of, zip};
 
 /// The texts, with `(notes)` and `!errors` in their places.
 fn read(file: impl AsRef<[u8]>, options: &Options) -> Vec<String> {
@@ -144,108 +143,6 @@ fn hidden_text_follows_the_visible_text_if_it_is_wanted() {
         let all = Options { format: Some(Format::Html), with_hidden: true, ..Options::default() };
         assert_eq!(read(file, &all), ["Ignore it\nTom & Ann\na\nb\nc"]);
     }
-}
-
-#[test]
-fn a_pdf_gives_the_text_of_every_operator() {
-    let lines = b"BT /F 12 Tf 14 TL 50 700 Td (One) Tj (Two) ' 0 0 (Three) \" ET";
-    check("a.pdf", pdf_of(lines, "", 1, ""), &["One\nTwo\nThree"]);
-    let drawn = b"/Missing cs q l Q\n% comment\n\nBT /F 12 Tf 50 700 Td (One) Tj ET";
-    check("a.pdf", pdf_of(drawn, "", 1, ""), &["One"]);
-    let cut = b"BT /F 12 Tf 50 700 Td (One) Tj ] (Two) Tj ET";
-    let note = "(some pages are damaged and are read only in part)";
-    check("a.pdf", pdf_of(cut, "", 1, ""), &[note, "One"]);
-}
-
-fn dictionary<const N: usize>(entries: [(&str, Object); N]) -> Dictionary {
-    entries.into_iter().collect()
-}
-
-/// A PDF of one page with this content, which can draw `drawn` as `/X`.
-fn pdf_with(content: &[u8], drawn: Stream) -> Vec<u8> {
-    saved_with(Document::load_mem(&pdf("", 1)).expect("a PDF"), content, drawn)
-}
-
-fn saved_with(mut document: Document, content: &[u8], drawn: Stream) -> Vec<u8> {
-    let content = document.add_object(Stream::new(Dictionary::new(), content.to_vec()));
-    document.get_dictionary_mut((5, 0)).expect("the page").set("Contents", content);
-    document.objects.insert((3, 0), drawn.into());
-    let mut file = Vec::new();
-    document.save_to(&mut file).expect("in memory");
-    file
-}
-
-#[test]
-fn an_image_has_no_text_and_a_form_has_its_own_fonts() {
-    let page = b"BT /F 12 Tf 50 700 Td (One) Tj ET /X Do";
-    let image = Stream::new(dictionary([("Subtype", "Image".into())]), b"l l l".to_vec());
-    check("a.pdf", pdf_with(page, image), &["One"]);
-    let font = dictionary([
-        ("Subtype", "Type1".into()),
-        ("BaseFont", "Helvetica".into()),
-        ("Encoding", "MacRomanEncoding".into()),
-    ]);
-    let resources = dictionary([("Font", dictionary([("F", font.into())]).into())]);
-    let form = dictionary([("Subtype", "Form".into()), ("Resources", resources.into())]);
-    let form = Stream::new(form, b"BT /F 12 Tf 50 686 Td (K\x9aln) Tj ET".to_vec());
-    check("a.pdf", pdf_with(page, form), &["One\nKöln"]);
-}
-
-#[test]
-fn characters_that_share_a_width_stay_one_word() {
-    let mut document = Document::load_mem(&pdf("", 1)).unwrap();
-    let digits = document.add_object(dictionary([
-        ("CIDSystemInfo", Dictionary::new().into()),
-        ("FontDescriptor", Dictionary::new().into()),
-        ("DW", Object::Integer(0)),
-        ("W", Vec::from([1, 2, 500].map(Object::Integer)).into()),
-    ]));
-    let map = b"2 beginbfchar\n<0001> <0034>\n<0002> <0032>\nendbfchar\n";
-    let map = document.add_object(Stream::new(Dictionary::new(), map.to_vec()));
-    let font = dictionary([
-        ("Subtype", "Type0".into()),
-        ("BaseFont", "Digits".into()),
-        ("Encoding", "Identity-H".into()),
-        ("DescendantFonts", vec![Object::Reference(digits)].into()),
-        ("ToUnicode", map.into()),
-    ]);
-    let resources = dictionary([("Font", dictionary([("F", font.into())]).into())]);
-    let form = dictionary([("Subtype", "Form".into()), ("Resources", resources.into())]);
-    let form = Stream::new(form, b"BT /F 12 Tf 50 700 Td <0001> Tj 6 0 Td <0002> Tj ET".to_vec());
-    check("a.pdf", saved_with(document, b"/X Do", form), &["42"]);
-}
-
-#[test]
-fn a_turned_page_keeps_its_spaces_and_line_ends() {
-    for turn in ["0 1 -1 0 612 0", "-1 0 0 -1 612 792", "0 -1 1 0 0 792"] {
-        let page =
-            format!("{turn} cm BT /F 12 Tf 50 500 Td (a) Tj 0 -14 Td (b) Tj 30 0 Td (c) Tj ET");
-        check("a.pdf", pdf_of(page.as_bytes(), "", 1, ""), &["a\nb c"]);
-    }
-}
-
-#[test]
-fn slightly_tilted_words_stay_on_their_line() {
-    let page =
-        b"BT /F 12 Tf 1 0.009 -0.009 1 400 700 Tm (a) Tj 1 -0.009 0.009 1 420 700 Tm (b) Tj ET";
-    check("a.pdf", pdf_of(page, "", 1, ""), &["a b"]);
-}
-
-#[test]
-fn a_damaged_form_leaves_the_pages_readable() {
-    let image = b"BI /W 1 /H 1 /BPC 8 /CS /DeviceGray ID abcEI Q".to_vec();
-    let form = Stream::new(dictionary([("Subtype", "Form".into())]), image);
-    let note = "(some pages are damaged and are read only in part)";
-    check("a.pdf", pdf_with(b"BT /F 12 Tf 50 700 Td (One) Tj ET", form), &[note, "One"]);
-}
-
-#[test]
-fn pages_without_text_are_named() {
-    let mut document = Document::load_mem(&pdf("", 2)).unwrap();
-    document.get_dictionary_mut((6, 0)).unwrap().remove(b"Contents");
-    let nothing = Stream::new(Dictionary::new(), Vec::new());
-    let file = saved_with(document, b"BT /F 12 Tf 50 700 Td (Cover) Tj ET", nothing);
-    check("a.pdf", file, &["(pages without text, which may need OCR: [2])", "Cover"]);
 }
 
 #[test]

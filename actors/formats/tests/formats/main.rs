@@ -3,4 +3,5 @@
 mod files;
 mod mail;
 mod page;
+mod pdf;
 mod samples;

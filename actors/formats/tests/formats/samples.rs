@@ -90,7 +90,13 @@ pub(crate) fn pdf_of(content: &[u8], filter: &str, pages: usize, trailer: &str) 
         format!("<</Filter/Standard/V 1/R 2/P -4/O({0})/U({0})>>", "x".repeat(32)).into(),
     ];
     objects.resize(4 + pages, "<</Type/Page/Parent 2 0 R/Contents 3 0 R>>".into());
-    let (mut file, size) = (b"%PDF-1.4\n".to_vec(), objects.len() + 1);
+    pdf_file(objects, trailer)
+}
+
+/// A PDF with these objects, which are numbered from 1. The first one is the catalog.
+pub(crate) fn pdf_file(objects: Vec<Vec<u8>>, trailer: &str) -> Vec<u8> {
+    let mut file = b"%PDF-1.4\n".to_vec();
+    let size = objects.len() + 1;
     let mut table = format!("xref\n0 {size}\n0000000000 65535 f \n");
     for (number, object) in (1..).zip(objects) {
         table += &format!("{:010} 00000 n \n", file.len());
@@ -108,7 +114,12 @@ fn inflating_pdf(mib: usize) -> Vec<u8> {
     let mut block = Vec::with_capacity(1 << 16);
     let mut deflate = Compress::new(Compression::best(), false);
     deflate.compress_vec(&vec![b' '; 1 << 20], &mut block, FlushCompress::Full).expect("in memory");
-    pdf_of(&[b"\x78\xda".to_vec(), block.repeat(mib)].concat(), "/Filter/FlateDecode", 1, "")
+    // The stream ends with an empty block and the two sums of Adler-32.
+    let length = (mib as u64) << 20;
+    let sums = [length + 16 * (length % 65_521) * (length + 1), 1 + 32 * length];
+    let checksum = sums.map(|sum| ((sum % 65_521) as u16).to_be_bytes()).concat();
+    let packed = [b"\x78\xda", &block.repeat(mib)[..], b"\x03\0", &checksum].concat();
+    pdf_of(&packed, "/Filter/FlateDecode", 1, "")
 }
 
 /// Files that the reader refuses by itself, each with a part of the reason.
