@@ -68,6 +68,14 @@ impl<R: Read + Seek> Archive<R> {
         Ok(bytes)
     }
 
+    /// An entry as a stream, for those that may be too large for memory.
+    pub(crate) fn stream(&mut self, name: &str) -> Result<impl Read, ReadError> {
+        let damaged = |error| ReadError::damaged(self.format, format!("{name}: {error}"));
+        let entry = self.zip.by_name(name).map_err(damaged)?;
+        let size = entry.size();
+        Ok(entry.take(size))
+    }
+
     /// The text of an entry, in any encoding.
     pub(crate) fn text(&mut self, name: &str) -> Result<String, ReadError> {
         String::from_utf8(self.bytes(name)?).or_else(|error| {

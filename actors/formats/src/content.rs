@@ -114,6 +114,16 @@ impl Content {
         self.unread.extend(other.unread);
     }
 
+    /// Whether [`Self::join`] would give any text.
+    pub(crate) fn has_text(&self, with_hidden: bool) -> bool {
+        let hidden = self.hidden.iter().filter(|_| with_hidden);
+        self.visible.iter().chain(hidden).any(|(_, text)| !text.trim().is_empty())
+    }
+
+    pub(crate) fn has_unread(&self) -> bool {
+        !self.unread.is_empty()
+    }
+
     pub(crate) fn take_unread(&mut self) -> Vec<Unread> {
         bounded(std::mem::take(&mut self.unread))
     }

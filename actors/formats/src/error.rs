@@ -65,7 +65,8 @@ pub(crate) fn shortened(text: impl Display) -> String {
 
 impl From<std::io::Error> for ReadError {
     fn from(error: std::io::Error) -> Self {
-        Self::Unavailable(error.to_string())
+        // A stream that finds a fault of the file passes it on inside of its error.
+        error.downcast().unwrap_or_else(|error| Self::Unavailable(error.to_string()))
     }
 }
 

@@ -8,14 +8,19 @@ use memchr::memmem;
 use crate::archive::Archive;
 use crate::content::Content;
 use crate::error::ReadError;
+use crate::packed::{Packing, Room};
+use crate::rows::workbook::{self, ods};
+use crate::rows::{json, parquet, separated};
 use crate::sink::{Format, Item, Options, Sink};
 use crate::text::{self, Text, TextError, formats};
-use crate::{docx, epub, html, json_lines, mail, pdf, separated, xlsx};
+use crate::{docx, epub, html, mail, pdf};
 
 /// The beginning of a file, by which its format and its separator are guessed.
 const HEAD_BYTES: usize = 256 << 10;
-/// Largest file that is read into memory. JSON Lines and CSV in UTF-8 are read row by row instead.
+/// Largest file that is read into memory. Parquet, and JSON and CSV in UTF-8, are read row by row instead.
 const WHOLE_MIB_MAX: u64 = 256;
+/// The same limit for a file in gzip or zstd, whose parser process has the memory of a small file.
+const UNPACKED_WHOLE_MIB_MAX: u64 = 48;
 /// The name of the only part of a text.
 const BODY: &str = "body";
 const UTF_8_MARK: &[u8] = b"\xef\xbb\xbf";
@@ -46,20 +51,24 @@ fn any(mut file: &mut dyn Source, sink: &mut Sink<'_>) -> Result<(), ReadError> 
     let unmarked = head.strip_prefix(UTF_8_MARK).unwrap_or(&head);
     if head.starts_with(b"PK\x03\x04") {
         packed(file, formats::packed(&head).unwrap_or("ZIP"), sink)?;
+    } else if let Some(packing) = Packing::of(&head) {
+        unpacked(file, packing, sink)?;
+    } else if parquet::begins(&head) {
+        parquet::read(file, sink)?;
+    } else if head.starts_with(OFFICE_CONTAINER) {
+        old_office(&whole(file)?, sink)?;
     } else if formats::written(unmarked) == Some("PDF") || pdf::is_pdf(&head, &mut file)? {
         pdf::read(&whole(file)?, sink)?;
-    } else if matches!(options.format, None | Some(Format::Text)) && mail::begins(unmarked) {
+    } else if matches!(sink.format, None | Some(Format::Text)) && mail::begins(unmarked) {
         if mail::is_mailbox(&head) {
             file.rewind()?;
             mail::read_mailbox(file, sink)?;
         } else {
             mail::read(&whole(file)?[head.len() - unmarked.len()..], sink)?;
         }
-    } else if head.len() == HEAD_BYTES && options.encoding.is_none() && is_utf_8(&mut file)? {
-        let beginning =
-            text::decode(String::from_utf8_lossy(unmarked).into_owned().into())?.content;
+    } else if head.len() == HEAD_BYTES && options.encoding.is_none() && is_utf_8(rewound(file)?)? {
         file.seek(SeekFrom::Start((head.len() - unmarked.len()) as u64))?;
-        characters(file, &beginning, sink)?;
+        characters(file, &beginning(unmarked)?, sink)?;
     } else {
         let content = decoded(whole(file)?, sink)?;
         characters(content.as_bytes(), &content[..content.floor_char_boundary(HEAD_BYTES)], sink)?;
@@ -76,13 +85,74 @@ fn packed(
     let has = |prefix: &str| archive.names().iter().any(|name| name.starts_with(prefix));
     if has(docx::BODY) {
         docx::read(&mut archive, sink)
-    } else if has("xl/workbook.xml") {
-        xlsx::read(archive.into_file(), sink)
+    } else if has(workbook::XLSX_BOOK) {
+        workbook::read_xlsx(archive, sink)
+    } else if has(workbook::XLSB_BOOK) {
+        workbook::read_xlsb(archive, sink)
     } else if has(epub::CONTAINER) {
         sink.whole(Content::of(BODY, epub::text(&mut archive, sink.options.with_hidden)?))
+    } else if ods::is_ods(&mut archive) {
+        ods::read(archive, sink)
     } else {
         Err(TextError::Format(format).into())
     }
+}
+
+/// Reads a file in gzip or zstd: as a stream if it is a long text in UTF-8, and else in memory.
+fn unpacked(file: &mut dyn Source, packing: Packing, sink: &mut Sink<'_>) -> Result<(), ReadError> {
+    // Callers pass `Text` for a name that says nothing, such as `data.gz`.
+    sink.format.take_if(|format| *format == Format::Text);
+    let room = Room::of(file.seek(SeekFrom::End(0))?);
+    let mut head = Vec::new();
+    let mut content = packing.open(rewound(file)?, room)?;
+    let begun = content.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut head);
+    let checked = begun.and_then(|_| is_utf_8(head.chain(content))).map_err(ReadError::from);
+    let unmarked = head.strip_prefix(UTF_8_MARK).unwrap_or(&head);
+    let is_plain = sink.options.encoding.is_none()
+        && formats::packed(unmarked).is_none()
+        && !mail::begins(unmarked);
+    let is_stream = match checked {
+        Ok(is_utf_8) => is_utf_8 && is_plain && head.len() == HEAD_BYTES,
+        // A file that breaks off gives its rows, and then this error again.
+        Err(ReadError::Damaged { .. }) if is_plain && beginning(unmarked).is_ok() => true,
+        Err(error) => return Err(error),
+    };
+    let mut content = packing.open(rewound(file)?, room)?;
+    if is_stream {
+        content.read_exact(&mut vec![0; head.len() - unmarked.len()])?;
+        return characters(content, &beginning(unmarked)?, sink);
+    }
+    // A packed file may contain itself.
+    if Packing::of(&head).is_some() {
+        return Err(ReadError::TooDeep);
+    }
+    let mut bytes = Vec::new();
+    let bytes_max = UNPACKED_WHOLE_MIB_MAX << 20;
+    if content.take(bytes_max + 1).read_to_end(&mut bytes)? as u64 > bytes_max {
+        let unit = "MiB when it is unpacked, and no text in UTF-8";
+        return Err(ReadError::too_large(UNPACKED_WHOLE_MIB_MAX, unit));
+    }
+    any(&mut io::Cursor::new(bytes), sink)
+}
+
+/// Reads a file in the older container of Office, of whose formats only XLS is supported.
+fn old_office(bytes: &[u8], sink: &mut Sink<'_>) -> Result<(), ReadError> {
+    if memmem::find(bytes, OFFICE_ENCRYPTED).is_some() {
+        return Err(ReadError::Encrypted);
+    }
+    if workbook::read_xls(bytes, sink)? {
+        return Ok(());
+    }
+    Err(formats::packed(bytes).map_or(TextError::Binary, TextError::Format).into())
+}
+
+fn rewound(file: &mut dyn Source) -> io::Result<&mut dyn Source> {
+    file.rewind().map(|()| file)
+}
+
+/// The first bytes of a file in UTF-8, if they are text. They may end within a character.
+fn beginning(head: &[u8]) -> Result<String, ReadError> {
+    Ok(text::decode(String::from_utf8_lossy(head).into_owned().into())?.content)
 }
 
 fn whole(mut file: impl BufRead + Seek) -> Result<Vec<u8>, ReadError> {
@@ -97,8 +167,7 @@ fn whole(mut file: impl BufRead + Seek) -> Result<Vec<u8>, ReadError> {
 }
 
 /// Whether the whole file is UTF-8 without zeros.
-fn is_utf_8(file: &mut (impl BufRead + Seek)) -> io::Result<bool> {
-    file.rewind()?;
+fn is_utf_8(mut file: impl BufRead) -> io::Result<bool> {
     let mut piece = Vec::new();
     while file.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut piece)? > 0 {
         let valid = match str::from_utf8(&piece) {
@@ -114,9 +183,6 @@ fn is_utf_8(file: &mut (impl BufRead + Seek)) -> io::Result<bool> {
 }
 
 fn decoded(bytes: Vec<u8>, sink: &mut Sink<'_>) -> Result<String, ReadError> {
-    if bytes.starts_with(OFFICE_CONTAINER) && memmem::find(&bytes, OFFICE_ENCRYPTED).is_some() {
-        return Err(ReadError::Encrypted);
-    }
     let text = match sink
         .options
         .encoding
@@ -124,7 +190,7 @@ fn decoded(bytes: Vec<u8>, sink: &mut Sink<'_>) -> Result<String, ReadError> {
         .and_then(|name| Encoding::for_label(name.as_bytes()))
     {
         Some(encoding) => text::decode_as(encoding, &bytes)?,
-        None => declared(&bytes, sink.options.format).map_or_else(|| text::decode(bytes), Ok)?,
+        None => declared(&bytes, sink.format).map_or_else(|| text::decode(bytes), Ok)?,
     };
     if let Some(encoding) = text.encoding {
         sink.note(format!("read as {encoding}"))?;
@@ -146,10 +212,10 @@ fn declared(bytes: &[u8], format: Option<Format>) -> Option<Text> {
 
 /// Reads valid UTF-8 that begins with `head`.
 fn characters(content: impl BufRead, head: &str, sink: &mut Sink<'_>) -> Result<(), ReadError> {
-    let Options { format, characters_max, .. } = *sink.options;
     let too_large = ReadError::too_large(WHOLE_MIB_MAX, "MiB");
-    match (format.map_or_else(|| guess(head, sink), Ok)?, characters_max) {
-        (Format::JsonLines, _) => json_lines::read(content, head, sink),
+    match (sink.format.map_or_else(|| guess(head, sink), Ok)?, sink.options.characters_max) {
+        (Format::JsonLines, _) => json::read_lines(content, head, sink),
+        (Format::Json, _) => json::read(content, head, sink),
         (Format::Csv, _) => separated::read(content, head, sink),
         (Format::Html, _) if !sink.options.keeps_html => {
             let page = at_most(content, WHOLE_MIB_MAX << 20, too_large)?;
@@ -182,8 +248,10 @@ fn at_most(
 fn guess(head: &str, sink: &mut Sink<'_>) -> Result<Format, ReadError> {
     let (format, name) = if html::is_page(head) {
         (Format::Html, "HTML")
-    } else if json_lines::begins(head) {
+    } else if json::begins_lines(head) {
         (Format::JsonLines, "JSON Lines")
+    } else if json::begins(head) {
+        (Format::Json, "JSON")
     } else if separated::has_header(head, sink.options) {
         (Format::Csv, "CSV")
     } else {

@@ -27,6 +27,11 @@ const REUSED_BYTES_MAX: u64 = 128 << 20;
 const WALL_FACTOR: u64 = 3;
 /// CPU time for a page of any size, because a client waits for it.
 const PAGE_CPU_S: u64 = 8;
+/// A file earns a second of CPU time with so much text, so that a data set is read however well it is packed.
+const TEXT_BYTES_PER_CPU_S: u64 = 8 << 20;
+/// Text earns time up to this multiple of the file's size, so that a small hostile file earns little.
+const EARNING_FACTOR: u64 = 1_000;
+const EARNING_BYTES_MAX: u64 = 4 << 30;
 
 /// The work that a parser process does with a file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -50,13 +55,29 @@ pub enum Source<'a> {
 pub(crate) struct Limits {
     pub(crate) memory_mib: u64,
     pub(crate) cpu_s: u64,
+    text_bytes: u64,
+    earning_bytes: u64,
 }
 
 impl Limits {
     /// Limits grow with the file, so that a small hostile file costs little and a large book can be read.
     fn of(bytes: u64) -> Self {
         let mib = bytes >> 20;
-        Self { memory_mib: (160 + 16 * mib).min(1024), cpu_s: (10 + 2 * mib).min(60) }
+        Self {
+            memory_mib: (160 + 16 * mib).min(1024),
+            cpu_s: (10 + 2 * mib).min(60),
+            text_bytes: 0,
+            earning_bytes: bytes.saturating_mul(EARNING_FACTOR).min(EARNING_BYTES_MAX),
+        }
+    }
+
+    /// Counts the text of a document, and returns the seconds that it adds to the limit.
+    pub(crate) fn earn(&mut self, text_bytes: usize) -> u64 {
+        let before_s = self.text_bytes / TEXT_BYTES_PER_CPU_S;
+        self.text_bytes = (self.text_bytes + text_bytes as u64).min(self.earning_bytes);
+        let earned_s = self.text_bytes / TEXT_BYTES_PER_CPU_S - before_s;
+        self.cpu_s += earned_s;
+        earned_s
     }
 }
 
@@ -97,11 +118,12 @@ impl Parser {
         if matches!(request, Request::Page { .. }) {
             limits.cpu_s = PAGE_CPU_S;
         }
-        let call = Call { request, path, limits };
+        let mut call = Call { request, path, limits };
         self.process.take_if(|process| !matches!(process.child.try_wait(), Ok(None)));
         let mut process = self.process.take().map_or_else(Process::start, Ok)?;
-        let outcome =
-            process.call(&call, body, each).map_err(|error| process.end(&error, call.limits))?;
+        let outcome = process
+            .call(&mut call, body, each)
+            .map_err(|error| process.end(&error, call.limits))?;
         if memory(process.child.id(), "VmHWM:").is_ok_and(|peak| peak <= REUSED_BYTES_MAX) {
             self.process = Some(process);
         }
@@ -132,7 +154,7 @@ impl Process {
 
     fn call<T: DeserializeOwned>(
         &mut self,
-        call: &Call,
+        call: &mut Call,
         body: &[u8],
         each: &mut dyn FnMut(Item) -> ControlFlow<()>,
     ) -> io::Result<Result<T, ReadError>> {
@@ -147,6 +169,7 @@ impl Process {
                 (Reply::End(outcome), _) => return Ok(outcome),
             };
             left = left.saturating_sub(began.elapsed());
+            left += Duration::from_secs(call.limits.earn(text.len()) * WALL_FACTOR);
             if let Item::Document(document) = &mut item {
                 document.text = String::from_utf8(text).map_err(io::Error::other)?;
             }

@@ -27,13 +27,18 @@ pub enum Format {
     Html,
     JsonLines,
     Csv,
+    Json,
 }
 
 impl Format {
-    /// The format that the extension of a file name stands for.
+    /// The format that the extension of a file name stands for, also before `.gz` or `.zst`.
     #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
-        match name.rsplit_once('.')?.1.to_ascii_lowercase().as_str() {
+        let name = name.to_ascii_lowercase();
+        let packings = [".gz", ".gzip", ".zst", ".zstd"];
+        let unpacked = packings.iter().find_map(|packing| name.strip_suffix(packing));
+        match unpacked.unwrap_or(&name).rsplit_once('.')?.1 {
+            "json" => Some(Self::Json),
             "txt" | "text" | "md" | "markdown" => Some(Self::Text),
             "html" | "htm" | "xhtml" => Some(Self::Html),
             "jsonl" | "ndjson" => Some(Self::JsonLines),
@@ -66,9 +71,10 @@ pub struct Options {
 impl Options {
     /// Position of the column with the text among these names.
     pub(crate) fn text_column<S: AsRef<str>>(&self, names: &[S]) -> Option<usize> {
-        match self.columns.first() {
-            Some(column) => position(names, column),
-            None => TEXT_NAMES.iter().find_map(|name| position(names, name)),
+        if self.columns.is_empty() {
+            TEXT_NAMES.iter().find_map(|name| position(names, name))
+        } else {
+            self.columns.iter().find_map(|name| position(names, name))
         }
     }
 
@@ -93,7 +99,7 @@ pub struct Document {
     pub row: Option<u64>,
     /// Its line in JSON Lines.
     pub line: Option<u64>,
-    /// The field `id` in JSON Lines.
+    /// The field `id` in JSON and Parquet.
     pub id: Option<String>,
     /// The column or field `label`.
     pub label: Option<String>,
@@ -119,11 +125,15 @@ pub enum Item {
 /// Numbers and checks the documents of a file, and passes them and the notes to the caller.
 pub(crate) struct Sink<'a> {
     pub(crate) options: &'a Options,
+    /// The format in the options, unless the reader has a reason to guess.
+    pub(crate) format: Option<Format>,
     each: &'a mut dyn FnMut(Item) -> io::Result<()>,
     read_any: ReadAny,
     /// Number of files around this one.
     nesting: usize,
+    /// Rows and documents so far, with the skipped ones.
     documents: u64,
+    skipped: u64,
     notes: Vec<String>,
     /// Parts outside of the rows, for the next document.
     attached: Content,
@@ -139,10 +149,12 @@ impl<'a> Sink<'a> {
     ) -> Self {
         Self {
             options,
+            format: options.format,
             each,
             read_any,
             nesting: 0,
             documents: 0,
+            skipped: 0,
             notes: Vec::new(),
             attached: Content::default(),
             unread: Vec::new(),
@@ -150,7 +162,7 @@ impl<'a> Sink<'a> {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.documents == 0
+        self.documents == self.skipped
     }
 
     pub(crate) fn note(&mut self, note: String) -> Result<(), ReadError> {
@@ -224,6 +236,21 @@ impl<'a> Sink<'a> {
     /// Counts a row that has no text, so that the later rows keep their numbers.
     pub(crate) fn skip_row(&mut self) {
         self.documents += 1;
+        self.skipped += 1;
+    }
+
+    /// Accounts for the attached parts that no row has followed. Their text is one more row.
+    pub(crate) fn end_rows(&mut self) -> Result<(), ReadError> {
+        if self.attached.has_text(self.options.with_hidden) {
+            return self.row(Ok(Content::default()), Document::default());
+        }
+        for Unread { part, reason } in self.attached.take_unread() {
+            if self.is_empty() {
+                return Err(ReadError::OnlyUnread { part, reason });
+            }
+            self.note(format!("not read: {part}: {reason}"))?;
+        }
+        Ok(())
     }
 
     fn fill(&mut self, document: &mut Document, mut content: Content) -> Result<(), ReadError> {

@@ -10,7 +10,7 @@ use rustix::time::{ClockId, clock_gettime};
 use serde::Serialize;
 
 use crate::error::{ReadError, shortened};
-use crate::process::{Call, Reply, Request, memory};
+use crate::process::{Call, Limits, Reply, Request, memory};
 use crate::sink::{Item, Options};
 use crate::{file, frame};
 
@@ -53,9 +53,9 @@ fn answer(call: Call, bytes: Vec<u8>, out: &mut Out) -> io::Result<()> {
         }
         Request::Documents(options) => {
             let outcome = match call.path.map(File::open) {
-                Some(Ok(file)) => documents(&mut BufReader::new(file), &options, out),
+                Some(Ok(file)) => documents(&mut BufReader::new(file), &options, call.limits, out),
                 Some(Err(error)) => Err(error.into()),
-                None => documents(&mut Cursor::new(bytes), &options, out),
+                None => documents(&mut Cursor::new(bytes), &options, call.limits, out),
             };
             finish(out, outcome)
         }
@@ -65,6 +65,7 @@ fn answer(call: Call, bytes: Vec<u8>, out: &mut Out) -> io::Result<()> {
 fn documents(
     content: impl BufRead + Seek,
     options: &Options,
+    mut limits: Limits,
     out: &mut Out,
 ) -> Result<(), ReadError> {
     file::read(content, options, &mut |mut item| {
@@ -72,6 +73,11 @@ fn documents(
             Item::Document(document) => std::mem::take(&mut document.text),
             Item::Note(_) => String::new(),
         };
+        let earned_s = limits.earn(text.len());
+        if earned_s > 0 {
+            let before_s = getrlimit(Resource::Cpu).current.unwrap_or(u64::MAX);
+            limit(Resource::Cpu, before_s.saturating_add(earned_s))?;
+        }
         frame::write(out, &Reply::<()>::Item(item), text.as_bytes())
     })
 }

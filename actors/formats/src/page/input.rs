@@ -5,6 +5,7 @@ use std::io::{Cursor, Read as _};
 use flate2::read::MultiGzDecoder;
 
 use super::{Options, Page, decode_declared, of_html, of_text};
+use crate::packed::Packing;
 use crate::{Format, Item, ReadError, bounded, html, pdf, text};
 
 /// Largest content. The node holds it in memory, and the limits of the parser process do not apply there.
@@ -48,6 +49,10 @@ fn unpack(gzip: &[u8]) -> Result<Vec<u8>, ReadError> {
 }
 
 fn of_file(bytes: &[u8], options: &Options) -> Result<Page, ReadError> {
+    // A download in gzip or zstd may be a data set of gigabytes, and a page is held in memory.
+    if let Some(packing) = Packing::of(bytes) {
+        return Err(text::TextError::Format(packing.name()).into());
+    }
     let mut text = String::new();
     let mut unread = Vec::new();
     let as_text = crate::Options { format: Some(Format::Text), ..crate::Options::default() };

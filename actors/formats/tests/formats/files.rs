@@ -100,8 +100,8 @@ fn exports_of_python_and_headings_of_groups_are_read() {
 
 #[test]
 fn a_bad_row_fails_alone() {
-    let (empty, extra) =
-        ("!has no text in \"text\"", format!("!{}", formats::ReadError::ExtraCells));
+    let empty = "(rows without text are left out)";
+    let extra = format!("!{}", formats::ReadError::ExtraCells);
     let lines = "{\"text\":\"a\"}\r\n\r\n{oops\n{\"text\":\"\"}\n{\"content\":\"b\"}";
     check("a.jsonl", lines, &["a", "!damaged JSON: key must be a string at column 2", empty, "b"]);
     check("a.csv", "id,text\n1,\n2,a, b\n3,c\n", &[empty, &extra, "c"]);

@@ -4,4 +4,5 @@ mod files;
 mod mail;
 mod page;
 mod pdf;
+mod rows;
 mod samples;

@@ -2,9 +2,12 @@
 
 use std::io::{self, Read};
 
+use super::choice::Layout;
+use super::node::{ROW_BYTES_MAX, row_too_large};
+use super::record::Records;
+use super::table::{self, Row, SAMPLE_ROWS};
 use crate::error::ReadError;
 use crate::sink::{Options, Sink};
-use crate::table::{self, Row, SAMPLE_ROWS};
 
 /// Of two that fit equally well, the later one is taken: it is rarer in prose.
 const SEPARATORS: [u8; 4] = *b",|;\t";
@@ -37,7 +40,30 @@ pub(crate) fn read(content: impl Read, head: &str, sink: &mut Sink<'_>) -> Resul
         }
         _ => Some(row),
     });
-    table::read(rows, table::ExtraCells::Mistake, sink)
+    let padding = format!("{} ", char::from(separator));
+    let is_padded = separator == b'\t' || head.lines().take(1).any(|line| line.contains(&padding));
+    let mut records = Records::new(Layout::Separated, sink.options);
+    table::read(rows, &|row| swallowing(row, separator, is_padded), &mut records, sink)?;
+    records.finish(sink)
+}
+
+/// A cell that begins and ends with stray quotes in different rows. Without the quotes, the line in which it begins
+/// would be a whole row, and so would one more. A separator before a space is punctuation, unless the header has one.
+fn swallowing(row: &Row, separator: u8, is_padded: bool) -> Option<usize> {
+    let separators = |line: &str| {
+        let bytes = line.as_bytes();
+        let is_tight = |at: &usize| is_padded || bytes.get(at + 1) != Some(&b' ');
+        memchr::memchr_iter(separator, bytes).filter(is_tight).count()
+    };
+    let last = row.len().checked_sub(1).filter(|&last| last > 0)?;
+    (0..=last).find(|&at| {
+        let Some((first, rest)) = row[at].split_once(['\r', '\n']) else { return false };
+        let mut below = rest.rsplit(['\r', '\n']).map(separators);
+        let closes_a_row = below.next().is_some_and(|count| count >= at);
+        let has_whole_row = below.any(|count| count >= last);
+        let opens_a_row = at + separators(first) >= last;
+        opens_a_row && closes_a_row || has_whole_row && (opens_a_row || closes_a_row)
+    })
 }
 
 /// The separator that gives a header with the wanted column, or else the most rows of equal length.
@@ -72,7 +98,7 @@ fn sample(head: &str, separator: u8) -> Vec<Row> {
 
 /// Many programs write TSV without quoting. It shows where more text follows a quote that would close a cell.
 fn has_plain_quotes(head: &str, separator: u8) -> bool {
-    let mut cells = Unpadded { content: (), separator, position: Position::MayQuote };
+    let mut cells = Unpadded::new((), separator, true);
     let mut has_closed = false;
     let is_stray = |byte: u8| {
         let was_quoted = matches!(cells.position, Position::Quoted);
@@ -94,24 +120,34 @@ fn rows(
     head: &str,
     separator: u8,
 ) -> impl Iterator<Item = Result<Row, ReadError>> {
+    let has_quoting = !has_plain_quotes(head, separator);
     let reader = csv::ReaderBuilder::new()
         .has_headers(false)
         .flexible(true)
         .delimiter(separator)
-        .quoting(!has_plain_quotes(head, separator))
-        .from_reader(Unpadded { content, separator, position: Position::MayQuote });
+        .quoting(has_quoting)
+        .from_reader(Unpadded::new(content, separator, has_quoting));
     reader.into_records().map(|record| match record {
         Ok(record) => Ok(record.iter().map(str::to_owned).collect()),
-        Err(error) => Err(ReadError::damaged("CSV", error)),
+        Err(error) => {
+            let damaged = ReadError::damaged("CSV", &error);
+            Err(if let csv::ErrorKind::Io(error) = error.into_kind() {
+                error.into()
+            } else {
+                damaged
+            })
+        }
     })
 }
 
 /// Drops the spaces after each separator, because `csv` sees a quote only in the first byte of a cell. Spaces after a
-/// tab stay: they are the indentation of a text.
+/// tab stay: they are the indentation of a text. Fails when a row grows beyond its limit.
 struct Unpadded<R> {
     content: R,
     separator: u8,
+    has_quoting: bool,
     position: Position,
+    row_bytes: usize,
 }
 
 /// The place of the next byte in its cell.
@@ -125,14 +161,24 @@ enum Position {
 }
 
 impl<R> Unpadded<R> {
+    fn new(content: R, separator: u8, has_quoting: bool) -> Self {
+        Self { content, separator, has_quoting, position: Position::MayQuote, row_bytes: 0 }
+    }
+
     fn keeps(&mut self, byte: u8) -> bool {
+        self.row_bytes += 1;
         self.position = match (self.position, byte) {
             (Position::AfterSeparator, b' ') if self.separator != b'\t' => return false,
             (Position::Quoted, b'"') => Position::MayQuote,
-            (Position::Quoted, _) | (Position::AfterSeparator | Position::MayQuote, b'"') => {
+            (Position::Quoted, _) | (Position::AfterSeparator | Position::MayQuote, b'"')
+                if self.has_quoting =>
+            {
                 Position::Quoted
             }
-            (_, b'\r' | b'\n') => Position::MayQuote,
+            (_, b'\r' | b'\n') => {
+                self.row_bytes = 0;
+                Position::MayQuote
+            }
             _ if byte == self.separator => Position::AfterSeparator,
             _ => Position::Unquoted,
         };
@@ -143,7 +189,11 @@ impl<R> Unpadded<R> {
 impl<R: Read> Read for Unpadded<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
-            let (length, mut kept) = (self.content.read(buffer)?, 0);
+            if self.row_bytes > ROW_BYTES_MAX {
+                return Err(io::Error::other(row_too_large()));
+            }
+            let length = self.content.read(buffer)?;
+            let mut kept = 0;
             for at in 0..length {
                 let byte = buffer[at];
                 buffer[kept] = byte;
