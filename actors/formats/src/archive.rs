@@ -1,8 +1,8 @@
-//! ZIP archives of XML files, as DOCX, XLSX and EPUB are.
+//! ZIP archives of XML files, as the files of Office, `OpenDocument` and EPUB are.
 
 use std::io::{Read, Seek, SeekFrom};
 
-use quick_xml::events::{BytesStart, Event};
+use url::Url;
 use zip::ZipArchive;
 
 use crate::error::ReadError;
@@ -11,7 +11,6 @@ use crate::xml::Tree;
 
 /// An archive may grow by so much when it is unpacked.
 const UNPACKED_MIB_MAX: u64 = 256;
-const DEPTH_MAX: usize = 512;
 
 /// An open ZIP archive whose entries are unpacked on demand.
 pub(crate) struct Archive<R> {
@@ -45,6 +44,10 @@ impl<R: Read + Seek> Archive<R> {
 
     pub(crate) fn into_file(self) -> R {
         self.zip.into_inner()
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.zip.index_for_name(name).is_some()
     }
 
     /// Whether an entry is a folder or has no bytes.
@@ -88,35 +91,11 @@ impl<R: Read + Seek> Archive<R> {
     pub(crate) fn tree(&mut self, name: &str) -> Result<Tree, ReadError> {
         Tree::parse(self.text(name)?, self.format)
     }
-
-    /// Walks over the XML of an entry. An empty element has a start and an end; entities of a DTD stay unresolved.
-    pub(crate) fn walk(
-        &mut self,
-        name: &str,
-        mut each: impl FnMut(Event<'_>),
-    ) -> Result<(), ReadError> {
-        let xml = self.text(name)?;
-        let mut reader = quick_xml::Reader::from_str(&xml);
-        reader.config_mut().expand_empty_elements = true;
-        let mut depth = 0;
-        loop {
-            let event =
-                reader.read_event().map_err(|error| ReadError::damaged(self.format, error))?;
-            depth += usize::from(matches!(event, Event::Start(_)));
-            depth = depth.saturating_sub(usize::from(matches!(event, Event::End(_))));
-            if depth > DEPTH_MAX {
-                return Err(ReadError::TooDeep);
-            }
-            if event == Event::Eof {
-                let cut = || ReadError::damaged(self.format, format!("{name} breaks off"));
-                return if depth == 0 { Ok(()) } else { Err(cut()) };
-            }
-            each(event);
-        }
-    }
 }
 
-pub(crate) fn attribute(element: &BytesStart<'_>, name: &str) -> Option<String> {
-    let value = element.try_get_attribute(name).ok()??.value;
-    Some(quick_xml::escape::unescape(&value).ok()?.into_owned())
+/// The name of the entry that a link in the entry `base` refers to.
+pub(crate) fn resolve(base: &str, link: &str) -> Option<String> {
+    let path =
+        Url::from_file_path(format!("/{base}")).ok()?.join(link).ok()?.to_file_path().ok()?;
+    Some(path.to_str()?.trim_start_matches('/').to_owned())
 }

@@ -1,127 +1,145 @@
-//! DOCX: a line for each paragraph of the body, then of notes, headers and footers.
+//! DOCX as Word shows it: the body, then its notes, headers and footers. All other text is hidden.
 
-use std::collections::BTreeSet;
+mod body;
+mod notes;
+mod numbering;
+mod styles;
+
+use std::collections::HashSet;
 use std::io::{Read, Seek};
 
-use quick_xml::escape::unescape;
-use quick_xml::events::Event;
-
-use crate::archive::{Archive, attribute};
+use self::body::Body;
+use self::notes::Notes;
+use self::numbering::Numbering;
+use self::styles::Styles;
+use crate::archive::Archive;
 use crate::error::ReadError;
+use crate::flow;
+use crate::ooxml::{self, Link, Objects};
+use crate::package::{Package, Review};
 use crate::sink::Sink;
-use crate::{epub, html};
+use crate::xml::{Element, Tree};
 
+/// The beginning of the name of the main entry. Word for the web calls it `word/document2.xml`.
 pub(crate) const BODY: &str = "word/document";
-const LINKS: &str = "word/_rels/document.xml.rels";
-const COMMENTS: &str = "word/comments";
-/// Beginnings of the names of entries with text, in the order in which they are read.
-const PARTS: [&str; 6] =
-    [BODY, "word/footnotes", "word/endnotes", "word/header", "word/footer", COMMENTS];
+const HIDDEN: &str = "hidden text";
 
-/// The text collected so far. Hidden text goes after the visible text, so that it does not split a sentence.
-#[derive(Default)]
-struct Texts {
-    visible: String,
-    hidden: String,
-    /// Local names of the open elements.
-    open: Vec<String>,
+struct Reader<'a, R> {
+    package: Package<'a, R>,
+    body: Body,
+    /// The links of the main entry.
+    links: Vec<Link>,
 }
 
 pub(crate) fn read(
     archive: &mut Archive<impl Read + Seek>,
     sink: &mut Sink<'_>,
 ) -> Result<(), ReadError> {
-    let with_hidden = sink.options.with_hidden;
-    let (names, mut texts) = (archive.names().to_vec(), Texts::default());
-    for part in PARTS.into_iter().filter(|part| with_hidden || *part != COMMENTS) {
-        for name in names.iter().filter(|name| name.starts_with(part) && name.ends_with(".xml")) {
-            archive.walk(name, |event| texts.take(&event))?;
-        }
-    }
-    for name in inserted(archive)? {
-        let ending = name.rsplit('.').next().unwrap_or_default().to_ascii_lowercase();
-        if !["htm", "html", "xhtml", "txt"].contains(&&*ending) || !names.contains(&name) {
-            sink.note(format!("the inserted part {name} is not read"))?;
-            continue;
-        }
-        let content = archive.text(&name)?;
-        texts.visible.push_str(&html::text(&content, with_hidden)?);
-        texts.visible.push('\n');
-    }
-    if with_hidden {
-        texts.visible.push_str(&texts.hidden);
-    }
-    texts.visible.truncate(texts.visible.trim_end().len());
-    let mut content = crate::content::Content::of("body", texts.visible);
-    let chunks = inserted(archive)?;
-    let is_read =
-        |name: &str| PARTS.iter().any(|part| name.starts_with(part)) || chunks.contains(name);
-    content.append(crate::package::account(archive, sink, is_read));
-    sink.whole(content)
+    let mut package = Package::new(archive, sink);
+    let entry = main_entry(&mut package);
+    let document = package.archive.tree(&entry)?;
+    package.claim(&entry);
+    let links = ooxml::links(&mut package, &entry);
+    let mut reader = Reader { package, body: Body::default(), links };
+    reader.read_definitions(&document);
+    let lines = reader.lines(&entry, &document, sink, |body| body.lines(document.top()));
+    reader.package.content.show("body", lines);
+    reader.read_notes("footnotes", sink, |body| &mut body.footnotes);
+    reader.read_notes("endnotes", sink, |body| &mut body.endnotes);
+    reader.read_margins("header", sink);
+    reader.read_margins("footer", sink);
+    reader.body.review.report(sink)?;
+    reader.package.finish(sink)
 }
 
-/// The entries that Word inserts when it opens the file. Converters put a whole page of HTML there.
-fn inserted(archive: &mut Archive<impl Read + Seek>) -> Result<BTreeSet<String>, ReadError> {
-    if !archive.names().iter().any(|name| name == LINKS) {
-        return Ok(BTreeSet::new());
-    }
-    let links = epub::elements(archive, LINKS, "Relationship", ["Type", "Target"])?;
-    let chunks = links.iter().filter(|[kind, _]| kind.ends_with("/aFChunk"));
-    Ok(chunks.filter_map(|[_, target]| epub::resolve(BODY, target)).collect())
+fn main_entry(package: &mut Package<'_, impl Read + Seek>) -> String {
+    let links = ooxml::links(package, "");
+    let declared =
+        links.iter().filter(|link| link.kind == "officeDocument").map(|link| &link.entry);
+    let named = package
+        .archive
+        .names()
+        .iter()
+        .filter(|name| name.starts_with(BODY) && name.ends_with(".xml"));
+    let found = declared.chain(named).find(|name| package.archive.has(name));
+    found.cloned().unwrap_or_else(|| format!("{BODY}.xml"))
 }
 
-impl Texts {
-    fn take(&mut self, event: &Event<'_>) {
-        let parent = self.open.last().map_or("", String::as_str);
-        let is_text = matches!(parent, "t" | "delText" | "instrText");
-        match event {
-            Event::Start(element) => {
-                let name = element.local_name().into_inner();
-                match (parent, name) {
-                    ("r", "tab") => self.push("\t"),
-                    ("r", "br" | "cr") => self.push("\n"),
-                    ("r", "noBreakHyphen") => self.push("-"),
-                    // Word writes an emoji as its number, and as text only in the fallback.
-                    (_, "symEx") => {
-                        let number = attribute(element, "w16se:char")
-                            .and_then(|hex| u32::from_str_radix(&hex, 16).ok());
-                        self.push(&String::from_iter(number.and_then(char::from_u32)));
-                    }
-                    (_, "docPr") => {
-                        self.hidden.extend(attribute(element, "descr").map(|text| text + "\n"))
-                    }
-                    _ => {}
-                }
-                self.open.push(name.to_owned());
+impl<R: Read + Seek> Reader<'_, R> {
+    /// The entries of a kind: those that the document links to, then those with the usual name.
+    fn entries(&self, kind: &str) -> Vec<String> {
+        let usual = format!("word/{kind}");
+        let is_usual = |name: &&String| {
+            let number = name.strip_prefix(&usual).and_then(|rest| rest.strip_suffix(".xml"));
+            number.is_some_and(|number| number.bytes().all(|digit| digit.is_ascii_digit()))
+        };
+        let linked = self.links.iter().filter(|link| link.kind == kind).map(|link| &link.entry);
+        let all = linked.chain(self.package.archive.names().iter().filter(is_usual));
+        all.filter(|name| self.package.archive.has(name)).cloned().collect()
+    }
+
+    fn open_first(&mut self, kind: &str) -> Option<Tree> {
+        let entry = self.entries(kind).into_iter().next()?;
+        self.package.open(&entry)
+    }
+
+    fn read_definitions(&mut self, document: &Tree) {
+        if let Some(styles) = self.open_first("styles") {
+            self.body.styles = Styles::read(styles.top());
+        }
+        if let Some(numbering) = self.open_first("numbering") {
+            self.body.numbering = Numbering::read(numbering.top(), &self.body.styles);
+            self.package.close("numbering", &numbering);
+        }
+        self.body.footnotes = Notes::new(document.top().all("footnotePr").next(), "decimal");
+        self.body.endnotes = Notes::new(document.top().all("endnotePr").next(), "lowerRoman");
+    }
+
+    fn read_notes(&mut self, kind: &str, sink: &Sink<'_>, notes: fn(&mut Body) -> &mut Notes) {
+        let Some(entry) = self.entries(kind).into_iter().next() else { return };
+        let Some(tree) = self.package.open(&entry) else { return };
+        let cited = notes(&mut self.body).cited(tree.top());
+        let read = |body: &mut Body| cited.into_iter().map(|note| body.note(note)).collect();
+        let lines = self.lines(&entry, &tree, sink, read);
+        self.package.content.show(kind, lines);
+    }
+
+    /// Reads the headers or the footers. Sections often repeat them, so each text is shown once.
+    fn read_margins(&mut self, kind: &str, sink: &Sink<'_>) {
+        let mut seen = HashSet::new();
+        for entry in self.entries(kind) {
+            let Some(tree) = self.package.open(&entry) else { continue };
+            let lines = self.lines(&entry, &tree, sink, |body| body.lines(tree.top()));
+            if seen.insert(lines.clone()) {
+                self.package.content.show(kind, lines);
             }
-            Event::End(_) => {
-                if matches!(parent, "p" | "del" | "instrText") {
-                    self.push("\n");
-                }
-                self.open.pop();
-            }
-            Event::Text(_) | Event::CData(_) if is_text => self.push(event),
-            Event::GeneralRef(name) if is_text => {
-                let reference = format!("&{};", &**name);
-                self.push(unescape(&reference).as_deref().unwrap_or(&reference));
-            }
-            Event::Text(_)
-            | Event::CData(_)
-            | Event::GeneralRef(_)
-            | Event::Empty(_)
-            | Event::Comment(_)
-            | Event::Decl(_)
-            | Event::PI(_)
-            | Event::DocType(_)
-            | Event::Eof => {}
         }
     }
 
-    fn push(&mut self, text: &str) {
-        // A fallback repeats a text box for older programs.
-        let hides =
-            |name: &String| matches!(name.as_str(), "del" | "moveFrom" | "instrText" | "Fallback");
-        let target = if self.open.iter().any(hides) { &mut self.hidden } else { &mut self.visible };
-        target.push_str(text);
+    /// The visible text of an entry, with its objects in their places. The rest of the entry becomes hidden text.
+    fn lines(
+        &mut self,
+        entry: &str,
+        tree: &Tree,
+        sink: &Sink<'_>,
+        read: impl FnOnce(&mut Body) -> String,
+    ) -> String {
+        self.body.objects = Objects::read(&mut self.package, entry, sink);
+        let mut lines = read(&mut self.body);
+        lines.push_str(&std::mem::take(&mut self.body.objects).close(&mut self.package));
+        count_marks(tree.top(), &mut self.body.review);
+        self.package.close(HIDDEN, tree);
+        flow::trimmed(&lines)
+    }
+}
+
+fn count_marks(top: Element<'_>, review: &mut Review) {
+    for element in top.descendants() {
+        match element.name() {
+            "ins" | "moveTo" => review.insertions += 1,
+            "del" | "moveFrom" => review.deletions += 1,
+            "commentReference" => review.comments += 1,
+            _ => {}
+        }
     }
 }

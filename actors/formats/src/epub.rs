@@ -1,66 +1,156 @@
-//! EPUB: the chapters in reading order.
+//! EPUB: the chapters in reading order. Other pages, the tables of contents and the metadata are hidden text.
 
+use std::collections::{HashMap, HashSet};
 use std::io::{Read, Seek};
 
-use quick_xml::events::Event;
-use url::Url;
-
-use crate::archive::{Archive, attribute};
+use crate::archive::{Archive, resolve};
+use crate::content::{Joined, Unread};
 use crate::error::ReadError;
-use crate::html;
+use crate::package::{FONTS, Media, PICTURES, Package, RECORDINGS, UNKNOWN};
+use crate::sink::Sink;
+use crate::xml::{Element, Tree, is_among};
+use crate::{flow, html, markup};
 
 pub(crate) const CONTAINER: &str = "META-INF/container.xml";
 /// Lists the encrypted entries. In many books these are only fonts.
 const ENCRYPTION: &str = "META-INF/encryption.xml";
+const KNOWN: [&str; 5] =
+    ["mimetype", CONTAINER, ENCRYPTION, "META-INF/signatures.xml", "META-INF/rights.xml"];
 
-pub(crate) fn text(
-    archive: &mut Archive<impl Read + Seek>,
-    with_hidden: bool,
-) -> Result<String, ReadError> {
-    let missing = |part| ReadError::damaged("EPUB", format!("{part} is missing"));
-    let packages = elements(archive, CONTAINER, "rootfile", ["full-path"])?;
-    let [package] = packages.first().ok_or_else(|| missing("the list of chapters"))?;
-    let spine = elements(archive, package, "itemref", ["idref"])?;
-    let place = |id: &String| spine.iter().position(|[chapter]| chapter == id);
-    let mut items = elements(archive, package, "item", ["id", "href", "media-type"])?;
-    items.retain(|[id, _, media]| place(id).is_some() || with_hidden && media.contains("html"));
-    items.sort_by_cached_key(|[id, ..]| place(id).unwrap_or(usize::MAX));
-    let mut encrypted = Vec::new();
-    if archive.names().iter().any(|name| name == ENCRYPTION) {
-        encrypted = elements(archive, ENCRYPTION, "CipherReference", ["URI"])?;
-    }
-    let mut chapters = Vec::new();
-    for [_, href, _] in items {
-        let name = resolve(package, &href).ok_or_else(|| missing("a chapter"))?;
-        if encrypted.iter().any(|[uri]| resolve("", uri).as_ref() == Some(&name)) {
-            return Err(ReadError::Encrypted);
-        }
-        chapters.push(html::text(&archive.text(&name)?, with_hidden)?);
-    }
-    Ok(chapters.join("\n\n"))
+struct Book<'a, R> {
+    package: Package<'a, R>,
+    encrypted: HashSet<String>,
+    media: Media,
 }
 
-/// Some attributes of all elements with a name.
-pub(crate) fn elements<const N: usize>(
+pub(crate) fn read(
     archive: &mut Archive<impl Read + Seek>,
-    entry: &str,
-    name: &str,
-    attributes: [&str; N],
-) -> Result<Vec<[String; N]>, ReadError> {
-    let mut found = Vec::new();
-    archive.walk(entry, |event| {
-        if let Event::Start(element) = event
-            && element.local_name().into_inner() == name
-        {
-            found.push(attributes.map(|name| attribute(&element, name).unwrap_or_default()));
+    sink: &mut Sink<'_>,
+) -> Result<(), ReadError> {
+    let container = archive.tree(CONTAINER)?;
+    let entry = container.top().all("rootfile").find_map(|root| root.attribute("full-path"));
+    let entry =
+        entry.ok_or_else(|| ReadError::damaged("EPUB", "the list of chapters is missing"))?;
+    let chapters = chapters(&entry, &archive.tree(&entry)?);
+    let encrypted = encrypted(archive)?;
+    if !chapters.is_empty() && chapters.iter().all(|name| encrypted.contains(name)) {
+        return Err(ReadError::Encrypted);
+    }
+    let mut book =
+        Book { package: Package::new(archive, sink), encrypted, media: Media::default() };
+    book.read_chapters(&chapters);
+    for name in book.package.archive.names().to_vec() {
+        if !book.package.is_claimed(&name) && !book.package.archive.is_blank(&name) {
+            book.account(&name, sink);
         }
-    })?;
-    Ok(found)
+    }
+    book.media.report(&mut book.package.content);
+    sink.whole(book.package.content)
 }
 
-/// The name of the entry that a link in the entry `base` refers to.
-pub(crate) fn resolve(base: &str, link: &str) -> Option<String> {
-    let path =
-        Url::from_file_path(format!("/{base}")).ok()?.join(link).ok()?.to_file_path().ok()?;
-    Some(path.to_str()?.trim_start_matches('/').to_owned())
+fn chapters(entry: &str, publication: &Tree) -> Vec<String> {
+    let located = |item: Element<'_>| {
+        Some((item.attribute("id")?.into_owned(), resolve(entry, &item.attribute("href")?)?))
+    };
+    let mut items: HashMap<_, _> = publication.top().all("item").filter_map(located).collect();
+    publication
+        .top()
+        .all("itemref")
+        .filter_map(|place| items.remove(&*place.attribute("idref")?))
+        .collect()
+}
+
+fn encrypted(archive: &mut Archive<impl Read + Seek>) -> Result<HashSet<String>, ReadError> {
+    if !archive.has(ENCRYPTION) {
+        return Ok(HashSet::new());
+    }
+    let list = archive.tree(ENCRYPTION)?;
+    Ok(list
+        .top()
+        .all("CipherReference")
+        .filter_map(|entry| resolve("", &entry.attribute("URI")?))
+        .collect())
+}
+
+fn ending(name: &str) -> String {
+    name.rsplit('.').next().unwrap_or(name).to_ascii_lowercase()
+}
+
+impl<R: Read + Seek> Book<'_, R> {
+    fn read_chapters(&mut self, chapters: &[String]) {
+        let mut gap = "";
+        for name in chapters {
+            let text = match &*ending(name) {
+                "svg" => self.drawn_page(name),
+                ending if is_among(PICTURES, ending) => continue,
+                _ => self.page(name),
+            };
+            if !text.is_empty() {
+                self.package.content.show(&**name, format!("{gap}{text}"));
+                gap = "\n";
+            }
+        }
+    }
+
+    /// The text of a page. A damaged or encrypted page is unread.
+    fn page(&mut self, name: &str) -> String {
+        if !self.package.claim(name) {
+            return String::new();
+        }
+        let page = if self.encrypted.contains(name) {
+            Err(ReadError::Encrypted)
+        } else {
+            self.package.archive.text(name)
+        };
+        let page = page.and_then(|page| html::content(&page));
+        let content = &mut self.package.content;
+        let page = page.map_err(|error| content.leave_out(name, error)).unwrap_or_default();
+        let Joined { text, unread, .. } = page.join(self.package.with_hidden);
+        for Unread { part, reason } in unread {
+            content.leave_out(format_args!("{name}: {part}"), reason);
+        }
+        text
+    }
+
+    /// The text elements of a page in SVG. It also counts as a picture, because letters may be drawn as paths.
+    fn drawn_page(&mut self, name: &str) -> String {
+        let Some(tree) = self.package.open(name) else { return String::new() };
+        self.media.pictures += 1;
+        let mut lines = String::new();
+        for text in tree.top().all("text") {
+            lines.push_str(&markup::text(text));
+            text.take();
+        }
+        self.package.close(name, &tree);
+        flow::trimmed(&lines)
+    }
+
+    fn account(&mut self, name: &str, sink: &Sink<'_>) {
+        let with_hidden = self.package.with_hidden;
+        let ending = ending(name);
+        match &*ending {
+            _ if KNOWN.contains(&name) || is_among(FONTS, &ending) => {}
+            "css" | "xpgt" => {}
+            _ if is_among(PICTURES, &ending) => self.media.pictures += 1,
+            _ if is_among(RECORDINGS, &ending) => self.media.recordings += 1,
+            "js" => self.package.content.leave_out("scripts", "scripts are not read"),
+            "htm" | "html" | "xhtml" | "ncx" | "opf" | "plist" | "pls" | "smil" | "xml" | "txt"
+                if !with_hidden => {}
+            "htm" | "html" | "xhtml" => {
+                let text = self.page(name);
+                self.package.content.hide(name, text);
+            }
+            "ncx" | "opf" | "plist" | "pls" | "smil" | "xml" => {
+                self.package
+                    .open(name)
+                    .into_iter()
+                    .for_each(|tree| self.package.close(name, &tree));
+            }
+            "txt" => {
+                let text = self.package.nested(name, sink).unwrap_or_default();
+                self.package.content.hide(name, text);
+            }
+            _ => self.package.content.leave_out(name, UNKNOWN),
+        }
+    }
 }

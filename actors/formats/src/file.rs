@@ -13,7 +13,7 @@ use crate::rows::workbook::{self, ods};
 use crate::rows::{json, parquet, separated};
 use crate::sink::{Format, Item, Options, Sink};
 use crate::text::{self, Text, TextError, formats};
-use crate::{docx, epub, html, mail, pdf};
+use crate::{docx, epub, html, mail, odf, pdf, pptx, rtf};
 
 /// The beginning of a file, by which its format and its separator are guessed.
 const HEAD_BYTES: usize = 256 << 10;
@@ -59,6 +59,8 @@ fn any(mut file: &mut dyn Source, sink: &mut Sink<'_>) -> Result<(), ReadError> 
         old_office(&whole(file)?, sink)?;
     } else if formats::written(unmarked) == Some("PDF") || pdf::is_pdf(&head, &mut file)? {
         pdf::read(&whole(file)?, sink)?;
+    } else if formats::written(unmarked) == Some("RTF") {
+        rtf::read(&whole(file)?, sink)?;
     } else if matches!(sink.format, None | Some(Format::Text)) && mail::begins(unmarked) {
         if mail::is_mailbox(&head) {
             file.rewind()?;
@@ -90,7 +92,11 @@ fn packed(
     } else if has(workbook::XLSB_BOOK) {
         workbook::read_xlsb(archive, sink)
     } else if has(epub::CONTAINER) {
-        sink.whole(Content::of(BODY, epub::text(&mut archive, sink.options.with_hidden)?))
+        epub::read(&mut archive, sink)
+    } else if has(pptx::PRESENTATION) {
+        pptx::read(&mut archive, sink)
+    } else if odf::is_document(&mut archive) {
+        odf::read(&mut archive, sink)
     } else if ods::is_ods(&mut archive) {
         ods::read(archive, sink)
     } else {

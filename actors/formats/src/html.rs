@@ -95,10 +95,6 @@ pub(crate) fn content(html: &str) -> Result<Content, ReadError> {
     Ok(content)
 }
 
-pub(crate) fn text(html: &str, with_hidden: bool) -> Result<String, ReadError> {
-    Ok(content(html)?.join(with_hidden).text)
-}
-
 /// XHTML has `<title/>` and `<script …/>`, after which a parser of HTML takes the rest of the page as their content.
 fn with_end_tags(html: &str) -> String {
     let mut closed = String::with_capacity(html.len());

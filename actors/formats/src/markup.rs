@@ -1,13 +1,17 @@
-//! The text in XML of any vocabulary, for a scan of the parts that no reader shows.
+//! The text in XML of any vocabulary, as far as no reader has taken it. A scan reads it as hidden text.
 
 use std::collections::HashSet;
 
 use crate::xml::{Child, Element, Tree, is_among, local};
 
-/// Elements whose descendants make up one line, because formatting may divide a word.
-const PARAGRAPHS: &str = "p h si is text";
-/// Elements that separate words within a paragraph.
-const SPACES: &str = "br cr line-break s tab";
+/// Elements that begin and end a line.
+const LINES: &str = "p h si is text br cr line-break fldChar rt";
+/// Elements that stand for a space.
+const SPACES: &str = "s tab";
+/// Elements of Office with the text of a run. Formatting may divide a word between two of them.
+const RUNS: &str = "t delText instrText delInstrText";
+/// Elements of `OpenDocument` and SVG that mix text with other elements.
+const MIXED: &str = "p h span a text tspan";
 /// Attributes that hold text for people, however short it is.
 const TEXT_ATTRIBUTES: &str = "alt descr instr string title tooltip";
 /// Any other attribute is text if it has so many words, or so many letters outside of ASCII.
@@ -18,21 +22,23 @@ const NUMBER_DIGITS_MIN: usize = 9;
 
 /// The text between the tags of a file, and then its [`annotations`].
 pub(crate) fn all(tree: &Tree) -> String {
-    text(tree.top()) + &annotations(tree)
+    let mut lines = text(tree.top()) + &annotations(tree);
+    lines.pop();
+    lines
 }
 
 /// The text between the tags, with a line for each paragraph or other element.
 pub(crate) fn text(element: Element<'_>) -> String {
-    let mut lines = String::new();
-    push_lines(element, &mut lines);
-    lines
+    let mut lines = Lines::default();
+    lines.walk(element);
+    lines.end_line();
+    lines.ended
 }
 
 /// The distinct comments of a file and its attributes with text, one on each line.
 pub(crate) fn annotations(tree: &Tree) -> String {
     let attributes = tree.top().descendants().flat_map(Element::attributes);
-    let texts = attributes
-        .filter(|(name, value)| is_among(TEXT_ATTRIBUTES, local(name)) || is_prose(value));
+    let texts = attributes.filter(|(name, value)| is_text(local(name), value));
     let mut seen = HashSet::new();
     let mut lines = String::new();
     for text in texts.map(|(_, value)| value).chain(tree.remarks().map(Into::into)) {
@@ -43,35 +49,56 @@ pub(crate) fn annotations(tree: &Tree) -> String {
     lines
 }
 
-fn push_lines(element: Element<'_>, lines: &mut String) {
-    let mut line = String::new();
-    if is_among(PARAGRAPHS, element.name()) {
-        push_words(element, &mut line);
-        return push_line(&line, lines);
-    }
-    for child in element.content() {
-        match child {
-            Child::Text(text) => line.push_str(&text),
-            Child::Element(child) => push_lines(child, lines),
+#[derive(Default)]
+struct Lines<'a> {
+    ended: String,
+    line: String,
+    /// Name of the elements that the line comes from.
+    source: &'a str,
+}
+
+impl<'a> Lines<'a> {
+    fn walk(&mut self, element: Element<'a>) {
+        let name = element.name();
+        let is_mixed = is_among(MIXED, name) && element.child("r").is_none();
+        let is_indented = !is_mixed && element.children().next().is_some();
+        let is_line = is_among(LINES, name) || !is_mixed && !is_indented && is_value(element);
+        if is_line {
+            self.end_line();
+        }
+        self.line.extend(is_among(SPACES, name).then_some(' '));
+        for child in element.content() {
+            match child {
+                Child::Element(child) => self.walk(child),
+                Child::Text(text) if text.is_taken() => self.end_line(),
+                Child::Text(text) if is_indented && text.get().trim().is_empty() => {}
+                Child::Text(text) => self.push(if is_mixed { "t" } else { name }, &text.get()),
+            }
+        }
+        if is_line {
+            self.end_line();
         }
     }
-    if !is_setting(line.trim()) {
-        push_line(&line, lines);
+
+    fn push(&mut self, source: &'a str, text: &str) {
+        if source != self.source {
+            self.end_line();
+            self.source = source;
+        }
+        self.line.push_str(text);
+    }
+
+    fn end_line(&mut self) {
+        if is_among(RUNS, self.source) || !is_setting(self.line.trim()) {
+            push_line(&self.line, &mut self.ended);
+        }
+        self.line.clear();
     }
 }
 
-fn push_words(element: Element<'_>, line: &mut String) {
-    for child in element.content() {
-        match child {
-            Child::Text(text) => line.push_str(&text),
-            Child::Element(child) => {
-                let is_paragraph = is_among(PARAGRAPHS, child.name());
-                line.extend((is_paragraph || is_among(SPACES, child.name())).then_some(' '));
-                push_words(child, line);
-                line.extend(is_paragraph.then_some(' '));
-            }
-        }
-    }
+/// Whether an element without children has a text that stands alone, as a property does.
+fn is_value(element: Element<'_>) -> bool {
+    !is_among(RUNS, element.name()) && element.content().next().is_some()
 }
 
 fn push_line(line: &str, lines: &mut String) {
@@ -80,12 +107,18 @@ fn push_line(line: &str, lines: &mut String) {
     }
 }
 
+fn is_text(attribute: &str, value: &str) -> bool {
+    let is_external_link = attribute == "href" && value.contains(':');
+    is_among(TEXT_ATTRIBUTES, attribute) || is_external_link || is_prose(value)
+}
+
 fn is_setting(text: &str) -> bool {
     let is_measure = text.len() < NUMBER_DIGITS_MIN || text.contains('.');
     matches!(text, "true" | "false") || is_measure && text.parse::<f64>().is_ok()
 }
 
-fn is_prose(value: &str) -> bool {
+/// Whether a value reads like a part of a sentence, and unlike a name or a code.
+pub(crate) fn is_prose(value: &str) -> bool {
     let is_word = |word: &&str| {
         let letters = word.trim_matches(|next: char| next.is_ascii_punctuation());
         letters.len() > 1 && letters.chars().all(char::is_alphabetic)

@@ -1,22 +1,24 @@
 //! The entries of an Office or `OpenDocument` file that the reader of its format leaves over. Invariant: each entry
 //! is hidden text, is unread, or is of a kind that holds no text.
 
+use std::collections::HashSet;
 use std::io::{Read, Seek};
 
 use crate::archive::Archive;
-use crate::content::Content;
+use crate::content::{Content, Joined, Unread};
 use crate::error::ReadError;
 use crate::markup;
 use crate::sink::Sink;
-use crate::xml::is_among;
+use crate::xml::{Tree, is_among};
 
-const PICTURES: &str = "avif bmp emf emz eps gif heic ico jfif jp2 jpeg jpg pct pict png svg svm tif tiff wdp webp wmf wmz";
-const RECORDINGS: &str = "aac avi m4a m4v mov mp3 mp4 mpeg mpg oga ogg ogv opus wav webm wma wmv";
-const FONTS: &str = "eot fntdata odttf otf ttc ttf woff woff2";
+pub(crate) const PICTURES: &str = "avif bmp emf emz eps gif heic ico jfif jp2 jpeg jpg pct pict png svg svm tif tiff wdp webp wmf wmz";
+pub(crate) const RECORDINGS: &str =
+    "aac avi m4a m4v mov mp3 mp4 mpeg mpg oga ogg ogv opus wav webm wma wmv";
+pub(crate) const FONTS: &str = "eot fntdata odttf otf ttc ttf woff woff2";
 
 /// The kinds of entries by the beginning of their path, in lower case and without the folder of the application.
 /// The first match counts.
-const KINDS: [(Kind, &str); 14] = [
+const KINDS: [(Kind, &str); 15] = [
     (
         Kind::Known,
         "[content_types].xml mimetype meta-inf/ _xmlsignatures/ configurations2/ layout-cache",
@@ -40,6 +42,7 @@ const KINDS: [(Kind, &str); 14] = [
     (Kind::Hidden("charts"), "charts/ chartsheets/"),
     (Kind::Hidden("diagrams"), "diagrams/"),
     (Kind::Hidden("drawings"), "drawings/ ctrlprops/ dialogsheets/"),
+    (Kind::Hidden("hidden slides"), "slides/"),
     (Kind::Hidden("speaker notes"), "notesslides/"),
     (
         Kind::Hidden("templates"),
@@ -47,7 +50,7 @@ const KINDS: [(Kind, &str); 14] = [
     ),
     (
         Kind::Hidden("other parts"),
-        "header footer footnotes endnotes slides/ worksheets/ workbook sharedstrings tables/ pivot externallinks/ \
+        "header footer footnotes endnotes worksheets/ workbook sharedstrings tables/ pivot externallinks/ \
          connections querytables/ richdata/ slicer timeline namedsheetviews/ revisions/ volatiledependencies",
     ),
 ];
@@ -66,6 +69,92 @@ enum Kind {
     Recording,
     Macros,
     Unknown,
+}
+
+/// A file while the reader of its format works on it. It hands out each entry once, so that many links to one entry
+/// cannot multiply the text or the work.
+pub(crate) struct Package<'a, R> {
+    pub(crate) archive: &'a mut Archive<R>,
+    pub(crate) content: Content,
+    pub(crate) with_hidden: bool,
+    opened: HashSet<String>,
+}
+
+impl<'a, R: Read + Seek> Package<'a, R> {
+    pub(crate) fn new(archive: &'a mut Archive<R>, sink: &Sink<'_>) -> Self {
+        let with_hidden = sink.options.with_hidden;
+        Self { archive, content: Content::default(), with_hidden, opened: HashSet::new() }
+    }
+
+    /// Takes an entry out of the final account. Returns whether it was still in there.
+    pub(crate) fn claim(&mut self, name: &str) -> bool {
+        self.opened.insert(name.to_owned())
+    }
+
+    /// The XML of an entry, which the caller passes to [`Self::close`] later. A damaged entry is unread.
+    pub(crate) fn open(&mut self, name: &str) -> Option<Tree> {
+        if !self.claim(name) {
+            return None;
+        }
+        self.archive.tree(name).map_err(|error| self.content.leave_out(name, error)).ok()
+    }
+
+    /// Adds all text that the reader has not taken from the tree as hidden text.
+    pub(crate) fn close(&mut self, part: &str, tree: &Tree) {
+        if self.with_hidden {
+            self.content.hide(part, markup::all(tree));
+        }
+    }
+
+    /// The lines of an entry that is a file of any format.
+    pub(crate) fn nested(&mut self, name: &str, sink: &Sink<'_>) -> Option<String> {
+        if !self.claim(name) {
+            return None;
+        }
+        let bytes =
+            self.archive.bytes(name).map_err(|error| self.content.leave_out(name, error)).ok()?;
+        let Joined { text, unread, .. } = sink.nested(name, &bytes).join(self.with_hidden);
+        unread.into_iter().for_each(|Unread { part, reason }| self.content.leave_out(part, reason));
+        (!text.is_empty()).then(|| text + "\n")
+    }
+
+    pub(crate) fn is_claimed(&self, name: &str) -> bool {
+        self.opened.contains(name)
+    }
+
+    /// Adds the [`account`] of the other entries, and passes the document on.
+    pub(crate) fn finish(mut self, sink: &mut Sink<'_>) -> Result<(), ReadError> {
+        self.content.append(account(self.archive, sink, |name| self.opened.contains(name)));
+        sink.whole(self.content)
+    }
+}
+
+/// The marks of a review that are open in a document.
+#[derive(Default)]
+pub(crate) struct Review {
+    pub(crate) insertions: usize,
+    pub(crate) deletions: usize,
+    pub(crate) comments: usize,
+}
+
+impl Review {
+    /// Says how the text differs from the document. A scan reads both versions and the comments, so it needs no note.
+    pub(crate) fn report(&self, sink: &mut Sink<'_>) -> Result<(), ReadError> {
+        if sink.options.with_hidden {
+            return Ok(());
+        }
+        if self.insertions + self.deletions > 0 {
+            let insertions = counted(self.insertions, "insertion");
+            let deletions = counted(self.deletions, "deletion");
+            sink.note(format!(
+                "open tracked changes are read as accepted: {insertions}, {deletions}"
+            ))?;
+        }
+        if self.comments > 0 {
+            sink.note(format!("comments are left out: {}", self.comments))?;
+        }
+        Ok(())
+    }
 }
 
 /// Accounts for all entries that the caller has not read. All their text is hidden, so it is only unpacked for a scan.
@@ -123,7 +212,7 @@ impl Media {
 }
 
 /// A number with its noun, such as `2 pictures`.
-pub(crate) fn counted(count: usize, noun: &str) -> String {
+fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
@@ -138,7 +227,7 @@ fn hidden(
     }
     let tree = archive.tree(name)?;
     if let Kind::Hidden(part) = kind {
-        return Ok(Content::of(part, markup::all(&tree).trim_end().to_owned()));
+        return Ok(Content::of(part, markup::all(&tree)));
     }
     if matches!(kind, Kind::PageStyles) {
         return Ok(Content::of(

@@ -1,6 +1,8 @@
 //! XML as a tree. A node is a range of the source and takes 16 bytes, so a tree needs little more memory than its XML.
+//! A tree records the text that a reader has taken, so that a scan gets all the rest.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::str::FromStr;
 
 use quick_xml::escape::unescape;
@@ -21,6 +23,7 @@ pub(crate) struct Tree {
 
 struct Node {
     kind: Kind,
+    is_taken: Cell<bool>,
     start: u32,
     end: u32,
     /// Index of the first node after its descendants.
@@ -47,7 +50,14 @@ pub(crate) struct Element<'a> {
 /// A piece of the content of an element.
 pub(crate) enum Child<'a> {
     Element(Element<'a>),
-    Text(Cow<'a, str>),
+    Text(Text<'a>),
+}
+
+/// Characters between two tags, or a part of them.
+#[derive(Clone, Copy)]
+pub(crate) struct Text<'a> {
+    tree: &'a Tree,
+    node: &'a Node,
 }
 
 impl Tree {
@@ -59,7 +69,8 @@ impl Tree {
         xml.drain(..xml.len() - xml.trim_start_matches('\u{feff}').len());
         let mut reader = quick_xml::Reader::from_str(&xml);
         reader.config_mut().allow_dangling_amp = true;
-        let mut nodes = vec![Node { kind: Kind::Element, start: 0, end: 0, after: 0 }];
+        let mut nodes =
+            vec![Node { kind: Kind::Element, is_taken: false.into(), start: 0, end: 0, after: 0 }];
         let mut open = Vec::new();
         loop {
             let start = reader.buffer_position() as u32;
@@ -68,6 +79,7 @@ impl Tree {
             let after = nodes.len() as u32 + 1;
             let inside = |kind, opening: &str, closing: &str| Node {
                 kind,
+                is_taken: false.into(),
                 start: start + opening.len() as u32,
                 end: end - closing.len() as u32,
                 after,
@@ -111,8 +123,7 @@ impl Tree {
         let node = &self.nodes[index];
         match node.kind {
             Kind::Element => Some(Child::Element(Element { tree: self, index })),
-            Kind::Text => Some(Child::Text(unescaped(self.source(node)))),
-            Kind::CData => Some(Child::Text(self.source(node).into())),
+            Kind::Text | Kind::CData => Some(Child::Text(Text { tree: self, node })),
             Kind::Remark => None,
         }
     }
@@ -191,17 +202,45 @@ impl<'a> Element<'a> {
 
     /// The text of the element and its descendants, without separators.
     pub(crate) fn text(self) -> String {
-        let mut text = String::new();
-        for index in self.index + 1..self.tree.nodes[self.index].after as usize {
-            if let Some(Child::Text(piece)) = self.tree.child(index) {
-                text.push_str(&piece);
-            }
-        }
-        text
+        self.texts().map(Text::get).collect()
+    }
+
+    /// Returns [`Self::text`] and records that the reader shows it.
+    pub(crate) fn take(self) -> String {
+        self.texts().map(Text::take).collect()
+    }
+
+    /// Leaves all text of the element to the scan, also text that was taken.
+    pub(crate) fn put_back(self) {
+        self.texts().for_each(|text| text.node.is_taken.set(false));
+    }
+
+    fn texts(self) -> impl Iterator<Item = Text<'a>> {
+        let Self { tree, index } = self;
+        let below = &tree.nodes[index + 1..tree.nodes[index].after as usize];
+        let texts = below.iter().filter(|node| matches!(node.kind, Kind::Text | Kind::CData));
+        texts.map(move |node| Text { tree, node })
     }
 
     fn tag(self) -> &'a str {
         self.tree.source(&self.tree.nodes[self.index])
+    }
+}
+
+impl<'a> Text<'a> {
+    pub(crate) fn get(self) -> Cow<'a, str> {
+        let source = self.tree.source(self.node);
+        if self.node.kind == Kind::CData { source.into() } else { unescaped(source) }
+    }
+
+    /// Returns the characters and records that the reader shows them.
+    pub(crate) fn take(self) -> Cow<'a, str> {
+        self.node.is_taken.set(true);
+        self.get()
+    }
+
+    pub(crate) fn is_taken(self) -> bool {
+        self.node.is_taken.get()
     }
 }
 

@@ -138,8 +138,10 @@ fn hidden_text_follows_the_visible_text_if_it_is_wanted() {
         "<p>Ig<!-- a --><b>nore</b>\n it<p hidden>Tom &amp; Ann<img alt=b><script>c</script>";
     let runs = "<w:r><w:t>Ig</w:t></w:r><w:del><w:r><w:delText>a</w:delText><w:br/><w:delText>b\nc</w:delText></w:r>\
         </w:del><w:r><w:t>nore it</w:t><w:br/><w:t>Tom &amp; &#65;nn</w:t></w:r>";
+    check("a.html", page, &["Ignore it\nTom & Ann"]);
+    let note = "(open tracked changes are read as accepted: 0 insertions, 1 deletion)";
+    check("a.html", docx(runs), &[note, "Ignore it\nTom & Ann"]);
     for file in [page.into(), docx(runs)] {
-        check("a.html", &file, &["Ignore it\nTom & Ann"]);
         let all = Options { format: Some(Format::Html), with_hidden: true, ..Options::default() };
         assert_eq!(read(file, &all), ["Ignore it\nTom & Ann\na\nb\nc"]);
     }
@@ -183,9 +185,9 @@ fn html_that_is_inserted_into_a_docx_is_read() {
     let file = zip(&[
         ("word/document.xml", "<w:p><w:r><w:t>One</w:t></w:r></w:p>"),
         ("word/_rels/document.xml.rels", &links.replace("html", "rtf")),
-        ("word/b.rtf", "{\\rtf1}"),
+        ("word/b.rtf", "{\\rtf1 Two}"),
     ]);
-    check("a.docx", file, &["(the inserted part word/b.rtf is not read)", "One"]);
+    check("a.docx", file, &["One\nTwo"]);
 }
 
 #[test]

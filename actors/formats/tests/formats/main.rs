@@ -2,6 +2,7 @@
 
 mod files;
 mod mail;
+mod office;
 mod page;
 mod pdf;
 mod rows;

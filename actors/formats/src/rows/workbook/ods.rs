@@ -136,8 +136,8 @@ impl<'a> Book<'a> {
         for child in parent.content() {
             match child {
                 Child::Element(element) => elements.push(element),
-                Child::Text(text) if text.trim().is_empty() => {}
-                Child::Text(text) => self.hidden.hide("other parts", text.into_owned()),
+                Child::Text(text) if text.get().trim().is_empty() => {}
+                Child::Text(text) => self.hidden.hide("other parts", text.get().into_owned()),
             }
         }
         elements
@@ -205,7 +205,7 @@ fn is_paragraph(element: Element<'_>) -> bool {
 fn push_text(element: Element<'_>, text: &mut String) {
     for child in element.content() {
         match child {
-            Child::Text(piece) => text.push_str(&piece),
+            Child::Text(piece) => text.push_str(&piece.get()),
             Child::Element(child) => {
                 match child.name() {
                     "s" => text.push_str(&" ".repeat(repeats(child, "c").min(SPACES_MAX))),

@@ -1,0 +1,110 @@
+//! Writes the lines, rows and raised characters of office documents as plain text, in the same way for all formats.
+
+const PLAIN: &str = "0123456789+-−=()";
+const RAISED: &str = "⁰¹²³⁴⁵⁶⁷⁸⁹⁺⁻⁻⁼⁽⁾";
+const LOWERED: &str = "₀₁₂₃₄₅₆₇₈₉₊₋₋₌₍₎";
+/// Raised letters that end an ordinal number, as in `2e` and `1o`. Any other single letter is an exponent.
+const ORDINAL_ENDINGS: [&str; 3] = ["a", "e", "o"];
+
+/// The height of characters on their line.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Position {
+    #[default]
+    Normal,
+    Raised,
+    Lowered,
+}
+
+impl Position {
+    pub(crate) fn of_offset(offset: f64) -> Self {
+        if offset > 0.0 {
+            Self::Raised
+        } else if offset < 0.0 {
+            Self::Lowered
+        } else {
+            Self::Normal
+        }
+    }
+}
+
+/// Running text, such as a paragraph.
+#[derive(Default)]
+pub(crate) struct Flow {
+    text: String,
+    /// The last characters, if they are raised or lowered. They are converted together, since they may span runs.
+    shifted: String,
+    position: Position,
+    /// Lines that follow the paragraph, such as those of a text box that is anchored in it.
+    pub(crate) after: String,
+}
+
+impl Flow {
+    pub(crate) fn push(&mut self, text: &str) {
+        self.push_at(Position::Normal, text);
+    }
+
+    pub(crate) fn push_at(&mut self, position: Position, text: &str) {
+        if position != self.position {
+            let shifted = std::mem::take(&mut self.shifted);
+            self.text.push_str(&written(self.position, shifted));
+            self.position = position;
+        }
+        let target = if position == Position::Normal { &mut self.text } else { &mut self.shifted };
+        target.push_str(text);
+    }
+
+    pub(crate) fn is_blank(&self) -> bool {
+        self.text.trim_start().is_empty() && self.shifted.trim_start().is_empty()
+    }
+
+    /// Appends the paragraph to `lines`, after the label that it has in a list.
+    pub(crate) fn end(mut self, label: &str, lines: &mut String) {
+        self.push("");
+        if !label.trim().is_empty() {
+            lines.extend([label.trim(), " "]);
+        }
+        lines.extend([&self.text, "\n", &self.after]);
+    }
+}
+
+fn written(position: Position, text: String) -> String {
+    let forms = if position == Position::Raised { RAISED } else { LOWERED };
+    let shift = |next: char| match PLAIN.chars().position(|plain| plain == next) {
+        Some(place) => forms.chars().nth(place),
+        None => next.is_whitespace().then_some(next),
+    };
+    if let Some(shifted) = text.chars().map(shift).collect() {
+        return shifted;
+    }
+    let word = text.trim_end();
+    let is_letter = word.len() == 1 && word.contains(char::is_alphabetic);
+    let is_exponent =
+        word.contains(char::is_numeric) || is_letter && !ORDINAL_ENDINGS.contains(&word);
+    if position == Position::Raised && is_exponent { format!("^{text}") } else { text }
+}
+
+/// Appends a row of a table as one line with tabs between its cells. A single cell is a frame around ordinary
+/// paragraphs, so it keeps its lines.
+pub(crate) fn push_row(cells: &[String], lines: &mut String) {
+    if let [only] = cells {
+        return lines.push_str(only);
+    }
+    let flat = |cell: &String| {
+        let pieces = cell.split(['\n', '\t']).map(str::trim).filter(|piece| !piece.is_empty());
+        pieces.collect::<Vec<_>>().join(" ")
+    };
+    let row = cells.iter().map(flat).collect::<Vec<_>>().join("\t");
+    if !row.trim().is_empty() {
+        lines.extend([&row, "\n"]);
+    }
+}
+
+/// The mark of a footnote, both in the text and before the note. Brackets tell it from an exponent.
+pub(crate) fn mark(label: &str) -> String {
+    format!("[{label}]")
+}
+
+/// Removes the empty lines around a text.
+pub(crate) fn trimmed(lines: &str) -> String {
+    lines.trim_end().trim_start_matches('\n').to_owned()
+}

@@ -1,0 +1,102 @@
+//! The text of shapes and tables in `DrawingML`, which slides, diagrams and charts are written in.
+
+use super::{Objects, chosen, math};
+use crate::flow::{self, Flow, Position};
+use crate::numerals::{self, Counters, LEVELS};
+use crate::symbols::Symbols;
+use crate::xml::Element;
+
+/// Notations of numbered paragraphs: the beginning of the name in a drawing, and the name in Word.
+const NOTATIONS: [(&str, &str); 5] = [
+    ("alphaLc", "lowerLetter"),
+    ("alphaUc", "upperLetter"),
+    ("romanLc", "lowerRoman"),
+    ("romanUc", "upperRoman"),
+    ("circleNum", "decimalEnclosedCircle"),
+];
+
+/// A line for each paragraph and table row of the visible shapes below an element.
+pub(crate) fn lines(parent: Element<'_>, objects: &mut Objects) -> String {
+    let mut lines = String::new();
+    push_shapes(parent, objects, &mut lines);
+    lines
+}
+
+fn push_shapes(parent: Element<'_>, objects: &mut Objects, lines: &mut String) {
+    let mut counters = Counters::default();
+    for element in parent.children().filter(|element| !is_hidden(*element)) {
+        match element.name() {
+            "p" => push_paragraph(element, &mut counters, lines),
+            "tr" => {
+                let cells = element.children().filter(|cell| cell.name() == "tc");
+                let cells: Vec<_> = cells.map(|cell| self::lines(cell, objects)).collect();
+                flow::push_row(&cells, lines);
+            }
+            "AlternateContent" => {
+                chosen(element).into_iter().for_each(|branch| push_shapes(branch, objects, lines))
+            }
+            _ => {
+                objects.place(element, lines);
+                push_shapes(element, objects, lines);
+            }
+        }
+    }
+}
+
+fn is_hidden(shape: Element<'_>) -> bool {
+    let properties = shape.children().next().and_then(|first| first.child("cNvPr"));
+    properties.is_some_and(|found| found.has("hidden", "1") || found.has("hidden", "true"))
+}
+
+fn push_paragraph(paragraph: Element<'_>, counters: &mut Counters, lines: &mut String) {
+    let mut flow = Flow::default();
+    push_runs(paragraph, &mut flow);
+    if !flow.is_blank() {
+        flow.end(&label(paragraph.child("pPr"), counters), lines);
+    }
+}
+
+fn push_runs(parent: Element<'_>, flow: &mut Flow) {
+    for element in parent.children() {
+        match element.name() {
+            "t" => {
+                let properties = parent.child("rPr");
+                let offset = properties.and_then(|found| found.attribute("baseline"));
+                let offset = offset.and_then(|offset| offset.trim_end_matches('%').parse().ok());
+                let font = properties.and_then(|found| found.child("sym")?.attribute("typeface"));
+                let text = match font.and_then(|font| Symbols::of_font(&font)) {
+                    Some(symbols) => symbols.decode_private(&element.take()),
+                    None => element.take(),
+                };
+                flow.push_at(Position::of_offset(offset.unwrap_or(0.0)), &text);
+            }
+            "br" => flow.push("\n"),
+            "oMath" => flow.push(&math::linear(element)),
+            "AlternateContent" => {
+                chosen(element).into_iter().for_each(|branch| push_runs(branch, flow))
+            }
+            _ => push_runs(element, flow),
+        }
+    }
+}
+
+/// The number of a paragraph. Any paragraph ends the lists below its level, and one without a number also its own.
+fn label(properties: Option<Element<'_>>, counters: &mut Counters) -> String {
+    let level = properties.and_then(|found| found.number("lvl")).unwrap_or(0).min(LEVELS - 1);
+    let numbering = properties.and_then(|found| found.child("buAutoNum"));
+    let last = counters.0[level];
+    counters.0[level..].fill(None);
+    let Some(numbering) = numbering else { return String::new() };
+    let number = last
+        .map_or_else(|| numbering.number("startAt").unwrap_or(1), |last| last.saturating_add(1));
+    counters.0[level] = Some(number);
+    let scheme = numbering.attribute("type").unwrap_or_default();
+    let notation = NOTATIONS.iter().find(|(start, _)| scheme.starts_with(start));
+    let number = numerals::written(number, notation.map_or("decimal", |(_, name)| name));
+    match scheme {
+        _ if scheme.ends_with("ParenBoth") => format!("({number})"),
+        _ if scheme.ends_with("ParenR") => format!("{number})"),
+        _ if scheme.ends_with("Period") => format!("{number}."),
+        _ => number,
+    }
+}
