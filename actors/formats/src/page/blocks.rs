@@ -4,8 +4,9 @@
 use dom_query::NodeRef;
 use serde::{Deserialize, Serialize};
 
-/// Most columns that one cell spans.
-const SPAN_MAX: usize = 20;
+use crate::html::elements::is_block;
+use crate::html::table;
+
 /// Deepest indentation of nested lists and quotes.
 const INDENT_BYTES_MAX: usize = 32;
 
@@ -53,13 +54,6 @@ pub(super) fn is_invisible(name: &str) -> bool {
     matches!(name, "audio" | "button" | "head" | "iframe" | "script" | "select" | "style" | "textarea" | "video")
 }
 
-#[rustfmt::skip]
-pub(super) fn is_block(name: &str) -> bool {
-    matches!(name, "address" | "article" | "caption" | "center" | "dd" | "details" | "div" | "dl" | "dt" | "fieldset"
-        | "figure" | "footer" | "form" | "header" | "hr" | "li" | "main" | "p" | "section" | "summary" | "table" | "td"
-        | "th" | "tr" | "ul" | "blockquote" | "h1" | "h2" | "h3" | "h4" | "h5" | "h6" | "ol" | "pre")
-}
-
 /// Collects blocks during a walk over the elements of a page.
 #[derive(Default)]
 struct Writer {
@@ -86,14 +80,13 @@ impl Writer {
             "ol" => self.numbered(node),
             "blockquote" => self.block(node, Kind::Quote, "> "),
             "pre" => self.code(node),
-            "table" if is_data_table(node) => self.table(node),
+            "table" if table::has_data(node) => self.table(node),
             "br" => self.text.push('\n'),
             "code" if self.markdown && !node.text().contains(['`', '\n']) => {
                 let code = node.text();
                 let quote = if code.is_empty() { "" } else { "`" };
                 self.text.extend([quote, &code, quote]);
             }
-            "sup" if is_exponent(node) => self.text.extend(["^", &node.text()]),
             name if is_invisible(name) => {}
             name if is_block(name) => self.block(node, self.kind, ""),
             _ => node.children_it(false).for_each(|child| self.node(child)),
@@ -133,9 +126,11 @@ impl Writer {
             }
             let is_markup = matches!(
                 (last, sign),
-                (_, '<' | '`' | '\\') | (b']', '(' | ':') | (b'\n', '#' | '>' | '~')
+                (_, '<' | '`' | '\\') | (b']', '(' | ':') | (b'\n', '#' | '>')
             );
-            if self.markdown && is_markup {
+            // Two tildes mark struck text, and a third one would begin a block of code.
+            let is_fence = sign == '~' && (self.text == "~~" || self.text.ends_with("\n~~"));
+            if self.markdown && (is_markup || is_fence) {
                 self.text.push('\\');
             }
             self.text.push(sign);
@@ -162,21 +157,13 @@ impl Writer {
         self.push(Kind::Code, &format!("{fence}{language}\n{code}\n{fence}"));
     }
 
-    fn table(&mut self, table: NodeRef<'_>) {
+    fn table(&mut self, node: NodeRef<'_>) {
         self.end_block();
-        let (mut rows, mut covered) = (Vec::new(), Vec::new());
-        for node in table.descendants_it() {
-            if node.has_name("caption") {
-                self.node(node);
-            } else if node.has_name("tr") {
-                // A cell spans only rows of its own group, such as the head.
-                if node.prev_element_sibling().is_none() {
-                    covered.clear();
-                }
-                rows.push(self.cells(node, &mut covered));
-            }
-        }
-        rows.retain(|row| row.iter().any(|cell| !cell.is_empty()));
+        table::captions(node).for_each(|caption| self.node(caption));
+        let mut rows = table::rows(node, |cell| {
+            let text = join(&of(cell, self.markdown)).replace("\n\n", " ").replace('\n', " ");
+            if self.markdown { text.replace('|', "\\|") } else { text }
+        });
         if let Some(columns) = rows.iter().map(Vec::len).max().filter(|_| self.markdown) {
             rows[0].resize(columns, String::new());
             rows.insert(1, vec!["---".to_owned(); columns]);
@@ -185,31 +172,6 @@ impl Writer {
             if self.markdown { format!("| {} |", row.join(" | ")) } else { row.join("\t") }
         };
         self.push(Kind::Table, &rows.iter().map(line).collect::<Vec<_>>().join("\n"));
-    }
-
-    /// `covered` has for each column the number of rows that a cell above still spans.
-    fn cells(&self, row: NodeRef<'_>, covered: &mut Vec<usize>) -> Vec<String> {
-        let mut cells = Vec::new();
-        for cell in row.element_children() {
-            let first = cells.len()
-                + covered.iter().skip(cells.len()).take_while(|rows| **rows > 0).count();
-            cells.resize(first, String::new());
-            let text = join(&of(cell, self.markdown)).replace("\n\n", " ").replace('\n', " ");
-            cells.push(if self.markdown { text.replace('|', "\\|") } else { text });
-            let span = |name: &str| {
-                cell.attr(name).and_then(|span| span.parse::<usize>().ok()).unwrap_or(1)
-            };
-            let (end, rows) = (first + span("colspan").clamp(1, SPAN_MAX), span("rowspan"));
-            cells.resize(end, String::new());
-            if rows != 1 {
-                covered.resize(covered.len().max(end), 0);
-                covered[first..end].fill(if rows == 0 { usize::MAX } else { rows });
-            }
-        }
-        for rows in covered {
-            *rows = rows.saturating_sub(1);
-        }
-        cells
     }
 
     fn end_block(&mut self) {
@@ -228,22 +190,6 @@ impl Writer {
             self.blocks.push(Block { kind, text });
         }
     }
-}
-
-/// Whether a table has data. Other tables lay out a page.
-fn is_data_table(table: NodeRef<'_>) -> bool {
-    let is_layout =
-        |node: NodeRef<'_>| ["table", "pre", "h1", "h2"].iter().any(|name| node.has_name(name));
-    let has_columns = |node: NodeRef<'_>| node.has_name("tr") && node.element_children().len() > 1;
-    !table.descendants_it().any(is_layout) && table.descendants_it().any(has_columns)
-}
-
-/// Whether a superscript has only digits. A link is the mark of a footnote.
-pub(super) fn is_exponent(sup: NodeRef<'_>) -> bool {
-    let text = sup.text();
-    !text.is_empty()
-        && text.bytes().all(|byte| byte.is_ascii_digit())
-        && !sup.descendants_it().chain(sup.ancestors_it(None)).any(|node| node.has_name("a"))
 }
 
 fn language_of(node: NodeRef<'_>) -> Option<String> {

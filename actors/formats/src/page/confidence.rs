@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use dom_query::NodeRef;
 
 use super::blocks;
+use crate::html::elements::is_block;
 
 /// Characters that a block costs, so that many short ones count against their parent.
 const BLOCK_COST: i64 = 12;
@@ -12,6 +13,8 @@ const BLOCK_COST: i64 = 12;
 const INHERITED_PERCENT: i64 = 60;
 /// A container with fewer characters is a date, a credit or a button.
 const CONTAINER_CHARS_MIN: usize = 150;
+/// Highest confidence of a page with an unread part. It is below the threshold that the manual advises.
+const INCOMPLETE_MAX: f64 = 0.9;
 /// Words in a shingle.
 const SHINGLE_WORDS: usize = 4;
 
@@ -30,11 +33,8 @@ fn write(node: NodeRef<'_>, text: &mut String) {
     }
     let name = node.node_name().unwrap_or_default();
     let is_container = matches!(&*name, "div" | "figure" | "footer" | "header");
-    let gap = if blocks::is_block(&name) || &*name == "br" { " " } else { "" };
+    let gap = if is_block(&name) || &*name == "br" { " " } else { "" };
     text.push_str(gap);
-    if &*name == "sup" && blocks::is_exponent(node) {
-        text.push('^');
-    }
     let is_short = is_container && node.normalized_char_count() < CONTAINER_CHARS_MIN;
     if !is_short && !blocks::is_invisible(&name) {
         node.children_it(false).for_each(|child| write(child, text));
@@ -66,15 +66,28 @@ fn weigh<'a>(node: NodeRef<'a>, in_link: bool, best: &mut (i64, NodeRef<'a>)) ->
     match &*name {
         "p" => weight - BLOCK_COST,
         "h1" | "h2" | "h3" | "h4" | "h5" | "h6" | "pre" | "blockquote" => weight,
-        name if blocks::is_block(name) => weight.min(weight * INHERITED_PERCENT / 100) - BLOCK_COST,
+        name if is_block(name) => weight.min(weight * INHERITED_PERCENT / 100) - BLOCK_COST,
         _ => weight,
     }
 }
 
-/// F1 of two texts, to three places; 0 if one of them is empty.
-pub(super) fn agreement(first: &str, second: &str) -> f64 {
-    let [shared, first, second] = overlap(first, second);
-    (2_000.0 * shared as f64 / (first + second).max(1) as f64).round() / 1_000.0
+/// The F1 of an article and the text of the second extractor, 0 if one is empty. It is at most the share of the
+/// article that was kept, because both extractors may drop the same sentences.
+pub(super) fn of_article(text: &str, second: &str, dropped_bytes: usize) -> f64 {
+    let [shared, first, second] = overlap(text, second);
+    let agreement = 2.0 * shared as f64 / (first + second).max(1) as f64;
+    rounded(agreement.min(text.len() as f64 / (text.len() + dropped_bytes).max(1) as f64))
+}
+
+/// Lowers the confidence of a content with unread parts, and further by the share of its words that are damaged.
+pub(super) fn of_incomplete(confidence: f64, content: &str) -> f64 {
+    let words = content.split_whitespace();
+    let damaged = words.clone().filter(|word| word.contains(char::REPLACEMENT_CHARACTER)).count();
+    rounded(confidence.min(INCOMPLETE_MAX) * (1.0 - damaged as f64 / words.count().max(1) as f64))
+}
+
+fn rounded(share: f64) -> f64 {
+    (share * 1_000.0).round() / 1_000.0
 }
 
 /// Counts shingles of four words: those that two texts share, those of the first, and those of the second.

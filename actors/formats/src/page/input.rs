@@ -4,9 +4,9 @@ use std::io::{Cursor, Read as _};
 
 use flate2::read::MultiGzDecoder;
 
-use super::{Options, Page, decode_declared, of_html, of_text};
+use super::{Options, Page, decode_declared, of_html, of_partial_text, of_text};
 use crate::packed::Packing;
-use crate::{Format, Item, ReadError, bounded, html, pdf, text};
+use crate::{Format, Item, ReadError, Unread, html, pdf, text};
 
 /// Largest content. The node holds it in memory, and the limits of the parser process do not apply there.
 const CONTENT_MIB_MAX: u64 = 16;
@@ -60,8 +60,11 @@ fn of_file(bytes: &[u8], options: &Options) -> Result<Page, ReadError> {
         if let Item::Document(document) = item {
             text.extend([&document.text, "\n\n"]);
             unread.extend(document.unread);
+            if let (Some(row), Some(error)) = (document.row, document.error) {
+                unread.push(Unread { part: format!("row {row}"), reason: error.to_string() });
+            }
         }
         Ok(())
     })?;
-    Ok(Page { unread: bounded(unread), ..of_text(text.trim_end(), options) })
+    Ok(of_partial_text(text.trim_end(), unread, options))
 }

@@ -3,18 +3,37 @@
 
 use memchr::{memchr, memmem};
 
+use super::prepare::names_note;
+use super::streamed::is_boundary;
+use crate::html::elements::needs_end_tag;
+
 const DEPTH_MAX: usize = 96;
 
-pub(super) fn trim(html: &str, keeps_menus: bool) -> String {
+/// The parts that stay although most extractions have no use for them.
+#[derive(Clone, Copy)]
+pub(super) struct Keeps {
+    pub(super) menus: bool,
+    /// The content of `noscript` and `noframes`.
+    pub(super) fallbacks: bool,
+}
+
+pub(super) fn trim(html: &str, keeps: Keeps) -> String {
     let mut out = String::with_capacity(html.len() / 2);
     let (mut rest, mut name, mut open) = (html, String::new(), OpenElements::default());
     let mut in_pre = false;
+    let mut in_cell = false;
     while let Some(at) = memchr(b'<', rest.as_bytes()) {
         let is_indent = at > 0 && !in_pre && rest[..at].trim_ascii_start().is_empty();
         out.push_str(if is_indent { " " } else { &rest[..at] });
         rest = &rest[at + 1..];
         if rest.starts_with("!--") {
-            rest = memmem::find(rest.as_bytes(), b"-->").map_or("", |end| &rest[end + 3..]);
+            let end = memmem::find(rest.as_bytes(), b"-->");
+            if let Some(comment) =
+                end.and_then(|end| rest.get(3..end)).filter(|text| is_boundary(text))
+            {
+                out.extend(["<!--", comment, "-->"]);
+            }
+            rest = end.map_or("", |end| &rest[end + 3..]);
             continue;
         }
         let is_end = rest.starts_with('/');
@@ -28,20 +47,39 @@ pub(super) fn trim(html: &str, keeps_menus: bool) -> String {
         name.make_ascii_lowercase();
         let start = out.len();
         out.extend([if is_end { "</" } else { "<" }, &name]);
-        rest = copy_attributes(attributes, &mut out);
+        in_cell = if matches!(&*name, "td" | "th") { !is_end } else { in_cell && name != "table" };
+        rest = copy_attributes(attributes, in_cell, &mut out);
         in_pre = if name == "pre" { !is_end } else { in_pre };
         match name.as_str() {
-            "script" | "style" | "noscript" | "title" if !is_end => {
+            _ if out.ends_with("/>") && !is_end && needs_end_tag(&name) => {
+                out.truncate(out.len() - 2);
+                out.extend(["></", &name, ">"]);
+            }
+            // The parser would drop the body of a page with a frameset, and a frame outside of one.
+            "frame" if !is_end => {
+                out.insert(start + 1, 'i');
+                out.push_str("</iframe>");
+            }
+            "noscript" | "noframes" if keeps.fallbacks => out.truncate(start),
+            "script" | "style" | "noscript" | "noframes" | "title" if !is_end => {
                 let (text, after) = rest.split_at(end_tag(rest, &name));
-                if name == "title" || out[start..].contains("ld+json") {
+                if name == "title"
+                    || ["ld+json", "math/tex"].iter().any(|kind| out[start..].contains(kind))
+                {
                     out.extend([text, "</", &name, ">"]);
                 } else {
                     out.truncate(start);
                 }
                 rest = after.split_once('>').map_or("", |(_, after)| after);
             }
-            "link" | "source" | "path" | "use" | "g" => out.truncate(start),
-            "aside" | "nav" | "svg" if is_end && !keeps_menus && open.is_innermost(written) => {
+            "frameset" | "link" | "source" | "path" | "use" | "g" => out.truncate(start),
+            "aside" | "nav" | "svg"
+                if is_end
+                    && !keeps.menus
+                    && !in_cell
+                    && open.is_innermost(written)
+                    && !open.may_be_note(&out) =>
+            {
                 out.truncate(open.elements.pop().map_or(start, |(_, start)| start));
             }
             _ if is_leaf(&name) || open.keeps(written, is_end, start) => {}
@@ -63,6 +101,15 @@ struct OpenElements<'a> {
 impl<'a> OpenElements<'a> {
     fn is_innermost(&self, name: &str) -> bool {
         self.dropped == 0 && self.elements.last().is_some_and(|(last, _)| *last == name)
+    }
+
+    /// Whether the innermost element is an aside in an article, or one whose tag in `out` names a note or nothing.
+    fn may_be_note(&self, out: &str) -> bool {
+        let Some(&("aside", start)) = self.elements.last() else { return false };
+        let tag = out[start..].split('>').next().unwrap_or_default();
+        tag == "<aside"
+            || names_note(tag)
+            || self.elements.iter().any(|(name, _)| matches!(*name, "article" | "main"))
     }
 
     fn keeps(&mut self, name: &'a str, is_end: bool, position: usize) -> bool {
@@ -94,12 +141,14 @@ fn is_leaf(name: &str) -> bool {
 fn is_used(attribute: &str) -> bool {
     matches!(attribute, "aria-hidden" | "aria-modal" | "class" | "colspan" | "content" | "datetime" | "hidden" | "href"
         | "id" | "itemprop" | "lang" | "name" | "property" | "rel" | "role" | "rowspan" | "src" | "start" | "style"
-        | "http-equiv" | "type")
+        | "http-equiv" | "type" | "aria-controls" | "aria-expanded" | "data" | "srcdoc"
+        | "close" | "display" | "linethickness" | "notation" | "open" | "separators")
         || (attribute.bytes().any(|byte| byte.is_ascii_uppercase()) && is_used(&attribute.to_ascii_lowercase()))
 }
 
-/// Copies the used attributes and the end of a tag, and returns the text after the tag.
-fn copy_attributes<'a>(mut rest: &'a str, out: &mut String) -> &'a str {
+/// Copies the used attributes and the end of a tag, and returns the text after the tag. In a cell, the description of
+/// a picture may be all of the text.
+fn copy_attributes<'a>(mut rest: &'a str, in_cell: bool, out: &mut String) -> &'a str {
     loop {
         let (gap, attribute) = split(rest, |byte| !byte.is_ascii_whitespace() && byte != b'/');
         if attribute.is_empty() || attribute.starts_with('>') {
@@ -108,7 +157,12 @@ fn copy_attributes<'a>(mut rest: &'a str, out: &mut String) -> &'a str {
         }
         let (name, after) = split(attribute, |byte| ends_name(byte) || byte == b'=');
         rest = after.trim_ascii_start().strip_prefix('=').map_or(after, skip_value);
-        if is_used(name) {
+        if is_used(name)
+            || (in_cell
+                && ["alt", "aria-label", "title"]
+                    .iter()
+                    .any(|label| name.eq_ignore_ascii_case(label)))
+        {
             out.extend([" ", &attribute[..attribute.len() - rest.len()]]);
         }
     }

@@ -4,6 +4,8 @@ mod files;
 mod mail;
 mod office;
 mod page;
+mod page_notation;
+mod page_parts;
 mod pdf;
 mod rows;
 mod samples;

@@ -2,10 +2,10 @@
 
 use formats::page::{Options, count_tokens, decode_declared, forbids_links, of_html, of_text};
 
-const PROSE: &str = "Bees keep the brood warm through the winter, and they do so by shivering, which burns the honey \
+pub(crate) const PROSE: &str = "Bees keep the brood warm through the winter, and they do so by shivering, which burns the honey \
     that the colony has gathered in the summer, so a keeper leaves them enough of it to last until the spring.";
 
-fn article(inner: &str) -> String {
+pub(crate) fn article(inner: &str) -> String {
     format!(
         "<!doctype html><HTML LANG=en-GB><title>How bees get through a winter</title>\
         <meta name=author content='A. Keeper'><script>let a = '<p>script</p>'</SCRIPT><!-- <p>comment -->\
@@ -31,8 +31,8 @@ fn each_kind_of_block_becomes_markdown_and_plain_text() {
         ),
         (
             "<p>10<sup>6</sup> 1<sup>st</sup> a<sup><a href=/n>1</a></sup> b<a href=/n><sup>2</sup></a></p>",
-            "10^6 1st a1 b2",
-            "10^6 1st a1 b2",
+            "10^6 1st a[1] b[2]",
+            "10^6 1st a[1] b[2]",
         ),
         ("<blockquote>a<br>b</blockquote>", "> a\n> b", "a\nb"),
         (
