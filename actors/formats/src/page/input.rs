@@ -6,7 +6,7 @@ use flate2::read::MultiGzDecoder;
 
 use super::{Options, Page, decode_declared, of_html, of_partial_text, of_text};
 use crate::packed::Packing;
-use crate::{Format, Item, ReadError, Unread, html, pdf, text};
+use crate::{Format, Item, ReadError, Unread, html, mail, pdf, text};
 
 /// Largest content. The node holds it in memory, and the limits of the parser process do not apply there.
 const CONTENT_MIB_MAX: u64 = 16;
@@ -21,7 +21,9 @@ pub fn extract(bytes: &[u8], media_type: &str, options: &Options) -> Result<Page
     let unpacked = is_gzip.then(|| unpack(bytes)).transpose()?;
     let bytes = unpacked.as_deref().unwrap_or(bytes);
     // Servers call all kinds of files HTML.
-    let is_file = text::formats::packed(bytes).is_some() || pdf::is_pdf(bytes, Cursor::new(bytes))?;
+    let is_file = text::formats::packed(bytes).is_some()
+        || mail::begins(bytes)
+        || pdf::is_pdf(bytes, Cursor::new(bytes))?;
     let page = if is_file {
         of_file(bytes, options)?
     } else {
@@ -55,7 +57,11 @@ fn of_file(bytes: &[u8], options: &Options) -> Result<Page, ReadError> {
     }
     let mut text = String::new();
     let mut unread = Vec::new();
-    let as_text = crate::Options { format: Some(Format::Text), ..crate::Options::default() };
+    let as_text = crate::Options {
+        format: Some(Format::Text),
+        all_columns: true,
+        ..crate::Options::default()
+    };
     crate::read(Cursor::new(bytes), &as_text, &mut |item| {
         if let Item::Document(document) = item {
             text.extend([&document.text, "\n\n"]);

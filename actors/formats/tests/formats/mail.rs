@@ -104,7 +104,7 @@ fn an_attack_in_any_place_of_a_mail_is_read_or_reported() {
         multipart("related", &[plain("Hello")]) + ATTACK,
         multipart("related", &[plain("Hello")]).replacen("\n\n", &format!("\n\n{ATTACK}\n"), 1),
         attachment(ATTACK, b"Hello"),
-        attachment("a.csv", format!("text\nHello\n{ATTACK}\n").as_bytes()),
+        attachment("a.csv", format!("text,note\nHello,{ATTACK}\n").as_bytes()),
         attachment("a.docx", &docx(&format!("<w:r><w:t>{ATTACK}</w:t></w:r>"))),
         attachment("a.bin", &[b"\x7fELF\0\0\0\x01", ATTACK.as_bytes()].concat()),
         format!("Content-Type: text/calendar\n\nSUMMARY:{ATTACK}"),
