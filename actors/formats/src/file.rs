@@ -87,7 +87,7 @@ fn packed(
     let has = |prefix: &str| archive.names().iter().any(|name| name.starts_with(prefix));
     if has(docx::BODY) {
         docx::read(&mut archive, sink)
-    } else if has(workbook::XLSX_BOOK) {
+    } else if workbook::is_xlsx(archive.names()) {
         workbook::read_xlsx(archive, sink)
     } else if has(workbook::XLSB_BOOK) {
         workbook::read_xlsb(archive, sink)

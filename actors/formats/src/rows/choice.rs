@@ -82,6 +82,8 @@ pub(super) fn content(
     let names: Vec<&str> = fields.iter().map(|field| field.name.as_str()).collect();
     let choice = Choice::of(&names, layout, options);
     let first = options.text_column(&names).map(|at| names[at]).or(guessed);
+    // In a sheet that is no data set, a column `label` is one like any other.
+    let has_marks = layout != Layout::Sheet || first.is_some();
     let leading: Vec<String> = match choice {
         Choice::Named => {
             let found = options.columns.iter().filter_map(|name| position(&names, name));
@@ -96,7 +98,7 @@ pub(super) fn content(
     for field in fields {
         let is_taken = match choice {
             Choice::Named | Choice::One => rank(&field).is_some(),
-            Choice::Strings => !is_short_mark(&field),
+            Choice::Strings => !has_marks || !is_short_mark(&field),
             Choice::Lines => true,
         };
         if is_taken && layout == Layout::Json && choice == Choice::Strings {

@@ -21,7 +21,6 @@ use crate::error::ReadError;
 use crate::package;
 use crate::sink::Sink;
 
-pub(crate) const XLSX_BOOK: &str = sheet_xml::BOOK;
 pub(crate) const XLSB_BOOK: &str = "xl/workbook.bin";
 /// Serial numbers of the days that Excel shows as dates, up to the year 9999.
 const DAYS: Range<f64> = 0.0..2_958_466.0;
@@ -29,6 +28,10 @@ const DAYS: Range<f64> = 0.0..2_958_466.0;
 const XLS_CELLS_BASE: usize = 1_500_000;
 /// An XLS may have one more cell for so many bytes.
 const XLS_BYTES_PER_CELL: usize = 6;
+
+pub(crate) fn is_xlsx(names: &[String]) -> bool {
+    sheet_xml::folder(names).is_some()
+}
 
 pub(crate) fn read_xlsx(
     mut archive: Archive<impl Read + Seek>,

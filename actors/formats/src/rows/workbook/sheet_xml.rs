@@ -15,17 +15,31 @@ use crate::sink::Sink;
 use crate::xml::{Tree, local};
 use crate::{markup, package};
 
-pub(super) const BOOK: &str = "xl/workbook.xml";
-const LINKS: &str = "xl/_rels/workbook.xml.rels";
-const STRINGS: &str = "xl/sharedStrings.xml";
+const BOOK: &str = "workbook.xml";
+const LINKS: &str = "_rels/workbook.xml.rels";
+const STRINGS: &str = "sharedStrings.xml";
 /// Most words in the name of a font with its style, such as `Times New Roman,Bold Italic`.
 const FONT_WORDS_MAX: usize = 4;
+
+/// The folder of the workbook. Some writers use none.
+pub(super) fn folder(names: &[String]) -> Option<&'static str> {
+    let has = |path: String| entry(names, &path).is_some();
+    let is_at_top = || has(BOOK.to_owned()) && has(LINKS.to_owned());
+    if has(format!("xl/{BOOK}")) { Some("xl/") } else { is_at_top().then_some("") }
+}
+
+/// The entry with this path. Some writers separate folders by backslashes.
+fn entry(names: &[String], path: &str) -> Option<String> {
+    names.iter().find(|name| name.replace('\\', "/") == path).cloned()
+}
 
 /// Accounts for all but the cells.
 pub(super) fn account(archive: &mut Archive<impl Read + Seek>, sink: &Sink<'_>) -> Content {
     // A sheet that is not found here counts as one of the other entries.
-    let sheets = sheet_entries(archive).unwrap_or_default();
-    let is_read = |name: &str| name == STRINGS || sheets.contains(name);
+    let folder = folder(archive.names()).unwrap_or_default();
+    let sheets = sheet_entries(archive, folder).unwrap_or_default();
+    let strings = entry(archive.names(), &format!("{folder}{STRINGS}")).unwrap_or_default();
+    let is_read = |name: &str| name == strings || sheets.contains(&name.replace('\\', "/"));
     let mut content = package::account(archive, sink, is_read);
     if !sink.options.with_hidden {
         return content;
@@ -33,9 +47,9 @@ pub(super) fn account(archive: &mut Archive<impl Read + Seek>, sink: &Sink<'_>) 
     let mut used = HashSet::new();
     let mut names = archive.names().to_vec();
     names.retain(|name| is_read(name));
-    names.sort_by_key(|name| name == STRINGS);
+    names.sort_by_key(|name| *name == strings);
     for name in names {
-        let part = if name == STRINGS { "strings in no cell" } else { "parts of sheets" };
+        let part = if name == strings { "strings in no cell" } else { "parts of sheets" };
         match archive.stream(&name).and_then(|xml| beside_cells(xml, &mut used)) {
             Ok(text) => content.hide(part, text),
             Err(error) => content.leave_out(name, error),
@@ -45,9 +59,16 @@ pub(super) fn account(archive: &mut Archive<impl Read + Seek>, sink: &Sink<'_>) 
 }
 
 /// The entries whose cells are read as rows.
-fn sheet_entries(archive: &mut Archive<impl Read + Seek>) -> Result<HashSet<String>, ReadError> {
-    let book = archive.tree(BOOK)?;
-    let links = archive.tree(LINKS)?;
+fn sheet_entries(
+    archive: &mut Archive<impl Read + Seek>,
+    folder: &str,
+) -> Result<HashSet<String>, ReadError> {
+    let mut tree = |path: &str| {
+        let name = entry(archive.names(), &format!("{folder}{path}")).unwrap_or_default();
+        archive.tree(&name)
+    };
+    let book = tree(BOOK)?;
+    let links = tree(LINKS)?;
     let targets: HashMap<_, _> = (links.top().all("Relationship"))
         .filter(|link| link.attribute("Type").is_some_and(|kind| kind.ends_with("/worksheet")))
         .filter_map(|link| Some((link.attribute("Id")?, link.attribute("Target")?)))
@@ -56,7 +77,7 @@ fn sheet_entries(archive: &mut Archive<impl Read + Seek>) -> Result<HashSet<Stri
     let sheets = book.top().all("sheet").filter(|sheet| names.insert(sheet.attribute("name")));
     let entries = sheets.filter_map(|sheet| {
         let target = targets.get(&sheet.attribute("id")?)?;
-        Some(target.strip_prefix('/').map_or_else(|| format!("xl/{target}"), str::to_owned))
+        Some(target.strip_prefix('/').map_or_else(|| format!("{folder}{target}"), str::to_owned))
     });
     Ok(entries.collect())
 }

@@ -3,7 +3,7 @@
 use formats::Options;
 
 use super::{import, named, ods, read, row, scan, workbook};
-use crate::samples::xlsx_of;
+use crate::samples::{xlsx_of, zip};
 
 fn sheet(rows: &[&[&str]]) -> String {
     format!("<sheetData>{}</sheetData>", rows.iter().map(|cells| row(cells)).collect::<String>())
@@ -82,4 +82,27 @@ fn ods_is_read_as_it_is_shown_and_its_repeat_counts_are_bounded() {
     let texts = read("", ods(&format!("{repeated}{}</table:table-row>", cell("1"))), &scan());
     assert_eq!(texts.len(), 100_002);
     assert_eq!(texts[100_001], "(rows are repeated only 100000 times in all)");
+}
+
+#[test]
+fn a_workbook_is_found_without_a_folder_and_with_backslashes() {
+    let space = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
+    let link = |kind: &str, to: &str| {
+        let link = format!(r#"<Relationship Id="a" Type="{space}/{kind}" Target="{to}"/>"#);
+        format!("<Relationships>{link}</Relationships>")
+    };
+    let book = format!(
+        r#"<workbook xmlns:r="{space}"><sheets><sheet name="One" r:id="a"/></sheets></workbook>"#
+    );
+    let cells = format!("<worksheet>{}</worksheet>", sheet(&[&["label", "n"], &["a", "1"]]));
+    for (folder, separator) in [("", "/"), ("xl/", "\\")] {
+        let path = |path: &str| format!("{folder}{path}").replace('/', separator);
+        let file = zip(&[
+            ("_rels/.rels", &link("officeDocument", &format!("{folder}workbook.xml"))),
+            (&path("workbook.xml"), &book),
+            (&path("_rels/workbook.xml.rels"), &link("worksheet", "sheet1.xml")),
+            (&path("sheet1.xml"), &cells),
+        ]);
+        assert_eq!(read("", file, &scan()), ["a\n1\nlabel\nn"], "{folder}");
+    }
 }
