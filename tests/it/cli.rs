@@ -199,7 +199,7 @@ async fn files(shell: &Shell<'_>) -> Result<()> {
         ("scan --encoding klingon latin-1", 2, "must be a name that browsers know"),
         ("scan --encoding latin1 latin-1", 0, "\"quarantine\":true"),
         ("SKEP_KEY=wrong --key-file utf-16.key scan good", 0, "\"quarantine\":false"),
-        ("scan good letter.txt notes.md", 8, "; notes.md: not text but gzip"),
+        ("scan good letter.txt notes.md", 8, "; notes.md: damaged gzip"),
         ("scan data", 8, "data: not text"),
         ("job submit letter.txt", 8, "letter.txt: damaged DOCX"),
     ];

@@ -28,8 +28,6 @@ pub enum ReadError {
     TooLarge { limit: u64, unit: String },
     #[error("has no column {wanted:?}, only {found}")]
     NoColumn { wanted: String, found: String },
-    #[error("has no text in {0:?}")]
-    EmptyField(String),
     #[error("has more cells than the header: put quotes around a text that contains the separator")]
     ExtraCells,
     #[error("nested too deeply")]

@@ -116,6 +116,7 @@ pub struct Document {
 
 /// One piece of the reader's output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "nearly all items are documents")]
 pub enum Item {
     /// A guess that applies to the documents after it.
     Note(String),

@@ -19,7 +19,10 @@ pub(super) async fn read_files(cluster: &Cluster) -> Result<()> {
         samples::docx(&format!("<w:r><w:t>{BAD}</w:t></w:r>")),
     )?;
     std::fs::write(directory.path().join("folder/a.csv"), format!("text;answer\n{GOOD};{BAD}\n"))?;
-    let line = |number| format!("{}\n", json!({"text": if number == 1_201 { "" } else { GOOD }}));
+    let line = |number| match number {
+        1_201 => "{oops\n".to_owned(),
+        _ => format!("{}\n", json!({"text": GOOD})),
+    };
     std::fs::write(directory.path().join("a.jsonl"), (1..=1_500).map(line).collect::<String>())?;
     std::fs::write(directory.path().join("b.jsonl"), json!({"id": 7, "text": GOOD}).to_string())?;
     std::fs::write(
@@ -28,12 +31,13 @@ pub(super) async fn read_files(cluster: &Cluster) -> Result<()> {
     )?;
     let rows = [
         ("job submit b.jsonl c.jsonl", 1, "c.jsonl:2: the id \"7\" is also at b.jsonl:1"),
-        ("scan a.jsonl", 1, "a.jsonl:1201: has no text"),
+        ("scan a.jsonl", 1, "a.jsonl:1201: damaged JSON"),
         ("usage", 0, "\"documents_scanned\":0"),
         ("scan b.jsonl c.jsonl", 0, "\"quarantine\":true"),
         ("scan folder", 1, "--recursive"),
         ("scan --recursive folder", 0, "/letter.docx\""),
-        ("scan -r --fail-on-quarantine folder", 1, "1 of 2 documents"),
+        ("scan -r --fail-on-quarantine folder", 1, "2 of 2 documents"),
+        ("scan --column text folder/a.csv", 0, "\"quarantine\":false"),
         ("scan --column answer folder/a.csv", 0, "\"quarantine\":true"),
         ("scan --column body folder/a.csv", 8, "has no column \"body\""),
         ("scan --read-as text folder/a.csv", 0, "\"doc_id\":\"folder/a.csv\""),

@@ -32,7 +32,7 @@ async fn scan(cluster: &Cluster, files: &[(&str, Vec<u8>)]) -> Result<(Vec<Value
 
 pub(super) async fn every_format(cluster: &Cluster) -> Result<()> {
     // Larger than one part of a file.
-    let padded = json!({"text": GOOD, "image": "0".repeat(5 << 20)});
+    let padded = format!(r#"{{"text":{}"{GOOD}"}}"#, " ".repeat(5 << 20));
     let files = [
         ("a.csv", format!("n;review\r\n1;{GOOD}\r\n2;\"{BAD}\"\r\n").into_bytes()),
         ("a.jsonl", format!("{padded}\n\n{{oops\n{}", json!({"content": BAD})).into()),
@@ -49,12 +49,13 @@ pub(super) async fn every_format(cluster: &Cluster) -> Result<()> {
     let wanted = json!({"a.csv#1": false, "a.csv#2": true, "a.jsonl#1": false, "a.jsonl#2": null, "a.jsonl#3": true,
         "a.txt": true, "a.html": true, "a.xlsx#1": true, "a.docx": true, "a.epub": true, "a.pdf": true});
     same("verdicts and bill", (verdicts.collect::<Result<Value>>()?, billed), (wanted, 10))?;
-    same("note", &*text(&results[0], "note")?, "the text is taken from the column \"review\"")?;
-    cluster.clients()?.create_mbom("QA", None, &results[..2], "noted").await?;
-    let table = upload(&cluster.clients()?, &files[..1]).await?;
-    let body = json!({"file_id": table.upload_urls[0].file_id});
+    same("note", &*text(&results[5], "note")?, "read as UTF-16LE")?;
+    same("column", &*text(&results[1]["spans"][0], "field")?, "review")?;
+    cluster.clients()?.create_mbom("QA", None, &results[5..7], "noted").await?;
+    let letter = upload(&cluster.clients()?, &files[2..3]).await?;
+    let body = json!({"file_id": letter.upload_urls[0].file_id});
     let document = crate::documents::send(cluster, "POST /v1/documents", body).await?.ok(201)?;
-    same("note of a document", &document["note"], &results[0]["note"])?;
+    same("note of a document", &document["note"], &results[5]["note"])?;
 
     let rows =
         upload(&cluster.clients()?, &[("b.csv", format!("text{}", "\nrow".repeat(10_001)).into())])

@@ -21,7 +21,7 @@ fn documents(mail: &str, with_hidden: bool) -> Vec<Document> {
         }
         Ok(())
     };
-    formats::read(Cursor::new(mail), &options, &mut each).unwrap();
+    formats::read(Cursor::new(mail), &options, &mut each).expect("a readable mail");
     all
 }
 

@@ -130,7 +130,6 @@ pub async fn whole_text(
     while let Some(item) = items.recv().await {
         match item.map_err(|error| unreadable(pointer, &error))? {
             Item::Note(note) => notes.push(note),
-            Item::Document(Document { error: Some(ReadError::EmptyField(_)), .. }) => {}
             Item::Document(Document { error: Some(error), row, .. }) => {
                 return Err(Problem::invalid(
                     pointer,
