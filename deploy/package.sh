@@ -27,6 +27,10 @@ while read -r crate release _; do
     mkdir "$licences/$folder"
     find "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$folder" -maxdepth 1 \
         \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' \) -exec cp -r -t "$licences/$folder" {} +
+    # Fonts and tables that a crate embeds have licences of their own.
+    for file in "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$folder"/assets/LICEN[CS]E*; do
+        if [ -f "$file" ]; then cp "$file" "$licences/$folder/assets-${file##*/}"; fi
+    done
     # Some crates name their licence and ship no text.
     rmdir --ignore-fail-on-non-empty "$licences/$folder"
 done <"$licences/crates.txt"
