@@ -5,6 +5,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use protocol::jobs::{Assignment, JobType, TaskResult};
 use protocol::models::Task as ModelTask;
+use protocol::versions::ProtocolRange;
 
 use super::{TaskError, Worker};
 use crate::task_lines::Document;
@@ -36,6 +37,11 @@ pub trait Workload: Sync {
 
     /// Refuses a submission that the type cannot run. `model` is what its model computes.
     fn check(&self, model: ModelTask, documents: &[Document]) -> Result<(), InvalidInput>;
+
+    /// The first protocol version whose workers understand this input, if they know the type.
+    fn protocol_version(&self, _documents: &[Document]) -> u16 {
+        ProtocolRange::SUPPORTED.min
+    }
 
     /// Computes one result for each document, in order. It may run more than once, on any node. The models of `worker`
     /// use the result cache.

@@ -10,6 +10,7 @@ use api::extract::{Extraction, Format};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use protocol::jobs::{Assignment, JobType};
+use protocol::versions::ProtocolRange;
 use serde::{Deserialize, Serialize};
 use url::Url;
 
@@ -76,8 +77,7 @@ impl Rules {
     }
 
     /// Whether a document is a crawl that reads sitemaps.
-    #[must_use]
-    pub fn has_sitemaps(document: &Document) -> bool {
+    fn has_sitemaps(document: &Document) -> bool {
         Self::of(document).is_some_and(|rules| rules.sitemaps || rules.sitemap_url.is_some())
     }
 
@@ -112,6 +112,11 @@ impl Workload for Crawl {
         }
         let detail = "must be one document whose content is the JSON of a crawl";
         Err(InvalidInput { pointer: "/documents".to_owned(), detail })
+    }
+
+    fn protocol_version(&self, documents: &[Document]) -> u16 {
+        let has_sitemaps = documents.iter().any(Rules::has_sitemaps);
+        if has_sitemaps { ProtocolRange::ADMISSION } else { ProtocolRange::WORKLOADS }
     }
 
     fn run<'a>(

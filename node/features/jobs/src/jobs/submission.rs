@@ -412,10 +412,7 @@ async fn check_profile(
     let task = version.map_or(ModelTask::Detector, |version| version.task);
     let checked = workload::of(profile.kind).check(task, documents);
     checked.map_err(|invalid| Problem::invalid(&invalid.pointer, invalid.detail))?;
-    if profile.kind == JobType::Crawl && documents.iter().any(workload::crawl::Rules::has_sitemaps)
-    {
-        app.check_protocol(ProtocolRange::ADMISSION)?;
-    }
+    app.check_protocol(workload::of(profile.kind).protocol_version(documents))?;
     let Some(url) = &profile.callback_url else { return Ok(()) };
     app.check_url("/callback_url", url).await
 }
