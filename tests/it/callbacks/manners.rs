@@ -87,7 +87,7 @@ async fn both_secrets_sign_until_the_overlap_of_a_rotation_ends() -> Result<()> 
 /// A repetition that rotated again would end the overlap of the first secret.
 async fn rotate_twice_with_one_key(cluster: &Cluster) -> Result<Value> {
     let rotate = Request::post("/v1/webhooks/1/rotate").bearer(&cluster.tenant()?.api_key);
-    let rotate = rotate.header("Idempotency-Key", "a").json("{}".to_owned());
+    let rotate = rotate.header("Idempotency-Key", "a").json("{}");
     let first = rotate.send(&cluster.url(0)).await?.ok(200)?;
     same("repeated", &rotate.send(&cluster.url(1)).await?.ok(200)?, &first)?;
     Ok(first)
