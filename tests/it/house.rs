@@ -13,7 +13,7 @@ mod imports;
 mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 24] = [
+const CRATES: [&str; 25] = [
     "protocol",
     "protocol/api",
     "protocol/client",
@@ -38,6 +38,7 @@ const CRATES: [&str; 24] = [
     "tests",
     "chaos",
     "benches",
+    "benches/files",
 ];
 
 /// Libraries that only one crate or file may name in its source.
