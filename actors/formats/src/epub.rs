@@ -82,7 +82,10 @@ impl<R: Read + Seek> Book<'_, R> {
         for name in chapters {
             let text = match &*ending(name) {
                 "svg" => self.drawn_page(name),
-                ending if is_among(PICTURES, ending) => continue,
+                ending if is_among(PICTURES, ending) => {
+                    self.media.pictures += usize::from(self.package.claim(name));
+                    continue;
+                }
                 _ => self.page(name),
             };
             if !text.is_empty() {

@@ -145,6 +145,10 @@ impl Reader {
         if self.group.destination == Destination::Fonts {
             self.fonts.name(text);
         }
+        // Most bytes of a file are the digits of pictures, which have no spaces.
+        if memchr::memchr(b' ', text).is_none() {
+            return;
+        }
         if let Some(name) = str::from_utf8(text).ok().filter(|name| markup::is_prose(name)) {
             self.output.hide("styles", &format!("{name}\n"));
         }
@@ -172,7 +176,8 @@ impl Reader {
         }
         match self.output.story(destination) {
             Some(story) if is_hidden || is_deleted => story.hide(text),
-            Some(story) if is_label => story.show(position, &text.replace('\t', " ")),
+            Some(story) if is_label && text == "\t" => story.show(position, " "),
+            Some(story) if is_label => story.show(position, text.trim_start()),
             Some(story) => story.show(position, text),
             None => {}
         }

@@ -15,7 +15,7 @@ const REPEATS_MAX: usize = 64;
 /// Most bytes that the repetitions of cells and rows add to a document. Nested tables would multiply them.
 const REPEATED_BYTES_MAX: usize = 1 << 20;
 /// Elements whose text is not on the page.
-const UNSEEN: &str = "annotation notes number ruby-text script tracked-changes";
+const UNSEEN: &str = "annotation label-separator notes number ruby-text script tracked-changes";
 
 /// The styles and counters of a document.
 #[derive(Default)]

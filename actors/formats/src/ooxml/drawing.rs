@@ -93,7 +93,7 @@ fn label(properties: Option<Element<'_>>, counters: &mut Counters) -> String {
     let scheme = numbering.attribute("type").unwrap_or_default();
     let notation = NOTATIONS.iter().find(|(start, _)| scheme.starts_with(start));
     let number = numerals::written(number, notation.map_or("decimal", |(_, name)| name));
-    match scheme {
+    match &*scheme {
         _ if scheme.ends_with("ParenBoth") => format!("({number})"),
         _ if scheme.ends_with("ParenR") => format!("{number})"),
         _ if scheme.ends_with("Period") => format!("{number}."),

@@ -24,7 +24,9 @@ impl<'a> Iterator for Tokens<'a> {
 
     fn next(&mut self) -> Option<Token<'a>> {
         self.take_while_byte(usize::MAX, |byte| matches!(byte, b'\r' | b'\n' | 0));
-        let text = self.take_while_byte(usize::MAX, |byte| !b"\\{}\r\n\0".contains(&byte));
+        let text = self.take_while_byte(usize::MAX, |byte| {
+            !matches!(byte, b'\\' | b'{' | b'}' | b'\r' | b'\n' | 0)
+        });
         if !text.is_empty() {
             return Some(Token::Text(text));
         }
@@ -75,7 +77,8 @@ impl<'a> Tokens<'a> {
     }
 
     fn take_while_byte(&mut self, most: usize, wanted: impl Fn(u8) -> bool) -> &'a [u8] {
-        let length = self.0.iter().take(most).take_while(|byte| wanted(**byte)).count();
+        let within = &self.0[..most.min(self.0.len())];
+        let length = within.iter().position(|byte| !wanted(*byte)).unwrap_or(within.len());
         self.0.split_off(..length).unwrap_or_default()
     }
 }

@@ -7,6 +7,7 @@ use super::{check_import, check_scan};
 fn a_missing_or_encrypted_chapter_is_unread() {
     let missing = "?b.xhtml: damaged ZIP: b.xhtml: specified file not found in archive";
     check_import(epub("b.xhtml", &[]), &["One", missing]);
+    check_import(epub("b.jpg", &[]), &["One", "?1 picture: text in pictures needs OCR"]);
     let locked = |second| {
         let list = format!(
             r#"<encryption><CipherReference URI="b.xhtml"/><CipherReference URI="{second}"/></encryption>"#

@@ -25,7 +25,7 @@ fn unicode_replaces_its_fallback() {
 
 #[test]
 fn lists_tables_notes_and_boxes_are_read_as_in_a_docx() {
-    let file = r"{\rtf1{\header Head\par}{\listtext 1.1\tab}10{\super 6}{\super\chftn}{\footnote\chftn  Note}
+    let file = r"{\rtf1{\header Head\par}{\listtext  1.1\tab}10{\super 6}{\super\chftn}{\footnote\chftn  Note}
 {\shp{\*\shpinst{\sp{\sn a}{\sv 1}}{\shptxt Box\par}}{\shprslt Box}} units\par
 \trowd\intbl a\par b\cell\cell c\cell\row\pard {\*\moMath{\mf{\mnum 1}{\mden 12}}}}";
     check_import(file, &["1.1 10⁶[1] units\nBox\na b\t\tc\n(1)/(12)\n[1] Note\nHead"]);
