@@ -119,6 +119,7 @@ from .types import (
     ReviewDocument,
     ReviewSummary,
     RotateKey,
+    RotateWebhook,
     ScanAnswer,
     ScanDocuments,
     ScanFiles,
@@ -1573,6 +1574,25 @@ class AsyncWebhooksApi(AsyncResource):
     async def resume(self, id: str, /, *, idempotency_key: str | None = None) -> Webhook:
         """Resume a paused webhook."""
         call = Call("POST", f"/v1/webhooks/{segment(id)}/resume", key=idempotency_key or new_key())
+        return await self._client.json(Webhook, call)
+
+    async def rotate(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[RotateWebhook],
+    ) -> Webhook:
+        """Replace the secret of a webhook; during an overlap, messages have a signature for each
+        secret.
+        """
+        call = Call(
+            "POST",
+            f"/v1/webhooks/{segment(id)}/rotate",
+            body=body,
+            key=idempotency_key or new_key(),
+        )
         return await self._client.json(Webhook, call)
 
 

@@ -143,6 +143,8 @@ class ApprovedResult(TypedDict):
     """Not part of the manifest"""
     status: NotRequired[Any]
     """Not part of the manifest"""
+    unread: NotRequired[Any]
+    """Not part of the manifest"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -827,6 +829,10 @@ class Extraction:
     tokens: TokenCounts
     truncated: bool
     """Whether `max_nodes` cut the content."""
+    unread: list[Unread] | None = None
+    """The parts of the page or file that were left out, other than its navigation and
+    advertisements.
+    """
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1023,7 +1029,7 @@ class JobDocument:
 
 class JobOptions(TypedDict, total=False):
     column: str
-    """The column or field of `inputs` with the text"""
+    """The column or field of `inputs` with the text, or a list of them"""
     depth: Depth
     max_attempts: int
     """Attempts of each task"""
@@ -1475,6 +1481,8 @@ class NewDocument(TypedDict):
     id: str
     label: NotRequired[str]
     """Its class or answer in a data set, for the report of the job"""
+    unread: NotRequired[Sequence[UnreadPart]]
+    """The parts of its file that the caller left out; its result repeats them"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1808,9 +1816,13 @@ class DocumentResult(Provenance):
     labels: list[Label] | None = None
     """Scores of a classifier, in the order of its labels; absent for other models."""
     note: str | None = None
-    """The guesses with which its file was read: encoding, format, header, column."""
+    """The guesses with which its file was read: encoding, format, header, column. For the first
+    page of a crawl: the sitemaps that were not read.
+    """
     status: DocumentStatus
     """`done` or `failed`."""
+    unread: list[Unread] | None = None
+    """The parts of its file or row that were left out."""
 
 
 class PutDataset(TypedDict, total=False):
@@ -2162,6 +2174,13 @@ class RotateKey(TypedDict, total=False):
     """Seconds for which the old key still works"""
 
 
+class RotateWebhook(TypedDict, total=False):
+    overlap_s: int
+    """Seconds for which the old secret signs too; a day if absent"""
+    secret: str
+    """`whsec_` and 16 to 64 bytes in base64; random if absent"""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Rule(Limit):
     """A limit, and whether it would admit the request."""
@@ -2186,12 +2205,15 @@ class ScanAnswer:
 
 class ScanDocument(TypedDict):
     content: str
-    id: str
+    id: NotRequired[str]
+    """`doc_N` by default, with N from 0"""
     metadata: NotRequired[Any]
     """For the caller's own use; it has no effect"""
 
 
 class ScanDocuments(TypedDict):
+    dataset: NotRequired[Any]
+    """For the caller's own use; it has no effect"""
     docs: Sequence[ScanDocument]
     options: NotRequired[ScanOptions]
     page: NotRequired[int]
@@ -2337,6 +2359,10 @@ class Span:
 
     end: int
     """Position after the last character."""
+    field: str | None = None
+    """In a row of an uploaded file, the column or field in which the span starts."""
+    part: str | None = None
+    """In another uploaded file, the part in which the span starts, such as `page 2`."""
     reason: str
     severity: Severity
     """`low`, `medium`, `high` or `critical`."""
@@ -2370,6 +2396,8 @@ class StoredDocument:
     text: str | None = None
     """Only with `text=true`."""
     title: str | None = None
+    unread: list[Unread] | None = None
+    """The parts of its file that were left out. Only in the response that creates it."""
     updated_at: str
     version: int
     """Counts from 1. It is the entity tag."""
@@ -2390,6 +2418,9 @@ class SubmitCrawl(TypedDict):
     max_pages: NotRequired[int]
     """20 if absent"""
     name: NotRequired[str]
+    sitemap_url: NotRequired[str]
+    sitemaps: NotRequired[bool]
+    """Also fetch the pages that the sitemaps of the site list"""
     url: str
 
 
@@ -2602,6 +2633,20 @@ class TrustedKey:
     """Public key, 64 hex digits."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class Unread:
+    """A part of the input that was left out. A verdict says nothing about it."""
+
+    part: str
+    """Such as `page 3`, or the name of an attachment."""
+    reason: str
+
+
+class UnreadPart(TypedDict):
+    part: str
+    reason: str
+
+
 class UpdateDocument(TypedDict, total=False):
     metadata: Any
     """An object of at most 16 KiB"""
@@ -2710,6 +2755,8 @@ class AnalyzeResult(Verdict, Provenance):
     """Result of one text of an analysis."""
 
     text_id: int
+    unread: list[Unread] | None = None
+    """Empty, because a text in the request is scanned whole."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2717,6 +2764,8 @@ class ScanResult(Verdict, Provenance):
     """Result of one document of a scan."""
 
     doc_id: str
+    unread: list[Unread] | None = None
+    """Empty, because a text in the request is scanned whole."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2886,8 +2935,12 @@ class Webhook(Versioned):
     events: list[str]
     id: int
     pause_reason: str | None = None
+    previous_secret_expires_at: str | None = None
+    """The end of the overlap of the last rotation. Until then, messages are also signed with the
+    previous secret.
+    """
     secret: str | None = None
-    """Verifies the signatures. Only the response to the creation has it."""
+    """Verifies the signatures. Only the responses to the creation and to a rotation have it."""
     status: str
     """`active` or `paused`."""
     url: str

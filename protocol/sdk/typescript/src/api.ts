@@ -112,6 +112,7 @@ import type {
   ReviewDocument,
   ReviewSummary,
   RotateKey,
+  RotateWebhook,
   ScanAnswer,
   ScanDocuments,
   ScanFiles,
@@ -1166,6 +1167,18 @@ export class WebhooksApi extends Resource {
   /** Resume a paused webhook. */
   resume(id: string, options?: CallOptions): Promise<Webhook> {
     return this.client.json({ method: 'POST', path: path`/v1/webhooks/${id}/resume`, options });
+  }
+
+  /**
+   * Replace the secret of a webhook; during an overlap, messages have a signature for each secret.
+   */
+  rotate(id: string, body: RotateWebhook = {}, options?: CallOptions): Promise<Webhook> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/webhooks/${id}/rotate`,
+      body,
+      options,
+    });
   }
 }
 

@@ -61,6 +61,8 @@ export interface AnalyzeAnswer {
 /** Result of one text of an analysis. */
 export interface AnalyzeResult extends Verdict, Provenance {
   text_id: number;
+  /** Empty, because a text in the request is scanned whole. */
+  unread?: Unread[];
 }
 
 export interface AnalyzeTexts {
@@ -102,6 +104,8 @@ export interface ApprovedResult {
   spans?: unknown;
   /** Not part of the manifest */
   status?: unknown;
+  /** Not part of the manifest */
+  unread?: unknown;
 }
 
 /** A verdict and its reasons. */
@@ -632,10 +636,15 @@ export interface DocumentResult extends Provenance {
   extraction?: Extraction | null;
   /** Scores of a classifier, in the order of its labels; absent for other models. */
   labels?: Label[] | null;
-  /** The guesses with which its file was read: encoding, format, header, column. */
+  /**
+   * The guesses with which its file was read: encoding, format, header, column. For the first page
+   * of a crawl: the sitemaps that were not read.
+   */
   note?: string | null;
   /** `done` or `failed`. */
   status: DocumentStatus;
+  /** The parts of its file or row that were left out. */
+  unread?: Unread[];
 }
 
 export type DocumentStatus = 'done' | 'failed';
@@ -792,6 +801,10 @@ export interface Extraction {
   tokens: TokenCounts;
   /** Whether `max_nodes` cut the content. */
   truncated: boolean;
+  /**
+   * The parts of the page or file that were left out, other than its navigation and advertisements.
+   */
+  unread?: Unread[];
 }
 
 /** Why a job or one of its tasks failed. */
@@ -961,7 +974,7 @@ export interface JobDocument {
 }
 
 export interface JobOptions {
-  /** The column or field of `inputs` with the text */
+  /** The column or field of `inputs` with the text, or a list of them */
   column?: string;
   depth?: Depth;
   /** Attempts of each task */
@@ -1396,6 +1409,8 @@ export interface NewDocument {
   id: string;
   /** Its class or answer in a data set, for the report of the job */
   label?: string;
+  /** The parts of its file that the caller left out; its result repeats them */
+  unread?: UnreadPart[];
 }
 
 /** A new API key. The complete key is only shown once. */
@@ -2040,6 +2055,13 @@ export interface RotateKey {
   overlap_s?: number;
 }
 
+export interface RotateWebhook {
+  /** Seconds for which the old secret signs too; a day if absent */
+  overlap_s?: number;
+  /** `whsec_` and 16 to 64 bytes in base64; random if absent */
+  secret?: string;
+}
+
 /** A limit, and whether it would admit the request. */
 export interface Rule extends Limit {
   /** Whether the limit admits the request. */
@@ -2060,12 +2082,15 @@ export interface ScanAnswer {
 
 export interface ScanDocument {
   content: string;
-  id: string;
+  /** `doc_N` by default, with N from 0 */
+  id?: string;
   /** For the caller's own use; it has no effect */
   metadata?: unknown;
 }
 
 export interface ScanDocuments {
+  /** For the caller's own use; it has no effect */
+  dataset?: unknown;
   docs: ScanDocument[];
   options?: ScanOptions;
   page?: number;
@@ -2089,6 +2114,8 @@ export interface ScanOptions {
 /** Result of one document of a scan. */
 export interface ScanResult extends Verdict, Provenance {
   doc_id: string;
+  /** Empty, because a text in the request is scanned whole. */
+  unread?: Unread[];
 }
 
 /** A job that is submitted again and again. */
@@ -2233,6 +2260,10 @@ export interface Signals {
 export interface Span {
   /** Position after the last character. */
   end: number;
+  /** In a row of an uploaded file, the column or field in which the span starts. */
+  field?: string | null;
+  /** In another uploaded file, the part in which the span starts, such as `page 2`. */
+  part?: string | null;
   reason: string;
   /** `low`, `medium`, `high` or `critical`. */
   severity: Severity;
@@ -2262,6 +2293,8 @@ export interface StoredDocument {
   /** Only with `text=true`. */
   text?: string | null;
   title?: string | null;
+  /** The parts of its file that were left out. Only in the response that creates it. */
+  unread?: Unread[] | null;
   updated_at: string;
   /** Counts from 1. It is the entity tag. */
   version: number;
@@ -2282,6 +2315,9 @@ export interface SubmitCrawl {
   /** 20 if absent */
   max_pages?: number;
   name?: string;
+  sitemap_url?: string;
+  /** Also fetch the pages that the sitemaps of the site list */
+  sitemaps?: boolean;
   url: string;
 }
 
@@ -2454,6 +2490,18 @@ export interface TrustedKey {
   node: string;
   /** Public key, 64 hex digits. */
   public_key: string;
+}
+
+/** A part of the input that was left out. A verdict says nothing about it. */
+export interface Unread {
+  /** Such as `page 3`, or the name of an attachment. */
+  part: string;
+  reason: string;
+}
+
+export interface UnreadPart {
+  part: string;
+  reason: string;
 }
 
 export interface UpdateDocument {
@@ -2635,7 +2683,12 @@ export interface Webhook extends Versioned {
   events: string[];
   id: number;
   pause_reason?: string | null;
-  /** Verifies the signatures. Only the response to the creation has it. */
+  /**
+   * The end of the overlap of the last rotation. Until then, messages are also signed with the
+   * previous secret.
+   */
+  previous_secret_expires_at?: string | null;
+  /** Verifies the signatures. Only the responses to the creation and to a rotation have it. */
   secret?: string | null;
   /** `active` or `paused`. */
   status: string;
