@@ -28,13 +28,24 @@ pub fn words(text: &str) -> impl Iterator<Item = Range<usize>> {
     std::iter::from_fn(move || {
         let (start, first) = rest.find(|&(_, next)| next.is_alphanumeric() || is_emoji(next))?;
         let is_joined = !stands_alone(first);
-        let goes_on = |&(_, next): &(usize, char)| {
-            is_joined && next.is_alphanumeric() && !stands_alone(next)
+        let goes_on = |&(at, next): &(usize, char)| {
+            is_joined
+                && next.is_alphanumeric()
+                && !stands_alone(next)
+                && !is_note_mark(&text[start..at], next)
                 || !next.is_ascii() && is_mark(next)
         };
         while rest.next_if(goes_on).is_some() {}
         Some(start..rest.peek().map_or(text.len(), |&(end, _)| end))
     })
+}
+
+/// Whether a raised digit after the beginning of a word marks a footnote or an exponent. In a unit such as `cm²` it
+/// belongs to the word.
+fn is_note_mark(before: &str, next: char) -> bool {
+    let is_raised = |digit| matches!(digit, '¹' | '²' | '³' | '⁰' | '⁴'..='⁹');
+    let is_unit = || before.len() <= 2 && before.bytes().all(|byte| byte.is_ascii_alphabetic());
+    is_raised(next) && !before.starts_with(is_raised) && !is_unit()
 }
 
 /// Whether a character belongs to the one before it: a combining mark, a soft hyphen, or a voicing mark of half-width
@@ -75,4 +86,16 @@ pub fn stems(text: &str) -> impl Iterator<Item = String> {
     let telling =
         words(text).map(|word| fold(&text[word])).filter(|word| !STOP_WORDS.contains(&**word));
     telling.map(move |word| stemmer.stem(&word).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_raised_digit_ends_a_word_but_belongs_to_a_unit() {
+        let text = "Supplier¹² pays 10⁶ per cm²";
+        let found: Vec<_> = words(text).map(|word| fold(&text[word])).collect();
+        assert_eq!(found, ["supplier", "12", "pays", "10", "6", "per", "cm2"]);
+    }
 }
