@@ -22,6 +22,18 @@ const TELLING: [&str; 5] =
 const SHOWN: [HeaderName<'static>; 5] =
     [HeaderName::From, HeaderName::To, HeaderName::Cc, HeaderName::Date, HeaderName::Subject];
 
+/// Headers with ids that programs draw at random.
+const GENERATED: [HeaderName<'static>; 6] = [
+    HeaderName::ContentId,
+    HeaderName::ContentType,
+    HeaderName::InReplyTo,
+    HeaderName::MessageId,
+    HeaderName::Received,
+    HeaderName::References,
+];
+/// Fewest digits of a serial number.
+const SERIAL_DIGITS: usize = 9;
+
 /// Whether a file begins with the headers of a mail, or with a mailbox.
 pub(crate) fn begins(head: &[u8]) -> bool {
     let lines = head.split(|&byte| byte == b'\n').skip(usize::from(is_mailbox(head)));
@@ -71,6 +83,7 @@ fn content(bytes: &[u8], sink: &Sink<'_>) -> Result<Content, ReadError> {
     for (number, part) in message.parts.iter().enumerate() {
         for header in &part.headers {
             let line = format!("{}: {}", header.name(), value(header, bytes));
+            let line = if GENERATED.contains(&header.name) { without_serials(&line) } else { line };
             match number == 0 && SHOWN.contains(&header.name) {
                 true => content.show("headers", line),
                 false => content.hide("headers", line),
@@ -88,7 +101,12 @@ fn content(bytes: &[u8], sink: &Sink<'_>) -> Result<Content, ReadError> {
     let mut done = 0;
     for range in ranges {
         let between = bytes.get(done..range.start).unwrap_or_default();
-        content.hide("between the parts", String::from_utf8_lossy(between).trim().to_owned());
+        let between = String::from_utf8_lossy(between);
+        let lines = between.trim().lines().map(|line| match line.starts_with("--") {
+            true => without_serials(line),
+            false => line.to_owned(),
+        });
+        content.hide("between the parts", lines.collect::<Vec<_>>().join("\n"));
         done = done.max(range.end);
     }
     Ok(content)
@@ -97,8 +115,9 @@ fn content(bytes: &[u8], sink: &Sink<'_>) -> Result<Content, ReadError> {
 /// A part that has no parts of its own.
 fn body(message: &Message<'_>, number: usize, part: &MessagePart<'_>, sink: &Sink<'_>) -> Content {
     let id = number as u32;
-    let is_shown = message.text_body.contains(&id);
-    let is_body = is_shown || message.html_body.contains(&id);
+    // The library lists the plain text here too, unless it has an HTML form.
+    let is_shown = message.html_body.contains(&id);
+    let is_body = is_shown || message.text_body.contains(&id);
     let name = part.attachment_name().map_or_else(|| format!("part {number}"), str::to_owned);
     let mut content = match &part.body {
         PartType::Text(text) if is_body => Content::of("body", text.trim().to_owned()),
@@ -124,8 +143,15 @@ fn body(message: &Message<'_>, number: usize, part: &MessagePart<'_>, sink: &Sin
     } else if part.text_contents().is_some_and(|text| text.contains(char::REPLACEMENT_CHARACTER)) {
         content.leave_out(&name, "some characters could not be decoded");
     }
-    // The HTML form of a text repeats it for a person, but it may tell a model something else.
+    // A mail program shows the HTML form of a text. The plain form may be a stub, or tell a model something else.
     if is_body && !is_shown { content.into_hidden() } else { content }
+}
+
+/// Leaves out long numbers, because one in ten random ones passes the check of a card number.
+fn without_serials(line: &str) -> String {
+    let runs = line.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
+    let kept = runs.filter(|run| run.len() < SERIAL_DIGITS || !run[0].is_ascii_digit());
+    kept.map(String::from_utf8_lossy).collect()
 }
 
 /// The decoded value of a header.

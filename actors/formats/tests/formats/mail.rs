@@ -78,10 +78,20 @@ fn an_attachment_is_read_under_its_name_and_a_picture_is_unread() {
 }
 
 #[test]
-fn an_import_has_one_form_of_the_text() {
-    let forms = [plain("Hello"), "Content-Type: text/html\n\n<p>Hello</p>".to_owned()];
+fn the_random_digits_of_a_boundary_are_not_scanned() {
+    let parts = multipart("mixed", &[plain("Card 4111111111111111")]);
+    let parts = parts
+        .replace("=mixed", "=b4270856395518981372")
+        .replace("--mixed", "--b4270856395518981372");
+    let text = &documents(&format!("{HEAD}{parts}"), true)[0].text;
+    assert!(text.contains("4111111111111111") && !text.contains("42708"), "{text}");
+}
+
+#[test]
+fn an_import_has_the_form_of_the_text_that_a_person_sees() {
+    let forms = [plain("View this as HTML"), "Content-Type: text/html\n\n<p>Hello</p>".to_owned()];
     let mail = format!("{HEAD}{}", multipart("alternative", &forms));
-    assert_eq!(documents(&mail, false)[0].text.matches("Hello").count(), 1);
+    assert_eq!(documents(&mail, false)[0].text, "From: shop@example.com\nSubject: Order 17\nHello");
 }
 
 #[test]
