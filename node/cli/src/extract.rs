@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use client::extract::{ExtractOptions, Format, Input, NewCrawl};
+use formats::text::TextError;
 
 use crate::failure::Failure;
 use crate::unread::{Report, Strict};
@@ -72,7 +73,13 @@ pub async fn extract(args: ExtractArgs, context: &Context) -> Result<(), Failure
         Input::FileId(source)
     } else {
         let html = formats::text::read(path, HTML_BYTES_MAX);
-        Input::Html(html.map_err(|error| input::failure(path, error))?.content)
+        let hint =
+            "for another format, run `skep file upload FILE` and extract the id that it prints";
+        let failure = |error| match matches!(error, TextError::Format(_)) {
+            true => input::failure(path, error).with_hint(hint),
+            false => input::failure(path, error),
+        };
+        Input::Html(html.map_err(failure)?.content)
     };
     let options = ExtractOptions { format, max_nodes, confidence: None };
     let page = context.client()?.extract(&input, options).await?.body;

@@ -314,6 +314,11 @@ async fn submit(args: Submit, context: &Context) -> Result<(), Failure> {
     let mut documents = Vec::new();
     let mut labels = Vec::new();
     let mut details = JobDetails::default();
+    let strict = args.files.strict;
+    if args.uploaded && strict.strict && !args.wait.wait {
+        let message = "--strict needs --wait for uploaded files, because the server reads them";
+        return Err(Failure::new(crate::failure::Exit::Usage, message));
+    }
     let read = if args.uploaded {
         details.inputs = args.files.paths.files.iter().map(|id| id.display().to_string()).collect();
         details.columns = args.files.column;
@@ -345,7 +350,11 @@ async fn submit(args: Submit, context: &Context) -> Result<(), Failure> {
     let submitted = client.submit_job_with(&job, &details, &key).await?;
     context.output.detail(&format!("{:?}", submitted.meta));
     if args.wait.wait {
-        return show(&client, &submitted.job.id, &args.wait, context.output).await;
+        show(&client, &submitted.job.id, &args.wait, context.output).await?;
+        if args.uploaded {
+            results::check_files(&submitted.job.id, strict, context).await?;
+        }
+        return Ok(());
     }
     if context.output.is_json() {
         return Ok(context.output.json(&submitted.body)?);

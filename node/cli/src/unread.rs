@@ -10,7 +10,7 @@ use crate::output::Output;
 pub(super) struct Strict {
     /// Exit with 1 if a part of the input was not read
     #[arg(long, env = "SKEP_STRICT")]
-    strict: bool,
+    pub(super) strict: bool,
 }
 
 /// Prints unread parts on stderr.

@@ -90,7 +90,10 @@ async fn strict_commands_fail_on_an_unread_part() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster).await?;
         let (job, _) = desk.job("a.eml").await?;
+        let uploaded = format!("job submit --strict --uploaded {}", desk.upload("a.eml").await?);
         let rows = [
+            (&*uploaded, 2, "needs --wait"),
+            (&*format!("{uploaded} --wait"), 1, "not read: scan.gif"),
             ("scan a.eml", 0, "a.eml: not read: scan.gif: not text but GIF"),
             ("scan --strict a.eml", 1, "1 part of the input was not read"),
             ("scan --strict a.jsonl", 0, "\"unread\":[]"),

@@ -99,11 +99,7 @@ pub(super) async fn print(wanted: Wanted, context: &Context) -> Result<(), Failu
     let mut report = Report::default();
     while let Some(line) = lines.body.next_line().await? {
         let of: ResultId = serde_json::from_slice(&line).unwrap_or_default();
-        if !of.doc_id.contains('#') || of.doc_id.ends_with("#1") {
-            report.next_file();
-        }
-        report.print(&of.doc_id, &of.unread, context.output);
-        report.add(usize::from(of.error.is_some()));
+        of.report(&mut report, context.output);
         print_results(results.push(&of.doc_id, line), context.output)?;
     }
     print_results(results.end(), context.output)?;
@@ -120,6 +116,34 @@ struct ResultId {
     #[serde(default)]
     unread: Vec<Unread>,
     error: Option<String>,
+}
+
+impl ResultId {
+    fn report(&self, report: &mut Report, output: Output) {
+        if !self.doc_id.contains('#') || self.doc_id.ends_with("#1") {
+            report.next_file();
+        }
+        report.print(&self.doc_id, &self.unread, output);
+        if let Some(error) = &self.error {
+            output.note(&format!("{}: {error}", self.doc_id).replace(char::is_control, " "));
+            report.add(1);
+        }
+    }
+}
+
+/// Prints the parts of uploaded files that the server has not read.
+pub(super) async fn check_files(
+    job: &str,
+    strict: Strict,
+    context: &Context,
+) -> Result<(), Failure> {
+    let mut lines = context.client()?.find_results_stream(job, &ResultFilter::default()).await?;
+    let mut report = Report::default();
+    while let Some(line) = lines.body.next_line().await? {
+        let of: ResultId = serde_json::from_slice(&line).unwrap_or_default();
+        of.report(&mut report, context.output);
+    }
+    report.check(strict)
 }
 
 fn print_results(groups: Vec<Group<Bytes>>, output: Output) -> Result<(), Failure> {
