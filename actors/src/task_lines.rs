@@ -58,7 +58,7 @@ impl Document {
     pub fn annotate(self, mut record: Record) -> Record {
         let spans = record.verdict.iter_mut().flat_map(|verdict| &mut Arc::make_mut(verdict).spans);
         for span in spans {
-            match Place::at(&self.origins, span.start as usize) {
+            match Place::at(&self.origins, span.start.midpoint(span.end) as usize) {
                 Some(Place::Field(name)) => span.field = Some(name.clone()),
                 Some(Place::Part(name)) => span.part = Some(name.clone()),
                 None => {}

@@ -145,7 +145,7 @@ fn print(documents: &[Read], findings: &mut [Finding], output: Output) -> Result
 fn annotate(finding: &mut Finding, read: &Read) {
     finding.unread.clone_from(&read.unread);
     for span in &mut finding.spans {
-        match Place::at(&read.origins, span.start as usize) {
+        match Place::at(&read.origins, span.start.midpoint(span.end) as usize) {
             Some(Place::Field(name)) => span.field = Some(name.clone()),
             Some(Place::Part(name)) => span.part = Some(name.clone()),
             None => {}

@@ -30,10 +30,10 @@ pub struct Span {
     /// `low`, `medium`, `high` or `critical`.
     #[schema(value_type = Severity)]
     pub severity: String,
-    /// In a row of an uploaded file, the column or field in which the span starts.
+    /// In a row of an uploaded file, the column or field with the middle of the span.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub field: Option<String>,
-    /// In another uploaded file, the part in which the span starts, such as `page 2`.
+    /// In another uploaded file, the part with the middle of the span, such as `page 2`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part: Option<String>,
 }

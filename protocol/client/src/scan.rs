@@ -77,10 +77,10 @@ pub struct Span {
     pub reason: String,
     #[serde(default)]
     pub severity: Value,
-    /// The column or field of a row in which the span starts.
+    /// The column or field of a row with the middle of the span.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub field: Option<String>,
-    /// The part of a file in which the span starts.
+    /// The part of a file with the middle of the span.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part: Option<String>,
 }

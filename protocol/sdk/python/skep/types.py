@@ -2360,9 +2360,9 @@ class Span:
     end: int
     """Position after the last character."""
     field: str | None = None
-    """In a row of an uploaded file, the column or field in which the span starts."""
+    """In a row of an uploaded file, the column or field with the middle of the span."""
     part: str | None = None
-    """In another uploaded file, the part in which the span starts, such as `page 2`."""
+    """In another uploaded file, the part with the middle of the span, such as `page 2`."""
     reason: str
     severity: Severity
     """`low`, `medium`, `high` or `critical`."""

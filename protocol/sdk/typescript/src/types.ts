@@ -2260,9 +2260,9 @@ export interface Signals {
 export interface Span {
   /** Position after the last character. */
   end: number;
-  /** In a row of an uploaded file, the column or field in which the span starts. */
+  /** In a row of an uploaded file, the column or field with the middle of the span. */
   field?: string | null;
-  /** In another uploaded file, the part in which the span starts, such as `page 2`. */
+  /** In another uploaded file, the part with the middle of the span, such as `page 2`. */
   part?: string | null;
   reason: string;
   /** `low`, `medium`, `high` or `critical`. */
