@@ -13,7 +13,7 @@ use crate::rows::workbook::{self, ods};
 use crate::rows::{json, parquet, separated};
 use crate::sink::{Format, Item, Options, Sink};
 use crate::text::{self, Text, TextError, formats};
-use crate::{docx, epub, html, mail, odf, pdf, pptx, rtf};
+use crate::{calendar, docx, epub, html, mail, odf, pdf, pptx, rtf};
 
 /// The beginning of a file, by which its format and its separator are guessed.
 const HEAD_BYTES: usize = 256 << 10;
@@ -220,6 +220,9 @@ fn declared(bytes: &[u8], format: Option<Format>) -> Option<Text> {
 fn characters(content: impl BufRead, head: &str, sink: &mut Sink<'_>) -> Result<(), ReadError> {
     let too_large = ReadError::too_large(WHOLE_MIB_MAX, "MiB");
     match (sink.format.map_or_else(|| guess(head, sink), Ok)?, sink.options.characters_max) {
+        (Format::JsonLines, _) if json::begins_formatted_array(head) => {
+            json::read(content, head, sink)
+        }
         (Format::JsonLines, _) => json::read_lines(content, head, sink),
         (Format::Json, _) => json::read(content, head, sink),
         (Format::Csv, _) => separated::read(content, head, sink),
@@ -228,14 +231,25 @@ fn characters(content: impl BufRead, head: &str, sink: &mut Sink<'_>) -> Result<
             sink.whole(html::content(&page)?)
         }
         (Format::Html, _) | (Format::Text, None) => {
-            sink.whole(Content::of(BODY, at_most(content, WHOLE_MIB_MAX << 20, too_large)?))
+            plain(at_most(content, WHOLE_MIB_MAX << 20, too_large)?, sink)
         }
         (Format::Text, Some(most)) => {
             let bytes_max = (most * char::MAX.len_utf8()) as u64;
             let too_large = ReadError::too_large(most as u64, "characters");
-            sink.whole(Content::of(BODY, at_most(content, bytes_max, too_large)?))
+            plain(at_most(content, bytes_max, too_large)?, sink)
         }
     }
+}
+
+/// Reads a text that is one document.
+fn plain(text: String, sink: &mut Sink<'_>) -> Result<(), ReadError> {
+    if calendar::begins(&text) {
+        return sink.whole(calendar::content(&text));
+    }
+    let decoded = if sink.options.with_hidden { json::decoded(&text) } else { Content::default() };
+    let mut content = Content::of(BODY, text);
+    content.append(decoded);
+    sink.whole(content)
 }
 
 fn at_most(
@@ -252,7 +266,9 @@ fn at_most(
 
 /// In doubt a file is text, because then all of it is read.
 fn guess(head: &str, sink: &mut Sink<'_>) -> Result<Format, ReadError> {
-    let (format, name) = if html::is_page(head) {
+    let (format, name) = if calendar::begins(head) {
+        return Ok(Format::Text);
+    } else if html::is_page(head) {
         (Format::Html, "HTML")
     } else if json::begins_lines(head) {
         (Format::JsonLines, "JSON Lines")

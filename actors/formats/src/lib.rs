@@ -1,6 +1,7 @@
 //! Reads text out of files and web pages, in a process with limits.
 
 mod archive;
+mod calendar;
 mod content;
 mod docx;
 mod epub;

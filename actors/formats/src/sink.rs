@@ -38,7 +38,7 @@ impl Format {
         let packings = [".gz", ".gzip", ".zst", ".zstd"];
         let unpacked = packings.iter().find_map(|packing| name.strip_suffix(packing));
         match unpacked.unwrap_or(&name).rsplit_once('.')?.1 {
-            "json" => Some(Self::Json),
+            "json" | "ipynb" | "geojson" | "har" => Some(Self::Json),
             "txt" | "text" | "md" | "markdown" => Some(Self::Text),
             "html" | "htm" | "xhtml" => Some(Self::Html),
             "jsonl" | "ndjson" => Some(Self::JsonLines),

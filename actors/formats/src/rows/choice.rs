@@ -61,8 +61,7 @@ impl Choice {
             _ if !options.all_columns => Self::One,
             Layout::Sheet if !has_text || filled() > 1 => Self::Lines,
             _ if has_text => Self::One,
-            Layout::Json => Self::Strings,
-            Layout::Parquet | Layout::Separated | Layout::Sheet => Self::Lines,
+            Layout::Json | Layout::Parquet | Layout::Separated | Layout::Sheet => Self::Lines,
         }
     }
 }
@@ -151,11 +150,13 @@ fn is_short_mark(field: &Field) -> bool {
         }
 }
 
-/// Whether a field has words that the caller gets in no other way.
+/// Whether a field has words, or in an import any value, that the caller gets in no other way.
 fn is_missed(field: &Field, options: &Options) -> bool {
     let mut has_words = matches!(field.value, Node::Binary);
     field.value.each_text(&mut |text| has_words |= text.contains(char::is_alphabetic));
-    has_words && !is_mark(&field.name) && position(&options.fields, &field.name).is_none()
+    (has_words || options.all_columns && field.value.has_value())
+        && !is_mark(&field.name)
+        && position(&options.fields, &field.name).is_none()
 }
 
 /// Collects the values of a tree, each with its path.
@@ -222,13 +223,9 @@ impl Walk {
         }
     }
 
-    /// The JSON in a string, if it writes characters as codes.
+    /// The JSON in a string, if it has escapes.
     fn inner_json(&self, text: &str) -> Option<Node> {
-        let has_codes = self.is_scan
-            && self.inner_json < INNER_JSON_MAX
-            && text.trim_start().starts_with(['{', '[', '"'])
-            && text.contains("\\u");
-        has_codes.then(|| Node::parse(text).ok())?
+        (self.is_scan && self.inner_json < INNER_JSON_MAX).then(|| Node::with_escapes(text))?
     }
 
     fn show(&mut self, text: String) {

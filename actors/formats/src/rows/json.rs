@@ -2,12 +2,12 @@
 
 use std::io::{BufRead, Read as _};
 
-use super::choice::Layout;
+use super::choice::{self, Layout};
 use super::node::{Node, ROW_BYTES_MAX, row_too_large};
 use super::record::{self, Record, Records, SAMPLE_BYTES};
 use crate::content::Content;
 use crate::error::ReadError;
-use crate::sink::Sink;
+use crate::sink::{Options, Sink};
 
 /// Whether the first line is a JSON object.
 pub(crate) fn begins_lines(head: &str) -> bool {
@@ -25,6 +25,25 @@ pub(crate) fn begins(head: &str) -> bool {
         }
     }
     objects > 0
+}
+
+/// Whether the text is one array whose elements are spread over lines.
+pub(crate) fn begins_formatted_array(head: &str) -> bool {
+    let Some((first, _)) = head.trim_start().split_once('\n') else { return false };
+    matches!(first.trim_end(), "[" | "[{")
+        || first.starts_with('[') && Node::parse(first).is_err() && begins(head)
+}
+
+/// The strings of a plain text, or of its lines, that are JSON with escapes, as hidden text.
+pub(crate) fn decoded(text: &str) -> Content {
+    let options = Options { with_hidden: true, ..Options::default() };
+    let mut content = Content::default();
+    let mut add = |node| content.append(choice::content(node, Layout::Json, None, &options));
+    match Node::with_escapes(text) {
+        Some(node) => add(node),
+        None => text.lines().filter_map(Node::with_escapes).for_each(add),
+    }
+    content.into_hidden()
 }
 
 fn is_object(json: &str) -> bool {

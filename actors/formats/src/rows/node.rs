@@ -53,6 +53,23 @@ impl Node {
         })
     }
 
+    /// Parses a text if it is JSON with escapes, behind which words may hide.
+    pub(super) fn with_escapes(text: &str) -> Option<Self> {
+        let may_be = text.trim_start().starts_with(['{', '[', '"']) && text.contains('\\');
+        may_be.then(|| Self::parse(text).ok())?
+    }
+
+    /// Whether it has any value but null and blank strings.
+    pub(super) fn has_value(&self) -> bool {
+        match self {
+            Self::Text(text) => !text.trim().is_empty(),
+            Self::Plain(value) => !value.is_null(),
+            Self::Binary => true,
+            Self::List(nodes) => nodes.iter().any(Self::has_value),
+            Self::Fields(fields) => fields.iter().any(|field| field.value.has_value()),
+        }
+    }
+
     pub(super) fn fields(&self) -> &[Field] {
         if let Self::Fields(fields) = self { fields } else { &[] }
     }

@@ -5,6 +5,7 @@ use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use bytes::Bytes;
+use parquet::basic::Compression;
 use parquet::errors::ParquetError;
 use parquet::file::metadata::FileMetaData;
 use parquet::file::reader::{ChunkReader, FileReader, Length, SerializedFileReader};
@@ -92,6 +93,7 @@ fn decode(remote: Remote) -> Result<(), ReadError> {
     let mut declared = room;
     for group in file.metadata().row_groups() {
         declared.take(group.total_byte_size().unsigned_abs())?;
+        group.columns().iter().try_for_each(|column| check_compression(column.compression()))?;
     }
     remote.send(Message::Metadata(metadata(file.metadata().file_metadata())))?;
     let mut rows = file.get_row_iter(None).map_err(damaged)?.with_batch_size(VALUES_AT_ONCE);
@@ -115,6 +117,19 @@ fn decode(remote: Remote) -> Result<(), ReadError> {
     });
     remote.send(Message::Rows(batch))?;
     outcome
+}
+
+fn check_compression(compression: Compression) -> Result<(), ReadError> {
+    let name = if matches!(compression, Compression::BROTLI(_)) {
+        "Brotli"
+    } else if matches!(compression, Compression::LZO) {
+        "LZO"
+    } else {
+        return Ok(());
+    };
+    Err(ReadError::NotText(format!(
+        "Parquet with {name} compression is not supported: save it with Snappy or zstd"
+    )))
 }
 
 /// The names of columns and the metadata, as far as they may be sentences.

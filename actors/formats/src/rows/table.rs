@@ -51,6 +51,10 @@ pub(super) fn read(
         return sampled;
     }
     table.attach_top(&above, &header, sink)?;
+    if table.choice == Choice::Lines && may_be_data(&header, &sample, sink.options) {
+        let row = if above.is_empty() { "the first row" } else { "the first full row" };
+        sink.note(format!("{row} is taken as the header"))?;
+    }
     records.guessed = table.guess(&sample, sink)?;
     for row in sample.into_iter().map(Ok).chain(sampled.err().map(Err)).chain(rows) {
         let row = row?;
@@ -166,6 +170,21 @@ impl Table {
         }
         record
     }
+}
+
+/// Whether nothing sets a header apart from its rows, as a name above numbers, dates or sentences does.
+fn may_be_data(header: &[String], rows: &[Row], options: &Options) -> bool {
+    let is_value = |cell: &String| {
+        !is_name(cell) || cell.trim_start().starts_with(|next: char| next.is_ascii_digit())
+    };
+    let is_apart = |(at, name): (usize, &String)| {
+        let mut cells =
+            rows.iter().filter_map(|row| row.get(at)).filter(|cell| is_filled(cell)).peekable();
+        is_filled(name) && !is_value(name) && cells.peek().is_some() && cells.all(is_value)
+    };
+    !header.is_empty()
+        && options.text_column(header).is_none()
+        && !header.iter().enumerate().any(is_apart)
 }
 
 /// Position of the header in a table that may begin in any column.

@@ -1,6 +1,7 @@
 //! Workbooks: each sheet is a table. Cells of XLSX and XLSB are read one by one, because a single cell in a far
 //! corner would make the rectangle of a sheet take gigabytes.
 
+mod number_formats;
 pub(crate) mod ods;
 mod sheet_xml;
 mod sheets;

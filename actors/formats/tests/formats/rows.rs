@@ -3,6 +3,7 @@
 mod binary;
 mod choice;
 mod hiding;
+mod notation;
 mod streams;
 mod workbooks;
 

@@ -7,6 +7,7 @@ use std::io::{BufReader, Read, Seek};
 use quick_xml::events::{BytesStart, BytesText, Event};
 use quick_xml::{Reader, Writer};
 
+use super::number_formats;
 use crate::archive::Archive;
 use crate::content::Content;
 use crate::error::ReadError;
@@ -17,6 +18,7 @@ use crate::{markup, package};
 
 const BOOK: &str = "workbook.xml";
 const LINKS: &str = "_rels/workbook.xml.rels";
+const STYLES: &str = "styles.xml";
 const STRINGS: &str = "sharedStrings.xml";
 /// Most words in the name of a font with its style, such as `Times New Roman,Bold Italic`.
 const FONT_WORDS_MAX: usize = 4;
@@ -41,16 +43,30 @@ pub(super) fn account(archive: &mut Archive<impl Read + Seek>, sink: &Sink<'_>) 
     let strings = entry(archive.names(), &format!("{folder}{STRINGS}")).unwrap_or_default();
     let is_read = |name: &str| name == strings || sheets.contains(&name.replace('\\', "/"));
     let mut content = package::account(archive, sink, is_read);
-    if !sink.options.with_hidden {
-        return content;
+    let is_scan = sink.options.with_hidden;
+    if is_scan && let Some(name) = entry(archive.names(), &format!("{folder}{STYLES}")) {
+        match archive.tree(&name) {
+            Ok(styles) => content.hide("number formats", number_formats::text(&styles)),
+            Err(error) => content.leave_out(name, error),
+        }
     }
     let mut used = HashSet::new();
     let mut names = archive.names().to_vec();
-    names.retain(|name| is_read(name));
+    names.retain(|name| is_read(name) && (is_scan || *name != strings));
     names.sort_by_key(|name| *name == strings);
     for name in names {
         let part = if name == strings { "strings in no cell" } else { "parts of sheets" };
-        match archive.stream(&name).and_then(|xml| beside_cells(xml, &mut used)) {
+        let filter = archive.stream(&name).and_then(|xml| beside_cells(xml, &mut used));
+        if filter.as_ref().is_ok_and(|filter| filter.lacks_values) {
+            content.leave_out(
+                "formulas without a saved value",
+                "open and save the workbook to compute them",
+            );
+        }
+        if !is_scan {
+            continue;
+        }
+        match filter.and_then(|filter| filter.kept_text()) {
             Ok(text) => content.hide(part, text),
             Err(error) => content.leave_out(name, error),
         }
@@ -82,9 +98,9 @@ fn sheet_entries(
     Ok(entries.collect())
 }
 
-/// The text of a sheet or of the shared strings, without the values of cells. A sheet adds to `used` the numbers of
+/// Filters a sheet or the shared strings, dropping the values of cells. A sheet adds to `used` the numbers of
 /// its shared strings.
-fn beside_cells(xml: impl Read, used: &mut HashSet<usize>) -> Result<String, ReadError> {
+fn beside_cells(xml: impl Read, used: &mut HashSet<usize>) -> Result<Filter, ReadError> {
     let mut reader = Reader::from_reader(BufReader::new(xml));
     reader.config_mut().expand_empty_elements = true;
     let mut filter = Filter::default();
@@ -97,8 +113,7 @@ fn beside_cells(xml: impl Read, used: &mut HashSet<usize>) -> Result<String, Rea
             Err(error) => return Err(ReadError::damaged("XLSX", error)),
         }
     }
-    let kept = Tree::parse(String::from_utf8_lossy(&filter.kept).into_owned(), "XLSX")?;
-    Ok(markup::all(&kept).trim_end().to_owned())
+    Ok(filter)
 }
 
 /// The meaning of an open element.
@@ -127,6 +142,8 @@ struct Filter {
     text: String,
     cell: Cell,
     has_rows: bool,
+    /// Whether a formula has no saved value.
+    lacks_values: bool,
     /// Shared strings so far.
     strings: usize,
     lines: HashSet<String>,
@@ -137,11 +154,17 @@ struct Filter {
 struct Cell {
     kind: String,
     values: usize,
+    has_formula: bool,
     /// The XML of the text in its first value.
     first: String,
 }
 
 impl Filter {
+    fn kept_text(&self) -> Result<String, ReadError> {
+        let kept = Tree::parse(String::from_utf8_lossy(&self.kept).into_owned(), "XLSX")?;
+        Ok(markup::all(&kept).trim_end().to_owned())
+    }
+
     fn take(&mut self, event: Event<'_>, used: &mut HashSet<usize>) -> Result<(), ReadError> {
         let parent = self.open.last().copied().unwrap_or(Role::Kept);
         let collects =
@@ -232,7 +255,11 @@ impl Filter {
         match role {
             Role::Value | Role::ShownText if self.cell.values == 1 => self.cell.first += &text,
             Role::Cell => {
-                let Cell { kind, values, first } = std::mem::take(&mut self.cell);
+                let Cell { kind, values, has_formula, first } = std::mem::take(&mut self.cell);
+                // An empty string is a value.
+                let has_value =
+                    !first.is_empty() || values > 0 && matches!(&*kind, "str" | "inlineStr");
+                self.lacks_values |= has_formula && !has_value;
                 // The library reads only one of several values.
                 if values > 1 {
                     self.keep_line(&unescaped(&first))?;
@@ -241,6 +268,7 @@ impl Filter {
                 }
             }
             Role::Formula => {
+                self.cell.has_formula = true;
                 let formula = unescaped(&text);
                 let strings: Vec<&str> = formula.split('"').skip(1).step_by(2).collect();
                 let strings = strings.join(" ");

@@ -78,7 +78,10 @@ fn an_import_has_all_cells_unless_a_column_has_the_text() {
         read("a.csv", "1;Good day\n2;Good night\n", &import()),
         ["1\nGood day", "2\nGood night"]
     );
-    assert_eq!(read("a.jsonl", r#"{"q": "a", "n": 1, "r": ["b"]}"#, &import()), ["a\nb"]);
+    assert_eq!(
+        read("a.jsonl", r#"{"q": "a", "n": 1, "r": ["b"]}"#, &import()),
+        ["q: a\nn: 1\nr[0]: b"]
+    );
     assert_eq!(read("a.csv", "title,text\nA,b\n", &import()), [r#"b [column "title"]"#]);
 }
 
