@@ -171,6 +171,20 @@ test('an uploaded file is found, marked, changed and cited', async () => {
   await tab.context().close();
 });
 
+test('a job over a file shows the part that was not read', async () => {
+  const tab = await open(linkOf(cluster.nodes[0], cluster.key, 'jobs'));
+  const picture = 'Content-Type: image/gif; name=scan.gif\nContent-Transfer-Encoding: base64\n\nR0lGODlhAQABAAAAADs=';
+  const mail = `Subject: Order\nContent-Type: multipart/mixed; boundary=b\n\n--b\n\nIt came.\n--b\n${picture}\n--b--\n`;
+  await tab.getByRole('button', { name: 'Submit documents' }).click();
+  await tab.getByLabel('Files').setInputFiles({ name: 'a.eml', mimeType: 'message/rfc822', buffer: Buffer.from(mail) });
+  await tab.getByRole('dialog').getByRole('button', { name: 'Submit' }).click();
+  await tab.getByText('1 part not read').waitFor();
+  await tab.getByRole('button', { name: /^file_/u }).click();
+  await tab.getByText('scan.gif: not text but GIF').waitFor();
+  tab.isClean();
+  await tab.context().close();
+});
+
 test('a new tenant’s name stays text everywhere, and its key works', async () => {
   const name = `=1+1 ${NASTY}`;
   const tab = await open(linkOf(cluster.nodes[0], cluster.key, 'tenants'));
