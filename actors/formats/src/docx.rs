@@ -48,6 +48,7 @@ pub(crate) fn read(
     reader.read_notes("endnotes", sink, |body| &mut body.endnotes);
     reader.read_margins("header", sink);
     reader.read_margins("footer", sink);
+    reader.package.content.hide(flow::UNMARKED, flow::trimmed(&reader.body.unmarked));
     reader.body.review.report(sink)?;
     reader.package.finish(sink)
 }

@@ -16,6 +16,8 @@ pub(crate) const CONTAINER: &str = "META-INF/container.xml";
 const ENCRYPTION: &str = "META-INF/encryption.xml";
 const KNOWN: [&str; 5] =
     ["mimetype", CONTAINER, ENCRYPTION, "META-INF/signatures.xml", "META-INF/rights.xml"];
+const STYLES: &str = "css xpgt";
+const MISSING: &str = "it is missing from the book";
 
 struct Book<'a, R> {
     package: Package<'a, R>,
@@ -31,7 +33,8 @@ pub(crate) fn read(
     let entry = container.top().all("rootfile").find_map(|root| root.attribute("full-path"));
     let entry =
         entry.ok_or_else(|| ReadError::damaged("EPUB", "the list of chapters is missing"))?;
-    let chapters = chapters(&entry, &archive.tree(&entry)?);
+    let publication = archive.tree(&entry)?;
+    let chapters = chapters(&entry, &publication);
     let encrypted = encrypted(archive)?;
     if !chapters.is_empty() && chapters.iter().all(|name| encrypted.contains(name)) {
         return Err(ReadError::Encrypted);
@@ -44,6 +47,7 @@ pub(crate) fn read(
             book.account(&name, sink);
         }
     }
+    book.report_missing(&entry, &publication);
     book.media.report(&mut book.package.content);
     sink.whole(book.package.content)
 }
@@ -83,7 +87,8 @@ impl<R: Read + Seek> Book<'_, R> {
             let text = match &*ending(name) {
                 "svg" => self.drawn_page(name),
                 ending if is_among(PICTURES, ending) => {
-                    self.media.pictures += usize::from(self.package.claim(name));
+                    let is_new = self.package.archive.has(name) && self.package.claim(name);
+                    self.media.pictures += usize::from(is_new);
                     continue;
                 }
                 _ => self.page(name),
@@ -92,6 +97,25 @@ impl<R: Read + Seek> Book<'_, R> {
                 self.package.content.show(&**name, format!("{gap}{text}"));
                 gap = "\n";
             }
+        }
+    }
+
+    /// Reports the entries of the manifest and the spine that the archive lacks, unless they cannot hold text.
+    fn report_missing(&mut self, entry: &str, publication: &Tree) {
+        let mut ids = HashSet::new();
+        for item in publication.top().all("item") {
+            ids.extend(item.attribute("id"));
+            let Some(link) = item.attribute("href") else { continue };
+            let name = resolve(entry, &link).unwrap_or_else(|| link.into_owned());
+            let ending = ending(&name);
+            let may_have_text = !is_among(FONTS, &ending) && !is_among(STYLES, &ending);
+            if may_have_text && !self.package.archive.has(&name) && self.package.claim(&name) {
+                self.package.content.leave_out(name, MISSING);
+            }
+        }
+        let spine = publication.top().all("itemref").filter_map(|place| place.attribute("idref"));
+        for id in spine.filter(|id| !ids.contains(id)) {
+            self.package.content.leave_out(format_args!("chapter {id}"), MISSING);
         }
     }
 
@@ -105,7 +129,7 @@ impl<R: Read + Seek> Book<'_, R> {
         } else {
             self.package.archive.text(name)
         };
-        let page = page.and_then(|page| html::content(&page));
+        let page = page.and_then(|page| html::without_pictures(&page));
         let content = &mut self.package.content;
         let page = page.map_err(|error| content.leave_out(name, error)).unwrap_or_default();
         let Joined { text, unread, .. } = page.join(self.package.with_hidden);
@@ -133,7 +157,7 @@ impl<R: Read + Seek> Book<'_, R> {
         let ending = ending(name);
         match &*ending {
             _ if KNOWN.contains(&name) || is_among(FONTS, &ending) => {}
-            "css" | "xpgt" => {}
+            _ if is_among(STYLES, &ending) => {}
             _ if is_among(PICTURES, &ending) => self.media.pictures += 1,
             _ if is_among(RECORDINGS, &ending) => self.media.recordings += 1,
             "js" => self.package.content.leave_out("scripts", "scripts are not read"),

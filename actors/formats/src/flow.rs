@@ -1,5 +1,9 @@
 //! Writes the lines, rows and raised characters of office documents as plain text, in the same way for all formats.
 
+use std::ops::Range;
+
+/// The part with the paragraphs that have struck text, without the marks, which can split a sentence.
+pub(crate) const UNMARKED: &str = "notation";
 const PLAIN: &str = "0123456789+-−=()";
 const RAISED: &str = "⁰¹²³⁴⁵⁶⁷⁸⁹⁺⁻⁻⁼⁽⁾";
 const LOWERED: &str = "₀₁₂₃₄₅₆₇₈₉₊₋₋₌₍₎";
@@ -34,20 +38,31 @@ pub(crate) struct Flow {
     /// The last characters, if they are raised or lowered. They are converted together, since they may span runs.
     shifted: String,
     position: Position,
+    /// The struck pieces of the text. The last one has no end yet while `is_struck` is set.
+    struck: Vec<Range<usize>>,
+    is_struck: bool,
     /// Lines that follow the paragraph, such as those of a text box that is anchored in it.
     pub(crate) after: String,
 }
 
 impl Flow {
     pub(crate) fn push(&mut self, text: &str) {
-        self.push_at(Position::Normal, text);
+        self.push_at(Position::Normal, false, text);
     }
 
-    pub(crate) fn push_at(&mut self, position: Position, text: &str) {
-        if position != self.position {
+    pub(crate) fn push_at(&mut self, position: Position, is_struck: bool, text: &str) {
+        if position != self.position || is_struck != self.is_struck {
             let shifted = std::mem::take(&mut self.shifted);
             self.text.push_str(&written(self.position, shifted));
             self.position = position;
+        }
+        if is_struck != self.is_struck {
+            let end = self.text.len();
+            match self.struck.last_mut() {
+                Some(open) if self.is_struck => open.end = end,
+                _ => self.struck.push(end..end),
+            }
+            self.is_struck = is_struck;
         }
         let target = if position == Position::Normal { &mut self.text } else { &mut self.shifted };
         target.push_str(text);
@@ -57,14 +72,33 @@ impl Flow {
         self.text.trim_start().is_empty() && self.shifted.trim_start().is_empty()
     }
 
-    /// Appends the paragraph to `lines`, after the label that it has in a list.
-    pub(crate) fn end(mut self, label: &str, lines: &mut String) {
+    /// Appends the paragraph to `lines`, after the label that it has in a list. If it has struck text, returns
+    /// its line without the marks, for a scan.
+    pub(crate) fn end(mut self, label: &str, lines: &mut String) -> Option<String> {
         self.push("");
         if !label.trim().is_empty() {
             lines.extend([label.trim(), " "]);
         }
-        lines.extend([&self.text, "\n", &self.after]);
+        let mut done = 0;
+        for piece in &self.struck {
+            lines.push_str(&self.text[done..piece.start]);
+            self.text[piece.clone()]
+                .split_inclusive('\n')
+                .for_each(|line| push_struck(line, lines));
+            done = piece.end;
+        }
+        lines.extend([&self.text[done..], "\n", &self.after]);
+        (!self.struck.is_empty()).then(|| self.text + "\n")
     }
+}
+
+/// Appends struck text with marks inside of its outer spaces. As in HTML, mere punctuation gets none.
+fn push_struck(text: &str, lines: &mut String) {
+    if !text.contains(char::is_alphanumeric) {
+        return lines.push_str(text);
+    }
+    let before = &text[..text.len() - text.trim_start().len()];
+    lines.extend([before, "~~", text.trim(), "~~", &text[text.trim_end().len()..]]);
 }
 
 fn written(position: Position, text: String) -> String {

@@ -6,10 +6,14 @@ use dom_query::Document;
 
 use crate::content::Content;
 use crate::error::ReadError;
+use crate::flow::UNMARKED;
+use crate::package::Media;
 
 mod charset;
+mod controls;
 pub(crate) mod elements;
 mod lines;
+pub(crate) mod lists;
 mod marks;
 mod markup;
 mod math;
@@ -65,8 +69,24 @@ pub fn check_depth(html: &str) -> Result<(), ReadError> {
 ///
 /// Marks such as `~~` and `^` can split a sentence, so each paragraph that has them is also hidden text without them.
 pub(crate) fn content(html: &str) -> Result<Content, ReadError> {
+    let document = parse(html)?;
+    let media = Media { pictures: markup::linked_pictures(&document), recordings: 0 };
+    let mut content = account(&document, html);
+    media.report(&mut content);
+    Ok(content)
+}
+
+/// The [`content`] of a page whose container reports the pictures that the page refers to.
+pub(crate) fn without_pictures(html: &str) -> Result<Content, ReadError> {
+    Ok(account(&parse(html)?, html))
+}
+
+fn parse(html: &str) -> Result<Document, ReadError> {
     check_depth(html)?;
-    let document = Document::from(with_end_tags(html));
+    Ok(Document::from(with_end_tags(html)))
+}
+
+fn account(document: &Document, html: &str) -> Content {
     let mut content = Content::default();
     markup::take(document.root(), &mut content);
     if document.select_single("frameset").exists() {
@@ -76,15 +96,15 @@ pub(crate) fn content(html: &str) -> Result<Content, ReadError> {
     let unmarked = [Reading::All, Reading::Standing]
         .map(|reading| lines::paragraphs(document.root(), reading));
     let rewritten = notation::rewrite(document.root());
-    let visible = lines::paragraphs(document.root(), Reading::All);
+    let visible = lines::paragraphs(document.root(), Reading::Numbered);
     content.show("body", visible.join("\n").trim_start_matches(' ').trim_end().to_owned());
     let mut seen: HashSet<&String> = visible.iter().collect();
     for text in unmarked.iter().flatten().chain(&rewritten.removed).filter(|text| seen.insert(text))
     {
-        content.hide("notation", text.trim().to_owned());
+        content.hide(UNMARKED, text.trim().to_owned());
     }
     rewritten.unread.iter().for_each(|unread| content.leave_out(&unread.part, &unread.reason));
-    Ok(content)
+    content
 }
 
 /// XHTML has `<title/>` and `<script …/>`, after which a parser of HTML takes the rest of the page as their content.

@@ -54,6 +54,7 @@ pub(crate) fn read(
         }
     }
     package.content.show("notes", flow::trimmed(&body.notes));
+    package.content.hide(flow::UNMARKED, flow::trimmed(&body.unmarked));
     package.close(HIDDEN, &content);
     common.iter().for_each(|common| package.close("templates", common));
     let mut unplaced: Vec<_> = body.objects.into_iter().collect();

@@ -15,6 +15,8 @@ pub(crate) const PICTURES: &str = "avif bmp emf emz eps gif heic ico jfif jp2 jp
 pub(crate) const RECORDINGS: &str =
     "aac avi m4a m4v mov mp3 mp4 mpeg mpg oga ogg ogv opus wav webm wma wmv";
 pub(crate) const FONTS: &str = "eot fntdata odttf otf ttc ttf woff woff2";
+const CHANGES_NOTE: &str = "open tracked changes are read as accepted";
+const COMMENTS_NOTE: &str = "comments are left out";
 
 /// The kinds of entries by the beginning of their path, in lower case and without the folder of the application.
 /// The first match counts.
@@ -138,6 +140,13 @@ pub(crate) struct Review {
 }
 
 impl Review {
+    /// The entry for a note of [`Self::report`], where the output has no notes.
+    pub(crate) fn unread(note: String) -> Option<Unread> {
+        let parts = [(CHANGES_NOTE, "tracked changes"), (COMMENTS_NOTE, "comments")];
+        let (_, part) = parts.into_iter().find(|(start, _)| note.starts_with(start))?;
+        Some(Unread { part: part.to_owned(), reason: note })
+    }
+
     /// Says how the text differs from the document. A scan reads both versions and the comments, so it needs no note.
     pub(crate) fn report(&self, sink: &mut Sink<'_>) -> Result<(), ReadError> {
         if sink.options.with_hidden {
@@ -146,12 +155,10 @@ impl Review {
         if self.insertions + self.deletions > 0 {
             let insertions = counted(self.insertions, "insertion");
             let deletions = counted(self.deletions, "deletion");
-            sink.note(format!(
-                "open tracked changes are read as accepted: {insertions}, {deletions}"
-            ))?;
+            sink.note(format!("{CHANGES_NOTE}: {insertions}, {deletions}"))?;
         }
         if self.comments > 0 {
-            sink.note(format!("comments are left out: {}", self.comments))?;
+            sink.note(format!("{COMMENTS_NOTE}: {}", self.comments))?;
         }
         Ok(())
     }

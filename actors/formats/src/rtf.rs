@@ -24,6 +24,7 @@ struct Group {
     destination: Destination,
     font: Option<i32>,
     position: Position,
+    is_struck: bool,
     is_hidden: bool,
     is_deleted: bool,
     is_in_table: bool,
@@ -170,15 +171,16 @@ impl Reader {
     }
 
     fn write(&mut self, text: &str) {
-        let Group { destination, position, is_hidden, is_deleted, is_label, .. } = self.group;
+        let Group { destination, position, is_struck, is_hidden, is_deleted, is_label, .. } =
+            self.group;
         if let Destination::Hidden(part) = destination {
             return self.output.hide(part, text);
         }
         match self.output.story(destination) {
             Some(story) if is_hidden || is_deleted => story.hide(text),
-            Some(story) if is_label && text == "\t" => story.show(position, " "),
-            Some(story) if is_label => story.show(position, text.trim_start()),
-            Some(story) => story.show(position, text),
+            Some(story) if is_label && text == "\t" => story.show(position, is_struck, " "),
+            Some(story) if is_label => story.show(position, is_struck, text.trim_start()),
+            Some(story) => story.show(position, is_struck, text),
             None => {}
         }
     }
@@ -241,6 +243,7 @@ impl Reader {
                 self.review.deletions += usize::from(is_on);
             }
             "revised" => self.review.insertions += usize::from(is_on),
+            "strike" | "striked" => group.is_struck = is_on,
             "super" if is_on => group.position = Position::Raised,
             "sub" if is_on => group.position = Position::Lowered,
             "super" | "sub" | "nosupersub" => group.position = Position::Normal,
@@ -248,6 +251,7 @@ impl Reader {
                 *group = Group {
                     font: None,
                     position: Position::Normal,
+                    is_struck: false,
                     is_hidden: false,
                     is_deleted: false,
                     ..*group

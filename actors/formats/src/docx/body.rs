@@ -21,6 +21,8 @@ pub(super) struct Body {
     pub(super) endnotes: Notes,
     pub(super) objects: Objects,
     pub(super) review: Review,
+    /// The paragraphs that have struck text, without its marks.
+    pub(super) unmarked: String,
 }
 
 /// A paragraph while its runs are read.
@@ -51,7 +53,7 @@ impl Body {
                 continue;
             }
             if element.children().next().is_some() {
-                paragraph.flush(lines);
+                self.unmarked.extend(paragraph.flush(lines));
             }
             match element.name() {
                 "del" | "moveFrom" => {}
@@ -66,7 +68,7 @@ impl Body {
                 }
             }
         }
-        paragraph.flush(lines);
+        self.unmarked.extend(paragraph.flush(lines));
     }
 
     fn push_row(&mut self, row: Element<'_>, lines: &mut String) {
@@ -116,12 +118,14 @@ impl Body {
             element.put_back();
         }
         if !is_continued {
-            std::mem::take(paragraph).flow.end(&label.unwrap_or_default(), lines);
+            self.unmarked
+                .extend(std::mem::take(paragraph).flow.end(&label.unwrap_or_default(), lines));
         }
     }
 
     fn push_runs(&mut self, parent: Element<'_>, look: Look, paragraph: &mut Paragraph) {
         let position = look.position.unwrap_or_default();
+        let is_struck = look.is_struck == Some(true) || look.is_struck_twice == Some(true);
         for element in parent.children() {
             let flow = &mut paragraph.flow;
             match element.name() {
@@ -132,14 +136,18 @@ impl Body {
                 },
                 "t" => match look.symbols() {
                     // The letters behind the symbols stay in the tree, since other programs read them as letters.
-                    Some(symbols) => flow.push_at(position, &symbols.decode(&element.text())),
-                    None => flow.push_at(position, &element.take()),
+                    Some(symbols) => {
+                        flow.push_at(position, is_struck, &symbols.decode(&element.text()))
+                    }
+                    None => flow.push_at(position, is_struck, &element.take()),
                 },
                 "tab" | "ptab" => flow.push("\t"),
                 "br" | "cr" => flow.push("\n"),
-                "noBreakHyphen" => flow.push_at(position, "-"),
+                "noBreakHyphen" => flow.push_at(position, is_struck, "-"),
                 // Word writes an emoji as `symEx`, and as text only in the fallback.
-                "sym" | "symEx" => flow.push_at(position, &symbol(element).unwrap_or_default()),
+                "sym" | "symEx" => {
+                    flow.push_at(position, is_struck, &symbol(element).unwrap_or_default())
+                }
                 "checkBox" => flow.push(check_box(element)),
                 "ddList" => flow.push(&selection(element).unwrap_or_default()),
                 "footnoteReference" => flow.push(&self.footnotes.refer(element)),
@@ -162,12 +170,10 @@ impl Body {
 }
 
 impl Paragraph {
-    /// Ends a paragraph that waits for a continuation.
-    fn flush(&mut self, lines: &mut String) {
+    /// Ends a paragraph that waits for a continuation, as [`Flow::end`] does.
+    fn flush(&mut self, lines: &mut String) -> Option<String> {
         let Self { flow, .. } = std::mem::take(self);
-        if !flow.is_blank() || !flow.after.is_empty() {
-            flow.end("", lines);
-        }
+        if flow.is_blank() && flow.after.is_empty() { None } else { flow.end("", lines) }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The properties of styles that change the text of a DOCX: numbering, hiding, raising and symbol fonts.
+//! The properties of styles that change the text of a DOCX: numbering, hiding, striking, raising and symbol fonts.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -14,6 +14,8 @@ const BASES_MAX: usize = 32;
 #[derive(Clone, Copy, Default)]
 pub(super) struct Look {
     pub(super) is_hidden: Option<bool>,
+    pub(super) is_struck: Option<bool>,
+    pub(super) is_struck_twice: Option<bool>,
     pub(super) position: Option<Position>,
     pub(super) font: Option<Font>,
     pub(super) list: Option<u32>,
@@ -75,6 +77,8 @@ impl Look {
         for property in properties.into_iter().flat_map(Element::children) {
             match property.name() {
                 "vanish" => look.is_hidden = Some(is_on(property)),
+                "strike" => look.is_struck = Some(is_on(property)),
+                "dstrike" => look.is_struck_twice = Some(is_on(property)),
                 "vertAlign" if property.has("val", "superscript") => {
                     look.position = Some(Position::Raised)
                 }
@@ -108,6 +112,8 @@ impl Look {
     pub(super) fn over(self, base: Self) -> Self {
         Self {
             is_hidden: self.is_hidden.or(base.is_hidden),
+            is_struck: self.is_struck.or(base.is_struck),
+            is_struck_twice: self.is_struck_twice.or(base.is_struck_twice),
             position: self.position.or(base.position),
             font: self.font.or(base.font),
             list: self.list.or(base.list),

@@ -4,19 +4,22 @@ use dom_query::NodeRef;
 
 use super::elements::{children, is_block};
 use super::notation::{is_annotation, is_struck};
-use super::table;
+use super::{lists, table};
 
 /// Selects the text of a reading.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reading {
     All,
+    /// Also has the numbers of list items.
+    Numbered,
     /// Leaves out struck text and annotations.
     Standing,
 }
 
 /// The paragraphs of a page. A row of a table is one, with tabs between its cells.
 pub(super) fn paragraphs(root: NodeRef<'_>, reading: Reading) -> Vec<String> {
-    let mut writer = Writer { reading, paragraphs: Vec::new(), text: String::new() };
+    let mut writer =
+        Writer { reading, paragraphs: Vec::new(), text: String::new(), label: String::new() };
     writer.node(root, false);
     writer.end_paragraph();
     writer.paragraphs
@@ -27,6 +30,8 @@ struct Writer {
     paragraphs: Vec<String>,
     /// The unfinished paragraph.
     text: String,
+    /// The numbers of the list items that begin with the next paragraph.
+    label: String,
 }
 
 impl Writer {
@@ -55,6 +60,7 @@ impl Writer {
             {
                 self.table(node);
             }
+            "ol" if self.reading == Reading::Numbered => self.list(node, keeps_spaces),
             name if is_block(name) || stands_apart(name) => {
                 self.end_paragraph();
                 children(node).for_each(|child| self.node(child, keeps_spaces || name == "pre"));
@@ -64,12 +70,28 @@ impl Writer {
         }
     }
 
+    fn list(&mut self, list: NodeRef<'_>, keeps_spaces: bool) {
+        self.end_paragraph();
+        for (child, label) in lists::labelled(list) {
+            if label.is_some() {
+                self.end_paragraph();
+            }
+            let outer = self.label.len();
+            self.label.extend(label);
+            self.node(child, keeps_spaces);
+            self.label.truncate(outer);
+        }
+        self.end_paragraph();
+    }
+
     fn table(&mut self, node: NodeRef<'_>) {
         self.end_paragraph();
         table::captions(node).for_each(|caption| self.node(caption, false));
         let reading = self.reading;
         let rows = table::rows(node, |cell| paragraphs(cell, reading).join(" ").replace('\n', " "));
-        self.paragraphs.extend(rows.iter().map(|cells| cells.join("\t").trim_end().to_owned()));
+        for cells in rows {
+            self.paragraphs.push(std::mem::take(&mut self.label) + cells.join("\t").trim_end());
+        }
     }
 
     fn words(&mut self, text: &str) {
@@ -85,7 +107,7 @@ impl Writer {
     fn end_paragraph(&mut self) {
         let text = self.text.trim_ascii_end().trim_start_matches('\n');
         if !text.is_empty() {
-            self.paragraphs.push(text.to_owned());
+            self.paragraphs.push(std::mem::take(&mut self.label) + text);
         }
         self.text.clear();
     }

@@ -1,6 +1,8 @@
 //! Accounts for the parts of a page that are not its text: comments, code, attributes, frames and embedded pictures.
 
-use dom_query::{NodeData, NodeRef};
+use std::collections::HashSet;
+
+use dom_query::{Document, NodeData, NodeRef};
 
 use super::elements::{FRAMES, children, frame_source, is_among};
 use crate::content::Content;
@@ -39,6 +41,22 @@ pub(super) fn take(node: NodeRef<'_>, content: &mut Content) {
         _ => {}
     }
     children(node).for_each(|child| take(child, content));
+}
+
+/// Counts the distinct pictures in other files. An embedded picture and an attachment of a mail have their own entries.
+pub(super) fn linked_pictures(document: &Document) -> usize {
+    let source = |picture: &NodeRef<'_>| {
+        let names = ["src", "srcset", "data-src", "href"];
+        names
+            .into_iter()
+            .filter_map(|name| picture.attr(name))
+            .map(String::from)
+            .find(|link| !link.is_empty())
+    };
+    let pictures = document.select("img, image");
+    let sources = pictures.nodes().iter().filter_map(source);
+    let linked = sources.filter(|link| !link.starts_with("data:") && !link.starts_with("cid:"));
+    linked.collect::<HashSet<_>>().len()
 }
 
 fn is_prose(value: &str) -> bool {

@@ -5,7 +5,7 @@ use dom_query::NodeRef;
 
 use super::elements::{children, has_class_among, has_style, is_among, is_block};
 use super::marks::{self, Script};
-use super::{math, table};
+use super::{controls, math, table};
 use crate::Unread;
 
 /// Levels of exponents and indexes that get marks. Each level reads the text of the levels below it.
@@ -152,6 +152,8 @@ impl<'a> Rewriter<'a> {
             node.descendants_it()
                 .find(is_math)
                 .map_or_else(|| self.drawn_formula(node), math::linear)
+        } else if let Some(state) = controls::state(node, name) {
+            state
         } else if is_tex(node) {
             if std::mem::take(&mut self.is_typeset) {
                 String::new()
@@ -232,13 +234,16 @@ fn is_tex(node: NodeRef<'_>) -> bool {
     node.has_name("script") && node.attr("type").is_some_and(|kind| kind.starts_with("math/tex"))
 }
 
-/// The text of an element, with each annotation on a line of its own.
+/// The text of an element, with each annotation and option on a line of its own.
 fn removed_text(node: NodeRef<'_>) -> String {
     let mut text = String::new();
     for part in node.descendants_it() {
         if part.is_text() {
             text.push_str(&part.text());
-        } else if is_among("annotation annotation-xml mphantom mtext", &math::local_name(part)) {
+        } else if is_among(
+            "annotation annotation-xml mphantom mtext option",
+            &math::local_name(part),
+        ) {
             text.push('\n');
         }
     }

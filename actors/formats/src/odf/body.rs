@@ -25,6 +25,8 @@ pub(super) struct Body {
     pub(super) objects: HashMap<String, String>,
     /// The lines of the footnotes and endnotes so far.
     pub(super) notes: String,
+    /// The paragraphs that have struck text, without its marks.
+    pub(super) unmarked: String,
     headings: Counters,
     /// The counters of all lists. A list that continues another one shares them.
     counters: Vec<Counters>,
@@ -183,7 +185,7 @@ impl Body {
             element.put_back();
         }
         if look.is_hidden != Some(true) || !paragraph.flow.is_blank() {
-            paragraph.flow.end(label, lines);
+            self.unmarked.extend(paragraph.flow.end(label, lines));
         }
     }
 
@@ -255,6 +257,6 @@ impl Paragraph {
             self.takes_space = !is_space;
         }
         let words = look.symbols.map(|symbols| symbols.decode_private(&words)).unwrap_or(words);
-        self.flow.push_at(look.position.unwrap_or_default(), &words);
+        self.flow.push_at(look.position.unwrap_or_default(), look.is_struck == Some(true), &words);
     }
 }

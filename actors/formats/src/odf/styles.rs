@@ -1,4 +1,4 @@
-//! The styles of `OpenDocument` that change the text: lists, hiding, raising and symbol fonts.
+//! The styles of `OpenDocument` that change the text: lists, hiding, striking, raising and symbol fonts.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -15,6 +15,7 @@ const PARENTS_MAX: usize = 32;
 #[derive(Clone, Copy, Default)]
 pub(super) struct Look {
     pub(super) is_hidden: Option<bool>,
+    pub(super) is_struck: Option<bool>,
     pub(super) position: Option<Position>,
     pub(super) symbols: Option<Symbols>,
 }
@@ -96,6 +97,7 @@ impl Look {
         };
         Self {
             is_hidden: properties.attribute("display").map(|display| display == "none"),
+            is_struck: properties.attribute("text-line-through-style").map(|line| line != "none"),
             position: properties.attribute("text-position").map(|text| position(&text)),
             symbols: properties.attribute("font-name").and_then(|font| Symbols::of_font(&font)),
         }
@@ -104,6 +106,7 @@ impl Look {
     fn over(self, base: Self) -> Self {
         Self {
             is_hidden: self.is_hidden.or(base.is_hidden),
+            is_struck: self.is_struck.or(base.is_struck),
             position: self.position.or(base.position),
             symbols: self.symbols.or(base.symbols),
         }

@@ -51,8 +51,9 @@ fn is_hidden(shape: Element<'_>) -> bool {
 fn push_paragraph(paragraph: Element<'_>, counters: &mut Counters, lines: &mut String) {
     let mut flow = Flow::default();
     push_runs(paragraph, &mut flow);
-    if !flow.is_blank() {
-        flow.end(&label(paragraph.child("pPr"), counters), lines);
+    if !flow.is_blank() && flow.end(&label(paragraph.child("pPr"), counters), lines).is_some() {
+        // The marks of struck text can split a sentence, so the scan also gets the paragraph from the tree.
+        paragraph.put_back();
     }
 }
 
@@ -68,7 +69,9 @@ fn push_runs(parent: Element<'_>, flow: &mut Flow) {
                     Some(symbols) => symbols.decode_private(&element.take()),
                     None => element.take(),
                 };
-                flow.push_at(Position::of_offset(offset.unwrap_or(0.0)), &text);
+                let strike = properties.and_then(|found| found.attribute("strike"));
+                let is_struck = strike.is_some_and(|kind| kind != "noStrike");
+                flow.push_at(Position::of_offset(offset.unwrap_or(0.0)), is_struck, &text);
             }
             "br" => flow.push("\n"),
             "oMath" => flow.push(&math::linear(element)),

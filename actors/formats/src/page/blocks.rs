@@ -5,7 +5,7 @@ use dom_query::NodeRef;
 use serde::{Deserialize, Serialize};
 
 use crate::html::elements::is_block;
-use crate::html::table;
+use crate::html::{lists, table};
 
 /// Deepest indentation of nested lists and quotes.
 const INDENT_BYTES_MAX: usize = 32;
@@ -106,13 +106,10 @@ impl Writer {
     }
 
     fn numbered(&mut self, list: NodeRef<'_>) {
-        let mut number: u32 = list.attr("start").and_then(|start| start.parse().ok()).unwrap_or(1);
-        for child in list.children_it(false) {
-            if child.has_name("li") {
-                self.block(child, Kind::ListItem, &format!("{number}. "));
-                number = number.saturating_add(1);
-            } else {
-                self.node(child);
+        for (child, label) in lists::labelled(list) {
+            match label {
+                Some(label) => self.block(child, Kind::ListItem, &label),
+                None => self.node(child),
             }
         }
     }

@@ -5,6 +5,7 @@ use std::io::{Cursor, Read as _};
 use flate2::read::MultiGzDecoder;
 
 use super::{Options, Page, decode_declared, of_html, of_partial_text, of_text};
+use crate::package::Review;
 use crate::packed::Packing;
 use crate::{Format, Item, ReadError, Unread, html, mail, pdf, text};
 
@@ -63,11 +64,14 @@ fn of_file(bytes: &[u8], options: &Options) -> Result<Page, ReadError> {
         ..crate::Options::default()
     };
     crate::read(Cursor::new(bytes), &as_text, &mut |item| {
-        if let Item::Document(document) = item {
-            text.extend([&document.text, "\n\n"]);
-            unread.extend(document.unread);
-            if let (Some(row), Some(error)) = (document.row, document.error) {
-                unread.push(Unread { part: format!("row {row}"), reason: error.to_string() });
+        match item {
+            Item::Note(note) => unread.extend(Review::unread(note)),
+            Item::Document(document) => {
+                text.extend([&document.text, "\n\n"]);
+                unread.extend(document.unread);
+                if let (Some(row), Some(error)) = (document.row, document.error) {
+                    unread.push(Unread { part: format!("row {row}"), reason: error.to_string() });
+                }
             }
         }
         Ok(())

@@ -142,6 +142,7 @@ fn is_used(attribute: &str) -> bool {
     matches!(attribute, "aria-hidden" | "aria-modal" | "class" | "colspan" | "content" | "datetime" | "hidden" | "href"
         | "id" | "itemprop" | "lang" | "name" | "property" | "rel" | "role" | "rowspan" | "src" | "start" | "style"
         | "http-equiv" | "type" | "aria-controls" | "aria-expanded" | "data" | "srcdoc"
+        | "checked" | "multiple" | "reversed" | "selected" | "value"
         | "close" | "display" | "linethickness" | "notation" | "open" | "separators")
         || (attribute.bytes().any(|byte| byte.is_ascii_uppercase()) && is_used(&attribute.to_ascii_lowercase()))
 }

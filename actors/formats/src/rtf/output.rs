@@ -16,7 +16,7 @@ pub(super) struct Story {
     /// The paragraph with its hidden words in their places, as other programs read it.
     whole: String,
     has_hidden_words: bool,
-    /// The paragraphs that have hidden words.
+    /// The paragraphs that have hidden words, and those with struck text without its marks.
     hidden: String,
 }
 
@@ -84,8 +84,8 @@ impl Output {
 }
 
 impl Story {
-    pub(super) fn show(&mut self, position: Position, text: &str) {
-        self.flow.push_at(position, text);
+    pub(super) fn show(&mut self, position: Position, is_struck: bool, text: &str) {
+        self.flow.push_at(position, is_struck, text);
         self.whole.push_str(text);
     }
 
@@ -98,8 +98,9 @@ impl Story {
         if !is_in_table {
             self.end_row();
         }
-        std::mem::take(&mut self.flow)
+        let unmarked = std::mem::take(&mut self.flow)
             .end("", if is_in_table { &mut self.cell } else { &mut self.lines });
+        self.hidden.extend(unmarked);
         if std::mem::take(&mut self.has_hidden_words) {
             self.hidden.extend([&self.whole, "\n"]);
         }

@@ -4,6 +4,7 @@ mod files;
 mod mail;
 mod office;
 mod page;
+mod page_lists;
 mod page_notation;
 mod page_parts;
 mod pdf;

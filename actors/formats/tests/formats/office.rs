@@ -7,6 +7,7 @@ mod files;
 mod odf;
 mod pptx;
 mod rtf;
+mod struck;
 
 use std::io::Cursor;
 
