@@ -1,5 +1,6 @@
 //! The share of another reader's words that a scan reads in each file of a folder.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -15,6 +16,7 @@ use crate::peers::{self, extension};
 const SHARE_MIN: f64 = 0.95;
 /// Extensions of formats that skep refuses by name.
 const UNSUPPORTED: [&str; 3] = ["doc", "msg", "ppt"];
+const MISSING_SHOWN: usize = 10;
 /// Ticks of the clock in `/proc` for each second.
 const TICKS: f64 = 100.0;
 
@@ -68,11 +70,13 @@ pub(crate) fn run(plan: &Plan) -> Result<()> {
         if theirs.as_ref().map_or(ours.is_empty, HashMap::is_empty) {
             continue;
         }
-        let share = theirs.map(|theirs| share(&words(&ours.text), &theirs));
+        let found = words(&ours.text);
+        let share = theirs.as_ref().map(|theirs| share(&found, theirs));
         let is_short = ours.text.is_empty() || share.is_some_and(|share| share < SHARE_MIN);
         if is_short {
             let name = file.file_name().unwrap_or_default().display();
             println!("{:.2} {name}: {}", share.unwrap_or_default(), ours.causes.join("; "));
+            println!("     missing: {}", missing(&found, &theirs.unwrap_or_default()));
         }
         for kind in [extension(file), "~all".to_owned()] {
             let counts = counts.entry(kind).or_default();
@@ -143,6 +147,14 @@ fn words(text: &str) -> HashMap<String, usize> {
         *counts.entry(word.to_owned()).or_default() += 1;
     }
     counts
+}
+
+/// The words that are missing most often.
+fn missing(ours: &HashMap<String, usize>, theirs: &HashMap<String, usize>) -> String {
+    let lack = |word| theirs[word].saturating_sub(ours.get(word).copied().unwrap_or_default());
+    let mut all: Vec<_> = theirs.keys().filter(|word| lack(*word) > 0).collect();
+    all.sort_by_key(|word| (Reverse(lack(*word)), *word));
+    all.iter().take(MISSING_SHOWN).map(|word| word.as_str()).collect::<Vec<_>>().join(" ")
 }
 
 fn share(ours: &HashMap<String, usize>, theirs: &HashMap<String, usize>) -> f64 {
