@@ -23,6 +23,7 @@ mod objects;
 mod order;
 mod parts;
 mod pen;
+mod revisions;
 mod streams;
 mod strings;
 
@@ -37,7 +38,8 @@ pub(crate) fn is_pdf(head: &[u8], mut file: impl Read + Seek) -> io::Result<bool
     if !matches!(head[at + "%PDF-".len()..], [b'1' | b'2', b'.', _, b'\r' | b'\n', ..]) {
         return Ok(false);
     }
-    let (length, mut tail) = (file.seek(SeekFrom::End(0))?, Vec::new());
+    let length = file.seek(SeekFrom::End(0))?;
+    let mut tail = Vec::new();
     file.seek(SeekFrom::Start(length.saturating_sub(EDGE_BYTES as u64)))?;
     file.read_to_end(&mut tail)?;
     tail.retain(u8::is_ascii_graphic);

@@ -141,6 +141,10 @@ impl<'a> Objects<'a> {
         let is_signature = dict.contains_key("ByteRange");
         for (key, value) in dict.entries() {
             self.assign_roles(dict, &key);
+            // The author chooses the keys of custom properties.
+            if key.contains(&b' ') {
+                self.string(&key, Position { is_technical: true, ..outer });
+            }
             let is_certificate = is_signature && matches!(&*key, b"Contents" | b"Cert");
             if let MaybeRef::NotRef(value) = value
                 && !is_certificate

@@ -7,7 +7,7 @@ use memchr::memmem;
 use super::gaps::Gap;
 use super::interpreter::{self, Shared};
 use super::objects::{Objects, Role};
-use super::{streams, strings};
+use super::{revisions, streams, strings};
 use crate::content::Content;
 use crate::error::ReadError;
 use crate::sink::Sink;
@@ -19,9 +19,9 @@ const ONLY_SCANNED: &str = "only a scan reads it";
 
 /// Reads all that the pages in `shared` have left.
 pub(super) fn read<'a>(pdf: &'a Pdf, shared: &mut Shared<'a>, sink: &Sink<'_>) -> Content {
-    let mut objects = Objects::of(pdf);
+    let objects = Objects::of(pdf);
     let mut parts = Parts { content: Content::default(), bytes_left: PARTS_MIB_MAX << 20, sink };
-    for (place, texts) in std::mem::take(&mut objects.texts) {
+    for (&place, texts) in &objects.texts {
         parts.content.hide(place, texts.join("\n"));
     }
     if objects.damaged > 0 {
@@ -29,6 +29,9 @@ pub(super) fn read<'a>(pdf: &'a Pdf, shared: &mut Shared<'a>, sink: &Sink<'_>) -
     }
     for stream in &objects.streams {
         parts.stream(stream, objects.role(stream), shared);
+    }
+    if sink.options.with_hidden {
+        parts.content.append(revisions::read(pdf, &objects));
     }
     parts.content
 }

@@ -8,6 +8,7 @@ use crate::samples::pdf_file;
 
 mod pages;
 mod parts;
+mod revisions;
 mod scripts;
 
 const HELVETICA: &str = "<</Type/Font/Subtype/Type1/BaseFont/Helvetica/Encoding/WinAnsiEncoding>>";
