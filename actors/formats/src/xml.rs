@@ -140,17 +140,26 @@ impl<'a> Element<'a> {
         &tag[..tag.bytes().position(|byte| byte.is_ascii_whitespace()).unwrap_or(tag.len())]
     }
 
-    /// The attributes, each with its prefix.
+    /// The attributes, each with its prefix. A damaged one ends them. It has no name and the whole tag as its value,
+    /// so that a scan still gets the rest.
     pub(crate) fn attributes(self) -> impl Iterator<Item = (&'a str, Cow<'a, str>)> {
         let mut all = Attributes::new(self.tag(), self.full_name().len());
         // The check for duplicates takes quadratic time.
         all.with_checks(false);
-        all.map_while(Result::ok).map(|attribute| {
+        let mut is_damaged = false;
+        all.map_while(move |attribute| {
+            if is_damaged {
+                return None;
+            }
+            let Ok(attribute) = attribute else {
+                is_damaged = true;
+                return Some(("", unescaped(self.tag())));
+            };
             let value = match attribute.value {
                 Cow::Borrowed(value) => unescaped(value),
                 Cow::Owned(value) => unescaped(&value).into_owned().into(),
             };
-            (attribute.key.into_inner(), value)
+            Some((attribute.key.into_inner(), value))
         })
     }
 
