@@ -14,11 +14,11 @@ use self::numbering::Numbering;
 use self::styles::Styles;
 use crate::archive::Archive;
 use crate::error::ReadError;
-use crate::flow;
 use crate::ooxml::{self, Link, Objects};
 use crate::package::{Package, Review};
 use crate::sink::Sink;
 use crate::xml::{Element, Tree};
+use crate::{flow, markup};
 
 /// The beginning of the name of the main entry. Word for the web calls it `word/document2.xml`.
 pub(crate) const BODY: &str = "word/document";
@@ -87,6 +87,9 @@ impl<R: Read + Seek> Reader<'_, R> {
     fn read_definitions(&mut self, document: &Tree) {
         if let Some(styles) = self.open_first("styles") {
             self.body.styles = Styles::read(styles.top());
+            if self.package.with_hidden {
+                self.package.content.hide("styles", markup::of_styles(&styles));
+            }
         }
         if let Some(numbering) = self.open_first("numbering") {
             self.body.numbering = Numbering::read(numbering.top(), &self.body.styles);

@@ -24,6 +24,7 @@ pub mod process;
 mod rows;
 mod rtf;
 mod sink;
+mod style_names;
 mod symbols;
 pub mod text;
 mod title;

@@ -1,7 +1,9 @@
 //! The text in XML of any vocabulary, as far as no reader has taken it. A scan reads it as hidden text.
 
+use std::borrow::Cow;
 use std::collections::HashSet;
 
+use crate::style_names;
 use crate::xml::{Child, Element, Tree, is_among, local};
 
 /// Elements that begin and end a line.
@@ -37,16 +39,43 @@ pub(crate) fn text(element: Element<'_>) -> String {
 
 /// The distinct comments of a file and its attributes with text, one on each line.
 pub(crate) fn annotations(tree: &Tree) -> String {
-    let attributes = tree.top().descendants().flat_map(Element::attributes);
-    let texts = attributes.filter(|(name, value)| is_text(local(name), value));
+    remarks_and_attributes(tree, is_text)
+}
+
+/// The text of a style sheet. Its attributes are settings and names of fonts, except for the names of its styles.
+pub(crate) fn of_styles(tree: &Tree) -> String {
+    let mut lines = text(tree.top()) + &remarks_and_attributes(tree, |_, _| false);
+    lines.pop();
+    lines
+}
+
+/// Whether an attribute with this name and this value is text.
+type IsText = fn(&str, &str) -> bool;
+
+fn remarks_and_attributes(tree: &Tree, is_text: IsText) -> String {
+    let texts = tree.top().descendants().flat_map(|element| attribute_texts(element, is_text));
     let mut seen = HashSet::new();
     let mut lines = String::new();
-    for text in texts.map(|(_, value)| value).chain(tree.remarks().map(Into::into)) {
+    for text in texts.chain(tree.remarks().map(Into::into)) {
         if seen.insert(text.clone()) {
             push_line(&text, &mut lines);
         }
     }
     lines
+}
+
+fn attribute_texts(element: Element<'_>, is_text: IsText) -> impl Iterator<Item = Cow<'_, str>> {
+    element.attributes().filter_map(move |(name, value)| {
+        if style_names::is_name(element.name(), local(name)) {
+            return style_name(&value).map(Cow::Owned);
+        }
+        is_text(local(name), &value).then_some(value)
+    })
+}
+
+/// The name of a style, if a person made it and it is long enough for a sentence.
+pub(crate) fn style_name(name: &str) -> Option<String> {
+    style_names::custom(name).filter(|name| is_prose(name))
 }
 
 #[derive(Default)]

@@ -59,12 +59,12 @@ const KINDS: [(Kind, &str); 15] = [
 
 #[derive(Clone, Copy)]
 enum Kind {
-    /// Styles, fonts, thumbnails and the like.
+    /// Themes, fonts, thumbnails and the like.
     Known,
     /// XML with text, and the name of its part.
     Hidden(&'static str),
-    /// The styles of `OpenDocument`, which include headers and footers.
-    PageStyles,
+    /// A style sheet, and the name of its part. That of `OpenDocument` includes headers and footers.
+    Styles(&'static str),
     Links,
     Embedded,
     Picture,
@@ -182,7 +182,7 @@ pub(crate) fn account(
             Kind::Recording => media.recordings += 1,
             Kind::Macros => content.leave_out("macros", "macros and controls are not read"),
             Kind::Unknown => content.leave_out(&name, UNKNOWN),
-            kind @ (Kind::Hidden(_) | Kind::PageStyles | Kind::Links | Kind::Embedded) => {
+            kind @ (Kind::Hidden(_) | Kind::Styles(_) | Kind::Links | Kind::Embedded) => {
                 if sink.options.with_hidden {
                     match hidden(archive, sink, &name, kind) {
                         Ok(part) => content.append(part.into_hidden()),
@@ -236,11 +236,8 @@ fn hidden(
     if let Kind::Hidden(part) = kind {
         return Ok(Content::of(part, markup::all(&tree)));
     }
-    if matches!(kind, Kind::PageStyles) {
-        return Ok(Content::of(
-            "headers and footers",
-            markup::text(tree.top()).trim_end().to_owned(),
-        ));
+    if let Kind::Styles(part) = kind {
+        return Ok(Content::of(part, markup::of_styles(&tree)));
     }
     let external = tree.top().all("Relationship").filter(|link| link.has("TargetMode", "External"));
     let targets: Vec<_> = external.filter_map(|link| link.attribute("Target")).collect();
@@ -267,10 +264,10 @@ fn kind(name: &str) -> Kind {
         // LibreOffice writes these lists of libraries also without a macro.
         Some(Kind::Macros) if file.ends_with("-lc.xml") || file.ends_with("-lb.xml") => Kind::Known,
         Some(kind) => kind,
-        None if in_application.is_some() && is_xml && begins("styles") => Kind::Known,
+        None if in_application.is_some() && is_xml && begins("styles") => Kind::Styles("styles"),
         None if name == "word/settings.xml" => Kind::Hidden("properties"),
         None if file == "settings.xml" => Kind::Known,
-        None if file == "styles.xml" => Kind::PageStyles,
+        None if file == "styles.xml" => Kind::Styles("headers and footers"),
         None if begins("object") && is_xml => Kind::Hidden("embedded objects"),
         None if begins("embeddings/ object") => Kind::Embedded,
         None if begins("media/") => Kind::Picture,

@@ -51,6 +51,8 @@ struct Reader {
     skips: usize,
     /// Whether the last control word was `\*`.
     is_optional: bool,
+    /// The names of the styles, each with a semicolon after it.
+    style_names: String,
     notes: u32,
     media: Media,
     review: Review,
@@ -66,6 +68,9 @@ pub(crate) fn read(bytes: &[u8], sink: &mut Sink<'_>) -> Result<(), ReadError> {
         reader.take(token)?;
     }
     reader.decode();
+    for name in reader.style_names.split(';').filter_map(markup::style_name) {
+        reader.output.hide("styles", &format!("{}\n", name.trim()));
+    }
     let mut content = reader.output.into_content();
     content.append(reader.left_out);
     reader.media.report(&mut content);
@@ -150,7 +155,8 @@ impl Reader {
         if memchr::memchr(b' ', text).is_none() {
             return;
         }
-        if let Some(name) = str::from_utf8(text).ok().filter(|name| markup::is_prose(name)) {
+        let name = String::from_utf8_lossy(text);
+        if markup::is_prose(&name) {
             self.output.hide("styles", &format!("{name}\n"));
         }
     }
@@ -163,7 +169,9 @@ impl Reader {
             + &String::from_utf16_lossy(&self.units);
         self.bytes.clear();
         self.units.clear();
-        let Some(symbols) = self.fonts.symbols(self.group.font) else { return self.write(&text) };
+        let is_name = self.group.destination == Destination::Styles;
+        let symbols = self.fonts.symbols(self.group.font).filter(|_| !is_name);
+        let Some(symbols) = symbols else { return self.write(&text) };
         // Other programs read the letters behind the symbols.
         self.output
             .hide("letters in symbol fonts", &text.replace(|code: char| !code.is_ascii(), ""));
@@ -175,6 +183,9 @@ impl Reader {
             self.group;
         if let Destination::Hidden(part) = destination {
             return self.output.hide(part, text);
+        }
+        if destination == Destination::Styles {
+            return self.style_names.push_str(text);
         }
         match self.output.story(destination) {
             Some(story) if is_hidden || is_deleted => story.hide(text),
@@ -209,7 +220,7 @@ impl Reader {
 
     fn enter(&mut self, word: &str, destination: Destination) {
         let is_visible = self.output.story(self.group.destination).is_some();
-        let is_read = self.group.destination != Destination::Nowhere;
+        let is_read = !matches!(self.group.destination, Destination::Styles | Destination::Nowhere);
         match word {
             "pict" if is_read => self.media.pictures += 1,
             "objdata" => {
@@ -218,7 +229,7 @@ impl Reader {
             "annotation" => self.review.comments += 1,
             _ => {}
         }
-        // A text box in a hidden group stays hidden, and a style has no text. Pictures have descriptions.
+        // A text box in a hidden group stays hidden, and a style has only a name. Pictures have descriptions.
         if is_visible || self.output.story(destination).is_none() && (is_read || word == "sv") {
             self.output.begin(destination);
             self.group.destination = destination;

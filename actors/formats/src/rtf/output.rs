@@ -37,7 +37,10 @@ impl Output {
             Destination::TextBox => Some(&mut self.text_box),
             Destination::Note => Some(&mut self.notes),
             Destination::Margin => Some(&mut self.margins),
-            Destination::Hidden(_) | Destination::Fonts | Destination::Nowhere => None,
+            Destination::Hidden(_)
+            | Destination::Fonts
+            | Destination::Styles
+            | Destination::Nowhere => None,
         }
     }
 

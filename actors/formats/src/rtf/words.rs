@@ -11,7 +11,8 @@ pub(super) enum Destination {
     /// Text that only a scan reads, and the name of its part.
     Hidden(&'static str),
     Fonts,
-    /// Styles, and data in hexadecimal digits.
+    Styles,
+    /// Settings, and data in hexadecimal digits.
     Nowhere,
 }
 
@@ -33,10 +34,11 @@ pub(super) fn destination(word: &str) -> Option<Destination> {
         "sv" | "tc" | "xe" | "shprslt" | "nonesttables" | "pntxta" | "pntxtb" => {
             Destination::Hidden(HIDDEN)
         }
-        "colortbl" | "stylesheet" | "listtable" | "listoverridetable" | "latentstyles"
-        | "rsidtbl" | "themedata" | "colorschememapping" | "datastore" | "datafield"
-        | "xmlnstbl" | "panose" | "falt" | "fontemb" | "blipuid" | "sn" | "svb" | "pict"
-        | "nonshppict" | "objdata" | "mmathPict" => Destination::Nowhere,
+        "stylesheet" | "latentstyles" => Destination::Styles,
+        "colortbl" | "listtable" | "listoverridetable" | "rsidtbl" | "themedata"
+        | "colorschememapping" | "datastore" | "datafield" | "xmlnstbl" | "panose" | "falt"
+        | "fontemb" | "blipuid" | "sn" | "svb" | "pict" | "nonshppict" | "objdata"
+        | "mmathPict" => Destination::Nowhere,
         _ if word.starts_with('m') && word.ends_with("Pr") => Destination::Nowhere,
         _ => return None,
     })

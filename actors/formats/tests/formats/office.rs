@@ -8,6 +8,7 @@ mod odf;
 mod pptx;
 mod rtf;
 mod struck;
+mod styles;
 
 use std::io::Cursor;
 
