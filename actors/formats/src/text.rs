@@ -149,7 +149,8 @@ fn utf_32(bytes: &[u8], number: fn([u8; 4]) -> u32) -> String {
 fn utf_16(bytes: &[u8]) -> Option<Text> {
     let (pairs, rest) = bytes.as_chunks::<2>();
     let zeros = |side: usize| pairs.iter().filter(|pair| pair[side] == 0).count();
-    let (first, second) = (zeros(0), zeros(1));
+    let first = zeros(0);
+    let second = zeros(1);
     // Two ASCII letters look like one character of UTF-16: a few zeros must not turn a whole text into other
     // characters.
     let letters = bytes.iter().filter(|byte| byte.is_ascii_alphabetic() || **byte == b' ').count();
@@ -187,7 +188,8 @@ fn is_control(byte: u8) -> bool {
 
 /// Decodes UTF-8 in which a few bytes are damaged: more letters must be readable than not.
 fn damaged_utf_8(bytes: &[u8]) -> Option<Text> {
-    let (mut read, mut damaged) = (0, 0);
+    let mut read = 0;
+    let mut damaged = 0;
     for chunk in bytes.utf8_chunks() {
         read += chunk.valid().chars().filter(|c| !c.is_ascii()).count();
         damaged += usize::from(!chunk.invalid().is_empty());

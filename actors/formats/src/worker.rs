@@ -22,7 +22,8 @@ type Out = BufWriter<UnixStream>;
 /// Serves the parent at the other end of stdin.
 pub fn run() -> io::Result<()> {
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
-    let (mut out, mut calls) = (BufWriter::new(socket.try_clone()?), BufReader::new(socket));
+    let mut out = BufWriter::new(socket.try_clone()?);
+    let mut calls = BufReader::new(socket);
     nice(NICENESS)?;
     // A core dump would contain the file.
     limit(Resource::Core, 0)?;

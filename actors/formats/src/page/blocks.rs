@@ -95,7 +95,8 @@ impl Writer {
 
     fn block(&mut self, node: NodeRef<'_>, kind: Kind, marker: &str) {
         self.end_block();
-        let (outer, indent) = (std::mem::replace(&mut self.kind, kind), self.prefix.len());
+        let outer = std::mem::replace(&mut self.kind, kind);
+        let indent = self.prefix.len();
         if self.markdown && indent < INDENT_BYTES_MAX {
             self.prefix.push_str(marker);
         }
@@ -136,7 +137,8 @@ impl Writer {
 
     fn code(&mut self, pre: NodeRef<'_>) {
         self.end_block();
-        let (mut code, mut language) = (String::new(), language_of(pre));
+        let mut code = String::new();
+        let mut language = language_of(pre);
         for node in pre.descendants_it() {
             language = language.or_else(|| language_of(node));
             if node.is_text() {
@@ -150,7 +152,8 @@ impl Writer {
             return self.push(Kind::Code, code);
         }
         let longest = code.split(|sign| sign != '`').map(str::len).max().unwrap_or(0);
-        let (fence, language) = ("`".repeat(longest.max(2) + 1), language.unwrap_or_default());
+        let fence = "`".repeat(longest.max(2) + 1);
+        let language = language.unwrap_or_default();
         self.push(Kind::Code, &format!("{fence}{language}\n{code}\n{fence}"));
     }
 

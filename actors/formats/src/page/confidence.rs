@@ -93,7 +93,8 @@ fn rounded(share: f64) -> f64 {
 /// Counts shingles of four words: those that two texts share, those of the first, and those of the second.
 #[must_use]
 pub fn overlap(first: &str, second: &str) -> [usize; 3] {
-    let (first, second) = (shingles(first), shingles(second));
+    let first = shingles(first);
+    let second = shingles(second);
     let mut counts: HashMap<u64, [usize; 2]> = HashMap::with_capacity(first.len());
     for (side, shingles) in [&first, &second].into_iter().enumerate() {
         for &shingle in shingles {

@@ -43,7 +43,8 @@ pub fn extract(bytes: &[u8], media_type: &str, options: &Options) -> Result<Page
 }
 
 fn unpack(gzip: &[u8]) -> Result<Vec<u8>, ReadError> {
-    let (mut bytes, bytes_max) = (Vec::new(), CONTENT_MIB_MAX << 20);
+    let mut bytes = Vec::new();
+    let bytes_max = CONTENT_MIB_MAX << 20;
     let read = MultiGzDecoder::new(gzip).take(bytes_max + 1).read_to_end(&mut bytes);
     if read.map_err(|error| ReadError::damaged("gzip", error))? as u64 > bytes_max {
         return Err(ReadError::too_large(CONTENT_MIB_MAX, "MiB"));

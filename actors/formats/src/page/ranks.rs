@@ -25,8 +25,10 @@ pub(super) struct Ranks {
 
 impl Ranks {
     fn new() -> Self {
-        let (mut of_two_bytes, mut slots) = (vec![NONE; 1 << 16], vec![0; 1 << SLOT_BITS]);
-        let (mut filter, bpe) = (vec![0; (1 << FILTER_BITS) / 64], &cl100k_base().bpe);
+        let mut of_two_bytes = vec![NONE; 1 << 16];
+        let mut slots = vec![0; 1 << SLOT_BITS];
+        let mut filter = vec![0; (1 << FILTER_BITS) / 64];
+        let bpe = &cl100k_base().bpe;
         for rank in 0..bpe.num_tokens() as u32 {
             let token = bpe.token_bytes(rank);
             if let &[first, second] = token {
@@ -57,11 +59,13 @@ impl Ranks {
             let end = ends[..piece.len()].get(usize::from(ends[at]));
             end.map_or(NONE, |&end| self.rank(&piece[at..end.into()])) << 8 | at as u32
         };
-        let (ranks, mut count) = (&mut ranks[..piece.len()], piece.len());
+        let ranks = &mut ranks[..piece.len()];
+        let mut count = piece.len();
         ranks.iter_mut().enumerate().for_each(|(at, rank)| *rank = pair(&ends, at));
         while let Some(best) = ranks.iter().copied().min().filter(|best| best >> 8 < NONE) {
             let at = usize::from(best as u8);
-            let (previous, next) = (usize::from(before[at]), usize::from(ends[at]));
+            let previous = usize::from(before[at]);
+            let next = usize::from(ends[at]);
             (ends[at], ranks[next]) = (ends[next], u32::MAX);
             before[usize::from(ends[at])] = at as u8;
             (ranks[at], ranks[previous]) = (pair(&ends, at), pair(&ends, previous));
@@ -101,7 +105,8 @@ pub(super) fn hash(bytes: &[u8], seed: u64) -> u64 {
         let product = u128::from(hash ^ word) * 0x9e37_79b9_7f4a_7c15;
         product as u64 ^ (product >> 64) as u64
     };
-    let (mut hash, mut rest) = (mix(seed, bytes.len() as u64), bytes);
+    let mut hash = mix(seed, bytes.len() as u64);
+    let mut rest = bytes;
     while let Some((word, more @ [_, ..])) = rest.split_first_chunk() {
         (hash, rest) = (mix(hash, u64::from_le_bytes(*word)), more);
     }

@@ -19,7 +19,9 @@ pub(super) struct Keeps {
 
 pub(super) fn trim(html: &str, keeps: Keeps) -> String {
     let mut out = String::with_capacity(html.len() / 2);
-    let (mut rest, mut name, mut open) = (html, String::new(), OpenElements::default());
+    let mut rest = html;
+    let mut name = String::new();
+    let mut open = OpenElements::default();
     let mut in_pre = false;
     let mut in_cell = false;
     while let Some(at) = memchr(b'<', rest.as_bytes()) {
