@@ -208,7 +208,8 @@ impl Walk {
                 written(&value).into_iter().for_each(|text| self.show(text));
             }
             Node::Plain(value) if self.is_scan => {
-                written(&value).and_then(long_number).into_iter().for_each(|text| self.show(text));
+                let digits = written(&value).as_deref().and_then(long_number);
+                digits.into_iter().for_each(|text| self.show(text));
             }
             Node::Plain(_) => {}
             Node::Binary => {
@@ -240,7 +241,7 @@ impl Walk {
 }
 
 /// The digits of a long whole number. Programs write one with a fraction of zero if its column has gaps.
-fn long_number(number: String) -> Option<String> {
+pub(super) fn long_number(number: &str) -> Option<String> {
     let unsigned = number.trim_start_matches('-');
     let (digits, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
     let is_long = digits.len() >= LONG_NUMBER_DIGITS_MIN

@@ -35,7 +35,7 @@ pub(super) struct Field {
 }
 
 impl Node {
-    /// Parses JSON. Also takes `NaN` and `Infinity`, which Python writes for missing numbers.
+    /// Parses JSON. Takes `NaN` and `Infinity`, which Python writes, as null.
     pub(super) fn parse(json: &str) -> serde_json::Result<Self> {
         serde_json::from_str(json).or_else(|error| {
             let mut finite = String::new();
@@ -44,7 +44,8 @@ impl Node {
                 if is_string {
                     finite.push_str(piece);
                 } else {
-                    finite.push_str(&piece.replace("NaN", "null").replace("Infinity", "0"));
+                    let unsigned = piece.replace("-Infinity", "Infinity");
+                    finite.push_str(&unsigned.replace("NaN", "null").replace("Infinity", "null"));
                 }
                 let backslashes = piece.bytes().rev().skip(1).take_while(|&byte| byte == b'\\');
                 is_string ^= backslashes.count() % 2 == 0;

@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use super::choice::Layout;
 use super::node::{ROW_BYTES_MAX, row_too_large};
 use super::record::Records;
-use super::table::{self, Row, SAMPLE_ROWS};
+use super::table::{self, Line, Row, SAMPLE_ROWS};
 use crate::error::ReadError;
 use crate::sink::{Options, Sink};
 
@@ -21,7 +21,8 @@ pub(crate) fn has_header(head: &str, options: &Options) -> bool {
     SEPARATORS.into_iter().any(|separator| {
         let rows = sample(head, separator);
         let Some(at) = named(&rows, options) else { return false };
-        let (header, below) = (&rows[at], &rows[at + 1..]);
+        let header = &rows[at];
+        let below = &rows[at + 1..];
         header.iter().all(|cell| table::is_name(cell))
             && below.iter().filter(|row| row.len() == header.len()).count() * 2 > below.len()
     })
@@ -38,7 +39,7 @@ pub(crate) fn read(content: impl Read, head: &str, sink: &mut Sink<'_>) -> Resul
         Ok([.., cell]) if cell.ends_with(END) => {
             Some(Err(ReadError::damaged("CSV", "a quote is never closed")))
         }
-        _ => Some(row),
+        _ => Some(row.map(Line::of)),
     });
     let padding = format!("{} ", char::from(separator));
     let is_padded = separator == b'\t' || head.lines().take(1).any(|line| line.contains(&padding));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::choice::{Choice, Layout, is_wordy, unnamed};
+use super::choice::{Choice, Layout, is_wordy, long_number, unnamed};
 use super::node::{Field, Node};
 use super::record::{Record, Records};
 use crate::content::Content;
@@ -19,27 +19,67 @@ const ABOVE: &str = "rows above the header";
 
 pub(super) type Row = Vec<String>;
 
+/// A row as its reader found it. The header is found by the values, because a format makes a number look like a name.
+#[derive(Default)]
+pub(super) struct Line {
+    pub(super) values: Row,
+    /// The text that a sheet shows for a value with a number format, by column.
+    pub(super) shown: BTreeMap<usize, String>,
+    /// Whether empty rows of a sheet are above it.
+    pub(super) follows_gap: bool,
+}
+
+impl Line {
+    pub(super) fn of(values: Row) -> Self {
+        Self { values, ..Self::default() }
+    }
+
+    pub(super) fn is_blank(&self) -> bool {
+        width(&self.values) == 0
+    }
+
+    /// The cells as they are shown. A scan also gets values that a format hides, and the bare digits of long numbers.
+    fn into_shown(mut self, options: &Options) -> Row {
+        for (column, shown) in self.shown {
+            let value = &mut self.values[column];
+            let is_wanted = options.with_hidden
+                && shown != *value
+                && (shown.is_empty() || long_number(value).is_some());
+            *value =
+                if is_wanted { format!("{shown}\n{value}").trim_start().to_owned() } else { shown };
+        }
+        self.values
+    }
+}
+
+impl AsRef<[String]> for Line {
+    fn as_ref(&self) -> &[String] {
+        &self.values
+    }
+}
+
 /// Returns the position of a cell that may have swallowed rows.
 pub(super) type Swallows<'a> = &'a dyn Fn(&Row) -> Option<usize>;
 
 /// Reads one table. An error of the iterator ends it, after the rows before it.
 pub(super) fn read(
-    rows: impl Iterator<Item = Result<Row, ReadError>>,
+    rows: impl Iterator<Item = Result<Line, ReadError>>,
     swallows: Swallows<'_>,
     records: &mut Records,
     sink: &mut Sink<'_>,
 ) -> Result<(), ReadError> {
-    let mut rows = rows.filter(|row| !row.as_ref().is_ok_and(|row| width(row) == 0));
+    let mut rows = rows.filter(|row| !row.as_ref().is_ok_and(Line::is_blank));
     let mut sample = Vec::new();
     let sampled = fill_sample(&mut rows, &mut sample);
     if sample.is_empty() {
         return sampled;
     }
-    if sample.iter().any(|row| swallows(row).is_some()) {
+    if sample.iter().any(|row| swallows(&row.values).is_some()) {
         note_swallowed(sink)?;
     }
     let above = header_row(&sample, sink.options).map_or(0, |at| at + 1);
-    let mut above: Vec<Row> = sample.drain(..above).collect();
+    let mut above: Vec<Row> =
+        sample.drain(..above).map(|row| row.into_shown(sink.options)).collect();
     let mut header = above.pop().unwrap_or_default();
     header.truncate(width(&header));
     records.see(&header);
@@ -58,23 +98,23 @@ pub(super) fn read(
     records.guessed = table.guess(&sample, sink)?;
     for row in sample.into_iter().map(Ok).chain(sampled.err().map(Err)).chain(rows) {
         let row = row?;
-        let swallowing = swallows(&row);
+        let swallowing = swallows(&row.values);
         if swallowing.is_some() {
             note_swallowed(sink)?;
         }
-        records.send(table.record(row, swallowing), sink)?;
+        records.send(table.record(row.into_shown(sink.options), swallowing), sink)?;
     }
     Ok(())
 }
 
 fn fill_sample(
-    rows: impl Iterator<Item = Result<Row, ReadError>>,
-    sample: &mut Vec<Row>,
+    rows: impl Iterator<Item = Result<Line, ReadError>>,
+    sample: &mut Vec<Line>,
 ) -> Result<(), ReadError> {
     let mut bytes = 0;
     for row in rows.take(SAMPLE_ROWS) {
         let row = row?;
-        bytes += row.iter().map(String::len).sum::<usize>();
+        bytes += row.values.iter().map(String::len).sum::<usize>();
         sample.push(row);
         if bytes > SAMPLE_BYTES_MAX {
             break;
@@ -139,11 +179,11 @@ impl Table {
     }
 
     /// The column with the most prose, if the text is one column and the header does not name it.
-    fn guess(&self, rows: &[Row], sink: &mut Sink<'_>) -> Result<Option<String>, ReadError> {
+    fn guess(&self, rows: &[Line], sink: &mut Sink<'_>) -> Result<Option<String>, ReadError> {
         if self.choice != Choice::One || sink.options.text_column(&self.names).is_some() {
             return Ok(None);
         }
-        let name = self.name(longest_column(rows).unwrap_or_default());
+        let name = self.name(longest_column(rows).unwrap_or(0));
         sink.note(if self.names.is_empty() {
             format!("no header is found, the text is taken from {name}")
         } else {
@@ -173,13 +213,16 @@ impl Table {
 }
 
 /// Whether nothing sets a header apart from its rows, as a name above numbers, dates or sentences does.
-fn may_be_data(header: &[String], rows: &[Row], options: &Options) -> bool {
+fn may_be_data(header: &[String], rows: &[Line], options: &Options) -> bool {
     let is_value = |cell: &String| {
         !is_name(cell) || cell.trim_start().starts_with(|next: char| next.is_ascii_digit())
     };
     let is_apart = |(at, name): (usize, &String)| {
-        let mut cells =
-            rows.iter().filter_map(|row| row.get(at)).filter(|cell| is_filled(cell)).peekable();
+        let mut cells = rows
+            .iter()
+            .filter_map(|row| row.values.get(at))
+            .filter(|cell| is_filled(cell))
+            .peekable();
         is_filled(name) && !is_value(name) && cells.peek().is_some() && cells.all(is_value)
     };
     !header.is_empty()
@@ -188,9 +231,10 @@ fn may_be_data(header: &[String], rows: &[Row], options: &Options) -> bool {
 }
 
 /// Position of the header in a table that may begin in any column.
-fn header_row(rows: &[Row], options: &Options) -> Option<usize> {
-    let margin = rows.iter().filter_map(|row| row.iter().position(|cell| is_filled(cell))).min()?;
-    let rows: Vec<&[String]> = rows.iter().map(|row| &row[margin..]).collect();
+fn header_row(rows: &[Line], options: &Options) -> Option<usize> {
+    let margin =
+        rows.iter().filter_map(|row| row.values.iter().position(|cell| is_filled(cell))).min()?;
+    let rows: Vec<&[String]> = rows.iter().map(|row| &row.values[margin..]).collect();
     // Names without a row below them are the data.
     header(&rows, options)
         .filter(|&at| at + 1 < rows.len() || options.text_column(rows[at]).is_some())
@@ -238,14 +282,15 @@ fn longest_column(rows: &[impl AsRef<[String]>]) -> Option<usize> {
 
 /// Whether a cell can be the name of a column: it is neither a number nor a sentence.
 pub(super) fn is_name(cell: &str) -> bool {
-    let (cell, words) = (cell.trim(), cell.split_whitespace().count());
+    let cell = cell.trim();
+    let words = cell.split_whitespace().count();
     let is_sentence =
         words > NAME_WORDS_MAX || words > 2 && cell.ends_with(['.', '!']) || cell.ends_with('。');
     !is_sentence && cell.parse::<f64>().is_err()
 }
 
 /// Whether a cell looks like a date, a time or a duration of ISO 8601.
-fn is_time(cell: &str) -> bool {
+pub(super) fn is_time(cell: &str) -> bool {
     let cell = cell.trim();
     cell.len() >= "00:00:00".len()
         && cell.chars().all(|next| next.is_ascii_digit() || "-:.PTHMS".contains(next))
@@ -263,6 +308,6 @@ fn width(row: &[String]) -> usize {
     row.iter().rposition(|cell| is_filled(cell)).map_or(0, |last| last + 1)
 }
 
-fn is_filled(cell: &str) -> bool {
+pub(super) fn is_filled(cell: &str) -> bool {
     !cell.trim().is_empty()
 }

@@ -4,6 +4,7 @@ mod binary;
 mod choice;
 mod hiding;
 mod notation;
+mod sheets;
 mod streams;
 mod workbooks;
 

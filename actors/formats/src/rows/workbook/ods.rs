@@ -3,14 +3,15 @@
 
 use std::io::{Read, Seek};
 
-use super::sheets::{COLUMNS_MAX, Sheets};
+use super::merges::{Merge, Numbered};
+use super::sheets::{COLUMNS_MAX, Sheets, report_missing_values};
 use crate::archive::Archive;
 use crate::content::Content;
 use crate::error::ReadError;
 use crate::packed::Room;
 use crate::rows::choice::is_wordy;
 use crate::rows::node::{ROW_BYTES_MAX, row_too_large};
-use crate::rows::table::Row;
+use crate::rows::table::{Line, Row};
 use crate::sink::Sink;
 use crate::xml::{Child, Element, is_among};
 use crate::{markup, package};
@@ -20,6 +21,8 @@ const MEDIA_TYPE: &[u8] = b"application/vnd.oasis.opendocument.spreadsheet";
 const MANIFEST: &str = "META-INF/manifest.xml";
 const ROW_GROUPS: &str = "table-row-group table-header-rows table-rows";
 const CELLS: &str = "table-cell covered-table-cell";
+const ROW_REPEATS: &str = "number-rows-repeated";
+const COLUMN_REPEATS: &str = "number-columns-repeated";
 /// Attributes with the value of a cell that has no paragraph.
 const VALUES: [&str; 5] = ["string-value", "date-value", "time-value", "boolean-value", "value"];
 /// Most rows that repeat counts add to a file. Further copies of a row have no new text.
@@ -43,6 +46,9 @@ pub(crate) fn read(
     book.find(tree.top());
     if sink.options.columns.is_empty() {
         let mut content = package::account(&mut archive, sink, |name| name == CONTENT);
+        if book.lacks_values {
+            report_missing_values(&mut content);
+        }
         if sink.options.with_hidden {
             content.append(book.hidden);
             content.hide("other parts", markup::annotations(&tree).trim_end().to_owned());
@@ -55,21 +61,24 @@ pub(crate) fn read(
     let mut copies_left = REPEATED_ROWS_MAX;
     let mut is_cut = false;
     for table in &book.tables {
-        let rows = table.rows.iter().flat_map(|&element| {
+        let rows = table.numbered_rows().flat_map(|(first, element)| {
             let row = row(element);
             let is_blank = row.as_ref().map_or(true, Vec::is_empty);
-            let wanted = if is_blank { 0 } else { repeats(element, "number-rows-repeated") - 1 };
+            let wanted = if is_blank { 0 } else { repeats(element, ROW_REPEATS) - 1 };
             let copies = wanted.min(copies_left);
             copies_left -= copies;
             is_cut |= copies < wanted;
-            std::iter::repeat_n(row, copies + 1)
+            let numbered = move |(copy, row): (usize, Result<Row, ReadError>)| {
+                Ok(Numbered { number: first.saturating_add(copy as u64), line: Line::of(row?) })
+            };
+            std::iter::repeat_n(row, copies + 1).enumerate().map(numbered)
         });
-        let rows = rows.map(|row| {
+        let rows = rows.map(|row: Result<Numbered, ReadError>| {
             let row = row?;
-            room.take(row.iter().map(|cell| cell.len() as u64 + 1).sum())?;
+            room.take(row.line.values.iter().map(|cell| cell.len() as u64 + 1).sum())?;
             Ok(row)
         });
-        sheets.read(rows, sink)?;
+        sheets.read(rows, table.merges().into_iter(), sink)?;
     }
     if is_cut {
         sink.note(format!("rows are repeated only {REPEATED_ROWS_MAX} times in all"))?;
@@ -82,11 +91,43 @@ pub(crate) fn read(
 struct Book<'a> {
     tables: Vec<Table<'a>>,
     hidden: Content,
+    /// Whether a formula has no saved value.
+    lacks_values: bool,
 }
 
 struct Table<'a> {
     element: Element<'a>,
     rows: Vec<Element<'a>>,
+}
+
+impl<'a> Table<'a> {
+    /// The rows, each after the position of its first copy.
+    fn numbered_rows(&self) -> impl Iterator<Item = (u64, Element<'a>)> {
+        self.rows.iter().scan(0_u64, |next, &row| {
+            let number = *next;
+            *next = number.saturating_add(repeats(row, ROW_REPEATS) as u64);
+            Some((number, row))
+        })
+    }
+
+    fn merges(&self) -> Vec<Merge> {
+        let mut merges = Vec::new();
+        for (first_row, row) in self.numbered_rows() {
+            let mut column = 0_usize;
+            for cell in row.children().filter(|cell| is_among(CELLS, cell.name())) {
+                let below = repeats(cell, "number-rows-spanned") as u64 - 1;
+                if below > 0 {
+                    merges.push(Merge {
+                        column,
+                        first_row,
+                        last_row: first_row.saturating_add(below),
+                    });
+                }
+                column = column.saturating_add(repeats(cell, COLUMN_REPEATS));
+            }
+        }
+        merges
+    }
 }
 
 impl<'a> Book<'a> {
@@ -126,6 +167,9 @@ impl<'a> Book<'a> {
                 self.hide(element);
             }
         }
+        self.lacks_values |= cell.attribute("formula").is_some()
+            && !cell.children().any(is_paragraph)
+            && VALUES.iter().all(|name| cell.attribute(name).is_none());
         let links = cell.all("a").filter_map(|link| link.attribute("href"));
         links.for_each(|target| self.hidden.hide("links", target.into_owned()));
     }
@@ -163,7 +207,7 @@ fn row(element: Element<'_>) -> Result<Row, ReadError> {
     for cell in element.children().filter(|cell| is_among(CELLS, cell.name())) {
         let text = value(cell);
         // A cell beyond the last column stands once, so that its text is read.
-        let count = repeats(cell, "number-columns-repeated");
+        let count = repeats(cell, COLUMN_REPEATS);
         let count = count.min(COLUMNS_MAX.saturating_sub(column)).max(1);
         if !text.is_empty() {
             bytes += text.len() * count;

@@ -7,19 +7,24 @@ use std::io::{BufReader, Read, Seek};
 use quick_xml::events::{BytesStart, BytesText, Event};
 use quick_xml::{Reader, Writer};
 
-use super::number_formats;
+use super::number_formats::{self, NumberFormats};
+use super::sheets::report_missing_values;
 use crate::archive::Archive;
 use crate::content::Content;
 use crate::error::ReadError;
 use crate::rows::choice::is_wordy;
 use crate::sink::Sink;
-use crate::xml::{Tree, local};
+use crate::xml::{Element, Tree, local};
 use crate::{markup, package};
 
 const BOOK: &str = "workbook.xml";
 const LINKS: &str = "_rels/workbook.xml.rels";
 const STYLES: &str = "styles.xml";
 const STRINGS: &str = "sharedStrings.xml";
+const STALE: &str = "only the saved values are read, which may be out of date";
+/// Functions that give another value each time the file is opened.
+const VOLATILE: [&str; 5] = ["NOW(", "TODAY(", "RAND(", "RANDBETWEEN(", "RANDARRAY("];
+const PIVOT_CACHES: &str = "pivotCache/pivotCacheDefinition";
 /// Most words in the name of a font with its style, such as `Times New Roman,Bold Italic`.
 const FONT_WORDS_MAX: usize = 4;
 
@@ -35,38 +40,54 @@ fn entry(names: &[String], path: &str) -> Option<String> {
     names.iter().find(|name| name.replace('\\', "/") == path).cloned()
 }
 
-/// Accounts for all but the cells.
-pub(super) fn account(archive: &mut Archive<impl Read + Seek>, sink: &Sink<'_>) -> Content {
-    // A sheet that is not found here counts as one of the other entries.
+/// The number formats. If the styles are damaged, they are unread and cells give their bare values.
+pub(super) fn formats(
+    archive: &mut Archive<impl Read + Seek>,
+    sink: &mut Sink<'_>,
+) -> NumberFormats {
     let folder = folder(archive.names()).unwrap_or_default();
-    let sheets = sheet_entries(archive, folder).unwrap_or_default();
-    let strings = entry(archive.names(), &format!("{folder}{STRINGS}")).unwrap_or_default();
-    let is_read = |name: &str| name == strings || sheets.contains(&name.replace('\\', "/"));
-    let mut content = package::account(archive, sink, is_read);
-    let is_scan = sink.options.with_hidden;
-    if is_scan && let Some(name) = entry(archive.names(), &format!("{folder}{STYLES}")) {
-        match archive.tree(&name) {
-            Ok(styles) => content.hide("number formats", number_formats::text(&styles)),
-            Err(error) => content.leave_out(name, error),
+    let mut formats = NumberFormats::default();
+    let Some(name) = entry(archive.names(), &format!("{folder}{STYLES}")) else { return formats };
+    let mut content = Content::default();
+    match archive.tree(&name) {
+        Ok(styles) => {
+            formats = NumberFormats::new(&styles);
+            if sink.options.columns.is_empty() {
+                content.hide("number formats", number_formats::text(&styles));
+            }
         }
+        Err(error) => content.leave_out(name, error),
     }
+    sink.attach(content);
+    formats
+}
+
+/// Accounts for all but the cells and the styles.
+pub(super) fn account(archive: &mut Archive<impl Read + Seek>, sink: &Sink<'_>) -> Content {
+    let folder = folder(archive.names()).unwrap_or_default();
+    let mut content = Content::default();
+    // A sheet that is not found here counts as one of the other entries.
+    let outline = outline(archive, folder).unwrap_or_else(|error| {
+        content.leave_out("the list of sheets", error);
+        Outline::default()
+    });
+    let strings = entry(archive.names(), &format!("{folder}{STRINGS}")).unwrap_or_default();
+    let is_read = |name: &str| name == strings || outline.sheets.contains(&name.replace('\\', "/"));
+    content.append(package::account(archive, sink, is_read));
+    report_pivot_tables(archive, &mut content);
+    let is_scan = sink.options.with_hidden;
     let mut used = HashSet::new();
     let mut names = archive.names().to_vec();
     names.retain(|name| is_read(name) && (is_scan || *name != strings));
     names.sort_by_key(|name| *name == strings);
     for name in names {
         let part = if name == strings { "strings in no cell" } else { "parts of sheets" };
-        let filter = archive.stream(&name).and_then(|xml| beside_cells(xml, &mut used));
-        if filter.as_ref().is_ok_and(|filter| filter.lacks_values) {
-            content.leave_out(
-                "formulas without a saved value",
-                "open and save the workbook to compute them",
-            );
-        }
-        if !is_scan {
-            continue;
-        }
-        match filter.and_then(|filter| filter.kept_text()) {
+        let text = archive.stream(&name).and_then(|xml| {
+            let filter = beside_cells(xml, &mut used)?;
+            filter.report_formulas(&outline, &mut content);
+            if is_scan { filter.kept_text() } else { Ok(String::new()) }
+        });
+        match text {
             Ok(text) => content.hide(part, text),
             Err(error) => content.leave_out(name, error),
         }
@@ -74,11 +95,35 @@ pub(super) fn account(archive: &mut Archive<impl Read + Seek>, sink: &Sink<'_>) 
     content
 }
 
-/// The entries whose cells are read as rows.
-fn sheet_entries(
-    archive: &mut Archive<impl Read + Seek>,
-    folder: &str,
-) -> Result<HashSet<String>, ReadError> {
+/// Reports pivot tables whose saved cells the program replaces when it opens the file.
+fn report_pivot_tables(archive: &mut Archive<impl Read + Seek>, content: &mut Content) {
+    let mut names = archive.names().to_vec();
+    names.retain(|name| name.contains(PIVOT_CACHES));
+    for name in names {
+        match archive.tree(&name) {
+            Ok(cache) if cache.top().children().any(|root| is_set(root, "refreshOnLoad")) => {
+                content.leave_out("pivot tables that are rebuilt on opening", STALE);
+            }
+            Ok(_) => {}
+            Err(error) => content.leave_out(name, error),
+        }
+    }
+}
+
+fn is_set(element: Element<'_>, attribute: &str) -> bool {
+    element.has(attribute, "1") || element.has(attribute, "true")
+}
+
+/// The facts that the main part of a workbook gives about its sheets.
+#[derive(Default)]
+struct Outline {
+    /// The entries whose cells are read as rows.
+    sheets: HashSet<String>,
+    /// Writers that cannot compute formulas save a zero for each, and ask the program to compute them on opening.
+    is_computed_on_opening: bool,
+}
+
+fn outline(archive: &mut Archive<impl Read + Seek>, folder: &str) -> Result<Outline, ReadError> {
     let mut tree = |path: &str| {
         let name = entry(archive.names(), &format!("{folder}{path}")).unwrap_or_default();
         archive.tree(&name)
@@ -95,7 +140,8 @@ fn sheet_entries(
         let target = targets.get(&sheet.attribute("id")?)?;
         Some(target.strip_prefix('/').map_or_else(|| format!("{folder}{target}"), str::to_owned))
     });
-    Ok(entries.collect())
+    let is_computed_on_opening = book.top().all("calcPr").any(|it| is_set(it, "fullCalcOnLoad"));
+    Ok(Outline { sheets: entries.collect(), is_computed_on_opening })
 }
 
 /// Filters a sheet or the shared strings, dropping the values of cells. A sheet adds to `used` the numbers of
@@ -142,6 +188,9 @@ struct Filter {
     text: String,
     cell: Cell,
     has_rows: bool,
+    has_formulas: bool,
+    /// Whether a formula calls one of [`VOLATILE`].
+    is_volatile: bool,
     /// Whether a formula has no saved value.
     lacks_values: bool,
     /// Shared strings so far.
@@ -160,6 +209,14 @@ struct Cell {
 }
 
 impl Filter {
+    fn report_formulas(&self, outline: &Outline, content: &mut Content) {
+        if self.lacks_values {
+            report_missing_values(content);
+        } else if self.is_volatile || self.has_formulas && outline.is_computed_on_opening {
+            content.leave_out("formulas that are computed on opening", STALE);
+        }
+    }
+
     fn kept_text(&self) -> Result<String, ReadError> {
         let kept = Tree::parse(String::from_utf8_lossy(&self.kept).into_owned(), "XLSX")?;
         Ok(markup::all(&kept).trim_end().to_owned())
@@ -174,11 +231,7 @@ impl Filter {
                 let role = self.role(start, parent, used);
                 self.open.push(role);
                 if role != Role::Kept {
-                    let mut attributes = start.attributes();
-                    let values = attributes.with_checks(false).map_while(Result::ok);
-                    let mut wordy = values.filter(|attribute| is_wordy(&attribute.value));
-                    return wordy
-                        .try_for_each(|attribute| self.keep_line(&unescaped(&attribute.value)));
+                    return self.keep_wordy_attributes(start);
                 }
             }
             Event::End(_) => {
@@ -259,6 +312,7 @@ impl Filter {
                 // An empty string is a value.
                 let has_value =
                     !first.is_empty() || values > 0 && matches!(&*kind, "str" | "inlineStr");
+                self.has_formulas |= has_formula;
                 self.lacks_values |= has_formula && !has_value;
                 // The library reads only one of several values.
                 if values > 1 {
@@ -270,6 +324,7 @@ impl Filter {
             Role::Formula => {
                 self.cell.has_formula = true;
                 let formula = unescaped(&text);
+                self.is_volatile |= VOLATILE.iter().any(|call| formula.contains(call));
                 let strings: Vec<&str> = formula.split('"').skip(1).step_by(2).collect();
                 let strings = strings.join(" ");
                 if is_wordy(&strings) {
@@ -278,6 +333,16 @@ impl Filter {
             }
             Role::Header => self.keep_line(&without_codes(&unescaped(&text)))?,
             Role::Kept | Role::Rows | Role::Value | Role::Shown | Role::ShownText => {}
+        }
+        Ok(())
+    }
+
+    fn keep_wordy_attributes(&mut self, start: &BytesStart<'_>) -> Result<(), ReadError> {
+        for attribute in start.attributes().with_checks(false) {
+            let attribute = attribute.map_err(|error| ReadError::damaged("XLSX", error))?;
+            if is_wordy(&attribute.value) {
+                self.keep_line(&unescaped(&attribute.value))?;
+            }
         }
         Ok(())
     }

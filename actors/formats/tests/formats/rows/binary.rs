@@ -73,7 +73,7 @@ fn xlsb(cells: &[Cell<'_>]) -> Vec<u8> {
         sheet.extend(record(0, &words(&[row.into(), 0, 0, 0, 0])));
         sheet.extend(record(6, &[words(&[column.into(), 0]), string(text)].concat()));
     }
-    sheet.extend(record(0x92, &[]));
+    sheet.extend([record(0x92, &[]), record(0x82, &[])].concat());
     let link = |kind: &str, to: &str| {
         let kind =
             format!("http://schemas.openxmlformats.org/officeDocument/2006/relationships/{kind}");
