@@ -93,6 +93,7 @@ fn restore_meaning(document: &Document, html: &str) -> Vec<Unread> {
     let rewritten = notation::rewrite(document.root());
     prepare::unfold(document);
     prepare::keep_notes(document);
+    prepare::keep_prose(document);
     rewritten.unread
 }
 

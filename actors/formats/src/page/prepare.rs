@@ -1,10 +1,10 @@
 //! Changes a page before Readability reads it, so that it keeps notes and folded parts and is not misled by furniture.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use dom_query::{Document, NodeRef};
 
-use crate::html::elements::is_among;
+use crate::html::elements::{is_among, is_block};
 
 /// Readability adds the banners around a shorter article to it. Its default is 500.
 pub(super) const ARTICLE_CHARS_MIN: usize = 200;
@@ -15,6 +15,13 @@ const FURNITURE: &str = "nav, aside, body > footer, figcaption, dialog, svg, .mw
 /// Words in the class or the role of a note.
 const NOTE_WORDS: &str =
     "admonition callout caution danger endnote endnotes footnote footnotes note sidenote warning";
+/// Parts of a class or an id for which Readability drops an element, although authors also give them to prose.
+const AMBIGUOUS: &str =
+    "comment community extra legends menu related remark share social supplemental";
+/// Fewest characters of a paragraph that shows its parent to be a text.
+const PROSE_CHARS_MIN: usize = 80;
+/// Fewer words without the end of a sentence are a label, such as `Share this article`.
+const STATEMENT_WORDS_MIN: usize = 4;
 const HEADINGS: &str = "h2 h3 h4 h5 h6 dt summary";
 /// Levels between a button that opens a panel and the sibling of that panel.
 const TOGGLE_DEPTH_MAX: usize = 3;
@@ -51,6 +58,41 @@ fn is_plain_aside(node: NodeRef<'_>) -> bool {
             .flatten()
             .any(|next| next.has_name("p"))
         && !node.descendants_it().any(|inner| inner.has_name("a"))
+}
+
+/// Removes the misleading names of paragraphs that stand among prose and have no links. Teasers and buttons have some.
+pub(super) fn keep_prose(document: &Document) {
+    let is_prose = |node: &&NodeRef<'_>| {
+        !is_ambiguous(**node) && node.normalized_char_count() >= PROSE_CHARS_MIN
+    };
+    let paragraphs = document.select("p");
+    let parents = paragraphs.nodes().iter().filter(is_prose).filter_map(NodeRef::parent);
+    let texts: HashSet<_> = parents.map(|parent| parent.id).collect();
+    for node in document.select("p, div").nodes() {
+        let is_in_text = node.parent().is_some_and(|parent| texts.contains(&parent.id));
+        if is_in_text && is_ambiguous(*node) && is_statement(*node) {
+            node.remove_attrs(&["class", "id"]);
+        }
+    }
+}
+
+fn is_ambiguous(node: NodeRef<'_>) -> bool {
+    [node.class(), node.id_attr()].iter().flatten().any(|names| {
+        let names = names.to_ascii_lowercase();
+        !names.contains("hidden") && AMBIGUOUS.split(' ').any(|part| names.contains(part))
+    })
+}
+
+/// Whether an element is one paragraph of plain words.
+fn is_statement(node: NodeRef<'_>) -> bool {
+    let is_foreign = |name: &str| matches!(name, "a" | "button" | "input") || is_block(name);
+    if node.descendants_it().any(|inner| inner.node_name().is_some_and(|name| is_foreign(&name))) {
+        return false;
+    }
+    let text = node.text();
+    let is_long = text.split_whitespace().count() >= STATEMENT_WORDS_MIN;
+    let text = text.trim_end();
+    text.ends_with(['.', '。', '।']) || is_long && !text.ends_with(':')
 }
 
 /// Opens the panels of accordions and tabs, and makes text of the buttons that name them.

@@ -27,6 +27,22 @@ fn urls(page: &Page) -> Vec<&str> {
 }
 
 #[test]
+fn prose_stays_although_its_class_resembles_boilerplate() {
+    let warning = "<p class=related>Never refuel while running.</p>";
+    assert_eq!(text(&article(warning)), "P | Never refuel while running. | P");
+    let price = "<div class=share-price>Share price: 44 euros</div>";
+    assert_eq!(text(&article(price)), "P | Share price: 44 euros | P");
+    for boilerplate in [
+        "<p class=related>Read also <a href=/wasps>our story on wasps</a>.</p>",
+        "<p class=related>More stories like this one:</p>",
+        "<div class=social>Share this article</div>",
+        "<div class=comments><p>I liked this story a lot.</p></div>",
+    ] {
+        assert_eq!(text(&article(boilerplate)), "P | P", "{boilerplate}");
+    }
+}
+
+#[test]
 fn folded_panels_stay_with_their_questions() {
     for html in [
         "<div class=accordion><h3><button aria-expanded=false>Dogs?</button></h3><div class=collapse><p>Yes.</p></div></div>",
