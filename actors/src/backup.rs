@@ -5,6 +5,7 @@
 //! current leader of the meta group. Nothing is deleted before that. A backup is complete only after it has passed the
 //! check of a restore, and no blob is deleted between that check and the next backup.
 
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
@@ -76,6 +77,8 @@ pub struct Settings {
 pub enum BackupError {
     #[error("backup.location is not set")]
     NoLocation,
+    #[error("backup.location: the directory {} does not exist on this node: create or mount it", .0.display())]
+    NoDirectory(PathBuf),
     #[error("{0} is being made")]
     Busy(BackupId),
     #[error("no node leads the cluster map, or it does not answer")]
@@ -199,7 +202,18 @@ impl Backups {
         Ok(status(&store, cluster, backup, running).await?)
     }
 
+    /// Fails if the location is a directory that this node lacks. A backup could not even record its failure there.
+    pub fn check_directory(&self) -> Result<(), BackupError> {
+        if let Some(BackupLocation::Directory(directory)) = &self.inner.settings.to
+            && matches!(directory.try_exists(), Ok(false))
+        {
+            return Err(BackupError::NoDirectory(directory.clone()));
+        }
+        Ok(())
+    }
+
     async fn store(&self) -> Result<Store, BackupError> {
+        self.check_directory()?;
         let location = self.inner.settings.to.as_ref().ok_or(BackupError::NoLocation)?;
         Ok(Store::open(location).await?)
     }

@@ -14,7 +14,7 @@ use super::skep::{against, check, restore_with};
 use super::{WITHIN, back_up, folder, options, revived, send};
 use crate::models::bundle;
 use crate::search::serve;
-use crate::stage::{call, eventually, same, text};
+use crate::stage::{call, eventually, operator, same, text};
 
 const TEXT: &str = "The rent of flat 2 is due monthly.";
 
@@ -160,4 +160,20 @@ async fn a_text_that_is_lost_everywhere_is_named_and_the_rest_is_restored() -> R
     let key = &cluster.tenant()?.api_key;
     let target = format!("/v1/documents/{lost}?text=true");
     call(&cluster, 0, key, "GET", &target, None).await?.problem(410, "content_lost").map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_missing_directory_is_named_and_a_backup_works_once_it_exists() -> Result<()> {
+    let parent = tempfile::tempdir()?;
+    let to = parent.path().join("share");
+    let cluster = Cluster::start(1, options(&to)).await?;
+    let cause = format!("the directory {} does not exist on this node", to.display());
+    for command in ["backup", "backups"] {
+        let ended = against(&cluster, &["cluster", command]).await?;
+        ensure!(ended.code != Some(0) && ended.stderr.contains(&cause), "{command}: {ended:?}");
+    }
+    let answer = operator(&cluster, 0, "POST", "/admin/v1/backups", Some(&json!({}))).await?;
+    answer.problem(409, "conflict")?;
+    fs::create_dir(&to)?;
+    back_up(&cluster, 0).await.map(drop)
 }

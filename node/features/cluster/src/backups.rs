@@ -38,6 +38,7 @@ async fn begin(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     let write = operator.idempotent_write(&idempotency, body.digests);
+    app.system.backups.check_directory().map_err(not_now)?;
     let new = backup_id();
     let running = app.system.backups.running().await.map_err(not_now)?;
     // A repeated request may find the backup that the first one began.
@@ -121,7 +122,9 @@ async fn resume(
 
 fn not_now(error: BackupError) -> Problem {
     let code = match &error {
-        BackupError::NoLocation | BackupError::Busy(_) => Code::Conflict,
+        BackupError::NoLocation | BackupError::NoDirectory(_) | BackupError::Busy(_) => {
+            Code::Conflict
+        }
         BackupError::NoLeader => Code::NoLeader,
         // The location does not answer; that is no conflict with the state of the cluster.
         BackupError::Source(_) => Code::NotReady,
