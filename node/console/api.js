@@ -58,6 +58,7 @@ export const ROUTES = {
   submitJob: 'POST /v1/jobs',
   job: 'GET /v1/jobs/{id}',
   jobTasks: 'GET /v1/jobs/{id}/tasks',
+  jobDocument: 'GET /v1/jobs/{id}/documents/{doc_id}',
   jobReport: 'GET /v1/jobs/{id}/report',
   jobResults: 'GET /v1/jobs/{id}/results',
   jobEvents: 'GET /v1/jobs/{id}/events',

@@ -32,7 +32,7 @@ const QUARANTINE = 70;
 const UNITS_MAX = 160;
 const PAGE = 10;
 const SHOWN_EVENTS = 8;
-const hasEnded = ({ status }) => ['completed', 'failed', 'cancelled'].includes(status);
+export const hasEnded = ({ status }) => ['completed', 'failed', 'cancelled'].includes(status);
 
 export default function Job({ id }) {
   const [events, setEvents] = useState([]);

@@ -1,7 +1,9 @@
 // The playground: a text, its findings where they stand, and the call that finds them.
-import { curl, inUnits, request, session } from '../api.js';
+import { call, curl, inUnits, pause, request, session } from '../api.js';
 import { Bar, Choice, Copy, Head, Wrong, html, means, n, soft, tell } from '../parts.js';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from '../vendor.js';
+import { send } from './documents.js';
+import { hasEnded } from './job.js';
 
 const CHARACTERS_MAX = 20_000;
 /** Where a risk leads to quarantine. */
@@ -54,7 +56,11 @@ export default function Playground() {
   const [isLive, setLive] = useState(operator);
   const [found, setFound] = useState(null);
   const [problem, setProblem] = useState(null);
+  const [unread, setUnread] = useState([]);
   const turn = useRef(0);
+  /** Stops the wait for the job of a dropped file. */
+  const reading = useRef(null);
+  useEffect(() => () => reading.current?.abort(), []);
 
   const scan = async (content) => {
     turn.current += 1;
@@ -69,7 +75,7 @@ export default function Playground() {
         body: { docs: [{ id: 'text', content: content.toWellFormed?.() ?? content }] },
       });
       if (mine === turn.current) {
-        setFound({ text: content, ms, ...body.results[0] });
+        setFound({ text: content, ms, ...body.results[0], unread });
         setProblem(null);
       }
     } catch (error) {
@@ -84,7 +90,9 @@ export default function Playground() {
   }, [text, isLive]);
   const write = (content) => {
     turn.current += 1;
+    reading.current?.abort();
     setText(content);
+    setUnread([]);
     setSample('');
   };
   const choose = (key) => {
@@ -95,21 +103,35 @@ export default function Playground() {
     const [file] = event.dataTransfer.files;
     if (!file) return;
     event.preventDefault();
-    const characters = [...(await file.text())];
-    write(characters.slice(0, CHARACTERS_MAX).join(''));
-    tell(
-      characters.length > CHARACTERS_MAX
-        ? `The first ${n(CHARACTERS_MAX)} characters of ${file.name}`
-        : `${file.name} is here`,
-    );
+    reading.current?.abort();
+    reading.current = new AbortController();
+    const { signal: abort } = reading.current;
+    const began = performance.now();
+    tell(`Reading ${file.name}`);
+    try {
+      const { id, only } = await scanFile(file, abort);
+      if (abort.aborted) return;
+      if (!only) {
+        location.hash = `#/jobs/${id}`;
+        return;
+      }
+      write(only.content);
+      setUnread(only.result.unread);
+      setFound({ ...only.result, text: only.content, ms: performance.now() - began });
+      setProblem(null);
+    } catch (error) {
+      if (!abort.aborted) setProblem(error);
+    }
   };
   const current = found?.text === text ? found : null;
   const groups = useMemo(() => (current ? grouped(inUnits(text, current.spans)) : []), [current]);
 
-  return html`<${Head} title="Playground" text="Write, paste or drop a text. Findings are marked where they stand.">
+  return html`<${Head} title="Playground" text="Write or paste a text, or drop a file. Findings are marked where they stand.">
       <${Choice} label="Sample" options=${Object.entries(SAMPLES).map(([key, [name]]) => [key, name])} value=${sample} pick=${choose} /><//>
     ${problem && html`<${Wrong} problem=${problem} />`}
     <${Verdict} found=${current} isEmpty=${!text.trim()} text=${text} findings=${groups.length} />
+    ${unread.length > 0 && html`<div class="wrong" role="alert"><h2>These parts were not read</h2>
+      <ul>${unread.map(({ part, reason }) => html`<li>${part}: ${reason}</li>`)}</ul></div>`}
     <div class="bench">
       <${Paper} text=${text} groups=${groups} isWhole=${groups.some(({ spans }) => spans.some(isPassage))} write=${write} drop=${drop} scan=${() => scan(text)} />
       <aside class="side">
@@ -117,7 +139,7 @@ export default function Playground() {
           <label class="row">
             <input type="checkbox" checked=${isLive} onChange=${(event) => setLive(event.target.checked)} />
             <span>while I write</span></label>
-          <p class="small quiet">${operator ? 'Scans of an operator are not billed.' : 'Each scan is billed as one document.'}</p></section>
+          <p class="small quiet">${operator ? 'Scans of an operator are not billed.' : 'Each scan is billed as one document, and a dropped file as a job.'}</p></section>
         ${
           found &&
           html`<section><h2>Signals</h2><dl class="signals">${Object.entries(SIGNALS).map(
@@ -131,10 +153,25 @@ export default function Playground() {
       </aside></div>`;
 }
 
+/**
+ * Scans a file as a job, whose reader also gives hidden text and unread parts. Gives the id of the job, and its only
+ * document if that has a verdict and fits into one scan.
+ */
+async function scanFile(file, abort) {
+  const { id, documents } = await call('submitJob', { abort, body: { type: 'scan', inputs: [await send(file)] } });
+  if (documents !== 1) return { id };
+  while (!hasEnded(await call('job', { abort, path: { id } }))) await pause(PAUSE_MS);
+  const [result] = (await call('jobResults', { abort, path: { id } })).data;
+  if (result?.status !== 'done') return { id };
+  const only = await call('jobDocument', { abort, path: { id, doc_id: result.doc_id } });
+  return only.content.trim() && [...only.content].length <= CHARACTERS_MAX ? { id, only } : { id };
+}
+
 function Verdict({ found, isEmpty, text, findings }) {
   const risk = found?.risk ?? 0;
   const size = `${n([...text].length)} characters`;
-  const title = isEmpty ? 'Nothing to scan' : found ? (found.quarantine ? 'Quarantine' : 'Allow') : 'Not scanned yet';
+  const allow = found?.unread.length > 0 ? 'Allow, partly read' : 'Allow';
+  const title = isEmpty ? 'Nothing to scan' : found ? (found.quarantine ? 'Quarantine' : allow) : 'Not scanned yet';
   const more = isEmpty
     ? 'Write or paste a text.'
     : found
