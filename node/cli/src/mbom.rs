@@ -69,8 +69,12 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
                 ));
             }
             let Mbom { results, approved_by, timestamp, .. } = manifest;
+            let partly_read = match results.iter().filter(|one| !one.unread.is_empty()).count() {
+                0 => String::new(),
+                count => format!(", {count} partly read"),
+            };
             Ok(output.line(&format!(
-                "{} results, approved by {approved_by} at {timestamp}",
+                "{} results{partly_read}, approved by {approved_by} at {timestamp}",
                 results.len()
             ))?)
         }

@@ -168,6 +168,10 @@ pub struct ResultSummary {
     pub quarantined: u64,
     #[schema(value_type = u32)]
     pub allowed: u64,
+    /// Documents whose `unread` is not empty. They also count by their verdict, which covers only the other parts.
+    #[serde(default)]
+    #[schema(value_type = u32)]
+    pub partly_read: u64,
     /// Documents by risk, in bands of equal width from 0 to 100.
     pub risks: Vec<RiskBand>,
     /// The most frequent reasons, at most 100.

@@ -34,6 +34,18 @@ pub struct MbomResult {
     pub quarantine: bool,
     pub reasons: Vec<String>,
     pub model: Option<String>,
+    /// The parts of the document that the verdict does not cover. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unread: Vec<MbomUnread>,
+}
+
+/// An unread part of an approved document.
+// Unlike `files::Unread`, it refuses unknown fields, because the signature would not cover them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MbomUnread {
+    pub part: String,
+    pub reason: String,
 }
 
 /// Totals of the approved results.

@@ -4,12 +4,16 @@ use anyhow::Result;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tests::Cluster;
+use tests::raw::Request;
 
 use super::{BAD, GOOD};
 use crate::cli::Shell;
 use crate::stage::{account, call, on_shared_nodes, same, text};
 
 const PICTURE: &str = "scan.gif";
+/// A manifest that was signed before its results could have `unread`, and its public key.
+const EARLIER_MANIFEST: &str = include_str!("../../fixtures/mbom.json");
+const EARLIER_KEY: &str = "541fbf380c2d9e52b5940bf5bb91a75f78974c43fad762b0b9b592999da42a33";
 
 /// A mail with a text and a picture.
 fn mail() -> String {
@@ -142,6 +146,74 @@ async fn the_first_page_of_the_default_size_has_every_verdict() {
         body["page"] = json!(3);
         let answer = call(cluster, 0, &key, "POST", "/v1/scan", Some(&body)).await?.ok(200)?;
         same("a later page", &answer["results"][0]["doc_id"], &json!("doc_200"))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_summary_of_a_job_counts_partly_read_documents() {
+    on_shared_nodes(async |cluster| {
+        let desk = Desk::new(cluster).await?;
+        let (job, _) = desk.job("a.eml a.jsonl").await?;
+        let path = format!("/v1/jobs/{job}/summary");
+        let summary = call(cluster, 2, &desk.key, "GET", &path, None).await?.ok(200)?;
+        let totals = ["allowed", "quarantined", "partly_read"].map(|name| summary[name].as_u64());
+        same("totals", totals, [Some(1); 3])?;
+        desk.shell()
+            .says(&[(&*format!("job summary {job} --output table"), 0, "partly read")])
+            .await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_manifest_signs_the_unread_parts_of_its_results() {
+    on_shared_nodes(async |cluster| {
+        let desk = Desk::new(cluster).await?;
+        let client = cluster.clients_of(&desk.key)?;
+        let results = desk.shell().json("scan a.eml a.jsonl").await?;
+        let manifest = client.create_mbom("QA", None, &results, "both").await?.body;
+        same("a partly read file", &manifest["results"][0]["unread"], &unread())?;
+        same("a whole file", manifest["results"][1].get("unread"), None)?;
+        let key = client.mbom_key().await?.body.public_key;
+        let verify = format!("mbom verify mbom.json --public-key {key}");
+        let extended = json!([{"part": PICTURE, "reason": "not text but GIF", "checked": true}]);
+        let cases = [
+            (unread(), 0, "2 results, 1 partly read"),
+            (json!([]), 1, "was changed"),
+            (extended, 1, "unknown field"),
+        ];
+        for (parts, code, words) in cases {
+            let mut manifest = manifest.clone();
+            manifest["results"][0]["unread"] = parts;
+            std::fs::write(desk.folder.path().join("mbom.json"), manifest.to_string())?;
+            desk.shell().says(&[(&*verify, code, words)]).await?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_manifest_from_before_unread_parts_still_verifies() {
+    on_shared_nodes(async |cluster| {
+        let desk = Desk::new(cluster).await?;
+        std::fs::write(desk.folder.path().join("mbom.json"), EARLIER_MANIFEST)?;
+        let verify = format!("mbom verify mbom.json --public-key {EARLIER_KEY}");
+        desk.shell().says(&[(&*verify, 0, "1 results, approved by QA")]).await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_api_document_shows_one_column_or_a_list() {
+    on_shared_nodes(async |cluster| {
+        let document = Request::get("/openapi.json").send(&cluster.url(0)).await?.ok(200)?;
+        let column = &document["components"]["schemas"]["JobOptions"]["properties"]["column"];
+        let name = json!({"type": "string", "minLength": 1, "maxLength": 200});
+        let list = json!({"type": "array", "items": name, "minItems": 1, "maxItems": 64});
+        same("forms", &column["oneOf"], &json!([name, list]))?;
+        text(column, "description").map(drop)
     })
     .await;
 }

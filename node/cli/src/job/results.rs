@@ -75,6 +75,7 @@ pub(super) async fn summary(job: &str, context: &Context) -> Result<(), Failure>
     let totals = [
         ("quarantined".to_owned(), summary.quarantined),
         ("allowed".to_owned(), summary.allowed),
+        ("partly read".to_owned(), summary.partly_read),
         ("failed".to_owned(), summary.counts.failed),
     ];
     let rows = totals.into_iter().chain(risks).chain(reasons);

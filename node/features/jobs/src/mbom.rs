@@ -2,6 +2,8 @@
 //! is the same on every node.
 
 use actors::shares::compute;
+use api::files::Unread;
+use api::mbom::MbomUnread;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -20,11 +22,13 @@ use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::query::NoQuery;
 
+use crate::jobs::submission::unread_parts;
+
 /// Characters of an id, a reason or the name of a model.
 const TEXT_MAX: usize = 400;
 const REASONS_MAX: usize = 256;
 /// Fields of results that a manifest leaves out. They are accepted, so that a client can send what it got.
-const LEFT_OUT: [&str; 11] = [
+const LEFT_OUT: [&str; 10] = [
     "action",
     "decided_by",
     "signals",
@@ -35,7 +39,6 @@ const LEFT_OUT: [&str; 11] = [
     "status",
     "attempt",
     "note",
-    "unread",
 ];
 
 /// The routes of this file.
@@ -80,10 +83,14 @@ fn result(object: &mut Object<'_, '_>) -> Option<api::mbom::MbomResult> {
     let reasons =
         object.optional("reasons", |all| all.list(0..=REASONS_MAX, |one| one.text(1..=TEXT_MAX)));
     let model = object.optional("model", |model| model.text(1..=TEXT_MAX));
+    let unread = object.optional("unread", |all| {
+        unread_parts(all.about("The parts of the document that the verdict does not cover"))
+    });
     for name in LEFT_OUT {
         object.optional(name, |value| value.about("Not part of the manifest").json());
     }
     let reasons = reasons.unwrap_or_default();
+    let unread = unread.into_iter().flatten();
     Some(api::mbom::MbomResult {
         doc_id: doc_id?,
         sha256,
@@ -91,6 +98,7 @@ fn result(object: &mut Object<'_, '_>) -> Option<api::mbom::MbomResult> {
         quarantine: quarantine?,
         reasons,
         model,
+        unread: unread.map(|Unread { part, reason }| MbomUnread { part, reason }).collect(),
     })
 }
 

@@ -129,6 +129,19 @@ impl Draft {
         Some(value.into_iter().collect())
     }
 
+    pub(super) fn one_or_list<'v, T>(
+        &self,
+        most: usize,
+        mut read: impl FnMut(Item<'_, 'v>) -> Option<T>,
+    ) -> Option<Vec<T>> {
+        let item = Self::default();
+        let value = read(Item::described_in(&item));
+        let one = self.adopt(item);
+        let list = ArrayBuilder::new().items(one.clone()).min_items(Some(1)).max_items(Some(most));
+        self.set(OneOfBuilder::new().item(one).item(list));
+        Some(value.into_iter().collect())
+    }
+
     pub(super) fn object<'v, T>(
         &self,
         read: impl FnOnce(&mut Object<'_, 'v>) -> Option<T>,
@@ -189,6 +202,8 @@ impl Draft {
             object.examples.extend(inner.example.get().map(Into::into));
         } else if let RefOr::T(Schema::Array(array)) = &mut schema {
             array.description = about.map(str::to_owned);
+        } else if let RefOr::T(Schema::OneOf(choice)) = &mut schema {
+            choice.description = about.map(str::to_owned);
         }
         schema
     }

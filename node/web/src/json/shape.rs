@@ -398,16 +398,17 @@ impl<'v> Item<'_, 'v> {
         Some(list)
     }
 
-    /// One value, or an array of such values. The API document shows the single value.
+    /// One value, or an array of such values.
     pub fn one_or_list<T>(
         self,
         most: usize,
         mut read: impl FnMut(Item<'_, 'v>) -> Option<T>,
     ) -> Option<Vec<T>> {
-        if matches!(self.value, Value::List(_)) {
-            return self.list(1..=most, read);
+        match self.draft {
+            Some(draft) => draft.one_or_list(most, read),
+            None if matches!(self.value, Value::List(_)) => self.list(1..=most, read),
+            None => read(self).map(|one| vec![one]),
         }
-        read(self).map(|one| vec![one])
     }
 
     /// An object with known fields.
@@ -439,8 +440,7 @@ impl<'v> Item<'_, 'v> {
         for (key, value) in fields {
             let at = Pointer::Key(&at, &key);
             let item = Item { value, at, findings, excess_is_413: false, draft: None };
-            let value = read(&key, item);
-            map.extend(value.map(|value| (key.into_owned(), value)));
+            map.extend(read(&key, item).map(|value| (key.into_owned(), value)));
         }
         Some(map)
     }

@@ -143,8 +143,8 @@ class ApprovedResult(TypedDict):
     """Not part of the manifest"""
     status: NotRequired[Any]
     """Not part of the manifest"""
-    unread: NotRequired[Any]
-    """Not part of the manifest"""
+    unread: NotRequired[Sequence[UnreadPart]]
+    """The parts of the document that the verdict does not cover"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1028,7 +1028,7 @@ class JobDocument:
 
 
 class JobOptions(TypedDict, total=False):
-    column: str
+    column: str | Sequence[str]
     """The column or field of `inputs` with the text, or a list of them"""
     depth: Depth
     max_attempts: int
@@ -1362,6 +1362,8 @@ class MbomResult:
     risk: int
     sha256: str | None = None
     """SHA-256 of the document."""
+    unread: list[MbomUnread] | None = None
+    """The parts of the document that the verdict does not cover. Absent if there are none."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1372,6 +1374,14 @@ class MbomSummary:
     max_risk: int
     quarantined_count: int
     total_docs: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class MbomUnread:
+    """An unread part of an approved document."""
+
+    part: str
+    reason: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2120,6 +2130,10 @@ class ResultSummary:
     allowed: int
     counts: Counts
     id: str
+    partly_read: int | None = None
+    """Documents whose `unread` is not empty. They also count by their verdict, which covers only
+    the other parts.
+    """
     quarantined: int
     reasons: list[ReasonCount]
     """The most frequent reasons, at most 100."""

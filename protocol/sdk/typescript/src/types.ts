@@ -104,8 +104,8 @@ export interface ApprovedResult {
   spans?: unknown;
   /** Not part of the manifest */
   status?: unknown;
-  /** Not part of the manifest */
-  unread?: unknown;
+  /** The parts of the document that the verdict does not cover */
+  unread?: UnreadPart[];
 }
 
 /** A verdict and its reasons. */
@@ -975,7 +975,7 @@ export interface JobDocument {
 
 export interface JobOptions {
   /** The column or field of `inputs` with the text, or a list of them */
-  column?: string;
+  column?: string | string[];
   depth?: Depth;
   /** Attempts of each task */
   max_attempts?: number;
@@ -1302,6 +1302,8 @@ export interface MbomResult {
   risk: number;
   /** SHA-256 of the document. */
   sha256?: string | null;
+  /** The parts of the document that the verdict does not cover. Absent if there are none. */
+  unread?: MbomUnread[];
 }
 
 /** Totals of the approved results. */
@@ -1310,6 +1312,12 @@ export interface MbomSummary {
   max_risk: number;
   quarantined_count: number;
   total_docs: number;
+}
+
+/** An unread part of an approved document. */
+export interface MbomUnread {
+  part: string;
+  reason: string;
 }
 
 /** Response of `GET /v1/me`. */
@@ -2007,6 +2015,11 @@ export interface ResultSummary {
   allowed: number;
   counts: Counts;
   id: string;
+  /**
+   * Documents whose `unread` is not empty. They also count by their verdict, which covers only the
+   * other parts.
+   */
+  partly_read?: number;
   quarantined: number;
   /** The most frequent reasons, at most 100. */
   reasons: ReasonCount[];

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use protocol::jobs::{Blob, Job, TaskState};
 use protocol::{GroupId, TenantId};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use web::app::App;
 use web::query::Parameters;
 
@@ -134,6 +135,8 @@ pub struct Outline<'a> {
     pub(super) quarantine: Option<bool>,
     #[serde(default)]
     pub(super) reasons: Vec<String>,
+    #[serde(default)]
+    pub(super) unread: Vec<IgnoredAny>,
 }
 
 impl<'a> Outline<'a> {
@@ -179,7 +182,7 @@ impl ResultFilter {
         if self.is_empty() {
             return Ok(true);
         }
-        let Outline { doc_id: _, status, risk, quarantine, reasons } = Outline::read(line)?;
+        let Outline { status, risk, quarantine, reasons, .. } = Outline::read(line)?;
         let has = |wanted: &str| reasons.iter().any(|reason| is_of(reason, wanted));
         Ok(self.status.is_none_or(|wanted| status == wanted)
             && self.reason.as_deref().is_none_or(has)

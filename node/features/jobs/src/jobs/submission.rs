@@ -144,12 +144,14 @@ fn labelled(object: &mut Object<'_, '_>) -> Option<Document> {
             .about("Its class or answer in a data set, for the report of the job")
             .text(1..=LABEL_CHARACTERS_MAX)
     });
-    let unread = object.optional("unread", |all| {
-        let all =
-            all.about("The parts of its file that the caller left out; its result repeats them");
-        all.list(0..=UNREAD_MAX, |one| one.named("UnreadPart").object(unread))
-    });
+    let about = "The parts of its file that the caller left out; its result repeats them";
+    let unread = object.optional("unread", |all| unread_parts(all.about(about)));
     Some(Document { label, unread: unread.unwrap_or_default(), ..document? })
+}
+
+/// Reads a list of unread parts, as a result has it.
+pub(crate) fn unread_parts(all: Item<'_, '_>) -> Option<Vec<Unread>> {
+    all.list(0..=UNREAD_MAX, |one| one.named("UnreadPart").object(unread))
 }
 
 fn unread(object: &mut Object<'_, '_>) -> Option<Unread> {

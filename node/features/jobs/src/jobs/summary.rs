@@ -63,6 +63,7 @@ pub(super) async fn summary(
         counts: job.counts.into(),
         quarantined: totals.quarantined.into(),
         allowed: totals.allowed.into(),
+        partly_read: totals.partly_read.into(),
         risks: totals.bands(),
         reasons: totals.most_frequent(),
     };
@@ -78,6 +79,7 @@ struct Totals {
     risks: [u32; BANDS],
     quarantined: u32,
     allowed: u32,
+    partly_read: u32,
     reasons: BTreeMap<String, u32>,
 }
 
@@ -86,12 +88,13 @@ impl Totals {
     fn read(records: &[u8]) -> std::io::Result<Self> {
         let mut totals = Self::default();
         for line in lines(records) {
-            let Outline { risk, quarantine, reasons, .. } = Outline::read(line)?;
+            let Outline { risk, quarantine, reasons, unread, .. } = Outline::read(line)?;
             if let Some(risk) = risk {
                 totals.risks[usize::from(risk / BAND).min(BANDS - 1)] += 1;
             }
             totals.quarantined += u32::from(quarantine == Some(true));
             totals.allowed += u32::from(quarantine == Some(false));
+            totals.partly_read += u32::from(!unread.is_empty());
             for reason in reasons {
                 *totals.reasons.entry(reason).or_default() += 1;
             }
@@ -103,6 +106,7 @@ impl Totals {
         self.risks.iter_mut().zip(part.risks).for_each(|(all, more)| *all += more);
         self.quarantined += part.quarantined;
         self.allowed += part.allowed;
+        self.partly_read += part.partly_read;
         for (reason, documents) in &part.reasons {
             match self.reasons.get_mut(reason) {
                 Some(all) => *all += documents,
