@@ -85,6 +85,8 @@ enum Command {
     Poisoning(poisoning::Plan),
     /// Memory of nodes while 1 GiB of files is uploaded, read and scanned
     Uploads(uploads::Plan),
+    /// Time and memory of nodes that scan a Parquet file and a .jsonl.zst of 50 MiB of text each
+    Packed(uploads::packed::Plan),
     #[command(flatten)]
     Retrieval(retrieval::Command),
     /// The write-ahead log alone, compared with write + fdatasync
@@ -145,6 +147,7 @@ async fn run(command: Command) -> Result<()> {
             tokio::task::spawn_blocking(move || poisoning::run(&plan)).await?
         }
         Command::Uploads(plan) => uploads::run(&plan).await,
+        Command::Packed(plan) => uploads::packed::run(&plan).await,
         Command::Retrieval(command) => Box::pin(retrieval::run(command)).await,
         Command::Wal(plan) => wal::run(&plan).await,
         Command::All => all().await,

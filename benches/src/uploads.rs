@@ -1,5 +1,7 @@
 //! Memory of three nodes and their parser processes while files are uploaded, read and scanned.
 
+pub(crate) mod packed;
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -30,11 +32,8 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
     preamble(&format!("{} files of {} MiB through the first of three nodes", plan.files, plan.mib));
     let skep = Skep::start().await?;
     let key = skep.tenant("uploads", Limits::None).await?.key;
-    let (client, pids) = (Client::new(skep.urls(), Credential::key(key))?, skep.pids());
-    let idle: Vec<u64> = pids.iter().map(|&pid| resident(pid)).collect();
-    line(&format!("idle: {:?} MiB", idle.iter().map(|bytes| bytes >> 20).collect::<Vec<_>>()));
-    let table = Table::new(&["step", "seconds", "peak above idle on each node, MiB"]);
-    let mut meter = Meter { pids, idle, table };
+    let client = Client::new(skep.urls(), Credential::key(key))?;
+    let mut meter = Meter::of_idle(skep.pids());
     let uploads =
         futures::stream::iter(0..plan.files).map(|number| upload(&client, number, plan.mib));
     let uploads: Vec<_> =
@@ -54,8 +53,16 @@ async fn upload(client: &Client, number: usize, mib: usize) -> Result<Upload> {
         format!("{{\"label\":\"{number:05}{row:05}\",\"text\":\"{}\"}}\n", &text[..LINE_BYTES - 33])
     };
     let content: String = (0..(mib << 20) / LINE_BYTES).map(line).collect();
-    let new =
-        NewUpload { file_count: 1, sizes: vec![content.len() as u64], ..NewUpload::default() };
+    send(client, &format!("{number}.jsonl"), content.into()).await
+}
+
+async fn send(client: &Client, name: &str, content: Vec<u8>) -> Result<Upload> {
+    let new = NewUpload {
+        file_count: 1,
+        file_names: vec![name.to_owned()],
+        sizes: vec![content.len() as u64],
+        ..NewUpload::default()
+    };
     let upload = client.create_upload(&new).await?.body;
     client.put_file(&upload.upload_urls[0], content.into()).await?;
     Ok(upload)
@@ -81,6 +88,13 @@ struct Meter {
 }
 
 impl Meter {
+    fn of_idle(pids: Vec<u32>) -> Self {
+        let idle: Vec<u64> = pids.iter().map(|&pid| resident(pid)).collect();
+        line(&format!("idle: {:?} MiB", idle.iter().map(|bytes| bytes >> 20).collect::<Vec<_>>()));
+        let table = Table::new(&["step", "seconds", "peak above idle on each node, MiB"]);
+        Self { pids, idle, table }
+    }
+
     async fn step<T>(&mut self, name: &str, work: impl Future<Output = Result<T>>) -> Result<T> {
         let (began, mut work, mut peaks) =
             (Instant::now(), Box::pin(work), vec![0; self.pids.len()]);

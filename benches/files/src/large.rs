@@ -1,28 +1,15 @@
 //! The memory of a parser process that reads large packed files. Nothing is scored.
 
-use std::fs::File;
-use std::io::{BufWriter, Write as _};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Instant;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
+use file_benches::Rows;
 use formats::process::{Parser, Request, Source, memory};
 use formats::{Format, Item, Options};
-use parquet::basic::Compression;
-use parquet::data_type::{ByteArray, ByteArrayType};
-use parquet::file::properties::WriterProperties;
-use parquet::file::writer::SerializedFileWriter;
-use parquet::schema::parser::parse_message_type;
-use rand::rngs::StdRng;
-use rand::{RngExt as _, SeedableRng as _};
 
 const ROW_BYTES: usize = 1_024;
-/// Rows of a row group of Parquet: 256 MiB, which is more than the reader may use.
-const GROUP_ROWS: usize = 262_144;
-const WORDS: &str = "the order was shipped on time and its invoice is paid by a customer in March \
-    after our team checked every box of tea from this new supplier with care";
 
 pub(crate) fn run(mib: usize, keep: Option<PathBuf>) -> Result<()> {
     let temporary = tempfile::tempdir()?;
@@ -30,48 +17,11 @@ pub(crate) fn run(mib: usize, keep: Option<PathBuf>) -> Result<()> {
     let rows = (mib << 20) / ROW_BYTES;
     let lines = folder.join("rows.jsonl.zst");
     let table = folder.join("rows.parquet");
-    write_lines(&lines, rows)?;
-    write_table(&table, rows)?;
+    let content = Rows { count: rows, row_bytes: ROW_BYTES, seed: 1 };
+    content.write_lines(&lines)?;
+    content.write_table(&table)?;
     read(&lines, rows)?;
     read(&table, rows)
-}
-
-/// Different texts of [`ROW_BYTES`].
-fn texts(rows: usize) -> impl Iterator<Item = String> {
-    let words: Vec<_> = WORDS.split(' ').collect();
-    let mut random = StdRng::seed_from_u64(1);
-    (0..rows).map(move |_| {
-        let mut text = String::new();
-        while text.len() < ROW_BYTES {
-            text.extend([words[random.random_range(0..words.len())], " "]);
-        }
-        text.truncate(ROW_BYTES);
-        text
-    })
-}
-
-fn write_lines(path: &Path, rows: usize) -> Result<()> {
-    let mut file = BufWriter::new(zstd::Encoder::new(File::create(path)?, 1)?.auto_finish());
-    texts(rows).try_for_each(|text| writeln!(file, r#"{{"text":"{text}"}}"#))?;
-    Ok(file.flush()?)
-}
-
-fn write_table(path: &Path, rows: usize) -> Result<()> {
-    let schema = parse_message_type("message rows { required binary text (UTF8); }")?;
-    let properties = WriterProperties::builder().set_compression(Compression::SNAPPY).build();
-    let mut file =
-        SerializedFileWriter::new(File::create(path)?, Arc::new(schema), Arc::new(properties))?;
-    let mut texts = texts(rows).map(|text| ByteArray::from(text.into_bytes())).peekable();
-    while texts.peek().is_some() {
-        let values: Vec<_> = texts.by_ref().take(GROUP_ROWS).collect();
-        let mut group = file.next_row_group()?;
-        let mut column = group.next_column()?.context("the schema has a column")?;
-        column.typed::<ByteArrayType>().write_batch(&values, None, None)?;
-        column.close()?;
-        group.close()?;
-    }
-    file.close()?;
-    Ok(())
 }
 
 fn read(path: &Path, rows: usize) -> Result<()> {
