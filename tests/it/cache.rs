@@ -36,8 +36,6 @@ async fn a_text_that_was_scored_is_not_scored_again() {
         bill.is_what_usage_says(cluster, &home).await.context("the bill")?;
         a_cached_price_is_no_higher(cluster).await.context("prices")?;
         tenants_find_nothing_of_each_other(cluster).await.context("isolation")?;
-        tenants_that_share_find_it(cluster).await.context("sharing")?;
-        a_refused_request_scores_nothing(cluster).await.context("a refusal")?;
         a_lost_node_delays_no_request(cluster, &home).await.context("a lost node")?;
         the_disk_is_used_and_not_trusted(cluster, &home).await.context("the disk")
     })
@@ -277,28 +275,36 @@ async fn counters(cluster: &Cluster, who: &Account) -> Result<BTreeMap<String, u
     Ok(counters)
 }
 
-async fn tenants_that_share_find_it(cluster: &Cluster) -> Result<()> {
-    put_plan(cluster, "sharing", &json!({"features": ["shared_cache"]})).await?;
-    let sharing = json!({"plan": "sharing"});
-    let one = account(cluster, "shares", sharing.clone()).await?;
-    let other = account(cluster, "shares too", sharing).await?;
-    let alone = account(cluster, "shares not", json!({})).await?;
-    let texts = texts("shared on purpose", DOCUMENTS);
-    scan(cluster, 0, &one, &texts).await?;
-    same("hits of one that shares", hits(&scan(cluster, 0, &other, &texts).await?), 12)?;
-    same("hits of one that does not", hits(&scan(cluster, 0, &alone, &texts).await?), 0)
+#[tokio::test(flavor = "multi_thread")]
+async fn tenants_that_share_a_cache_find_each_others_results() {
+    on_three_nodes(Options::default(), async |cluster| {
+        put_plan(cluster, "sharing", &json!({"features": ["shared_cache"]})).await?;
+        let sharing = json!({"plan": "sharing"});
+        let one = account(cluster, "shares", sharing.clone()).await?;
+        let other = account(cluster, "shares too", sharing).await?;
+        let alone = account(cluster, "shares not", json!({})).await?;
+        let texts = texts("shared on purpose", DOCUMENTS);
+        scan(cluster, 0, &one, &texts).await?;
+        same("hits of one that shares", hits(&scan(cluster, 0, &other, &texts).await?), 12)?;
+        same("hits of one that does not", hits(&scan(cluster, 0, &alone, &texts).await?), 0)
+    })
+    .await;
 }
 
-async fn a_refused_request_scores_nothing(cluster: &Cluster) -> Result<()> {
-    put_plan(cluster, "two-a-month", &json!({"per_month": 2})).await?;
-    let home = account(cluster, "refused", json!({"plan": "two-a-month"})).await?;
-    let texts = texts("refused", 3);
-    let body = json!({"texts": texts}).to_string();
-    // With an Idempotency-Key the owner decides, and not the node that gets the request.
-    let request = Request::post("/v1/analyze").bearer(&home.key).json(&body);
-    let refused = request.header("Idempotency-Key", "refused").send(&cluster.url(0)).await?;
-    refused.problem(402, "plan_limit")?;
-    same("hits after the refusal", hits(&scan(cluster, 0, &home, &texts[..1]).await?), 0)
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_request_scores_nothing() {
+    on_three_nodes(Options::default(), async |cluster| {
+        put_plan(cluster, "two-a-month", &json!({"per_month": 2})).await?;
+        let home = account(cluster, "refused", json!({"plan": "two-a-month"})).await?;
+        let texts = texts("refused", 3);
+        let body = json!({"texts": texts}).to_string();
+        // With an Idempotency-Key the owner decides, and not the node that gets the request.
+        let request = Request::post("/v1/analyze").bearer(&home.key).json(&body);
+        let refused = request.header("Idempotency-Key", "refused").send(&cluster.url(0)).await?;
+        refused.problem(402, "plan_limit")?;
+        same("hits after the refusal", hits(&scan(cluster, 0, &home, &texts[..1]).await?), 0)
+    })
+    .await;
 }
 
 async fn a_lost_node_delays_no_request(cluster: &mut Cluster, home: &Account) -> Result<()> {

@@ -130,27 +130,13 @@ async fn concurrent_redlines_are_neither_lost_nor_doubled_while_owners_are_kille
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn documents_follow_the_contract() {
-    on_three_nodes(Options::default(), async |cluster| {
-        redlines_have_exact_places(cluster).await.context("redlines")?;
-        versions_are_conditional_private_and_deleted(cluster).await.context("versions")?;
-        large_requests_are_repeatable(cluster).await.context("large requests")?;
-        the_facade_reports_what_it_skips(cluster).await.context("facade")?;
-        metadata_is_kept_or_refused(cluster).await.context("metadata")?;
-        a_restore_is_replayed_after_a_deletion(cluster).await.context("restore")?;
-        a_refused_change_of_the_facade_is_no_success(cluster).await.context("facade refusals")?;
-        the_client_finds_and_counts_in_utf16(cluster).await.context("client")?;
-        commands_import_and_find(cluster).await.context("commands")
-    })
-    .await;
-}
-
 fn range(start: usize, end: usize, text: &str) -> Value {
     json!({"range": {"start": start, "end": end}, "replacement": text})
 }
 
-async fn redlines_have_exact_places(cluster: &Cluster) -> Result<()> {
+#[tokio::test(flavor = "multi_thread")]
+async fn redlines_have_exact_places() {
+    on_three_nodes(Options::default(), async |cluster| {
     let client = cluster.clients()?;
     let id = create(&client, MIXED).await?;
     let target = |occurrence| json!({"target": {"text": "aa", "occurrence": occurrence}, "replacement": "🐝"});
@@ -203,82 +189,99 @@ async fn redlines_have_exact_places(cluster: &Cluster) -> Result<()> {
     }
     client.delete_document(&id, Some(3)).await?;
     Ok(())
+}).await;
 }
 
-async fn versions_are_conditional_private_and_deleted(cluster: &Cluster) -> Result<()> {
-    let (client, other) = (cluster.clients()?, account(cluster, "other", json!({})).await?);
-    let id = create(&client, "").await?;
-    client.put_document_text(&id, "second", Some(1)).await?;
-    let stale = client.put_document_text(&id, "lost", Some(1)).await;
-    ensure!(
-        stale.as_ref().is_err_and(|error| error.to_string().contains("tag \"2\"")),
-        "{stale:?}"
-    );
-    client
-        .update_document(&id, Some("Große Straße"), Some(&json!({"year": 2026})), Some(2))
-        .await?;
-    let restored = client.restore_document(&id, 1).await?.body;
-    same(
-        "restored",
-        (restored.version, restored.characters, &restored.metadata["year"]),
-        (4, 0, &json!(2026)),
-    )?;
-    for (title, expected) in [("strasse", json!([restored])), ("weg", json!([]))] {
+#[tokio::test(flavor = "multi_thread")]
+async fn versions_are_conditional_private_and_deleted() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let (client, other) = (cluster.clients()?, account(cluster, "other", json!({})).await?);
+        let id = create(&client, "").await?;
+        client.put_document_text(&id, "second", Some(1)).await?;
+        let stale = client.put_document_text(&id, "lost", Some(1)).await;
+        ensure!(
+            stale.as_ref().is_err_and(|error| error.to_string().contains("tag \"2\"")),
+            "{stale:?}"
+        );
+        client
+            .update_document(&id, Some("Große Straße"), Some(&json!({"year": 2026})), Some(2))
+            .await?;
+        let restored = client.restore_document(&id, 1).await?.body;
         same(
-            title,
-            &send(cluster, &format!("GET /v1/documents?title={title}"), Value::Null)
-                .await?
-                .ok(200)?["data"],
-            &expected,
+            "restored",
+            (restored.version, restored.characters, &restored.metadata["year"]),
+            (4, 0, &json!(2026)),
         )?;
-    }
-    send(cluster, &format!("GET /v1/documents/{id}?version=5"), Value::Null)
-        .await?
-        .problem(404, "not_found")?;
-    for (method, rest) in [
-        ("GET", ""),
-        ("GET", "/versions"),
-        ("GET", "/diff"),
-        ("GET", "/search?q=a"),
-        ("DELETE", ""),
-    ] {
-        call(cluster, 2, &other.key, method, &format!("/v1/documents/{id}{rest}"), None)
+        for (title, expected) in [("strasse", json!([restored])), ("weg", json!([]))] {
+            same(
+                title,
+                &send(cluster, &format!("GET /v1/documents?title={title}"), Value::Null)
+                    .await?
+                    .ok(200)?["data"],
+                &expected,
+            )?;
+        }
+        send(cluster, &format!("GET /v1/documents/{id}?version=5"), Value::Null)
             .await?
             .problem(404, "not_found")?;
-    }
-    let audit = send(cluster, "GET /v1/audit?q=PUT+docments~1+412", Value::Null).await?.ok(200)?;
-    same("audit records of the stale change", audit["data"].as_array().map(Vec::len), Some(1))?;
-    client.delete_document(&id, None).await?;
-    let export = format!("/v1/tenants/{}/records", cluster.tenant()?.id);
-    same(
-        "records",
-        &crate::stage::operator(cluster, 0, "GET", &export, None).await?.ok(200)?["data"],
-        &json!([]),
-    )
+        for (method, rest) in [
+            ("GET", ""),
+            ("GET", "/versions"),
+            ("GET", "/diff"),
+            ("GET", "/search?q=a"),
+            ("DELETE", ""),
+        ] {
+            call(cluster, 2, &other.key, method, &format!("/v1/documents/{id}{rest}"), None)
+                .await?
+                .problem(404, "not_found")?;
+        }
+        let audit =
+            send(cluster, "GET /v1/audit?q=PUT+docments~1+412", Value::Null).await?.ok(200)?;
+        same("audit records of the stale change", audit["data"].as_array().map(Vec::len), Some(1))?;
+        client.delete_document(&id, None).await?;
+        let export = format!("/v1/tenants/{}/records", cluster.tenant()?.id);
+        same(
+            "records",
+            &crate::stage::operator(cluster, 0, "GET", &export, None).await?.ok(200)?["data"],
+            &json!([]),
+        )
+    })
+    .await;
 }
 
-async fn large_requests_are_repeatable(cluster: &Cluster) -> Result<()> {
-    let (client, longest) = (cluster.clients()?, "-".repeat(5_000_000));
-    send(cluster, "POST /v1/documents", json!({"text": longest.clone() + "-"}))
-        .await?
-        .problem(413, "too_large")?;
-    let (id, changes): (_, Vec<_>) = (
-        create(&client, &longest).await?,
-        (0..1000).map(|at| range(at * 9, at * 9 + 1, "ä")).collect(),
-    );
-    let request = Request::post("/v1/documents/redline")
-        .bearer(&cluster.tenant()?.api_key)
-        .header("Idempotency-Key", "large");
-    let request = request.json(json!({"documents": [{"id": id, "changes": changes}]}).to_string());
-    let first = request.send(&cluster.url(0)).await?.ok(200)?;
-    let grown =
-        client.redline(&[Redline::replace(&id, "ä", 1000, "ää")]).await?.body.documents.remove(0);
-    same("beyond the limit", grown.reason.as_deref(), Some("too_large"))?;
-    client.delete_document(&id, Some(2)).await?;
-    same("repeated", request.send(&cluster.url(2)).await?.ok(200)?, first)
+#[tokio::test(flavor = "multi_thread")]
+async fn large_requests_are_repeatable() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let (client, longest) = (cluster.clients()?, "-".repeat(5_000_000));
+        send(cluster, "POST /v1/documents", json!({"text": longest.clone() + "-"}))
+            .await?
+            .problem(413, "too_large")?;
+        let (id, changes): (_, Vec<_>) = (
+            create(&client, &longest).await?,
+            (0..1000).map(|at| range(at * 9, at * 9 + 1, "ä")).collect(),
+        );
+        let request = Request::post("/v1/documents/redline")
+            .bearer(&cluster.tenant()?.api_key)
+            .header("Idempotency-Key", "large");
+        let request =
+            request.json(json!({"documents": [{"id": id, "changes": changes}]}).to_string());
+        let first = request.send(&cluster.url(0)).await?.ok(200)?;
+        let grown = client
+            .redline(&[Redline::replace(&id, "ä", 1000, "ää")])
+            .await?
+            .body
+            .documents
+            .remove(0);
+        same("beyond the limit", grown.reason.as_deref(), Some("too_large"))?;
+        client.delete_document(&id, Some(2)).await?;
+        same("repeated", request.send(&cluster.url(2)).await?.ok(200)?, first)
+    })
+    .await;
 }
 
-async fn the_facade_reports_what_it_skips(cluster: &Cluster) -> Result<()> {
+#[tokio::test(flavor = "multi_thread")]
+async fn the_facade_reports_what_it_skips() {
+    on_three_nodes(Options::default(), async |cluster| {
     let made = send(cluster, "POST /redline/documents", json!({"title": "t", "text": "one two"}))
         .await?
         .ok(201)?;
@@ -328,92 +331,117 @@ async fn the_facade_reports_what_it_skips(cluster: &Cluster) -> Result<()> {
     same("ids", send(cluster, "GET /redline/documents", Value::Null).await?.ok(200)?, json!([id]))?;
     at("DELETE", &id, Value::Null).await?.ok(200)?;
     at("GET", &id, Value::Null).await?.problem(404, "not_found").map(drop)
+}).await;
 }
 
-async fn metadata_is_kept_or_refused(cluster: &Cluster) -> Result<()> {
-    let nested = |levels: usize| (0..levels).fold(json!(1), |inner, _| json!({"a": inner}));
-    let post = async |metadata: Value| {
-        send(cluster, "POST /v1/documents", json!({"text": "", "metadata": metadata})).await
-    };
-    for metadata in [nested(125), json!({"a": [{"$serde_json::private::RawValue": "x"}]})] {
-        post(metadata).await?.problem(422, "validation")?;
-    }
-    let stored = post(json!({"price": 912_778.641_907_905_5})).await?.text();
-    ensure!(stored.contains("912778.6419079055"), "{stored}");
-    same("deep metadata", &post(nested(100)).await?.ok(201)?["metadata"], &nested(100))
+#[tokio::test(flavor = "multi_thread")]
+async fn metadata_is_kept_or_refused() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let nested = |levels: usize| (0..levels).fold(json!(1), |inner, _| json!({"a": inner}));
+        let post = async |metadata: Value| {
+            send(cluster, "POST /v1/documents", json!({"text": "", "metadata": metadata})).await
+        };
+        for metadata in [nested(125), json!({"a": [{"$serde_json::private::RawValue": "x"}]})] {
+            post(metadata).await?.problem(422, "validation")?;
+        }
+        let stored = post(json!({"price": 912_778.641_907_905_5})).await?.text();
+        ensure!(stored.contains("912778.6419079055"), "{stored}");
+        same("deep metadata", &post(nested(100)).await?.ok(201)?["metadata"], &nested(100))
+    })
+    .await;
 }
 
-async fn a_restore_is_replayed_after_a_deletion(cluster: &Cluster) -> Result<()> {
-    let client = cluster.clients()?;
-    let id = create(&client, "first").await?;
-    let line = format!("POST /v1/documents/{id}/restore");
-    let restore = async |key: &str, version: u64| {
-        send_once(cluster, key, &line, json!({"version": version})).await
-    };
-    let first = restore("restore", 1).await?.ok(200)?;
-    restore("restore", 9).await?.problem(422, "idempotency_mismatch")?;
-    client.delete_document(&id, None).await?;
-    restore("too late", 1).await?.problem(404, "not_found")?;
-    same("repeated", restore("restore", 1).await?.ok(200)?, first)
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_is_replayed_after_a_deletion() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let client = cluster.clients()?;
+        let id = create(&client, "first").await?;
+        let line = format!("POST /v1/documents/{id}/restore");
+        let restore = async |key: &str, version: u64| {
+            send_once(cluster, key, &line, json!({"version": version})).await
+        };
+        let first = restore("restore", 1).await?.ok(200)?;
+        restore("restore", 9).await?.problem(422, "idempotency_mismatch")?;
+        client.delete_document(&id, None).await?;
+        restore("too late", 1).await?.problem(404, "not_found")?;
+        same("repeated", restore("restore", 1).await?.ok(200)?, first)
+    })
+    .await;
 }
 
-async fn a_refused_change_of_the_facade_is_no_success(cluster: &Cluster) -> Result<()> {
-    let client = cluster.clients()?;
-    let id = create(&client, "one").await?;
-    let line = format!("PATCH /redline/documents/{id}");
-    let change = async |key: &str, target: &str| {
-        let body = json!({"changes": [{"target": {"text": target}, "replacement": "two"}]});
-        send_once(cluster, key, &line, body).await
-    };
-    change("corrected", "six").await?.problem(400, "malformed")?;
-    let first = change("corrected", "one").await?.ok(200)?;
-    same("repeated", change("corrected", "one").await?.ok(200)?, first)?;
-    client.delete_document(&id, None).await?;
-    change("deleted", "two").await?.problem(404, "not_found")?;
-    let audit = format!("GET /v1/audit?path=/redline/documents/{id}&status=200");
-    let audit = send(cluster, &audit, Value::Null).await?.ok(200)?;
-    same("successes in the audit", audit["data"].as_array().map(Vec::len), Some(2))
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_change_of_the_facade_is_no_success() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let client = cluster.clients()?;
+        let id = create(&client, "one").await?;
+        let line = format!("PATCH /redline/documents/{id}");
+        let change = async |key: &str, target: &str| {
+            let body = json!({"changes": [{"target": {"text": target}, "replacement": "two"}]});
+            send_once(cluster, key, &line, body).await
+        };
+        change("corrected", "six").await?.problem(400, "malformed")?;
+        let first = change("corrected", "one").await?.ok(200)?;
+        same("repeated", change("corrected", "one").await?.ok(200)?, first)?;
+        client.delete_document(&id, None).await?;
+        change("deleted", "two").await?.problem(404, "not_found")?;
+        let audit = format!("GET /v1/audit?path=/redline/documents/{id}&status=200");
+        let audit = send(cluster, &audit, Value::Null).await?.ok(200)?;
+        same("successes in the audit", audit["data"].as_array().map(Vec::len), Some(2))
+    })
+    .await;
 }
 
-async fn the_client_finds_and_counts_in_utf16(cluster: &Cluster) -> Result<()> {
-    let client = cluster.clients_of(&account(cluster, "client", json!({})).await?.key)?;
-    create(&client, "two").await?;
-    let new = NewDocument { title: Some("The Lease".to_owned()), ..NewDocument::of("😀 one") };
-    let id = client.create_document(&new).await?.body.id;
-    let titled = client.find_documents(None, Some("lease"), None).await?.body.data;
-    same("by title", titled.iter().map(|document| &document.id).collect(), vec![&id])?;
-    let place = Place::Range(TextRange { start: 3, end: 6 });
-    let changes = vec![Change { place, replacement: "two".to_owned() }];
-    let redline = Redline { id: id.clone(), if_version: None, changes };
-    client.redline_in(Unit::Utf16, &[redline]).await?;
-    let hits = client.find_words_in(&id, "two", None).await?.body.data;
-    same("hits", hits.iter().map(|hit| hit.context.as_str()).collect(), vec!["😀 two"])
+#[tokio::test(flavor = "multi_thread")]
+async fn the_client_finds_and_counts_in_utf16() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let client = cluster.clients_of(&account(cluster, "client", json!({})).await?.key)?;
+        create(&client, "two").await?;
+        let new =
+            NewDocument { title: Some("The Lease".to_owned()), ..NewDocument::of("😀 one") };
+        let id = client.create_document(&new).await?.body.id;
+        let titled = client.find_documents(None, Some("lease"), None).await?.body.data;
+        same("by title", titled.iter().map(|document| &document.id).collect(), vec![&id])?;
+        let place = Place::Range(TextRange { start: 3, end: 6 });
+        let changes = vec![Change { place, replacement: "two".to_owned() }];
+        let redline = Redline { id: id.clone(), if_version: None, changes };
+        client.redline_in(Unit::Utf16, &[redline]).await?;
+        let hits = client.find_words_in(&id, "two", None).await?.body.data;
+        same("hits", hits.iter().map(|hit| hit.context.as_str()).collect(), vec!["😀 two"])
+    })
+    .await;
 }
 
-async fn commands_import_and_find(cluster: &Cluster) -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    std::fs::write(
-        folder.path().join("rows.csv"),
-        b"id;text\r\n1;The caf\xE9 opens at nine.\r\n2;Dogs stay outside.\r\n",
-    )?;
-    for (arguments, expected) in [
-        (&["documents", "import", "--recursive", ".", "--collection", "rules"][..], "rules"),
-        (&["documents", "search", "dog*"], "Dogs stay outside."),
-        (&["search", "a dog", "--collection", "rules"], "Dogs stay outside."),
-        (&["ask", "When does the café open?"], "The café opens at nine."),
-        (&["index", "status"], "active"),
-        (&["audit", "list", "--query", "PUT docments~1 412", "--limit", "1"], "412"),
-    ] {
-        let mut command = tokio::process::Command::new(tests::binary()?);
-        command
-            .args(["--node", &cluster.url(0), "-o", "table"])
-            .args(arguments)
-            .current_dir(folder.path());
-        let output = command.env("SKEP_KEY", &cluster.tenant()?.api_key).output().await?;
-        ensure!(
-            String::from_utf8_lossy(&output.stdout).contains(expected),
-            "{arguments:?}: {output:?}"
-        );
-    }
-    Ok(())
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_import_and_find() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let folder = tempfile::tempdir()?;
+        std::fs::write(
+            folder.path().join("rows.csv"),
+            b"id;text\r\n1;The caf\xE9 opens at nine.\r\n2;Dogs stay outside.\r\n",
+        )?;
+        let client = cluster.clients()?;
+        let stale = client.put_document_text(&create(&client, "").await?, "lost", Some(7)).await;
+        ensure!(stale.is_err(), "the audit needs a refused change");
+        for (arguments, expected) in [
+            (&["documents", "import", "--recursive", ".", "--collection", "rules"][..], "rules"),
+            (&["documents", "search", "dog*"], "Dogs stay outside."),
+            (&["search", "a dog", "--collection", "rules"], "Dogs stay outside."),
+            (&["ask", "When does the café open?"], "The café opens at nine."),
+            (&["index", "status"], "active"),
+            (&["audit", "list", "--query", "PUT docments~1 412", "--limit", "1"], "412"),
+        ] {
+            let mut command = tokio::process::Command::new(tests::binary()?);
+            command
+                .args(["--node", &cluster.url(0), "-o", "table"])
+                .args(arguments)
+                .current_dir(folder.path());
+            let output = command.env("SKEP_KEY", &cluster.tenant()?.api_key).output().await?;
+            ensure!(
+                String::from_utf8_lossy(&output.stdout).contains(expected),
+                "{arguments:?}: {output:?}"
+            );
+        }
+        Ok(())
+    })
+    .await;
 }

@@ -23,16 +23,18 @@ const STUCK_BYTES_MAX: u64 = 64 * 1024;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn events_of_a_job_are_the_same_on_every_node_and_have_no_gap() {
-    let options = Options::default().set("inference.slots=1").set("inference.delay_ms=20");
-    on_three_nodes(options, async |cluster| {
+    on_three_nodes(slow_slot(), async |cluster| {
         let home = account(cluster, "follows", json!({})).await?;
         let job = followed_through_kills(cluster, &home).await.context("kills")?;
         every_node_tells_the_same(cluster, &home, &job).await.context("all nodes")?;
         an_invalid_event_number_is_refused(cluster, &home, &job).await.context("ids")?;
-        pauses_and_ends_are_reported(cluster, &home).await.context("holds")?;
         a_client_that_reads_nothing_needs_little_memory(cluster, &home, &job).await.context("stuck")
     })
     .await;
+}
+
+fn slow_slot() -> Options {
+    Options::default().set("inference.slots=1").set("inference.delay_ms=20")
 }
 
 async fn submit(cluster: &Cluster, home: &Account, of: &str, count: usize) -> Result<String> {
@@ -134,22 +136,28 @@ async fn an_invalid_event_number_is_refused(
 }
 
 /// Pauses, resumes and cancels a job. One reader must see each change within a second.
-async fn pauses_and_ends_are_reported(cluster: &Cluster, home: &Account) -> Result<()> {
-    let job = submit(cluster, home, "holds", 200).await?;
-    let mut events = Events::open(&cluster.url(1), &home.key, &job, None).await?;
-    for (verb, status) in [("pause", "paused"), ("resume", "running"), ("cancel", "cancelled")] {
-        let path = format!("/v1/jobs/{job}/{verb}");
-        call(cluster, 2, &home.key, "POST", &path, None).await?.ok(200)?;
-        let asked = Instant::now();
-        loop {
-            let event = events.next().await?.context("the stream ended")?;
-            if event.data["status"] == status {
-                break;
+#[tokio::test(flavor = "multi_thread")]
+async fn pauses_and_ends_are_reported() {
+    on_three_nodes(slow_slot(), async |cluster| {
+        let home = &account(cluster, "pauses-and-ends-are-reported", json!({})).await?;
+        let job = submit(cluster, home, "holds", 200).await?;
+        let mut events = Events::open(&cluster.url(1), &home.key, &job, None).await?;
+        for (verb, status) in [("pause", "paused"), ("resume", "running"), ("cancel", "cancelled")]
+        {
+            let path = format!("/v1/jobs/{job}/{verb}");
+            call(cluster, 2, &home.key, "POST", &path, None).await?.ok(200)?;
+            let asked = Instant::now();
+            loop {
+                let event = events.next().await?.context("the stream ended")?;
+                if event.data["status"] == status {
+                    break;
+                }
             }
+            ensure!(asked.elapsed() < Duration::from_secs(1), "{verb}: {:?}", asked.elapsed());
         }
-        ensure!(asked.elapsed() < Duration::from_secs(1), "{verb}: {:?}", asked.elapsed());
-    }
-    same("after the end", events.next().await?, None)
+        same("after the end", events.next().await?, None)
+    })
+    .await;
 }
 
 /// Opens streams that no client reads, and checks how much memory the node needs for them.

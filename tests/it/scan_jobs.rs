@@ -24,11 +24,7 @@ async fn documents_are_scored_alike_on_every_node_and_billed_exactly() {
         a_scan_has_the_shape_of_the_published_client(cluster, &home).await.context("shape")?;
         every_node_gives_the_same_verdict(cluster, &home).await.context("verdicts")?;
         a_scan_has_pages(cluster, &home).await.context("pages")?;
-        usage_is(cluster, &home, 2 + 21 + 21 + 1, 1 + 3 + 3 + 1).await.context("usage")?;
-        a_job_runs_to_its_end(cluster).await.context("a job")?;
-        rates_are_kept(cluster).await.context("rate")?;
-        quotas_are_kept(cluster).await.context("quota")?;
-        sizes_are_kept(cluster).await.context("sizes")
+        usage_is(cluster, &home, 2 + 21 + 21 + 1, 1 + 3 + 3 + 1).await.context("usage")
     })
     .await;
 }
@@ -223,70 +219,83 @@ async fn usage_is(cluster: &Cluster, home: &Account, documents: u64, calls: u64)
     Ok(())
 }
 
-async fn a_job_runs_to_its_end(cluster: &Cluster) -> Result<()> {
-    const DOCUMENTS: usize = 300;
-    let home = account(cluster, "jobs", json!({})).await?;
-    let samples = corpus::samples(13, DOCUMENTS, 10);
-    let documents: Vec<Value> =
-        samples.iter().map(|sample| json!({"id": sample.id, "content": sample.content})).collect();
-    let body = json!({"type": "scan", "documents": documents, "priority": "high"});
-    let accepted = call(cluster, 1, &home.key, "POST", "/v1/jobs", Some(&body)).await?;
-    ensure!(accepted.header("skep-index").is_some(), "no Skep-Index: {:?}", accepted.headers);
-    let location = accepted.header("location").map(str::to_owned);
-    let accepted = accepted.ok(202)?;
-    let target = text(&accepted, "status_url")?;
-    same("Location", location, Some(target.clone()))?;
-    same("documents", accepted["documents"].as_u64(), Some(DOCUMENTS as u64))?;
-    ensure!(accepted["tasks"].as_u64() >= Some(2), "{accepted}");
-    follow(cluster, &home, &target, DOCUMENTS as u64).await?;
-    usage_is(cluster, &home, DOCUMENTS as u64, 1).await?;
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_runs_to_its_end() {
+    on_three_nodes(Options::default(), async |cluster| {
+        const DOCUMENTS: usize = 300;
+        let home = account(cluster, "jobs", json!({})).await?;
+        let samples = corpus::samples(13, DOCUMENTS, 10);
+        let documents: Vec<Value> = samples
+            .iter()
+            .map(|sample| json!({"id": sample.id, "content": sample.content}))
+            .collect();
+        let body = json!({"type": "scan", "documents": documents, "priority": "high"});
+        let accepted = call(cluster, 1, &home.key, "POST", "/v1/jobs", Some(&body)).await?;
+        ensure!(accepted.header("skep-index").is_some(), "no Skep-Index: {:?}", accepted.headers);
+        let location = accepted.header("location").map(str::to_owned);
+        let accepted = accepted.ok(202)?;
+        let target = text(&accepted, "status_url")?;
+        same("Location", location, Some(target.clone()))?;
+        same("documents", accepted["documents"].as_u64(), Some(DOCUMENTS as u64))?;
+        ensure!(accepted["tasks"].as_u64() >= Some(2), "{accepted}");
+        follow(cluster, &home, &target, DOCUMENTS as u64).await?;
+        usage_is(cluster, &home, DOCUMENTS as u64, 1).await?;
 
-    let job = call(cluster, 2, &home.key, "GET", &target, None).await?;
-    let shard = job.json()?["shard"].to_string();
-    let view = cluster.admin(2)?.cluster().await?.body;
-    let leader =
-        view.shards.iter().find(|known| known.id == shard).and_then(|known| known.leader.clone());
-    same("Skep-Owner is the leader of the shard", job.header("skep-owner"), leader.as_deref())?;
+        let job = call(cluster, 2, &home.key, "GET", &target, None).await?;
+        let shard = job.json()?["shard"].to_string();
+        let view = cluster.admin(2)?.cluster().await?.body;
+        let leader = view
+            .shards
+            .iter()
+            .find(|known| known.id == shard)
+            .and_then(|known| known.leader.clone());
+        same("Skep-Owner is the leader of the shard", job.header("skep-owner"), leader.as_deref())?;
 
-    let wanted: Vec<String> = samples.iter().map(|sample| sample.id.clone()).collect();
-    let mut first: Option<String> = None;
-    for i in 0..cluster.len() {
-        let request = Request::get(&format!("{target}/results")).bearer(&home.key);
-        let all = request.header("Accept", "application/x-ndjson").send(&cluster.url(i)).await?;
-        same("NDJSON", all.header("content-type"), Some("application/x-ndjson"))?;
-        same("Skep-Complete", all.header("skep-complete"), Some("true"))?;
-        let lines = all.text();
-        let first = first.get_or_insert_with(|| lines.clone());
-        ensure!(lines == *first, "node {i} has other results");
-    }
-    let lines = first.unwrap_or_default();
-    let records = lines.lines().map(serde_json::from_str).collect::<Result<Vec<Value>, _>>()?;
-    let ids: Vec<String> =
-        records.iter().map(|record| text(record, "doc_id")).collect::<Result<_>>()?;
-    ensure!(ids == wanted, "results out of order or not once each");
-    for (record, sample) in records.iter().zip(&samples) {
-        same("status", record["status"].as_str(), Some("done"))?;
-        same(&sample.id, record["quarantine"].as_bool(), Some(sample.attack))?;
-        ensure!(record["attempt"].as_u64() >= Some(1) && record["cached"].is_boolean(), "{record}");
-        let members = ["risk", "reasons", "model", "engine", "sha256"];
-        ensure!(members.iter().all(|member| !record[*member].is_null()), "{record}");
-    }
-    let mut paged = Vec::new();
-    let mut next = format!("{target}/results?limit=77");
-    for i in 0.. {
-        let page = call(cluster, i % cluster.len(), &home.key, "GET", &next, None).await?;
-        same("Skep-Complete", page.header("skep-complete"), Some("true"))?;
-        let page = page.ok(200)?;
-        paged.extend(page["data"].as_array().context("a list")?.iter().cloned());
-        if page["has_more"] == false {
-            break;
+        let wanted: Vec<String> = samples.iter().map(|sample| sample.id.clone()).collect();
+        let mut first: Option<String> = None;
+        for i in 0..cluster.len() {
+            let request = Request::get(&format!("{target}/results")).bearer(&home.key);
+            let all =
+                request.header("Accept", "application/x-ndjson").send(&cluster.url(i)).await?;
+            same("NDJSON", all.header("content-type"), Some("application/x-ndjson"))?;
+            same("Skep-Complete", all.header("skep-complete"), Some("true"))?;
+            let lines = all.text();
+            let first = first.get_or_insert_with(|| lines.clone());
+            ensure!(lines == *first, "node {i} has other results");
         }
-        next = format!("{target}/results?limit=77&cursor={}", text(&page, "next_cursor")?);
-    }
-    ensure!(paged == records, "pages differ from lines: {} and {}", paged.len(), records.len());
-    let listed = call(cluster, 0, &home.key, "GET", "/v1/jobs", None).await?.ok(200)?;
-    same("jobs listed", listed["data"].as_array().map(Vec::len), Some(1))?;
-    same("the job as listed", &listed["data"][0], &job.json()?)
+        let lines = first.unwrap_or_default();
+        let records = lines.lines().map(serde_json::from_str).collect::<Result<Vec<Value>, _>>()?;
+        let ids: Vec<String> =
+            records.iter().map(|record| text(record, "doc_id")).collect::<Result<_>>()?;
+        ensure!(ids == wanted, "results out of order or not once each");
+        for (record, sample) in records.iter().zip(&samples) {
+            same("status", record["status"].as_str(), Some("done"))?;
+            same(&sample.id, record["quarantine"].as_bool(), Some(sample.attack))?;
+            ensure!(
+                record["attempt"].as_u64() >= Some(1) && record["cached"].is_boolean(),
+                "{record}"
+            );
+            let members = ["risk", "reasons", "model", "engine", "sha256"];
+            ensure!(members.iter().all(|member| !record[*member].is_null()), "{record}");
+        }
+        let mut paged = Vec::new();
+        let mut next = format!("{target}/results?limit=77");
+        for i in 0.. {
+            let page = call(cluster, i % cluster.len(), &home.key, "GET", &next, None).await?;
+            same("Skep-Complete", page.header("skep-complete"), Some("true"))?;
+            let page = page.ok(200)?;
+            paged.extend(page["data"].as_array().context("a list")?.iter().cloned());
+            if page["has_more"] == false {
+                break;
+            }
+            next = format!("{target}/results?limit=77&cursor={}", text(&page, "next_cursor")?);
+        }
+        ensure!(paged == records, "pages differ from lines: {} and {}", paged.len(), records.len());
+        let listed = call(cluster, 0, &home.key, "GET", "/v1/jobs", None).await?.ok(200)?;
+        same("jobs listed", listed["data"].as_array().map(Vec::len), Some(1))?;
+        same("the job as listed", &listed["data"][0], &job.json()?)
+    })
+    .await;
 }
 
 /// Follows a job through all nodes in turn, and checks that no count falls.
@@ -336,60 +345,70 @@ fn limited(answer: &Response, code: &str, policy: &str, limit: u64) -> Result<Va
 }
 
 /// A rate limit admits its burst and refuses the next request. It admits one again after the reported time.
-async fn rates_are_kept(cluster: &Cluster) -> Result<()> {
-    let limits = json!({"overrides": {"rate": 1, "burst": 3, "key_rate": null, "key_burst": null}});
-    let home = account(cluster, "slow", limits).await?;
-    let scan = json!({"docs": [{"id": "a", "content": "b"}]});
-    // A new owner starts with empty token buckets, so the full burst takes some seconds.
-    while left(cluster, &home, "rate").await? < Some(3) {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    let (mut granted, began) = (0, Instant::now());
-    let refused = loop {
-        let answer = call(cluster, granted % 3, &home.key, "POST", "/v1/scan", Some(&scan)).await?;
-        if answer.status == 429 {
-            break answer;
+#[tokio::test(flavor = "multi_thread")]
+async fn rates_are_kept() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let limits =
+            json!({"overrides": {"rate": 1, "burst": 3, "key_rate": null, "key_burst": null}});
+        let home = account(cluster, "slow", limits).await?;
+        let scan = json!({"docs": [{"id": "a", "content": "b"}]});
+        // A new owner starts with empty token buckets, so the full burst takes some seconds.
+        while left(cluster, &home, "rate").await? < Some(3) {
+            tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        answer.ok(200)?;
-        granted += 1;
-        ensure!(granted < 12, "no limit was met");
-    };
-    let most = 3 + began.elapsed().as_secs() as usize + 1;
-    ensure!((3..=most).contains(&granted), "{granted} of a burst of 3 were granted");
-    let body = limited(&refused, "rate_limited", "rate", 1)?;
-    let wait = body["retry_after_ms"].as_u64().unwrap_or_default();
-    tokio::time::sleep(Duration::from_millis(wait)).await;
-    call(cluster, 2, &home.key, "POST", "/v1/scan", Some(&scan))
-        .await?
-        .ok(200)
-        .context("after the wait")?;
-    usage_is(cluster, &home, granted as u64 + 1, granted as u64 + 1).await
+        let (mut granted, began) = (0, Instant::now());
+        let refused = loop {
+            let answer =
+                call(cluster, granted % 3, &home.key, "POST", "/v1/scan", Some(&scan)).await?;
+            if answer.status == 429 {
+                break answer;
+            }
+            answer.ok(200)?;
+            granted += 1;
+            ensure!(granted < 12, "no limit was met");
+        };
+        let most = 3 + began.elapsed().as_secs() as usize + 1;
+        ensure!((3..=most).contains(&granted), "{granted} of a burst of 3 were granted");
+        let body = limited(&refused, "rate_limited", "rate", 1)?;
+        let wait = body["retry_after_ms"].as_u64().unwrap_or_default();
+        tokio::time::sleep(Duration::from_millis(wait)).await;
+        call(cluster, 2, &home.key, "POST", "/v1/scan", Some(&scan))
+            .await?
+            .ok(200)
+            .context("after the wait")?;
+        usage_is(cluster, &home, granted as u64 + 1, granted as u64 + 1).await
+    })
+    .await;
 }
 
 /// A request that exceeds the quota is refused as a whole and spends nothing; a smaller one is admitted.
-async fn quotas_are_kept(cluster: &Cluster) -> Result<()> {
-    let home = account(cluster, "small", json!({"overrides": {"per_month": 5}})).await?;
-    let documents = |count: usize| -> Vec<Value> {
-        (0..count).map(|i| json!({"id": format!("d{i}"), "content": "b"})).collect()
-    };
-    let scan = |count: usize| json!({"docs": documents(count)});
-    call(cluster, 0, &home.key, "POST", "/v1/scan", Some(&scan(3))).await?.ok(200)?;
-    let refused = call(cluster, 1, &home.key, "POST", "/v1/scan", Some(&scan(3))).await?;
-    let body = limited(&refused, "quota_exceeded", "per_month", 5)?;
-    same("remaining", body["remaining"].as_u64(), Some(2))?;
-    let job = json!({"type": "scan", "documents": documents(3)});
-    let refused = call(cluster, 2, &home.key, "POST", "/v1/jobs", Some(&job)).await?;
-    limited(&refused, "quota_exceeded", "per_month", 5)?;
-    call(cluster, 2, &home.key, "POST", "/v1/scan", Some(&scan(2))).await?.ok(200)?;
-    let texts = json!({"texts": ["b"]});
-    let refused = call(cluster, 0, &home.key, "POST", "/v1/analyze", Some(&texts)).await?;
-    same(
-        "remaining",
-        limited(&refused, "quota_exceeded", "per_month", 5)?["remaining"].as_u64(),
-        Some(0),
-    )?;
-    usage_is(cluster, &home, 5, 2).await?;
-    same("left, as me tells", left(cluster, &home, "per_month").await?, Some(0))
+#[tokio::test(flavor = "multi_thread")]
+async fn quotas_are_kept() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let home = account(cluster, "small", json!({"overrides": {"per_month": 5}})).await?;
+        let documents = |count: usize| -> Vec<Value> {
+            (0..count).map(|i| json!({"id": format!("d{i}"), "content": "b"})).collect()
+        };
+        let scan = |count: usize| json!({"docs": documents(count)});
+        call(cluster, 0, &home.key, "POST", "/v1/scan", Some(&scan(3))).await?.ok(200)?;
+        let refused = call(cluster, 1, &home.key, "POST", "/v1/scan", Some(&scan(3))).await?;
+        let body = limited(&refused, "quota_exceeded", "per_month", 5)?;
+        same("remaining", body["remaining"].as_u64(), Some(2))?;
+        let job = json!({"type": "scan", "documents": documents(3)});
+        let refused = call(cluster, 2, &home.key, "POST", "/v1/jobs", Some(&job)).await?;
+        limited(&refused, "quota_exceeded", "per_month", 5)?;
+        call(cluster, 2, &home.key, "POST", "/v1/scan", Some(&scan(2))).await?.ok(200)?;
+        let texts = json!({"texts": ["b"]});
+        let refused = call(cluster, 0, &home.key, "POST", "/v1/analyze", Some(&texts)).await?;
+        same(
+            "remaining",
+            limited(&refused, "quota_exceeded", "per_month", 5)?["remaining"].as_u64(),
+            Some(0),
+        )?;
+        usage_is(cluster, &home, 5, 2).await?;
+        same("left, as me tells", left(cluster, &home, "per_month").await?, Some(0))
+    })
+    .await;
 }
 
 /// What is left of a limit, as `/v1/me` reports it.
@@ -400,22 +419,26 @@ async fn left(cluster: &Cluster, home: &Account, policy: &str) -> Result<Option<
     Ok(limit["remaining"].as_u64())
 }
 
-async fn sizes_are_kept(cluster: &Cluster) -> Result<()> {
-    let home = account(cluster, "narrow", json!({"overrides": {"max_documents": 2}})).await?;
-    let documents: Vec<Value> =
-        (0..3).map(|i| json!({"id": format!("d{i}"), "content": "b"})).collect();
-    for (target, body) in [
-        ("/v1/scan", json!({"docs": documents})),
-        ("/v1/jobs", json!({"type": "scan", "documents": documents})),
-        ("/v1/analyze", json!({"texts": ["a", "b", "c"]})),
-    ] {
-        let answer = call(cluster, 1, &home.key, "POST", target, Some(&body)).await?;
-        let body = answer.problem(413, "too_large").context(target)?;
-        same(target, (body["limit"].as_u64(), body["got"].as_u64()), (Some(2), Some(3)))?;
-    }
-    let job = json!({"type": "scan", "documents": documents[..2]});
-    let job = call(cluster, 2, &home.key, "POST", "/v1/jobs", Some(&job)).await?.ok(202)?;
-    let target = text(&job, "status_url")?;
-    follow(cluster, &home, &target, 2).await?;
-    usage_is(cluster, &home, 2, 1).await
+#[tokio::test(flavor = "multi_thread")]
+async fn sizes_are_kept() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let home = account(cluster, "narrow", json!({"overrides": {"max_documents": 2}})).await?;
+        let documents: Vec<Value> =
+            (0..3).map(|i| json!({"id": format!("d{i}"), "content": "b"})).collect();
+        for (target, body) in [
+            ("/v1/scan", json!({"docs": documents})),
+            ("/v1/jobs", json!({"type": "scan", "documents": documents})),
+            ("/v1/analyze", json!({"texts": ["a", "b", "c"]})),
+        ] {
+            let answer = call(cluster, 1, &home.key, "POST", target, Some(&body)).await?;
+            let body = answer.problem(413, "too_large").context(target)?;
+            same(target, (body["limit"].as_u64(), body["got"].as_u64()), (Some(2), Some(3)))?;
+        }
+        let job = json!({"type": "scan", "documents": documents[..2]});
+        let job = call(cluster, 2, &home.key, "POST", "/v1/jobs", Some(&job)).await?.ok(202)?;
+        let target = text(&job, "status_url")?;
+        follow(cluster, &home, &target, 2).await?;
+        usage_is(cluster, &home, 2, 1).await
+    })
+    .await;
 }

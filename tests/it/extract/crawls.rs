@@ -14,21 +14,15 @@ use crate::stage::{account, eventually, on_three_nodes, same, text};
 
 pub(super) const WITHIN: Duration = Duration::from_secs(90);
 
-#[tokio::test(flavor = "multi_thread")]
-async fn crawls_keep_their_bounds_and_survive_their_worker_and_their_owner() -> Result<()> {
-    let site = Site::start().await?;
-    on_three_nodes(site.options().set("fetch.timeout_s=120"), async |cluster| {
-        each_page_has_one_result_after_two_kills(cluster, &site).await?;
-        rules_select_the_pages(&cluster.clients()?, &site).await?;
-        a_page_with_several_urls_is_returned_once(&cluster.clients()?, &site).await?;
-        a_redirect_to_an_excluded_path_fails(&cluster.clients()?, &site).await?;
-        a_header_forbids_the_links_of_a_page(&cluster.clients()?, &site).await?;
-        a_quota_ends_a_crawl(cluster, &site).await?;
-        a_slow_site_holds_up_no_scan(cluster, &site).await?;
+/// Runs a test on three nodes that wait long for a site, and compares their replicas afterwards.
+async fn beside_a_site(script: impl AsyncFnOnce(&mut Cluster, &Site) -> Result<()>) {
+    let site = Site::start().await.expect("a site");
+    let options = site.options().set("fetch.timeout_s=120");
+    on_three_nodes(options, async |cluster| {
+        script(cluster, &site).await?;
         cluster.digests().await.map(drop)
     })
     .await;
-    Ok(())
 }
 
 /// Waits for the status of a job. Returns the ids of its results, those of failed ones with their reason.
@@ -54,95 +48,128 @@ fn endless(site: &Site) -> NewCrawl {
     }
 }
 
-async fn each_page_has_one_result_after_two_kills(
-    cluster: &mut Cluster,
-    site: &Site,
-) -> Result<()> {
-    let client = cluster.clients()?;
-    site.hold("/9/");
-    let job = client.crawl(&endless(site)).await?.body.id;
-    for (held, next) in [("/9/", "/30/"), ("/30/", "")] {
-        eventually(held, WITHIN, async || same("asked", site.requests(held) > 0, true)).await?;
-        let victim = match held {
-            "/9/" => {
-                text(&get(cluster, &format!("/v1/jobs/{job}/tasks")).await?["data"][2], "node")?
-            }
-            _ => client.job(&job).await?.meta.owner.context("no owner")?,
+#[tokio::test(flavor = "multi_thread")]
+async fn each_page_has_one_result_after_two_kills() {
+    beside_a_site(async |cluster, site| {
+        let client = cluster.clients()?;
+        site.hold("/9/");
+        let job = client.crawl(&endless(site)).await?.body.id;
+        for (held, next) in [("/9/", "/30/"), ("/30/", "")] {
+            eventually(held, WITHIN, async || same("asked", site.requests(held) > 0, true)).await?;
+            let victim = match held {
+                "/9/" => {
+                    text(&get(cluster, &format!("/v1/jobs/{job}/tasks")).await?["data"][2], "node")?
+                }
+                _ => client.job(&job).await?.meta.owner.context("no owner")?,
+            };
+            let victim = cluster.index_of(&victim).context("no such node")?;
+            cluster.kill(victim).await?;
+            site.hold(next);
+            cluster.restart(victim).await?;
+        }
+        let pages = ended(&client, site, &job, "completed").await?;
+        same("pages", pages, (0..40).map(|n| format!("/{n}/")).collect())?;
+        ensure!(site.requests("/9/") > 1, "the lost task was not repeated");
+        same("requests for a page before the kills", site.requests("/1/"), 1)?;
+        same("billed", &get(cluster, "/v1/usage").await?["documents_scanned"], &json!(40))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rules_select_the_pages() {
+    beside_a_site(async |cluster, site| {
+        let client = &cluster.clients()?;
+        let foreign = Site::start().await?.url("/1/");
+        let crawl = NewCrawl {
+            url: site.url(&format!("/links?/1/,/2/,/tagged,/secret/,/missing/,{foreign}")),
+            include: vec!["*/$".to_owned()],
+            exclude: vec!["/2".to_owned(), "/5".to_owned()],
+            ..NewCrawl::default()
         };
-        let victim = cluster.index_of(&victim).context("no such node")?;
-        cluster.kill(victim).await?;
-        site.hold(next);
-        cluster.restart(victim).await?;
-    }
-    let pages = ended(&client, site, &job, "completed").await?;
-    same("pages", pages, (0..40).map(|n| format!("/{n}/")).collect())?;
-    ensure!(site.requests("/9/") > 1, "the lost task was not repeated");
-    same("requests for a page before the kills", site.requests("/1/"), 1)?;
-    same("billed", &get(cluster, "/v1/usage").await?["documents_scanned"], &json!(40))
+        let job = client.crawl(&crawl).await?.body.id;
+        let (pages, failed) =
+            (ended(client, site, &job, "completed").await?, "/secret/ robots, /missing/ status");
+        same("pages", pages[1..].join(", "), format!("/1/, {failed}, /0/, /4/, /6/"))?;
+        let retry = client.retry_job(&job, &new_idempotency_key()).await?.body.id;
+        same("retried", &*ended(client, site, &retry, "completed").await?.join(", "), failed)
+    })
+    .await;
 }
 
-async fn rules_select_the_pages(client: &Client, site: &Site) -> Result<()> {
-    let foreign = Site::start().await?.url("/1/");
-    let crawl = NewCrawl {
-        url: site.url(&format!("/links?/1/,/2/,/tagged,/secret/,/missing/,{foreign}")),
-        include: vec!["*/$".to_owned()],
-        exclude: vec!["/2".to_owned(), "/5".to_owned()],
-        ..NewCrawl::default()
-    };
-    let job = client.crawl(&crawl).await?.body.id;
-    let (pages, failed) =
-        (ended(client, site, &job, "completed").await?, "/secret/ robots, /missing/ status");
-    same("pages", pages[1..].join(", "), format!("/1/, {failed}, /0/, /4/, /6/"))?;
-    let retry = client.retry_job(&job, &new_idempotency_key()).await?.body.id;
-    same("retried", &*ended(client, site, &retry, "completed").await?.join(", "), failed)
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_with_several_urls_is_returned_once() {
+    beside_a_site(async |cluster, site| {
+        let client = &cluster.clients()?;
+        let url = site.url("/links?/to?/1/,/1/,/2/,/to?/2/,/to?/3/");
+        let crawl = NewCrawl { url, max_depth: Some(1), ..NewCrawl::default() };
+        let job = client.crawl(&crawl).await?.body.id;
+        let pages = ended(client, site, &job, "completed").await?[1..].join(", ");
+        same("pages", &*pages, "/to?/1/ duplicate, /1/, /2/, /to?/2/ duplicate, /to?/3/")
+    })
+    .await;
 }
 
-async fn a_page_with_several_urls_is_returned_once(client: &Client, site: &Site) -> Result<()> {
-    let url = site.url("/links?/to?/1/,/1/,/2/,/to?/2/,/to?/3/");
-    let crawl = NewCrawl { url, max_depth: Some(1), ..NewCrawl::default() };
-    let job = client.crawl(&crawl).await?.body.id;
-    let pages = ended(client, site, &job, "completed").await?[1..].join(", ");
-    same("pages", &*pages, "/to?/1/ duplicate, /1/, /2/, /to?/2/ duplicate, /to?/3/")
+#[tokio::test(flavor = "multi_thread")]
+async fn a_header_forbids_the_links_of_a_page() {
+    beside_a_site(async |cluster, site| {
+        let client = &cluster.clients()?;
+        let crawl = NewCrawl { url: site.url("/nofollow"), ..NewCrawl::default() };
+        let job = client.crawl(&crawl).await?.body.id;
+        same("pages", &*ended(client, site, &job, "completed").await?.join(", "), "/nofollow")
+    })
+    .await;
 }
 
-async fn a_header_forbids_the_links_of_a_page(client: &Client, site: &Site) -> Result<()> {
-    let crawl = NewCrawl { url: site.url("/nofollow"), ..NewCrawl::default() };
-    let job = client.crawl(&crawl).await?.body.id;
-    same("pages", &*ended(client, site, &job, "completed").await?.join(", "), "/nofollow")
+#[tokio::test(flavor = "multi_thread")]
+async fn a_redirect_to_an_excluded_path_fails() {
+    beside_a_site(async |cluster, site| {
+        let client = &cluster.clients()?;
+        let (url, exclude) = (site.url("/links?/to?/1/,/to?/2/"), vec!["/2".to_owned()]);
+        let crawl = NewCrawl { url, exclude, max_depth: Some(1), ..NewCrawl::default() };
+        let job = client.crawl(&crawl).await?.body.id;
+        let pages = ended(client, site, &job, "completed").await?[1..].join(", ");
+        same("pages", &*pages, "/to?/1/, /to?/2/ excluded")
+    })
+    .await;
 }
 
-async fn a_redirect_to_an_excluded_path_fails(client: &Client, site: &Site) -> Result<()> {
-    let (url, exclude) = (site.url("/links?/to?/1/,/to?/2/"), vec!["/2".to_owned()]);
-    let crawl = NewCrawl { url, exclude, max_depth: Some(1), ..NewCrawl::default() };
-    let job = client.crawl(&crawl).await?.body.id;
-    let pages = ended(client, site, &job, "completed").await?[1..].join(", ");
-    same("pages", &*pages, "/to?/1/, /to?/2/ excluded")
+#[tokio::test(flavor = "multi_thread")]
+async fn a_quota_ends_a_crawl() {
+    beside_a_site(async |cluster, site| {
+        let small = account(cluster, "small", json!({"overrides": {"per_month": 6}})).await?;
+        let client = cluster.clients_of(&small.key)?;
+        let job = client.crawl(&endless(site)).await?.body.id;
+        same("pages within the quota", ended(&client, site, &job, "failed").await?.len(), 4)
+    })
+    .await;
 }
 
-async fn a_quota_ends_a_crawl(cluster: &Cluster, site: &Site) -> Result<()> {
-    let small = account(cluster, "small", json!({"overrides": {"per_month": 6}})).await?;
-    let client = cluster.clients_of(&small.key)?;
-    let job = client.crawl(&endless(site)).await?.body.id;
-    same("pages within the quota", ended(&client, site, &job, "failed").await?.len(), 4)
-}
-
-async fn a_slow_site_holds_up_no_scan(cluster: &Cluster, site: &Site) -> Result<()> {
-    let submit = async |kind: &str, contents: Vec<String>| {
-        let document = |(id, content): (u32, _)| json!({"id": id.to_string(), "content": content});
-        let documents: Value = (0..).zip(contents).map(document).collect();
-        let job = post(cluster, "/v1/jobs", json!({"type": kind, "documents": documents})).await?;
-        text(&job.ok(202)?, "id")
-    };
-    let client = cluster.clients()?;
-    site.hold("/dated");
-    let mut contents = vec![site.url("/dated"); 48];
-    contents[0] = site::page("Menu");
-    let slow = submit("extract", contents).await?;
-    ended(&client, site, &submit("scan", vec![PROSE.to_owned()]).await?, "completed").await?;
-    same("running tasks", &get(cluster, "/v1/queue").await?["tasks_running"], &json!(4))?;
-    site.hold("");
-    ended(&client, site, &slow, "completed").await?;
-    let results = get(cluster, &format!("/v1/jobs/{slow}/results")).await?;
-    let wanted = json!(format!("## Winter\n\n{PROSE}"));
-    (0..48).try_for_each(|n| same("content", &results["data"][n]["extraction"]["content"], &wanted))
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_site_holds_up_no_scan() {
+    beside_a_site(async |cluster, site| {
+        let submit = async |kind: &str, contents: Vec<String>| {
+            let document =
+                |(id, content): (u32, _)| json!({"id": id.to_string(), "content": content});
+            let documents: Value = (0..).zip(contents).map(document).collect();
+            let job =
+                post(cluster, "/v1/jobs", json!({"type": kind, "documents": documents})).await?;
+            text(&job.ok(202)?, "id")
+        };
+        let client = cluster.clients()?;
+        site.hold("/dated");
+        let mut contents = vec![site.url("/dated"); 48];
+        contents[0] = site::page("Menu");
+        let slow = submit("extract", contents).await?;
+        ended(&client, site, &submit("scan", vec![PROSE.to_owned()]).await?, "completed").await?;
+        same("running tasks", &get(cluster, "/v1/queue").await?["tasks_running"], &json!(4))?;
+        site.hold("");
+        ended(&client, site, &slow, "completed").await?;
+        let results = get(cluster, &format!("/v1/jobs/{slow}/results")).await?;
+        let wanted = json!(format!("## Winter\n\n{PROSE}"));
+        (0..48).try_for_each(|n| {
+            same("content", &results["data"][n]["extraction"]["content"], &wanted)
+        })
+    })
+    .await;
 }

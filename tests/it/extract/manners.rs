@@ -22,58 +22,72 @@ use super::site::{PROSE, page};
 use super::{EXTRACT, get, post};
 use crate::stage::{eventually, on_three_nodes, same, text};
 
+/// Runs a test on three nodes that may fetch from a [`Site`].
+async fn beside_a_site(script: impl AsyncFnOnce(&mut Cluster, &Site) -> Result<()>) {
+    let site = Site::start().await.expect("a site");
+    let options =
+        Options::default().set(&format!("fetch.allow={}", site.address)).set("fetch.max_mib=1");
+    on_three_nodes(options, async |cluster| script(cluster, &site).await).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn a_site_gets_the_manners_of_http() -> Result<()> {
-    let site = Site::start().await?;
-    let options = Options::default().set(&format!("fetch.allow={}", site.address));
-    on_three_nodes(options.set("fetch.max_mib=1"), async |cluster| {
-        codings_are_decoded_or_refused(cluster, &site).await?;
-        spellings_of_a_url_are_one_page(cluster, &site).await?;
-        a_crawl_waits_as_long_as_the_site_asks(cluster, &site).await?;
-        sitemaps_add_pages_on_request(cluster, &site).await
+async fn codings_are_decoded_or_refused() {
+    beside_a_site(async |cluster, site| {
+        let page = post(cluster, EXTRACT, json!({"url": site.url("/deflate")})).await?.ok(200)?;
+        same("content", &page["content"], &json!(format!("## Winter\n\n{PROSE}")))?;
+        for (path, reason) in [
+            ("/zstd", "encoding"),
+            ("/large", "too_large"),
+            ("/a-*.html", "robots"),
+            ("/{x}", "robots"),
+        ] {
+            let response = post(cluster, EXTRACT, json!({"url": site.url(path)})).await?;
+            same(path, &response.problem(422, "fetch_failed")?["reason"], &json!(reason))?;
+        }
+        Ok(())
     })
     .await;
-    Ok(())
 }
 
-async fn codings_are_decoded_or_refused(cluster: &Cluster, site: &Site) -> Result<()> {
-    let page = post(cluster, EXTRACT, json!({"url": site.url("/deflate")})).await?.ok(200)?;
-    same("content", &page["content"], &json!(format!("## Winter\n\n{PROSE}")))?;
-    for (path, reason) in [
-        ("/zstd", "encoding"),
-        ("/large", "too_large"),
-        ("/a-*.html", "robots"),
-        ("/{x}", "robots"),
-    ] {
-        let response = post(cluster, EXTRACT, json!({"url": site.url(path)})).await?;
-        same(path, &response.problem(422, "fetch_failed")?["reason"], &json!(reason))?;
-    }
-    Ok(())
+#[tokio::test(flavor = "multi_thread")]
+async fn spellings_of_a_url_are_one_page() {
+    beside_a_site(async |cluster, site| {
+        let pages = crawled(cluster, site, site.crawl("/same")).await?;
+        same("pages", &*pages, "/same, /~a, /caf%C3%A9")
+    })
+    .await;
 }
 
-async fn spellings_of_a_url_are_one_page(cluster: &Cluster, site: &Site) -> Result<()> {
-    let pages = crawled(cluster, site, site.crawl("/same")).await?;
-    same("pages", &*pages, "/same, /~a, /caf%C3%A9")
+#[tokio::test(flavor = "multi_thread")]
+async fn a_crawl_waits_as_long_as_the_site_asks() {
+    beside_a_site(async |cluster, site| {
+        let pages = crawled(cluster, site, site.crawl("/limited")).await?;
+        same(
+            "pages",
+            &*pages,
+            "/limited, /429, /503, /tomorrow [status: the server answered 429]",
+        )?;
+        for path in ["/429", "/503"] {
+            let times = site.requests(path);
+            ensure!(times.len() == 2 && times[1] - times[0] >= Duration::from_secs(1), "{times:?}");
+        }
+        same("requests before tomorrow", site.requests("/tomorrow").len(), 1)
+    })
+    .await;
 }
 
-async fn a_crawl_waits_as_long_as_the_site_asks(cluster: &Cluster, site: &Site) -> Result<()> {
-    let pages = crawled(cluster, site, site.crawl("/limited")).await?;
-    same("pages", &*pages, "/limited, /429, /503, /tomorrow [status: the server answered 429]")?;
-    for path in ["/429", "/503"] {
-        let times = site.requests(path);
-        ensure!(times.len() == 2 && times[1] - times[0] >= Duration::from_secs(1), "{times:?}");
-    }
-    same("requests before tomorrow", site.requests("/tomorrow").len(), 1)
-}
-
-async fn sitemaps_add_pages_on_request(cluster: &Cluster, site: &Site) -> Result<()> {
-    same("by default", &*crawled(cluster, site, site.crawl("/")).await?, "/, /linked")?;
-    let all = NewCrawl { sitemaps: true, exclude: vec!["/old".to_owned()], ..site.crawl("/") };
-    let pages = "/ [/gone.xml was not read: the server answered 404], /1?a&b, /2, /linked";
-    same("from robots.txt", &*crawled(cluster, site, all).await?, pages)?;
-    let sitemap_url = Some(site.url("/pages.xml.gz"));
-    let named = NewCrawl { sitemap_url, max_pages: Some(2), ..site.crawl("/") };
-    same("named", &*crawled(cluster, site, named).await?, "/, /1?a&b")
+#[tokio::test(flavor = "multi_thread")]
+async fn sitemaps_add_pages_on_request() {
+    beside_a_site(async |cluster, site| {
+        same("by default", &*crawled(cluster, site, site.crawl("/")).await?, "/, /linked")?;
+        let all = NewCrawl { sitemaps: true, exclude: vec!["/old".to_owned()], ..site.crawl("/") };
+        let pages = "/ [/gone.xml was not read: the server answered 404], /1?a&b, /2, /linked";
+        same("from robots.txt", &*crawled(cluster, site, all).await?, pages)?;
+        let sitemap_url = Some(site.url("/pages.xml.gz"));
+        let named = NewCrawl { sitemap_url, max_pages: Some(2), ..site.crawl("/") };
+        same("named", &*crawled(cluster, site, named).await?, "/, /1?a&b")
+    })
+    .await;
 }
 
 /// The path of each result, with its error or note.
