@@ -3,7 +3,7 @@
 
 use crate::xml::is_among;
 
-/// The words of the longer names that Word, Excel and LibreOffice give to their own styles.
+/// The words of the longer names that Word, Excel and `LibreOffice` give to their own styles.
 const BUILT_IN: &str = "accent acronym address and annotation arrow attribute auto balloon block body book bottom \
     bullet caption cell char character classic code colorful columns comment cont contents continue dark default \
     definition document drawing effects emphasis end endnote figure figures fill first font footer footnote form grid \
