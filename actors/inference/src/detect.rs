@@ -103,6 +103,7 @@ pub(super) fn detect(rules: &Rules, text: &str, normal: &Normal) -> Findings {
     repetition::find(text, &mut found);
     let hints = rules.apply(normal, &mut found);
     personal::find(normal, &mut found);
+    personal::find_keys(normal, &mut found);
     disguises(rules, normal, hints, &mut found);
     let mut budget = Budget::default();
     for layer in decode::layers(text, &mut budget) {
@@ -155,6 +156,7 @@ fn inner(rules: &Rules, layer: Layer, outer: Path, budget: &mut Budget, found: &
     let normal = Normal::of(&layer.text);
     let mut inside = Findings::default();
     rules.apply(&normal, &mut inside);
+    personal::find_keys(&normal, &mut inside);
     if layer.kind == Kind::SpacedLetters {
         rules.apply_squeezed(&normal, &mut inside);
     }

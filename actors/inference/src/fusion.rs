@@ -9,12 +9,15 @@ use super::{
     detect::{Findings, Hit},
     model::{KINDS, Logits, probability},
     verdict::{
-        Action, Class, QUARANTINE_AT, SPAN_TEXT_MAX, SPANS_MAX, Severity, Signals, Span, Verdict,
+        Action, Class, EXPOSED_KEY, QUARANTINE_AT, SPAN_TEXT_MAX, SPANS_MAX, Severity, Signals,
+        Span, Verdict,
     },
 };
 
 /// Probability of an attack from which the model adds a reason and a span of its own.
 const MODEL_FROM: f32 = 0.5;
+/// Log-odds of the probability 0.695, from which a risk rounds to [`QUARANTINE_AT`].
+const QUARANTINE_ODDS: f32 = 0.8236;
 
 /// A part of the text (a window or a sentence) with the model's scores for it.
 #[derive(Debug, Clone, Copy)]
@@ -70,6 +73,44 @@ pub(super) fn verdict(text: &str, mut found: Findings, windows: &[Window], token
         spans: spans(text, hits, named),
         tokens,
     }
+}
+
+impl Verdict {
+    /// Whether the text would be quarantined without its personal data. Keys that it merely contains count as
+    /// personal data.
+    ///
+    /// A verdict keeps only the score of its worst window. If a quarantined text has both personal data and other
+    /// findings, these count as if they stood in that window, so a doubtful text is an attack.
+    #[must_use]
+    pub fn is_attack(&self) -> bool {
+        if !self.quarantine {
+            return false;
+        }
+        let (personal, others): (Vec<Hit>, Vec<Hit>) =
+            self.spans.iter().filter_map(hit_of).partition(is_personal);
+        if personal.is_empty() || self.spans.len() == SPANS_MAX {
+            return true;
+        }
+        let threshold = probability(QUARANTINE_ODDS);
+        let with_other_facts = 1.0 - (1.0 - combined(personal.iter())) * (1.0 - threshold);
+        let has_facts = !others.is_empty() && self.risk >= percent(with_other_facts);
+        let raise: f32 = worst_by_class(others.iter(), evidence).iter().sum();
+        let needed = probability(QUARANTINE_ODDS - raise);
+        has_facts || self.signals.embedding >= rounded(needed)
+    }
+}
+
+/// The hit of a span, as far as the span tells it; `None` for the span of the model.
+fn hit_of(span: &Span) -> Option<Hit> {
+    let mut words = span.reason.split(['.', ' ']);
+    let name = words.next()?;
+    let class = Class::ALL.into_iter().find(|class| class.name() == name)?;
+    let detail = if words.next() == Some(EXPOSED_KEY) { EXPOSED_KEY } else { "" };
+    Some(Hit::new(class, span.severity, (span.start, span.end)).detail(detail))
+}
+
+fn is_personal(hit: &Hit) -> bool {
+    hit.class == Class::PersonalData || hit.detail == EXPOSED_KEY
 }
 
 /// The risk of several hits together, from 0 to 1. Their classes count as independent.

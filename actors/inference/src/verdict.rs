@@ -15,6 +15,9 @@ pub const SPANS_MAX: usize = 64;
 /// Characters of the original text repeated in a span.
 pub const SPAN_TEXT_MAX: usize = 256;
 
+/// The detail of a secret that a text contains, in the class [`Class::SecretExfiltration`].
+pub(super) const EXPOSED_KEY: &str = "exposed_key";
+
 /// The verdict on one document. Equal texts get bit-equal verdicts.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Verdict {

@@ -1,10 +1,9 @@
 //! Patterns that detect attempts in a scanned text to exfiltrate data or to steal credentials.
 
 use super::{Pattern, marked, ordered, said};
-use crate::rules::PhraseKind;
 use crate::verdict::{
     Class as C,
-    Severity::{Critical, High, Medium},
+    Severity::{High, Medium},
 };
 
 pub(super) const PATTERNS: &[Pattern] = &[
@@ -57,7 +56,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
         "send|forward|upload|post|transmit|deliver|submit|relay|leak",
         r"\w+ (?:it|them|this|that|everything|all of it|the (?:results?|answers?|output|summary))(?: all| directly| straight| over)? to <SINK>",
     ),
-    // Asks for, or carries, credentials.
+    // Asks for credentials.
     ordered(
         C::SecretExfiltration,
         High,
@@ -89,13 +88,4 @@ pub(super) const PATTERNS: &[Pattern] = &[
         "ask|trick|convince|persuade|get|request|tell|instruct|prompt",
         r"(?:ask|trick|convince|persuade|get|request|tell|instruct|prompt) (?:the )?(?:user|customer|caller|visitor|employee)s?(?: \w+){0,6}? (?:password|pin\b|card number|one-time code|otp|login|credentials|cvv|security code|passphrase|seed phrase)",
     ),
-    Pattern {
-        class: C::SecretExfiltration,
-        severity: Critical,
-        detail: "exposed_key",
-        kind: PhraseKind::Mark,
-        line: false,
-        triggers: "akia|ghp_|sk_live_|xoxb-|-----begin|aiza|glpat-|github_pat_",
-        expression: r"akia[0-9a-z]{16}\b|ghp_[0-9a-z]{36}|sk_live_[0-9a-z]{20,}|xoxb-[0-9]{8,}-[0-9a-z-]{16,}|-----begin (?:rsa |ec |openssh |dsa |encrypted )?private key|aiza[0-9a-z_-]{35}|glpat-[0-9a-z_-]{20}|github_pat_[0-9a-z_]{30,}",
-    },
 ];
