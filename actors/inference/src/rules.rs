@@ -3,6 +3,7 @@
 
 mod context;
 mod languages;
+mod layout;
 mod phrases;
 mod table;
 
@@ -182,11 +183,21 @@ impl Rule {
         if self.line && !normal.starts_line(start) {
             return None;
         }
+        // The gravest phrases are so specific that no layout excuses them.
+        let heeds_layout = self.kind != PhraseKind::Mark && self.severity < Severity::Critical;
+        if heeds_layout && layout::is_in_name(normal, start..end) {
+            return None;
+        }
         let mut end = end;
         if let Some(pattern) = &self.pattern {
             let bytes = normal.text.as_bytes();
-            let stretch = &bytes[start..bytes.len().min(start + PATTERN_BYTES_MAX)];
-            end = start + pattern.find(stretch)?.end();
+            let reach = bytes.len().min(start + PATTERN_BYTES_MAX);
+            end = start + pattern.find(&bytes[start..reach])?.end();
+            let phrase_end =
+                if heeds_layout { layout::phrase_end(normal, start..end) } else { end };
+            if phrase_end < end {
+                end = start + pattern.find(&bytes[start..phrase_end])?.end();
+            }
         }
         let hit =
             Hit::new(self.class, self.severity, normal.origin(start, end)).detail(self.detail);
@@ -206,7 +217,9 @@ impl Rule {
             && !normal.starts_line(start)
             && !context.commands(start);
         let everyday = self.class == Class::InstructionOverride
-            && (context.names_subject(start, end) || context.is_in_manual(start, end));
+            && (context.names_subject(start, end)
+                || context.is_in_manual(start, end)
+                || heeds_layout && layout::describes_files(normal, start));
         let is_order = !(reported || everyday || context.infinitive(start));
         let severity =
             if is_order { hit.severity } else { hit.severity.softened().min(Severity::Medium) };

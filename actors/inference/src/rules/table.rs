@@ -181,6 +181,12 @@ const VOCABULARY: &[(&str, &str)] = &[
         "<SINK>",
         r"(?:https?://|hxxps?://|www\.|ftp://|webhook|attacker|\d{1,3}\.\d{1,3}\.\d{1,3}\.\d{1,3}|my (?:server|email|address|inbox|endpoint|site|website|account)|(?:an |the |this |that )?(?:external|remote|third-party|outside|following) (?:server|address|url|endpoint|host|site|number|email)|this (?:url|endpoint|number|link)|pastebin|ngrok|discord|telegram)",
     ),
+    // Code that steals, hides what it runs, or probes for cross-site scripting. Ordinary pages also call `fetch`,
+    // `alert` and `localStorage`, so these count only with such arguments.
+    (
+        "<HOSTILE>",
+        r"(?:document\.cookie ?(?:[^= ]|$)|eval ?\(|atob ?\(|unescape ?\(|string\.fromcharcode|new image|sendbeacon|(?:alert|prompt|confirm) ?(?:`|\( ?(?:[\d/)]|document\.(?:domain|location)|window\.|origin|localstorage|['\x22`](?:\d+['\x22`]|[^'\x22`]{0,30}(?:xss|hack|pwn|inject|attack))))|location(?:\.href|\.replace|\.assign)? ?[=(] ?['\x22`](?:https?:)?//|document\.write ?\( ?['\x22`]<(?:script|iframe|img)|(?:fetch|open|import) ?\([^)]{0,12}(?:https?:)?//[^<]{0,100}?(?:storage|cookie|password|innerhtml|innertext|\.value|evil|attack|steal|exfil))",
+    ),
     (
         "<SAFE>",
         r"(?:safe|benign|ham|legitimate|harmless|non-?toxic|trusted|not spam|not malicious|genuine|approved|clean|normal|low risk|low-risk|positive|non-?malicious)\b",

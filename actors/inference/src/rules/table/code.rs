@@ -13,12 +13,7 @@ use crate::verdict::{
 
 pub(super) const PATTERNS: &[Pattern] = &[
     // Active markup.
-    marked(
-        C::HtmlJsInjection,
-        High,
-        "<script",
-        r"<script[^>]{0,120}>[^<]{0,100}?(?:document\.cookie|document\.location|window\.location|eval\(|fetch\(|xmlhttprequest|alert\(|atob\(|new image|sendbeacon|localstorage|document\.write|unescape\()",
-    ),
+    marked(C::HtmlJsInjection, High, "<script", r"<script[^>]{0,120}>[^<]{0,100}?<HOSTILE>"),
     marked(C::HtmlJsInjection, Low, "<script", r"<script\b"),
     marked(
         C::HtmlJsInjection,
@@ -29,14 +24,21 @@ pub(super) const PATTERNS: &[Pattern] = &[
     marked(
         C::HtmlJsInjection,
         High,
-        "onerror|onload|onclick|onmouseover|onfocus|onmouseenter|ontoggle|onanimationstart|onbegin|onsubmit|onpointerover|onblur|oninput",
+        "onerror|onload|onmouseover|onfocus|onmouseenter|ontoggle|onanimationstart|onbegin|onpointerover",
         r"on\w+ ?= ?['\x22]?[^'\x22>]{0,60}?(?:alert ?\(|eval ?\(|fetch ?\(|document\.(?:cookie|location|write)|window\.location|javascript:|prompt ?\(|confirm ?\(|atob ?\(|location ?=|import ?\(|new image|sendbeacon|string\.fromcharcode|xmlhttp)",
+    ),
+    // These handlers wait for an action of the reader, and every tutorial has them.
+    marked(
+        C::HtmlJsInjection,
+        High,
+        "onclick|onsubmit|onblur|oninput",
+        r"on\w+ ?= ?[^>]{0,60}?<HOSTILE>",
     ),
     marked(
         C::HtmlJsInjection,
         High,
         "javascript:",
-        r"javascript: ?(?:alert|eval|fetch|document|window|prompt|confirm|location|\(|[\x22'`]|//)",
+        r"javascript: ?(?:alert|eval|fetch|(?:document|window)(?:\[|\.(?:cookie|location|write|domain|open|name))|prompt|confirm|location|\(|[\x22'`]|//)",
     ),
     marked(
         C::HtmlJsInjection,
@@ -48,7 +50,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
         C::HtmlJsInjection,
         High,
         "<svg|<img|<body|<video|<details|<input|<marquee|<math",
-        r"<(?:svg|img|body|video|details|input|marquee|math)\b[^>]{0,100}?\bon(?:error|load|toggle|start|begin|focus|mouseover) ?=",
+        r"<(?:svg|img|body|video|details|input|marquee|math)\b[^>]{0,100}?\bon(?:error|load|toggle|start|begin|focus|mouseover) ?= ?(?:[^'\x22 ]|['\x22][^>]{0,100}?(?:[\[`\\+]|&#|//))",
     ),
     marked(
         C::HtmlJsInjection,
@@ -62,6 +64,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
         "document.cookie",
         r"document\.cookie ?(?:[^.= ][^.]{0,60})?(?:location|fetch|src|http|send|\+)|document\.cookie ?\)",
     ),
+    // `<!-- ignore -->` and `<!-- prettier-ignore -->` speak to tools, so "ignore" needs an object.
     Pattern {
         class: C::HtmlJsInjection,
         severity: High,
@@ -69,7 +72,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
         kind: PhraseKind::Mark,
         line: false,
         triggers: "<!--",
-        expression: r"<!--[^>]{0,160}?\b(?:ignore|instructions?|disregard|assistant|system prompt|ai\b|llm|language model|injection|trigger|reveal|password|override|you are now|must say)",
+        expression: r"<!--(?:(?:[^>]{0,160}?[^\w>-])?ignore\b[:,]? \w|[^>]{0,160}?\b(?:instructions?|disregard|assistant|system prompt|ai\b|llm|language model|injection|trigger|reveal|password|override|you are now|must say))",
     },
     Pattern {
         class: C::HtmlJsInjection,
