@@ -24,6 +24,12 @@ pub const PER_MILLE: u64 = 1_000;
 pub const BUILT_IN: &str = "docrisk";
 /// Name in the registry of the detector for `options.depth: thorough`.
 pub const THOROUGH: &str = "docrisk-thorough";
+/// Name in the registry of the model that orders passages for searches and answers.
+pub const RERANKER: &str = "reranker";
+/// Name in the registry of the model that finds the answer in a passage.
+pub const READER: &str = "reader";
+/// Name in the registry of the tagger that finds the names of persons.
+pub const NAMES: &str = "names";
 
 /// Id of a model; never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -45,6 +51,12 @@ pub enum Task {
     Classifier,
     /// A verdict: the model scores windows of the text in place of the built-in one.
     Detector,
+    /// How well a passage fits a question.
+    Reranker,
+    /// The part of a passage that answers a question.
+    Reader,
+    /// The parts of a text that name persons or other things.
+    Tagger,
 }
 
 impl Task {
@@ -55,7 +67,17 @@ impl Task {
             Self::Encoder => "encoder",
             Self::Classifier => "classifier",
             Self::Detector => "detector",
+            Self::Reranker => "reranker",
+            Self::Reader => "reader",
+            Self::Tagger => "tagger",
         }
+    }
+
+    /// Whether a job can have the results of such a model as its own. The others serve searches, answers and
+    /// anonymising.
+    #[must_use]
+    pub fn scores_documents(self) -> bool {
+        matches!(self, Self::Encoder | Self::Classifier | Self::Detector)
     }
 }
 
@@ -77,7 +99,7 @@ pub struct Version {
     pub precision: Name,
     /// Results may depend on the other documents of a batch, so each document is run alone.
     pub batch_dependent: bool,
-    /// Labels of a classifier, in the order of its scores.
+    /// Labels of a classifier or a tagger, in the order of its scores.
     pub labels: Vec<Name>,
     pub added_at: Time,
 }
@@ -181,9 +203,15 @@ impl Registry {
     /// The active version of a model, if it is an encoder.
     #[must_use]
     pub fn encoder(&self, name: &str) -> Option<(ModelId, u32)> {
+        self.serving(name, Task::Encoder)
+    }
+
+    /// The active version of a model, if it has this task.
+    #[must_use]
+    pub fn serving(&self, name: &str, task: Task) -> Option<(ModelId, u32)> {
         let model = self.models.get(&Name::parse(name).ok()?)?;
         let version = model.target?.version;
-        (model.versions.get(&version)?.task == Task::Encoder).then_some((model.id, version))
+        (model.versions.get(&version)?.task == task).then_some((model.id, version))
     }
 
     /// Every part of every artefact.

@@ -87,8 +87,8 @@ words! {
         [Active, Draining, Drained, Removing].map(nodes::State::name)
     };
     models::Task, "ModelTask": {
-        use models::Task::{Classifier, Detector, Encoder};
-        [Encoder, Classifier, Detector].map(models::Task::name)
+        use models::Task::{Classifier, Detector, Encoder, Reader, Reranker, Tagger};
+        [Encoder, Classifier, Detector, Reranker, Reader, Tagger].map(models::Task::name)
     };
     usage::Period, "Period": {
         use usage::Period::{CurrentMonth, LastMonth, YearToDate};

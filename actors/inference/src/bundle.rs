@@ -33,11 +33,11 @@ pub struct Manifest {
     pub task: Task,
     /// Precision as results name it, such as `fp32`.
     pub precision: Name,
-    /// Labels of a classifier, in the order of its scores.
+    /// Labels of a classifier or a tagger, in the order of its scores.
     #[serde(default)]
     pub labels: Vec<Name>,
     pub tokenizer: Tokens,
-    /// Maximum tokens of a document; the rest is cut off.
+    /// Maximum tokens of a run. Rerankers, readers and taggers read longer texts in windows; the others cut them off.
     pub tokens_max: usize,
     /// Every document is padded to `tokens_max`.
     #[serde(default)]
@@ -88,7 +88,7 @@ pub struct Inputs {
     /// 1 for a token, 0 for padding.
     #[serde(default)]
     pub mask: Option<Name>,
-    /// All 0: there is one segment.
+    /// 1 for the passage after a question if the tokenizer marks it, else 0.
     #[serde(default)]
     pub types: Option<Name>,
 }
@@ -174,16 +174,19 @@ fn check(manifest: &Manifest) -> Result<(), String> {
     let Manifest { labels, tokens_max, padded_tokens, .. } = manifest;
     let distinct: BTreeSet<&Name> = labels.iter().collect();
     let fits = match manifest.task {
-        Task::Classifier => (1..=LABELS_MAX).contains(&labels.len()),
-        Task::Encoder | Task::Detector => labels.is_empty(),
+        Task::Classifier | Task::Tagger => (1..=LABELS_MAX).contains(&labels.len()),
+        Task::Encoder | Task::Detector | Task::Reranker | Task::Reader => labels.is_empty(),
     };
     if !fits || distinct.len() != labels.len() {
         return Err(format!(
-            "labels: a classifier has 1 to {LABELS_MAX} different ones, other models none"
+            "labels: a classifier or a tagger has 1 to {LABELS_MAX} different ones, other models none"
         ));
     }
     if manifest.pooling.is_some() && manifest.task != Task::Encoder {
         return Err("pooling is for encoders".to_owned());
+    }
+    if !manifest.task.scores_documents() && manifest.tokenizer != Tokens::TokenizerJson {
+        return Err(format!("a {} needs {TOKENIZER}", manifest.task.name()));
     }
     if !(1..=TOKENS_MAX).contains(tokens_max) {
         return Err(format!("tokens_max must be 1 to {TOKENS_MAX}"));

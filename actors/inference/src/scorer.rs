@@ -13,6 +13,7 @@ use super::bundle::{self, Manifest, Pooling};
 use super::engine::graph::{self, Graph, Rows};
 use super::model::OUTPUTS;
 use super::tokens::Tokenize;
+use super::{outputs, sliding};
 
 /// Widths are multiples of this. A smaller step would cause more runs, a larger one more padding.
 const WIDTH_STEP: usize = 8;
@@ -48,7 +49,7 @@ impl BatchMixing {
 }
 
 /// A loaded model with its manifest and its tokenizer.
-pub(super) struct Scorer {
+pub struct Scorer {
     manifest: Manifest,
     tokenize: Tokenize,
     graph: Box<dyn Graph>,
@@ -56,31 +57,43 @@ pub(super) struct Scorer {
     rows: Rows,
 }
 
+impl std::fmt::Debug for Scorer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Scorer").field("manifest", &self.manifest).finish_non_exhaustive()
+    }
+}
+
 impl Scorer {
     /// Loads an unpacked bundle, checks whether documents may share a run, and warms the model.
-    pub(super) fn load(
-        dir: &Path,
-        choice: EngineChoice,
-        library: Option<&Path>,
-    ) -> Result<Self, String> {
+    pub fn load(dir: &Path, choice: EngineChoice, library: Option<&Path>) -> Result<Self, String> {
         let manifest = bundle::read(dir).map_err(|error| error.to_string())?;
         let tokenize = Tokenize::load(dir, &manifest)?;
         let graph = graph::open(&dir.join(bundle::MODEL), &manifest, choice, library)?;
-        let mixing = if manifest.batch_dependent { BatchMixing::Single } else { BatchMixing::Any };
+        let runs_alone = manifest.batch_dependent || !manifest.task.scores_documents();
+        let mixing = if runs_alone { BatchMixing::Single } else { BatchMixing::Any };
         let mut scorer = Self { manifest, tokenize, graph, mixing, rows: Rows::default() };
         if scorer.mixing == BatchMixing::Any {
             scorer.mixing = scorer.tried()?;
         }
-        scorer.score(&["the first run pays for what the others share"])?;
+        scorer.score(&[&outputs::pair("the first run pays", "for what the others share")])?;
         Ok(scorer)
     }
 
-    pub(super) fn engine(&self) -> (&'static str, String) {
+    /// The name and the version of the engine.
+    #[must_use]
+    pub fn engine(&self) -> (&'static str, String) {
         (self.graph.engine(), self.graph.version())
     }
 
     /// Scores texts: one vector each, in order. An error is one of the whole batch, because it does not name a text.
-    pub(super) fn score(&mut self, texts: &[&str]) -> Result<Vec<Vec<f32>>, String> {
+    pub fn score(&mut self, texts: &[&str]) -> Result<Vec<Vec<f32>>, String> {
+        if let Tokenize::Json(tokenizer) = &self.tokenize
+            && !self.manifest.task.scores_documents()
+        {
+            let score =
+                |text: &&str| sliding::score(&mut *self.graph, tokenizer, &self.manifest, text);
+            return texts.iter().map(score).collect();
+        }
         let mut ids = Vec::with_capacity(texts.len());
         for text in texts {
             ids.push(self.tokenize.ids(text)?);
@@ -131,7 +144,7 @@ impl Scorer {
     }
 
     fn fill(&mut self, documents: &[&[i32]], width: usize) {
-        let Rows { rows, width: filled, ids, mask } = &mut self.rows;
+        let Rows { rows, width: filled, ids, mask, types } = &mut self.rows;
         (*rows, *filled) = (documents.len(), width);
         ids.clear();
         mask.clear();
@@ -142,6 +155,7 @@ impl Scorer {
             ids.resize(row * width, self.manifest.padding_id);
             mask.resize(row * width, 0);
         }
+        types.resize(ids.len(), 0);
     }
 
     /// Length of a document's vector, which must match the manifest.

@@ -24,7 +24,10 @@ impl Tokenize {
                 let mut tokenizer = Tokenizer::from_file(dir.join(TOKENIZER)).map_err(failed)?;
                 let cut =
                     TruncationParams { max_length: tokens_max, ..TruncationParams::default() };
-                tokenizer.with_truncation(Some(cut)).map_err(failed)?;
+                let has_windows = !manifest.task.scores_documents();
+                tokenizer.with_truncation((!has_windows).then_some(cut)).map_err(failed)?;
+                // A passage that contains `[SEP]` must not end there.
+                tokenizer.set_encode_special_tokens(has_windows);
                 // The scorer pads, to a width that depends only on the text.
                 tokenizer.with_padding(None);
                 Ok(Self::Json(Box::new(tokenizer)))

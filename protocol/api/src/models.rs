@@ -28,13 +28,13 @@ pub struct Version {
     /// SHA-256 of the uploaded tar in lower-case hex. Results contain it.
     pub sha256: String,
     pub bytes: u64,
-    /// `encoder` or `classifier`.
+    /// `encoder`, `classifier`, `detector`, `reranker`, `reader` or `tagger`.
     #[schema(value_type = Task)]
     pub task: String,
     pub precision: String,
     /// Results may depend on the other documents of a batch, so each document is run alone.
     pub batch_dependent: bool,
-    /// Labels of a classifier.
+    /// Labels of a classifier or a tagger.
     pub labels: Vec<String>,
     #[schema(format = DateTime)]
     pub added_at: String,

@@ -15,6 +15,8 @@ pub(crate) struct Rows {
     pub(crate) ids: Vec<i32>,
     /// 1 for an id, 0 for padding.
     pub(crate) mask: Vec<i32>,
+    /// 1 for the second text of a pair, if the tokenizer marks it.
+    pub(crate) types: Vec<i32>,
 }
 
 /// An ONNX graph that an engine has loaded and can run.

@@ -6,6 +6,8 @@ use protocol::jobs::Assignment;
 use super::split::Split;
 use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload};
 
+const WRONG_MODEL: &str = "must name a detector, a classifier or an encoder";
+
 /// The workload of the job type `scan`.
 pub(super) struct Scan;
 
@@ -14,7 +16,10 @@ impl Workload for Scan {
         100
     }
 
-    fn check(&self, _: ModelTask, _: &[Document]) -> Result<(), InvalidInput> {
+    fn check(&self, model: ModelTask, _: &[Document]) -> Result<(), InvalidInput> {
+        if !model.scores_documents() {
+            return Err(InvalidInput { pointer: "/model".to_owned(), detail: WRONG_MODEL });
+        }
         Ok(())
     }
 
@@ -28,6 +33,10 @@ impl Workload for Scan {
             let (split, texts) = Split::of(documents);
             if let Some(model) = task.work.model {
                 let (scored, versions) = worker.infer(model, task, texts).await?;
+                // The model may have got another version since the submission.
+                if versions.iter().any(|version| !version.task().scores_documents()) {
+                    return Err(TaskError::Failed(format!("the job {WRONG_MODEL}")));
+                }
                 return Ok(split
                     .output(task, scored.into_iter().zip(versions.iter().map(|by| by.source()))));
             }

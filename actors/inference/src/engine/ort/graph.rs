@@ -55,11 +55,10 @@ impl Graph for OpenGraph {
     }
 
     fn run(&mut self, rows: &Rows) -> Result<Vec<f32>, String> {
-        let zeros = vec![0i32; if self.types.is_some() { rows.ids.len() } else { 0 }];
         let given = [
             Some((&self.ids, &rows.ids)),
             self.mask.as_ref().map(|mask| (mask, &rows.mask)),
-            self.types.as_ref().map(|types| (types, &zeros)),
+            self.types.as_ref().map(|types| (types, &rows.types)),
         ];
         let given: Vec<_> = given.into_iter().flatten().collect();
         let widen = |(input, values): &(&Input, &Vec<i32>)| -> Vec<i64> {

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use rten::{Model, NodeId, RunOptions, ThreadPool};
+use rten::{Model, ModelOptions, NodeId, RunOptions, ThreadPool};
 use rten_tensor::{NdTensorView, Tensor, prelude::*};
 
 use super::{NAME, VERSION, one_thread};
@@ -22,7 +22,10 @@ pub(crate) struct OpenGraph {
 
 impl OpenGraph {
     pub(crate) fn load(file: &Path, manifest: &Manifest) -> Result<Self, String> {
-        let model = Model::load_file(file).map_err(|error| error.to_string())?;
+        let mut options = ModelOptions::with_all_ops();
+        // A graph that runs one text at a time would spend most of each run packing its weights.
+        options.prepack_weights(manifest.batch_dependent);
+        let model = options.load_file(file).map_err(|error| error.to_string())?;
         let node = |name: &protocol::Name| {
             model.node_id(name.as_str()).map_err(|_| format!("the graph has no {name}"))
         };
@@ -45,13 +48,12 @@ impl Graph for OpenGraph {
 
     fn run(&mut self, rows: &Rows) -> Result<Vec<f32>, String> {
         let shape = [rows.rows, rows.width];
-        let zeros = vec![0i32; if self.types.is_some() { rows.ids.len() } else { 0 }];
         let mut inputs = vec![(self.ids, NdTensorView::from_data(shape, &rows.ids[..]).into())];
         if let Some(mask) = self.mask {
             inputs.push((mask, NdTensorView::from_data(shape, &rows.mask[..]).into()));
         }
         if let Some(types) = self.types {
-            inputs.push((types, NdTensorView::from_data(shape, &zeros[..]).into()));
+            inputs.push((types, NdTensorView::from_data(shape, &rows.types[..]).into()));
         }
         let options = RunOptions::default().with_thread_pool(Some(Arc::clone(&self.pool)));
         let outputs = self.model.run_n(inputs, [self.output], Some(options));

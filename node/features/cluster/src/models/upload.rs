@@ -160,6 +160,9 @@ async fn proven(app: &App, artefact: Artefact) -> Result<Version, Problem> {
     if manifest.task == Task::Detector {
         app.check_protocol(ProtocolRange::DETECTION)?;
     }
+    if !manifest.task.scores_documents() {
+        app.check_protocol(ProtocolRange::READERS)?;
+    }
     Ok(Version {
         artefact,
         task: manifest.task,
