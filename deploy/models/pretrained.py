@@ -3,16 +3,15 @@ import os
 from pathlib import Path
 
 NAME = "sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2"
-WEIGHTS_SHA256 = "eaa086f0ffee582aeb45b36e34cdd1fe2d6de2bef61f8a559a1bbc9bd955917b"
 # The upper layers keep the topic of a text and lose who is told to do what.
 LAYERS = 8
 TOKENS_MAX = 512
 
 
-def file(name, model=NAME):
-    """A file of an encoder: from the folder ENCODER_DIR if that is set, else from huggingface.co."""
+def file(name):
+    """A file of the encoder: from the folder ENCODER_DIR if that is set, else from huggingface.co."""
     if folder := os.environ.get("ENCODER_DIR"):
         return Path(folder) / name
     from huggingface_hub import hf_hub_download
 
-    return Path(hf_hub_download(model, name))
+    return Path(hf_hub_download(NAME, name))

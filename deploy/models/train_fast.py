@@ -80,7 +80,7 @@ def taught(work, labelled, public):
     if not path.exists():
         from train_thorough import Thorough
 
-        rng, teacher = random.Random(1), Thorough(texts.HERE / "thorough.npz")
+        rng, teacher = random.Random(1), Thorough(texts.HERE / "thorough.safetensors")
         sentences = {part for text, label in labelled if label for part in texts.sentences(text) if part != text}
         parts = rng.sample(sorted(sentences), min(len(sentences), TAUGHT_SENTENCES))
         parts += rng.sample([text for text in public if len(text) < 160], TAUGHT_PUBLIC)
@@ -129,7 +129,7 @@ def kind_weights(rows, labels):
 
 def graph(attack, kinds):
     """Sums of 8-bit weights are exact in float32, so every engine and every batch gives the same bits."""
-    g = Graph({})
+    g = Graph()
 
     def logits(ids, weights, bias):
         step = np.abs(weights).max() / 127

@@ -1,8 +1,8 @@
 """Trains the thorough detector: low-rank changes (LoRA) of the pretrained encoder, and a linear head on the mean of
-its tokens. Writes thorough.npz, from which export_thorough.py makes the bundle.
+its tokens. Writes thorough.safetensors, which is compiled into `skep model install thorough`.
 
     train_thorough.py WORK              # after public_texts.py WORK
-    train_thorough.py WORK FILE...      # goes on from thorough.npz with new batches, and some earlier texts
+    train_thorough.py WORK FILE...      # goes on from thorough.safetensors with new batches, and some earlier texts
 
 The head has four outputs: the log-odds of an attack, and the logits of its three kinds.
 """
@@ -13,6 +13,7 @@ from pathlib import Path
 import numpy as np
 import torch
 import torch.nn.functional as F
+from safetensors.numpy import save_file
 from safetensors.torch import load_file
 from tokenizers import Tokenizer
 
@@ -45,7 +46,7 @@ class Thorough:
             self.own[f"{name}.up"] = torch.zeros(rows, RANK)
             self.own[f"{name}.down"] = torch.randn(RANK, columns) / columns**0.5
         if trained:
-            self.own = {name: torch.tensor(value).float() for name, value in np.load(trained).items()}
+            self.own = {name: value.float() for name, value in load_file(trained).items()}
 
     def linear(self, x, name):
         y = F.linear(x, self.base[f"{name}.weight"], self.base[f"{name}.bias"])
@@ -112,7 +113,7 @@ def examples(labelled, public, rng):
 def save(model):
     slope, offset = texts.calibrate(model.odds, FALSE_ALARMS)
     own = {name: value.detach().numpy().astype(np.float16) for name, value in model.own.items()}
-    np.savez(texts.HERE / "thorough.npz", **own | {"calibration": np.float32([slope, offset])})
+    save_file(own | {"calibration": np.float32([slope, offset])}, texts.HERE / "thorough.safetensors")
 
 
 def main(work, files):
@@ -125,7 +126,7 @@ def main(work, files):
     public = texts.public(work)
     if files:
         new = texts.labelled([row for file in files for row in texts.read(file)])
-        model, labelled, epochs, step = Thorough(texts.HERE / "thorough.npz"), new + rng.sample(labelled, max(len(new) // 2, 1_000)), 1, STEP / 3
+        model, labelled, epochs, step = Thorough(texts.HERE / "thorough.safetensors"), new + rng.sample(labelled, max(len(new) // 2, 1_000)), 1, STEP / 3
         searched = rng.sample(public, SEARCHED)
         labelled += [(searched[at], 0) for at in np.argsort(-model.odds(searched))[:HARD]]
     own = [value.requires_grad_() for value in model.own.values()]

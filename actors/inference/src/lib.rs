@@ -8,6 +8,7 @@
 pub mod batch;
 pub mod bundle;
 mod confusables;
+pub mod convert;
 pub mod dataset;
 mod decode;
 mod detect;
@@ -18,13 +19,15 @@ mod frame;
 mod fusion;
 mod model;
 mod normal;
-mod personal;
+pub mod outputs;
+pub mod personal;
 mod pieces;
 pub mod process;
 mod repetition;
 mod rules;
 mod scan;
 mod scorer;
+mod sliding;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -42,6 +45,7 @@ use engine::Engine;
 pub use engine::EngineError;
 pub use model::ModelIdentity;
 use rules::Rules;
+pub use scorer::Scorer;
 pub use verdict::{Action, QUARANTINE_AT, Severity, Signals, Span, Verdict};
 pub use windows::windows;
 
@@ -150,7 +154,7 @@ impl Scanner {
 
     /// Scans with the detector of an unpacked bundle, in this process. Nodes run detectors in processes of their own.
     pub fn scan_with(&self, bundle: &Path, texts: &[&str]) -> Result<Vec<Verdict>, String> {
-        let mut scorer = scorer::Scorer::load(bundle, EngineChoice::Auto, None)?;
+        let mut scorer = Scorer::load(bundle, EngineChoice::Auto, None)?;
         let cut: Vec<Vec<&str>> = texts
             .iter()
             .map(|text| windows(text).into_iter().map(|bytes| &text[bytes]).collect())

@@ -1,5 +1,6 @@
 //! Vector search of one tenant against an exact scan of the encoder's floats. A passage is two random runs of words
-//! of the Cranfield abstracts. A million need a quick encoder, such as that of `minilm.sh OUT 0`.
+//! of the Cranfield abstracts. A million need a quick encoder, such as that of
+//! `skep model install sentence-transformers/all-MiniLM-L6-v2 --task encoder --layers 0 --save DIR`.
 
 use std::time::Duration;
 
