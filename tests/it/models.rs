@@ -1,6 +1,7 @@
 //! Models of operators on three nodes: upload, use, switch and rollback under load, distribution to the nodes, and
 //! isolation of harmful documents. At the end a node is killed and restarted.
 
+pub(crate) mod hub;
 mod room;
 
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ use tests::{Cluster, Options};
 
 use crate::cli::Shell;
 use crate::house::root;
-use crate::stage::{Account, account, call, on_three_nodes, operator, same, skipped, text};
+use crate::stage::{Account, account, call, on_three_nodes, operator, same, text};
 
 const WITHIN: Duration = Duration::from_secs(180);
 const POLL: Duration = Duration::from_millis(50);
@@ -52,9 +53,6 @@ async fn models_are_brought_served_switched_and_held() {
     .await;
 }
 
-/// Names a folder for `skep model install encoder --source`.
-const ENCODER: &str = "SKEP_ENCODER";
-
 /// Runs a sentence encoder with its tokenizer and 90 MB of weights, and compares its output with the published values.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sentence_encoder_finds_what_is_alike() -> Result<()> {
@@ -80,19 +78,10 @@ async fn a_sentence_encoder_finds_what_is_alike() -> Result<()> {
 
 /// Starts a node and installs the sentence encoder, if this machine has its files.
 pub(crate) async fn node_with_encoder() -> Result<Option<Cluster>> {
-    let Some(folder) = std::env::var_os(ENCODER) else {
-        skipped("a sentence encoder", &format!("{ENCODER} names no folder"));
-        return Ok(None);
-    };
-    let cluster = Cluster::start(1, Options::default().set("inference.slots=1")).await?;
-    let shell =
-        Shell { node: &cluster.url(0), key: cluster.admin_key()?, directory: folder.as_ref() };
-    let installed = shell.json("model install encoder --source .").await?;
-    same(
-        "a second installation",
-        shell.json("model install encoder --source .").await?,
-        installed,
-    )?;
+    let Some(cluster) = hub::node_with("encoder").await? else { return Ok(None) };
+    let installed = cluster.admin(0)?.models().await?.body.data;
+    hub::install(&cluster, "encoder").await?;
+    same("a second installation", cluster.admin(0)?.models().await?.body.data, installed)?;
     Ok(Some(cluster))
 }
 
@@ -117,7 +106,7 @@ pub(crate) fn bundle(name: &str) -> Result<(Bytes, String)> {
     read(root().join("tests/fixtures/models").join(name))
 }
 
-pub(crate) fn read(path: PathBuf) -> Result<(Bytes, String)> {
+fn read(path: PathBuf) -> Result<(Bytes, String)> {
     let tar = Bytes::from(std::fs::read(&path).with_context(|| path.display().to_string())?);
     let digest: String = Sha256::digest(&tar).iter().map(|byte| format!("{byte:02x}")).collect();
     Ok((tar, digest))

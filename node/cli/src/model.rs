@@ -24,7 +24,7 @@ pub enum Command {
         /// The model's name
         name: String,
     },
-    /// Download the sentence encoder for search by meaning, and put it into use
+    /// Download models for search, answers, names or scans, and put them into use
     Install(install::Args),
     /// Make a model, without a version yet
     Create {
@@ -70,36 +70,36 @@ pub enum Command {
 }
 
 pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
-    if let Command::Evaluate(args) = &command {
-        return evaluate::run(args, context.output);
-    }
-    let client = context.client()?;
+    let client = || context.client();
     let idempotency = client::new_idempotency_key();
     match command {
-        Command::Evaluate(_) => Ok(()),
-        Command::Install(args) => print(&install::run(args, context).await?, context.output),
-        Command::List => print_all(&client.models().await?.body.data, context.output),
-        Command::Get { name } => print(&client.model(&name).await?.body, context.output),
+        Command::Evaluate(args) => evaluate::run(&args, context.output),
+        Command::Install(args) => Box::pin(install::run(args, context)).await,
+        Command::List => print_all(&client()?.models().await?.body.data, context.output),
+        Command::Get { name } => print(&client()?.model(&name).await?.body, context.output),
         Command::Create { name } => {
-            print(&client.create_model(&name, &idempotency).await?.body, context.output)
+            print(&client()?.create_model(&name, &idempotency).await?.body, context.output)
         }
         Command::Upload { name, file } => {
             let tar = read(&file)?;
             let digest = Digest::of(&tar).to_string();
-            let version = client.upload_model(&name, tar, &digest, &idempotency).await?.body;
+            let version = client()?.upload_model(&name, tar, &digest, &idempotency).await?.body;
             print_versions(&name, std::slice::from_ref(&version), context.output)
         }
         Command::Serve { name, version, canary, per_mille } => {
             let canary = canary.zip(per_mille);
             let canary = canary.map(|(version, per_mille)| Canary { version, per_mille });
             let alias = Alias { version, canary };
-            print(&client.set_model_alias(&name, alias, &idempotency).await?.body, context.output)
+            print(
+                &client()?.set_model_alias(&name, alias, &idempotency).await?.body,
+                context.output,
+            )
         }
         Command::Rollback { name } => {
-            print(&client.roll_back_model(&name, &idempotency).await?.body, context.output)
+            print(&client()?.roll_back_model(&name, &idempotency).await?.body, context.output)
         }
         Command::Remove { name, version } => {
-            client.remove_model_version(&name, version, &idempotency).await?;
+            client()?.remove_model_version(&name, version, &idempotency).await?;
             Ok(context.output.line(&format!("version {version} of {name} is gone"))?)
         }
     }

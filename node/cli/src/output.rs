@@ -84,6 +84,11 @@ impl Output {
         self.table(&header.iter().map(String::as_str).collect::<Vec<_>>(), rows)
     }
 
+    /// Whether remarks are left out.
+    pub fn is_quiet(&self) -> bool {
+        self.quiet
+    }
+
     /// Prints a remark on stderr, unless `-q` is given.
     pub fn note(&self, text: &str) {
         if !self.quiet {

@@ -1,116 +1,207 @@
-//! `skep model install`: downloads the sentence encoder all-MiniLM-L6-v2 (Apache-2.0, by the Sentence Transformers
-//! project), and puts it into use. Its files are pinned by their SHA-256, so any mirror or folder will do.
+//! `skep model install`: fetches models from Hugging Face or a folder, converts them into bundles, and puts them into
+//! use. It does only the steps that are missing, so it can be repeated after a failure.
 
-use std::path::Path;
-use std::time::Duration;
+mod catalogue;
+mod compare;
+mod fetch;
+
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use client::models::{Alias, Model};
-use client::new_idempotency_key;
+use client::{Client, new_idempotency_key};
 use inference::bundle;
+use inference::convert::{self, ConvertError, Precision, Recipe};
 use protocol::Digest;
-use protocol::documents::search::DEFAULT_ENCODER;
-use protocol::models::ARTEFACT_BYTES_MAX;
+use protocol::models::{ARTEFACT_BYTES_MAX, Task};
 
+use self::catalogue::{Form, Wanted};
+use self::fetch::Fetcher;
 use crate::Context;
 use crate::failure::{Exit, Failure};
-
-const HUB: &str = "https://huggingface.co/Xenova/all-MiniLM-L6-v2/resolve/751bff37182d3f1213fa05d7196b954e230abad9";
-/// The name of each file in the bundle, its path at the source, and its SHA-256.
-const FILES: [(&str, &str, &str); 2] = [
-    (
-        bundle::TOKENIZER,
-        "tokenizer.json",
-        "da0e79933b9ed51798a3ae27893d3c5fa4a201126cef75586296df9b4d2c62a0",
-    ),
-    (
-        bundle::MODEL,
-        "onnx/model.onnx",
-        "759c3cd2b7fe7e93933ad23c4c9181b7396442a2ed746ec7c1d46192c469c46e",
-    ),
-];
-const MANIFEST: &str = r#"{"task": "encoder", "precision": "fp32",
- "tokenizer": {"kind": "tokenizer_json"}, "tokens_max": 256,
- "inputs": {"ids": "input_ids", "mask": "attention_mask", "types": "token_type_ids"},
- "output": "last_hidden_state", "pooling": "mean"}"#;
-const READ_TIMEOUT: Duration = Duration::from_secs(60);
-const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
+use crate::output::Output;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The model to install
-    #[arg(value_parser = [DEFAULT_ENCODER])]
-    name: String,
-    /// A URL or a folder with tokenizer.json and onnx/model.onnx
-    #[arg(long, env = "SKEP_SOURCE", default_value = HUB)]
-    source: String,
+    /// `encoder`, `multilingual`, `answers`, `names`, `thorough`, or ORG/REPO of Hugging Face with --task
+    #[arg(value_name = "NAME")]
+    model: String,
+    /// What the model of ORG/REPO is for
+    #[arg(long, env = "SKEP_TASK")]
+    task: Option<TaskArg>,
+    /// Its name in the cluster [default: the one that search, answers or anonymising use; REPO for a classifier]
+    #[arg(long, env = "SKEP_NAME", requires = "task")]
+    name: Option<String>,
+    /// The numbers in which it computes [default: int8]
+    #[arg(long, env = "SKEP_PRECISION", requires = "task")]
+    precision: Option<PrecisionArg>,
+    /// Keep only the lowest N layers
+    #[arg(long, env = "SKEP_LAYERS", value_name = "N", requires = "task")]
+    layers: Option<usize>,
+    /// A folder or URL with the files of the model, or a folder with ORG/REPO folders [default: the hub in the
+    /// variable `HF_ENDPOINT`, else huggingface.co]
+    #[arg(long, env = "SKEP_SOURCE")]
+    source: Option<String>,
+    /// Write the bundles into this folder, for `skep model upload`, and contact no cluster
+    #[arg(long, env = "SKEP_SAVE", value_name = "DIR")]
+    save: Option<PathBuf>,
 }
 
-/// Does the steps that are missing, so it can be repeated after a failure.
-pub(super) async fn run(Args { name, source }: Args, context: &Context) -> Result<Model, Failure> {
-    let client = context.client()?;
-    // A wrong key or node fails here, before the download.
-    let known = client.models().await?.body.data.into_iter().find(|model| model.name == name);
-    let tar = bundle_from(&source, context).await?;
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum TaskArg {
+    Encoder,
+    Reranker,
+    Reader,
+    Tagger,
+    Classifier,
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum PrecisionArg {
+    Int8,
+    Fp32,
+}
+
+pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
+    let output = context.output;
+    let models = args.wanted()?;
+    let client = args.save.is_none().then(|| context.client()).transpose()?;
+    if let Some(client) = &client {
+        // A wrong key or node fails here, before the download.
+        client.models().await?;
+    }
+    for wanted in &models {
+        let fetcher = Fetcher::new(wanted, args.source.as_deref(), output)?;
+        let tar = Box::pin(bundle_of(wanted, &fetcher, output)).await?;
+        if let Some(client) = &client {
+            output.note(&format!("loading {} on every node", wanted.name));
+            super::print(&Box::pin(serve(client, &wanted.name, tar)).await?, output)?;
+        } else if let Some(folder) = &args.save {
+            output.line(&save(folder, &wanted.name, &tar)?.display().to_string())?;
+        }
+        fetcher.remove_downloads();
+    }
+    Ok(())
+}
+
+impl Args {
+    fn wanted(&self) -> Result<Vec<Wanted>, Failure> {
+        let usage = |why: String| Failure::new(Exit::Usage, why);
+        let Some(task) = self.task else {
+            let set = catalogue::set(&self.model).ok_or_else(|| {
+                usage(format!(
+                    "{:?} is neither {} nor ORG/REPO with --task",
+                    self.model,
+                    catalogue::NAMES
+                ))
+            })?;
+            if set.len() > 1 && self.source.as_deref().is_some_and(fetch::is_url) {
+                return Err(usage(format!(
+                    "{} has two models: name a mirror in HF_ENDPOINT",
+                    self.model
+                )));
+            }
+            return Ok(set);
+        };
+        let task = match task {
+            TaskArg::Encoder => Task::Encoder,
+            TaskArg::Reranker => Task::Reranker,
+            TaskArg::Reader => Task::Reader,
+            TaskArg::Tagger => Task::Tagger,
+            TaskArg::Classifier => Task::Classifier,
+        };
+        let precision = match self.precision {
+            Some(PrecisionArg::Int8) | None => Precision::Int8,
+            Some(PrecisionArg::Fp32) => Precision::Float,
+        };
+        let recipe = Recipe { task, precision, layers: self.layers };
+        let wanted = catalogue::of_repository(&self.model, self.name.as_deref(), recipe);
+        Ok(vec![
+            wanted.ok_or_else(|| usage(format!("--task needs ORG/REPO, not {:?}", self.model)))?,
+        ])
+    }
+}
+
+async fn bundle_of(wanted: &Wanted, fetcher: &Fetcher, output: Output) -> Result<Bytes, Failure> {
+    for &(file, sha256) in wanted.files {
+        fetcher.pinned(file, sha256).await?;
+    }
+    let dir = fetcher.dir();
+    let recipe = match wanted.form {
+        Form::Onnx { manifest, model } => {
+            let files = [
+                (bundle::MANIFEST, Bytes::from(manifest)),
+                (bundle::TOKENIZER, super::read(&dir.join(bundle::TOKENIZER))?),
+                (bundle::MODEL, super::read(&dir.join(model))?),
+            ];
+            return Ok(bundle::pack(&files)?.into());
+        }
+        Form::Weights(recipe) => recipe,
+    };
+    if wanted.files.is_empty() {
+        fetch_unknown(fetcher, recipe.task).await?;
+    }
+    output.note(&format!("converting {} to {}", wanted.repository, recipe.precision.name()));
+    let converted = convert::convert(dir, recipe)?;
+    let tar = converted.pack()?;
+    if tar.len() as u64 > ARTEFACT_BYTES_MAX {
+        let mib = tar.len() >> 20;
+        let why = format!("the bundle has {mib} MiB, and {} are allowed", ARTEFACT_BYTES_MAX >> 20);
+        return Err(Failure::failed(why));
+    }
+    if recipe.precision == Precision::Int8 && !output.is_quiet() {
+        let float = convert::convert(dir, Recipe { precision: Precision::Float, ..recipe })?;
+        compare::print(&converted, &float, output)?;
+    }
+    Ok(tar.into())
+}
+
+/// Fetches the files that a model has. The weights come last, when the model is known to fit.
+async fn fetch_unknown(fetcher: &Fetcher, task: Task) -> Result<(), Failure> {
+    fetcher.required(convert::CONFIG).await?;
+    if task == Task::Encoder {
+        fetcher.optional(convert::MODULES).await?;
+        fetcher.optional(convert::POOLING).await?;
+    }
+    convert::check(fetcher.dir(), task)?;
+    if !fetcher.optional(bundle::TOKENIZER).await? {
+        fetcher.required(convert::VOCABULARY).await?;
+        fetcher.optional(convert::TOKENIZER_CONFIG).await?;
+    }
+    fetcher.required(convert::WEIGHTS).await
+}
+
+async fn serve(client: &Client, name: &str, tar: Bytes) -> Result<Model, Failure> {
     let digest = Digest::of(&tar).to_string();
+    let known = client.models().await?.body.data.into_iter().find(|model| model.name == name);
     let model = match known {
         Some(model) => model,
-        None => client.create_model(&name, &new_idempotency_key()).await?.body,
+        None => client.create_model(name, &new_idempotency_key()).await?.body,
     };
     let version = match model.versions.iter().find(|version| version.sha256 == digest) {
         Some(uploaded) => uploaded.version,
-        None => {
-            client.upload_model(&name, tar, &digest, &new_idempotency_key()).await?.body.version
-        }
+        None => client.upload_model(name, tar, &digest, &new_idempotency_key()).await?.body.version,
     };
     let alias = Alias { version, canary: None };
     if model.alias == Some(alias) {
         return Ok(model);
     }
-    Ok(client.set_model_alias(&name, alias, &new_idempotency_key()).await?.body)
+    Ok(client.set_model_alias(name, alias, &new_idempotency_key()).await?.body)
 }
 
-async fn bundle_from(source: &str, context: &Context) -> Result<Bytes, Failure> {
-    let mut files = vec![(bundle::MANIFEST, Bytes::from(MANIFEST))];
-    for (name, path, sha256) in FILES {
-        let bytes = if source.contains("://") {
-            context.output.note(&format!("downloading {path}"));
-            download(&format!("{}/{path}", source.trim_end_matches('/'))).await?
-        } else {
-            super::read(&Path::new(source).join(path))?
+fn save(folder: &Path, name: &str, tar: &[u8]) -> Result<PathBuf, Failure> {
+    let path = folder.join(format!("{name}.tar"));
+    let written = std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&path, tar));
+    written.map_err(|why| Failure::failed(format!("{}: {why}", path.display())))?;
+    Ok(path)
+}
+
+impl From<ConvertError> for Failure {
+    fn from(error: ConvertError) -> Self {
+        let exit = match error {
+            ConvertError::Unreadable { .. } => Exit::Usage,
+            ConvertError::Unsupported { .. } => Exit::Failed,
         };
-        if Digest::of(&bytes).to_string() != sha256 {
-            return Err(Failure::failed(format!("{path} does not have the SHA-256 {sha256}")));
-        }
-        files.push((name, bytes));
+        Self::new(exit, error.to_string())
     }
-    Ok(bundle::pack(&files)?.into())
-}
-
-async fn download(url: &str) -> Result<Bytes, Failure> {
-    let failed = |error: reqwest::Error| {
-        // The URL of a mirror may have a password.
-        let error = error.without_url();
-        let mut cause: &dyn std::error::Error = &error;
-        while let Some(inner) = cause.source() {
-            cause = inner;
-        }
-        Failure::new(Exit::Unavailable, format!("download failed: {cause}"))
-            .with_hint("--source takes a mirror or a folder")
-    };
-    // An error means that a provider is installed already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let http = reqwest::Client::builder().read_timeout(READ_TIMEOUT).timeout(DOWNLOAD_TIMEOUT);
-    let response = http.build().map_err(failed)?.get(url).send().await;
-    let mut response = response.and_then(reqwest::Response::error_for_status).map_err(failed)?;
-    let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(failed)? {
-        body.extend_from_slice(&chunk);
-        if body.len() as u64 > ARTEFACT_BYTES_MAX {
-            return Err(Failure::failed(format!(
-                "the download has more than {ARTEFACT_BYTES_MAX} bytes"
-            )));
-        }
-    }
-    Ok(body.into())
 }
