@@ -1,8 +1,8 @@
 //! Answers a question by quoting sentences from the passages that a search has found.
 //!
 //! [`Candidates::new`] ranks the sentences by their words. The caller may then embed [`Candidates::texts`] with a
-//! sentence encoder, and [`Candidates::choose`] picks the answer. The support of a sentence is the estimated
-//! probability that it answers the question.
+//! sentence encoder, and [`Candidates::choose`] picks the answer. The support of the best sentence is the
+//! estimated probability that the answer is right.
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -12,17 +12,25 @@ use crate::outline::Outline;
 mod claims;
 mod evidence;
 mod forms;
+mod languages;
 mod question;
+mod quotes;
+pub mod reading;
+mod weights;
+mod wording;
 
-pub use claims::check_claims;
+pub use claims::{Claim, check_claims};
 use evidence::Evidence;
 use question::Question;
 pub use question::{in_context, subject, terms};
+use quotes::Form;
 
 /// Below this support, the documents do not answer a question.
 pub const SUPPORT_MIN: f32 = 0.5;
-/// Least support at which a language model is asked. It is lower because a model understands other wordings.
-pub const MODEL_SUPPORT_MIN: f32 = 0.02;
+/// The same for sentences that are chosen by their words, of which many right ones get a support near one half.
+const WORDS_SUPPORT_MIN: f32 = 0.45;
+/// Least support of a second or third sentence.
+const FURTHER_SUPPORT_MIN: f32 = 0.25;
 /// Sentences that are compared with the question by their vectors.
 const CANDIDATES_MAX: usize = 8;
 const SENTENCES_MAX: usize = 3;
@@ -89,8 +97,13 @@ impl<'a> Candidates<'a> {
                 best.push(Candidate { source: number, bytes, text, label, evidence });
             }
         }
+        // A line of code is no statement, even if it has all words of the question.
+        best.retain(|one| one.evidence.form != Form::Code);
         best.sort_by(|a, b| b.evidence.log_odds(None).total_cmp(&a.evidence.log_odds(None)));
-        best.truncate(CANDIDATES_MAX);
+        // Copies of a sentence are not its rivals.
+        let mut seen = HashSet::new();
+        let distinct = best.into_iter().filter(|one| seen.insert(one.text));
+        let best = distinct.take(CANDIDATES_MAX).collect();
         Self { question, best }
     }
 
@@ -112,21 +125,19 @@ impl<'a> Candidates<'a> {
         };
         let mut all: Vec<_> = self.best.into_iter().enumerate().map(weigh).collect();
         all.sort_by(|a, b| b.0.total_cmp(&a.0));
-        let (best, mut seen) =
-            (all.first().map_or(f32::NEG_INFINITY, |first| first.0), HashSet::new());
-        all.retain(|&(odds, ref one)| {
-            support(odds) >= SUPPORT_MIN
-                && odds >= best - FURTHER_GAP
-                && seen.insert(terms(one.text))
+        let mut seen = HashSet::new();
+        all.retain(|(_, one)| seen.insert(terms(one.text)));
+        let Some(&(best, _)) = all.first() else { return (Vec::new(), 0.0) };
+        let close = all.iter().take(SENTENCES_MAX).filter(|(odds, _)| *odds >= best - FURTHER_GAP);
+        let close = close.count();
+        let rival = all.get(close).map(|(odds, _)| *odds);
+        let confidence = weights::probability(best, rival);
+        all.truncate(if confidence >= WORDS_SUPPORT_MIN { close } else { 0 });
+        let sentences = all.into_iter().map(|(odds, Candidate { source, bytes, .. })| Sentence {
+            source,
+            bytes,
+            support: weights::probability(odds, rival),
         });
-        let sentences =
-            all.into_iter().take(SENTENCES_MAX).map(|(odds, Candidate { source, bytes, .. })| {
-                Sentence { source, bytes, support: support(odds) }
-            });
-        (sentences.collect(), support(best))
+        (sentences.filter(|one| one.support >= FURTHER_SUPPORT_MIN).collect(), confidence)
     }
-}
-
-fn support(log_odds: f32) -> f32 {
-    1.0 / (1.0 + (-log_odds).exp())
 }

@@ -28,6 +28,10 @@ pub struct Outline {
     labels: Vec<(Kind, String)>,
     /// Whether the line is the last label itself.
     is_label: bool,
+    /// Whether the line belongs to a fenced block of code.
+    is_code: bool,
+    /// The fence of the block that is still open after the line.
+    fence: Option<String>,
 }
 
 impl Outline {
@@ -44,6 +48,24 @@ impl Outline {
 
     pub(crate) fn is_label(&self) -> bool {
         self.is_label
+    }
+
+    pub(crate) fn is_code(&self) -> bool {
+        self.is_code
+    }
+
+    fn read_fence(&mut self, line: &str) {
+        let (fence, rest) = line.split_at(line.len() - line.trim_start_matches(['`', '~']).len());
+        self.is_code = self.fence.is_some();
+        match &self.fence {
+            Some(open) if fence.starts_with(open) && rest.is_empty() => self.fence = None,
+            // A longer row of tildes underlines a heading in other formats.
+            None if (fence.starts_with("```") || fence == "~~~") && !rest.contains(['`', '~']) => {
+                self.fence = Some(fence.to_owned());
+                self.is_code = true;
+            }
+            Some(_) | None => {}
+        }
     }
 }
 
@@ -86,14 +108,16 @@ impl<'a> Cursor<'a> {
     }
 
     fn read(&mut self, line: &'a str) {
-        let Outline { labels, is_label } = &mut self.outline;
+        self.outline.read_fence(line);
+        let Outline { labels, is_label, is_code, .. } = &mut self.outline;
         let is_paragraph = self.previous.is_some_and(|(_, is_blank)| is_blank);
         labels.retain(|(kind, _)| match kind {
             Kind::Title | Kind::Heading(_) | Kind::PlainHeading => true,
             Kind::Opening => *is_label || !is_paragraph,
             Kind::TableHeader => is_row(line),
         });
-        let kind = kind(line, self.previous).filter(|_| line.len() <= LABEL_BYTES_MAX);
+        // A comment in a block of code looks like a heading.
+        let kind = kind(line, self.previous).filter(|_| !*is_code && line.len() <= LABEL_BYTES_MAX);
         if let Some(kind) = kind {
             labels.retain(|(outer, _)| *outer < kind);
             labels.push((kind, line.to_owned()));
@@ -124,6 +148,6 @@ fn kind(line: &str, previous: Option<(&str, bool)>) -> Option<Kind> {
     }
 }
 
-fn is_row(line: &str) -> bool {
+pub(crate) fn is_row(line: &str) -> bool {
     line.starts_with('|') || line.contains('\t')
 }

@@ -64,14 +64,14 @@ fn sentence_bytes(text: &str) -> usize {
     window.rfind(char::is_whitespace).filter(|_| window.len() < text.len()).unwrap_or(window.len())
 }
 
-fn ends_with_line(before: &str, after: &str) -> bool {
+pub(crate) fn ends_with_line(before: &str, after: &str) -> bool {
     let line = before.rsplit('\n').next().unwrap_or(before);
     let next = after.trim_start_matches([' ', '\t', '\r']);
     next.starts_with(['\n', '-', '*', '#', '|'])
         || line.len() < WRAPPED_BYTES_MIN && !next.starts_with(char::is_lowercase)
 }
 
-fn is_abbreviation(before: &str) -> bool {
+pub(crate) fn is_abbreviation(before: &str) -> bool {
     let word = before.rsplit([' ', '\n', '(']).next().unwrap_or(before);
     ABBREVIATIONS.contains(&word) || word.len() == 1 && word.starts_with(char::is_uppercase)
 }

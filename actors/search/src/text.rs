@@ -21,7 +21,7 @@ mod tokenizer;
 pub use store::{Error, Store};
 
 /// Version of the terms and files. An index of another version is deleted and built again.
-const FORMAT: &str = "3";
+const FORMAT: &str = "4";
 /// Stems of its title and labels that a passage gets, and the longest of them.
 const LABEL_STEMS_MAX: usize = 32;
 const LABEL_STEM_BYTES_MAX: usize = 40;

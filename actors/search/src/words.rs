@@ -54,10 +54,13 @@ fn is_mark(letter: char) -> bool {
     is_combining_mark(letter) || matches!(letter, '\u{AD}' | '\u{FF9E}' | '\u{FF9F}')
 }
 
-/// Thai, Lao, Japanese and Chinese have no spaces. Each character counts as a word, so their words are phrases.
 fn stands_alone(letter: char) -> bool {
-    is_emoji(letter)
-        || matches!(u32::from(letter), 0xE00..=0xEFF | 0x3040..=0x9FFF | 0xFF66..=0xFF9D | 0x20000..=0x3FFFF)
+    is_emoji(letter) || is_unspaced(letter)
+}
+
+/// Thai, Lao, Japanese and Chinese have no spaces. Each character counts as a word, so their words are phrases.
+pub(crate) fn is_unspaced(letter: char) -> bool {
+    matches!(u32::from(letter), 0xE00..=0xEFF | 0x3040..=0x9FFF | 0xFF66..=0xFF9D | 0x20000..=0x3FFFF)
 }
 
 fn is_emoji(letter: char) -> bool {

@@ -1,46 +1,72 @@
-//! Compares each sentence of a passage with a question, and weighs the evidence that it is the answer.
+//! Compares each sentence of a passage with a question, and collects the evidence that it is the answer.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use super::Source;
-use super::forms::meanings;
-use super::question::{Neighbours, Question, Value, is_in, refers_back, with_neighbours};
+use super::question::{
+    Neighbours, Question, Value, is_in, is_negated, refers_back, with_neighbours,
+};
+use super::quotes::{Form, Quote, quotes};
+use super::wording::count;
 use crate::outline::{Cursor, Outline};
-use crate::passages::sentences;
 use crate::words::{fold, words};
 
 const NUMBER_WORDS: &str = "one two three four five six seven eight nine ten eleven twelve fifteen twenty thirty forty \
     fifty sixty ninety hundred thousand million half once twice first second third last daily weekly monthly quarterly \
     yearly annually every each free noon midnight monday tuesday wednesday thursday friday saturday sunday january \
-    february march april may june july august september october november december spring summer autumn winter";
+    february march april may june july august september october november december spring summer autumn winter \
+    zwei drei vier fünf sechs sieben acht neun zehn elf zwölf zwanzig hundert tausend täglich monatlich jährlich";
+/// Words that stand for any thing, so that "Nothing is compressed" also speaks of files.
+const UNIVERSALS: &str = "nothing everything anything nobody everybody everyone anyone";
 
 /// The features by which a sentence is scored as an answer. A share is the fraction of the question's words that a text
 /// contains, from 0 to 1; rare words weigh more. Labels are headings and similar lines, see [`Outline`].
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Evidence {
     /// The share in the sentence.
-    in_sentence: f32,
-    /// The share in the sentence, its labels, and the names that it refers back to, for example with "it".
-    with_labels: f32,
+    pub(super) in_sentence: f32,
+    /// The share in the sentence, its labels, the names that it refers back to, and the sentence before.
+    pub(super) with_previous: f32,
     /// The share in the whole passage and its labels.
-    in_passage: f32,
-    question_words: usize,
-    sentence_words: usize,
-    /// One word of the question is missing, and the sentence has another in its place.
-    has_substitute: bool,
+    pub(super) in_passage: f32,
+    /// The share of the rarest words in the sentence and its labels.
+    pub(super) rare: f32,
+    /// The sentence and its labels have the question's names at most, and nothing of what is asked about them.
+    pub(super) has_only_names: bool,
+    /// The sentence and its labels lack a name or a number of the question.
+    pub(super) lacks_name: bool,
+    /// The share of the question's pairs of neighbouring words that the sentence or its nearest label has.
+    pub(super) pairs: f32,
+    /// The number of the question's words that the sentence and its labels have.
+    pub(super) found_words: f32,
+    /// The sentence and its labels have all words of the question.
+    pub(super) is_complete: bool,
+    /// The number of the sentence's words that the question lacks.
+    pub(super) new_words: f32,
+    /// One word of the question is missing, and another word follows the same word as in the question.
+    pub(super) has_substitute: bool,
     /// Only the [category](Question::category) is missing.
-    lacks_category: bool,
+    pub(super) lacks_category: bool,
+    /// The question is negated, and the sentence is not.
+    pub(super) lacks_negation: bool,
+    /// The question asks for more than yes or no, and the sentence has no word beyond those of the question.
+    pub(super) only_repeats: bool,
+    /// The question asks what something is, and the sentence begins with it, right below a label that names it.
+    pub(super) defines: bool,
     /// The kind of value that the question asks for, if the sentence has no new value of this kind.
-    lacks: Option<Value>,
-    subject: Subject,
-    /// The sentence is a heading or another label.
-    is_label: bool,
+    pub(super) lacks: Option<Value>,
+    pub(super) subject: Subject,
+    /// The sentence is a heading or another label, unless it leads into a list or an example with a colon.
+    pub(super) is_label: bool,
+    pub(super) form: Form,
+    /// The question is English. An English encoder finds any two texts of another language similar.
+    pub(super) is_english: bool,
 }
 
 /// How a sentence relates to the names and numbers of a question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Subject {
+pub(super) enum Subject {
     /// The question has no names or numbers.
     Unnamed,
     /// The passage has all of them, and the sentence or its labels mention or refer back to at least one.
@@ -51,72 +77,42 @@ enum Subject {
     Missing,
 }
 
-impl Evidence {
-    /// The share of a claim's words that the sentence and its passage have; 0 if they are about other names.
-    pub(super) fn agreement(&self) -> f32 {
-        match self.subject {
-            Subject::Unnamed | Subject::Same => (3.0 * self.with_labels + self.in_passage) / 4.0,
-            Subject::Other | Subject::Missing => 0.0,
-        }
-    }
-
-    /// The log-odds that the sentence answers the question. `similarity` is the cosine of their vectors.
-    ///
-    /// Each row has a weight without an encoder and one with it. They come from a logistic regression on the sets of
-    /// `node/docs/answers.md` except the blind one, and are rounded. `benches answers` shows the effect of a change.
-    pub(super) fn log_odds(&self, similarity: Option<f32>) -> f32 {
-        let is_complete = self.with_labels == 1.0;
-        let rows = [
-            (1.0, [-14.3, -13.7]),
-            (self.in_sentence, [0.3, 0.3]),
-            (self.with_labels, [6.2, 2.3]),
-            (self.in_passage, [1.7, 1.1]),
-            (is_complete.into(), [4.9, 4.5]),
-            (similarity.unwrap_or(0.0), [0.0, 7.3]),
-            // A long question may lack more of its words, and a long sentence is more often an answer.
-            ((self.question_words.max(2) as f32).ln(), [3.7, 2.6]),
-            ((self.sentence_words.max(4) as f32).ln(), [1.3, 1.9]),
-            (self.lacks_category.into(), [3.0, 1.9]),
-            (self.has_substitute.into(), [-2.1, -2.4]),
-            ((self.lacks.is_some() && !is_complete).into(), [-2.1, -2.0]),
-            ((self.lacks == Some(Value::Number) && is_complete).into(), [-4.2, -3.3]),
-            ((self.subject == Subject::Unnamed).into(), [-0.6, -1.7]),
-            ((self.subject == Subject::Other).into(), [0.0, -1.1]),
-            ((self.subject == Subject::Missing).into(), [-2.3, -3.9]),
-            (self.is_label.into(), [-0.8, -1.1]),
-        ];
-        rows.iter().map(|(value, weights)| value * weights[usize::from(similarity.is_some())]).sum()
-    }
-}
-
 /// The sentences of a source that could answer a question, each with its nearest label and its evidence.
 pub(super) fn of(
     question: &Question,
     source: &Source<'_>,
 ) -> Vec<(Range<usize>, String, Evidence)> {
     let text = source.text;
-    let in_passage: HashSet<String> = source.labels().chain([text]).flat_map(meanings).collect();
-    let opening = &text[sentences(text).next().unwrap_or_default()];
+    let quotes = quotes(source);
+    let labels = source.labels().chain([text]);
+    let in_passage: HashSet<String> =
+        labels.flat_map(|text| question.found_in(&question.roots(text))).collect();
+    let opening = quotes.first().map_or("", |first| &text[first.bytes.clone()]);
     let mut passage = Passage {
-        labels: HashMap::new(),
         question,
         title: source.title,
-        share: question.share(&in_passage),
         has_names: question.names.iter().all(|name| in_passage.contains(name)),
-        opens_with_name: meanings(opening).any(|word| question.names.contains(&word)),
+        opens_with_name: question.roots(opening).iter().any(|word| question.names.contains(word)),
+        found: in_passage,
+        labels: HashMap::new(),
+        previous: HashSet::new(),
+        follows_label: false,
     };
-    let (mut cursor, mut previous) = (Cursor::within(text, source.outline.clone()), "");
+    let mut cursor = Cursor::within(text, source.outline.clone());
+    let mut previous = "";
     let mut found = Vec::new();
-    for bytes in sentences(text) {
-        let (sentence, outline) = (&text[bytes.clone()], cursor.at(bytes.start));
+    for Quote { bytes, form } in quotes {
+        let sentence = &text[bytes.clone()];
+        let outline = cursor.at(bytes.start);
         // The sentence after a quoted question is not its answer.
-        let is_reply = previous.trim_end_matches('*').ends_with('?');
+        let is_reply = previous.trim_end_matches('*').ends_with(['?', '？']);
         let label = if is_reply { previous } else { outline.nearest() };
-        let only_repeats = outline.is_label() && new_words(question, sentence).next().is_none();
-        if !is_question(sentence) && !only_repeats {
-            let evidence = passage.compare(sentence, label, outline);
-            found.extend((evidence.with_labels > 0.0).then(|| (bytes, label.to_owned(), evidence)));
+        let evidence = passage.compare(sentence, form, label, outline);
+        let is_bare_label = outline.is_label() && new_words(question, sentence).next().is_none();
+        if !is_question(sentence) && !is_bare_label && evidence.found_words > 0.0 {
+            found.push((bytes, label.to_owned(), evidence));
         }
+        passage.follows_label = is_bare_label;
         previous = sentence;
     }
     found
@@ -126,59 +122,132 @@ pub(super) fn of(
 struct Passage<'a> {
     question: &'a Question,
     title: &'a str,
-    share: f32,
+    /// The words of the question in the passage and its labels.
+    found: HashSet<String>,
     has_names: bool,
     opens_with_name: bool,
-    /// The words of the question in each label, so that a label is read once.
-    labels: HashMap<String, Vec<String>>,
+    /// The labels so far, so that each is read once.
+    labels: HashMap<String, Label>,
+    /// The words of the question in the last quote, if that was a sentence.
+    previous: HashSet<String>,
+    /// The last quote was a label of nothing but words of the question.
+    follows_label: bool,
+}
+
+/// The words of a question in a label, and the share of its pairs.
+struct Label {
+    found: HashSet<String>,
+    pairs: f32,
 }
 
 impl Passage<'_> {
-    fn compare(&mut self, sentence: &str, label: &str, outline: &Outline) -> Evidence {
+    fn compare(&mut self, sentence: &str, form: Form, label: &str, outline: &Outline) -> Evidence {
         let question = self.question;
-        let own: HashSet<String> = meanings(sentence).collect();
+        let wording = &question.wording;
+        let roots = question.roots(sentence);
+        let own = question.found_in(&roots);
+        let mut labelled = self.with_labels(&own, sentence, label, outline);
+        let mut missing: Vec<_> =
+            wording.words().filter(|word| !labelled.contains(*word)).collect();
+        if matches!(missing[..], [word] if is_covered(question, word, sentence)) {
+            labelled.extend(missing.drain(..).map(str::to_owned));
+        }
+        let with_previous = wording.share(&(&labelled | &self.previous));
+        let in_passage = &labelled | &self.found;
+        let in_sentence = wording.share(&own);
+        self.previous = if form == Form::Sentence { own } else { HashSet::new() };
+        let lacks = question.value.filter(|&value| !adds(question, value, sentence));
+        Evidence {
+            in_sentence,
+            with_previous,
+            in_passage: wording.share(&in_passage),
+            rare: wording.share_of_rare(&labelled),
+            has_only_names: labelled.iter().all(|word| question.names.contains(word)),
+            lacks_name: question.names.iter().any(|name| !labelled.contains(name)),
+            pairs: wording.share_of_pairs(&roots).max(self.labels[label].pairs),
+            found_words: count(wording.words().filter(|word| labelled.contains(*word))),
+            is_complete: missing.is_empty(),
+            new_words: count(roots.iter().map(String::as_str).filter(|root| !question.has(root))),
+            has_substitute: matches!(missing[..], [word] if follows_alike(question, word, sentence)),
+            lacks_category: matches!(missing[..], [word] if question.category.as_deref() == Some(word)),
+            lacks_negation: question.is_negated && !is_negated(sentence) && !is_negated(label),
+            only_repeats: !question.is_closed && roots.iter().all(|root| question.has(root)),
+            defines: question.asks_for_definition
+                && self.follows_label
+                && roots.first().is_some_and(|first| question.has(first)),
+            lacks,
+            subject: self.subject(&labelled),
+            is_label: outline.is_label() && !sentence.ends_with(':'),
+            form,
+            is_english: question.language.is_english(),
+        }
+    }
+
+    /// The words of the question in a sentence, in its labels, and among the names that it refers back to.
+    fn with_labels(
+        &mut self,
+        own: &HashSet<String>,
+        sentence: &str,
+        label: &str,
+        outline: &Outline,
+    ) -> HashSet<String> {
+        let question = self.question;
         let mut labelled = own.clone();
         for label in [label, self.title].into_iter().chain(outline.labels()) {
-            let is_asked = |word: &String| question.has(word) || question.names.contains(word);
-            let asked = || meanings(label).filter(is_asked).collect();
-            labelled
-                .extend(self.labels.entry(label.to_owned()).or_insert_with(asked).iter().cloned());
+            let read = || {
+                let roots = question.roots(label);
+                Label {
+                    found: question.found_in(&roots),
+                    pairs: question.wording.share_of_pairs(&roots),
+                }
+            };
+            let known = self.labels.entry(label.to_owned()).or_insert_with(read);
+            labelled.extend(known.found.iter().cloned());
         }
-        let inherits = (self.opens_with_name || refers_back(sentence))
+        let inherits = !question.names.is_empty()
             && self.has_names
+            && (self.opens_with_name || refers_back(sentence))
             && question.names.iter().all(|name| !own.contains(name))
             && !has_other_subject(question, sentence);
         if inherits {
             labelled.extend(question.names.iter().cloned());
         }
-        let missing: Vec<_> = question.words().filter(|word| !labelled.contains(*word)).collect();
-        let subject = if question.names.is_empty() {
+        labelled
+    }
+
+    fn subject(&self, labelled: &HashSet<String>) -> Subject {
+        let names = &self.question.names;
+        if names.is_empty() {
             Subject::Unnamed
         } else if !self.has_names {
             Subject::Missing
-        } else if question.names.iter().any(|name| labelled.contains(name)) {
+        } else if names.iter().any(|name| labelled.contains(name)) {
             Subject::Same
         } else {
             Subject::Other
-        };
-        Evidence {
-            in_sentence: question.share(&own),
-            with_labels: question.share(&labelled),
-            in_passage: self.share,
-            question_words: question.words().count(),
-            sentence_words: own.len(),
-            has_substitute: missing.len() == 1
-                && has_substitute(question, missing.iter().copied(), sentence),
-            lacks_category: matches!(missing[..], [word] if question.category.as_deref() == Some(word)),
-            lacks: question.value.filter(|&value| !adds(question, value, sentence)),
-            subject,
-            is_label: outline.is_label(),
         }
     }
 }
 
+/// Whether a sentence has a word such as "nothing" before the word that follows a missing one in the question.
+fn is_covered(question: &Question, missing: &str, sentence: &str) -> bool {
+    let Some([.., next]) = question.neighbours.get(missing) else { return false };
+    let is_universal = |word: &str| question.language.roots(UNIVERSALS).any(|it| it == word);
+    question.is_closed
+        && !question.names.contains(missing)
+        && with_neighbours(sentence, question.language)
+            .any(|(word, [.., after])| after == *next && is_universal(&word))
+}
+
+/// Whether a new word follows the word that a missing one follows in the question: "on Fridays" and "on Saturdays".
+fn follows_alike(question: &Question, missing: &str, sentence: &str) -> bool {
+    let Some([_, before @ Some(_), _]) = question.neighbours.get(missing) else { return false };
+    with_neighbours(sentence, question.language)
+        .any(|(word, [_, other, _])| other == *before && !question.has(&word))
+}
+
 fn is_question(sentence: &str) -> bool {
-    sentence.trim_end_matches(['"', '”', ')', '*']).ends_with('?')
+    sentence.trim_end_matches(['"', '”', ')', '*']).ends_with(['?', '？'])
 }
 
 /// The words of a sentence that the question lacks, except stop words.
@@ -187,7 +256,7 @@ fn new_words<'a>(question: &Question, sentence: &'a str) -> impl Iterator<Item =
 }
 
 fn is_new(question: &Question, word: &str) -> bool {
-    meanings(word).any(|word| !question.has(&word))
+    question.language.roots(word).any(|word| !question.has(&word))
 }
 
 /// Whether the sentence has a value of this kind that is not already in the question.
@@ -220,8 +289,10 @@ fn has_substitute<'a>(
     sentence: &str,
 ) -> bool {
     let gaps: Vec<_> = missing.filter_map(|word| question.neighbours.get(word)).collect();
-    with_neighbours(sentence).filter(|(word, _)| !question.has(word)).any(|(_, around)| {
-        let is_same = |gap: &Neighbours, at: usize| gap[at].is_some() && gap[at] == around[at];
-        gaps.iter().any(|gap| is_same(gap, 1) && (is_same(gap, 0) || is_same(gap, 2)))
-    })
+    with_neighbours(sentence, question.language).filter(|(word, _)| !question.has(word)).any(
+        |(_, around)| {
+            let is_same = |gap: &Neighbours, at: usize| gap[at].is_some() && gap[at] == around[at];
+            gaps.iter().any(|gap| is_same(gap, 1) && (is_same(gap, 0) || is_same(gap, 2)))
+        },
+    )
 }

@@ -1,4 +1,4 @@
-//! English words that mean the same in a question and in its answer: forms of irregular verbs, and synonyms.
+//! English words that mean the same in a question and in its answer: irregular verbs and plurals, and synonyms.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -14,7 +14,10 @@ const GROUPS: &str = "become became,bring brought,build built,choose chose chose
     end expire expiry finish,cost price fee charge,located location based address,employ employee staff headcount,\
     weigh weight heavy,phone telephone,allow permit,cancel terminate,due deadline,own owner,salary wage,\
     maximum max limit cap,minimum min,approve approval,deliver delivery,renew renewal,\
-    day daily,week weekly,month monthly,year yearly annual,hour hourly,die death,born birth,child children";
+    day daily,week weekly,month monthly,year yearly annual,hour hourly,die death,born birth,child children,\
+    person people,man men,woman women,foot feet,tooth teeth,mouse mice,wife wives,knife knives,shelf shelves,\
+    half halves,index indices,matrix matrices,criterion criteria,analysis analyses,bacterium bacteria,bus buses,\
+    virus viruses,status statuses,cpu cpus,gpu gpus,menu menus";
 
 /// The stems of a text, each replaced by the first of its group.
 pub(super) fn meanings(text: &str) -> impl Iterator<Item = String> {
@@ -28,5 +31,10 @@ pub(super) fn meaning(stem: &str) -> &str {
             .flat_map(|all| all.clone().into_iter().map(move |stem| (stem, all[0].clone())))
             .collect()
     });
-    FIRST.get(stem).map_or(stem, String::as_str)
+    // The stemmer leaves the plural of an abbreviation without vowels, such as "PDFs".
+    let is_abbreviation = |rest: &&str| {
+        rest.len() == 3 && rest.bytes().all(|it| b"bcdfghjklmnpqrstvwxz".contains(&it))
+    };
+    let singular = stem.strip_suffix('s').filter(is_abbreviation).unwrap_or(stem);
+    FIRST.get(stem).map_or(singular, String::as_str)
 }

@@ -1,20 +1,23 @@
-//! Reads an English question: the words that an answer must have, the names that it is about, and the kind of value
-//! that it asks for.
+//! Reads a question: the words that an answer must have, the names that it is about, and the kind of value that it
+//! asks for.
 
-use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::Range;
 
 use super::Source;
-use super::forms::{meaning, meanings};
+use super::forms::meanings;
+use super::languages::Language;
+use super::wording::Wording;
 use crate::passages::sentences;
 use crate::words::{fold, stems, words};
 
 const STEMS_MAX: usize = 64;
-/// Words with which people wrap a question.
-const FILLERS: &str = "actually again anybody anyone anything asking curious d ever exactly get got happen hello hey \
-    hi just kind kindly know like ll m mean need now quick re really remember remind roughly someone sorry sort thank \
-    thanks ve want wonder wondering";
+/// Words that negate a sentence. English contractions are found by their "n't".
+const NEGATIONS: &str = "not no never cannot none nothing nobody neither nor without \
+    nicht nie kein keine keinen keiner ohne";
+/// Verbs that follow the subject of "which" or "what", or open a question for yes or no.
+const AUXILIARIES: &str =
+    "is are was were do does did has have had can could may must should will would";
 
 /// The kinds of values that a sentence can be checked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,12 +31,12 @@ pub(super) enum Value {
 /// The two words before a word and the one after it, including stop words.
 pub(super) type Neighbours = [Option<String>; 3];
 
-/// A parsed question. Its words are normalised by [`meanings`]: they are stems, and synonyms share one stem.
+/// A parsed question. Its words are normalised by [`Language::roots`]: they are stems, and synonyms share one stem.
 #[derive(Debug)]
 pub(super) struct Question {
     pub(super) text: String,
-    /// The words that an answer should have, with their weights.
-    weights: BTreeMap<String, f32>,
+    pub(super) language: Language,
+    pub(super) wording: Wording,
     /// The names and numbers of the question, or of the one that it follows up.
     pub(super) names: BTreeSet<String>,
     /// The kind of value that it asks for, such as a number after "how many".
@@ -41,6 +44,12 @@ pub(super) struct Question {
     /// The word after "what" or "which", such as "colour". An answer often says "red" and omits this word.
     pub(super) category: Option<String>,
     pub(super) neighbours: HashMap<String, Neighbours>,
+    /// It asks for something that is not so, as "Which rooms have no window?" does.
+    pub(super) is_negated: bool,
+    /// It can be answered with yes or no.
+    pub(super) is_closed: bool,
+    /// It only asks what or who something is.
+    pub(super) asks_for_definition: bool,
 }
 
 impl Question {
@@ -52,53 +61,57 @@ impl Question {
         sources: &[Source<'_>],
     ) -> Self {
         let text = if is_follow_up(text) { text } else { subject };
-        let (mut value, mut asked, mut before) = (None, HashSet::new(), Cow::from(""));
-        let mut category = None;
-        for word in words(text).map(|word| fold(&text[word])) {
-            let slot = slot(&before, &word);
-            if slot.is_none() && !is_in(FILLERS, &word) {
-                asked.extend(stems(&word));
-            }
-            if matches!(&*before, "what" | "which") {
-                category = category.or_else(|| meanings(&word).next());
-            }
-            (value, before) = (value.or(slot), word);
+        let language = Language::of(text);
+        let folded: Vec<_> = words(text).map(|word| fold(&text[word])).collect();
+        let all: Vec<&str> = folded.iter().map(|word| &**word).collect();
+        let mut value = None;
+        let mut asked = Vec::new();
+        for (at, &word) in all.iter().enumerate() {
+            let slot = slot(at.checked_sub(1).map_or("", |before| all[before]), word);
+            let is_negation = is_in(NEGATIONS, word) || all.get(at + 1) == Some(&"t");
+            let is_needed = slot.is_none() && !is_negation && !language.is_function_word(word);
+            asked.push(is_needed.then_some(word));
+            value = value.or(slot);
         }
-        let asked = frequencies.iter().filter(|(stem, _)| asked.contains(stem));
-        // The square root keeps one rare word from deciding alone.
-        let weights = asked.map(|(stem, idf)| (meaning(stem).to_owned(), (1.0 + idf).sqrt()));
-        let mut names = names(subject);
-        names.extend(names_in_sources(subject, sources));
+        let wording = Wording::new(&asked, frequencies, language);
+        let names = names(subject).into_iter().chain(names_in_sources(subject, sources));
+        let is_closed = matches!(all[..], [first, ..] if is_in(AUXILIARIES, first))
+            || matches!(all[..], [_, "t", ..]);
+        let asks_what = matches!(all[..], ["what" | "who", "is" | "are" | "s", ..]);
         Self {
             text: text.to_owned(),
-            weights: weights.collect(),
-            names,
+            language,
+            names: names.map(|name| language.root(name)).collect(),
             value,
-            category,
-            neighbours: with_neighbours(text).collect(),
+            category: category(&all),
+            neighbours: with_neighbours(text, language).collect(),
+            is_negated: !is_closed && is_negated(text),
+            is_closed,
+            asks_for_definition: asks_what && wording.words().count() <= 2,
+            wording,
         }
-    }
-
-    pub(super) fn words(&self) -> impl Iterator<Item = &str> {
-        self.weights.keys().map(String::as_str)
     }
 
     pub(super) fn has(&self, word: &str) -> bool {
-        self.weights.contains_key(word)
+        self.wording.has(word)
     }
 
-    /// The weighted share of the question's words that a set has; exactly 1 if it has all.
-    pub(super) fn share(&self, has: &HashSet<String>) -> f32 {
-        let present = self.weights.iter().filter(|(word, _)| has.contains(*word));
-        let all: f32 = self.weights.values().sum();
-        present.fold(0.0, |sum, (_, weight)| sum + weight) / all.max(f32::MIN_POSITIVE)
+    /// The words and names of the question that a text with these roots has.
+    pub(super) fn found_in(&self, roots: &[String]) -> HashSet<String> {
+        let mut found = self.wording.found_in(roots);
+        found.extend(roots.iter().filter(|root| self.names.contains(*root)).cloned());
+        found
+    }
+
+    pub(super) fn roots(&self, text: &str) -> Vec<String> {
+        self.language.roots(text).collect()
     }
 
     /// A text without the names of the question.
     pub(super) fn without_names(&self, text: &str) -> String {
         let (mut rest, mut end) = (String::new(), 0);
         for word in words(text) {
-            if meanings(&text[word.clone()]).any(|word| self.names.contains(&word)) {
+            if self.language.roots(&text[word.clone()]).any(|word| self.names.contains(&word)) {
                 rest.push_str(&text[end..word.start]);
                 end = word.end;
             }
@@ -162,17 +175,35 @@ pub fn in_context(question: &str, subject: &str) -> String {
     }
 }
 
-/// The meanings of a text, each with its neighbours.
-pub(super) fn with_neighbours(text: &str) -> impl Iterator<Item = (String, Neighbours)> {
+/// The roots of a text, each with its neighbours.
+pub(super) fn with_neighbours(
+    text: &str,
+    language: Language,
+) -> impl Iterator<Item = (String, Neighbours)> {
     let all: Vec<_> = words(text)
         .map(|word| &text[word])
-        .map(|word| meanings(word).next().ok_or_else(|| fold(word).into_owned()))
+        .map(|word| language.roots(word).next().ok_or_else(|| stop_word(word)))
         .collect();
     (0..all.len()).filter_map(move |at| {
         let neighbour =
             |step| all.get(at.checked_add_signed(step)?).map(|(Ok(word) | Err(word))| word.clone());
         Some((all[at].clone().ok()?, [-2, -1, 1].map(neighbour)))
     })
+}
+
+/// All articles count as the same neighbour.
+fn stop_word(word: &str) -> String {
+    let folded = fold(word);
+    if is_in("a an", &folded) { "the".to_owned() } else { folded.into_owned() }
+}
+
+pub(super) fn is_negated(text: &str) -> bool {
+    let negates = |word: Range<usize>| {
+        // "No, it is blue" and "No. 5" negate nothing.
+        let stands_alone = word.len() == 2 && text[word.end..].starts_with([',', '.']);
+        !stands_alone && is_in(NEGATIONS, &fold(&text[word]))
+    };
+    text.contains("n't") || text.contains("n’t") || words(text).any(negates)
 }
 
 pub(super) fn refers_back(text: &str) -> bool {
@@ -192,9 +223,21 @@ fn slot(before: &str, word: &str) -> Option<Value> {
             Some(Value::Number)
         }
         ("what" | "which", "year" | "day" | "date" | "time") | (_, "when") => Some(Value::Number),
+        ("wie", _) if is_in("viel viele lange oft alt weit gross hoch", word) => {
+            Some(Value::Number)
+        }
+        ("welchem", "jahr") | (_, "wann") => Some(Value::Number),
         (_, "who" | "whom") => Some(Value::Name),
         _ => None,
     }
+}
+
+/// The meaning of the noun after "what" or "which": "version" in "Which Python version does it need?".
+fn category(all: &[&str]) -> Option<String> {
+    let after = &all[all.iter().position(|word| matches!(*word, "what" | "which"))? + 1..];
+    let length = after.iter().take_while(|word| stems(word).next().is_some()).count();
+    let is_phrase = length == 2 && after.get(length).is_some_and(|next| is_in(AUXILIARIES, next));
+    meanings(after.get(usize::from(is_phrase))?).next()
 }
 
 /// Numbers, and words that are capitalised inside a sentence.

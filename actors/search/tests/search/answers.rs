@@ -1,9 +1,9 @@
-//! Tests of the choice of sentences for an answer, and of the check of claims.
+//! Tests of the choice of sentences for an answer.
 
 use std::sync::Arc;
 
-use search::answer::{Candidates, Source, check_claims, in_context, subject, terms};
-use search::outline::{Cursor, Outline};
+use search::answer::{Candidates, Source, in_context, subject, terms};
+use search::outline::Cursor;
 use search::passages::passages;
 use search::text::{Analysed, Store, TextIndex};
 
@@ -11,7 +11,12 @@ const RUNBOOK: &str = "# Torley runbook\n\nThis page describes how the team oper
     to check before any change is rolled out.\n\n## Logging\n\nLogs are retained for 30 days.";
 
 /// The cited sentences for a question about one document.
-fn cited(title: &str, text: &str, question: &str) -> String {
+pub(crate) fn cited(title: &str, text: &str, question: &str) -> String {
+    weighed(title, text, question).0
+}
+
+/// The cited sentences and their confidence.
+pub(crate) fn weighed(title: &str, text: &str, question: &str) -> (String, f32) {
     let mut cursor = Cursor::new(text);
     let parts =
         passages(text).into_iter().map(|bytes| (cursor.at(bytes.start).clone(), &text[bytes]));
@@ -19,8 +24,9 @@ fn cited(title: &str, text: &str, question: &str) -> String {
     let sources: Vec<_> =
         parts.iter().map(|(outline, text)| Source { title, outline, text }).collect();
     let weights: Vec<_> = terms(question).into_iter().map(|stem| (stem, 1.0)).collect();
-    let (chosen, _) = Candidates::new(question, question, &weights, &sources).choose(&[]);
-    Vec::from_iter(chosen.into_iter().map(|it| &sources[it.source].text[it.bytes])).join(" ")
+    let (chosen, confidence) = Candidates::new(question, question, &weights, &sources).choose(&[]);
+    let sentences = Vec::from_iter(chosen.into_iter().map(|it| &sources[it.source].text[it.bytes]));
+    (sentences.join(" "), confidence)
 }
 
 #[test]
@@ -106,17 +112,4 @@ fn a_follow_up_takes_the_rest_from_earlier_questions() {
     ] {
         assert_eq!(subject(asked.into_iter()), whole);
     }
-}
-
-#[test]
-fn a_claim_is_supported_only_by_a_source_that_it_cites_and_that_says_so() {
-    let outline = &Outline::default();
-    let sources = ["Pets are welcome. The rent is 900 euros.", "The deposit is due in May."]
-        .map(|text| Source { title: "", outline, text });
-    let answer = "The rent is 900 euros [1]. The deposit is due in May.[2] The rent is 950 euros [1]. \
-                  Pets are welcome [2, 7]. Pets are welcome.";
-    let found = check_claims(answer, &sources)
-        .into_iter()
-        .map(|(_, by)| by.map(|by| (by.source, by.bytes.start)));
-    assert_eq!(found.collect::<Vec<_>>(), [Some((0, 18)), Some((1, 0)), None, None, None]);
 }
