@@ -94,6 +94,11 @@ uuid_id!(
     "doc_"
 );
 uuid_id!(
+    /// An answer: its time, random bits and their keyed digest, as `ans_` and 22 base62 digits.
+    AnswerId,
+    "ans_"
+);
+uuid_id!(
     /// A cluster: a random id, chosen at bootstrap, as `clu_` and 22 base62 digits.
     ClusterId,
     "clu_"

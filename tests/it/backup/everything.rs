@@ -138,7 +138,8 @@ async fn fill(cluster: &Cluster, site: &Site) -> Result<Ids> {
     ids.insert("status", upload.job_id);
     let question = "When is the rent due?";
     let turn = json!({"question": question, "conversation_id": "talk"});
-    send(cluster, "POST /v1/answers", turn).await?;
+    let answer = create("POST /v1/answers", turn).await?;
+    create(&format!("POST /v1/answers/{answer}/feedback"), json!({"rating": "up"})).await?;
     ids.insert("conversations", "talk".to_owned());
     let advice = send(cluster, "POST /apfa/generate-advice/async", json!({"query": question}));
     let advice = text(&advice.await?, "status_url")?;

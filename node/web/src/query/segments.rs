@@ -57,6 +57,7 @@ parsed_segments!(
     NodeId,
     TenantId,
     Name,
+    protocol::id::AnswerId,
     protocol::id::FileId,
     protocol::id::DocumentId,
     protocol::id::MessageId,

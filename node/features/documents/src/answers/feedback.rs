@@ -1,0 +1,185 @@
+//! The ratings that a tenant gives to its answers.
+//!
+//! An answer is not stored. Its id has its time and a keyed digest, which proves that the cluster gave it to this tenant.
+
+use api::List;
+use api::feedback::Rating;
+use api::records::{DeletedRecord, Resource, Versioned};
+use axum::extract::State;
+use axum::response::Response;
+use protocol::id::AnswerId;
+use protocol::records::timers::Timer;
+use protocol::records::{Collection, IndexEntry, RecordId, RecordKey};
+use protocol::{TenantId, Time};
+use serde::{Deserialize, Serialize};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::conditions::Conditions;
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::query::{FromQuery, NoQuery, Page, Parameters, Query, Read, Segments, key};
+
+const ONE: &str = "/v1/answers/{id}/feedback";
+const RATINGS: [(&str, Rating); 2] = [("up", Rating::Up), ("down", Rating::Down)];
+const COMMENT_CHARS_MAX: usize = 2_000;
+/// The time from an answer until its id and its feedback expire.
+const KEPT_MS: u64 = 90 * 24 * 3_600_000;
+
+/// The id of the answer in the request path.
+type Named = Result<Segments<(AnswerId,)>, Problem>;
+
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(list)).routes(routes!(create, delete))
+}
+
+/// The id of an answer that is given now: 32 bits of Unix seconds, 32 random bits, and 64 bits of their digest.
+pub(super) fn new_id(app: &App, tenant: TenantId) -> Result<AnswerId, Problem> {
+    let seconds = actors::clock::wall().0 / 1_000;
+    // The last bits of a version 7 UUID are random.
+    let random = uuid::Uuid::now_v7().as_u128() as u32;
+    signed(app, tenant, (seconds << 32) | u64::from(random))
+}
+
+fn signed(app: &App, tenant: TenantId, serial: u64) -> Result<AnswerId, Problem> {
+    let digest = app.digest("answer", &[&tenant.0.to_be_bytes(), &serial.to_be_bytes()])?;
+    Ok(AnswerId((u128::from(serial) << 64) | u128::from(digest.prefix())))
+}
+
+/// The time at which an id expires; 404 if that has passed or the tenant never got this id.
+fn expiry(app: &App, tenant: TenantId, id: AnswerId) -> Result<Time, Problem> {
+    let serial = (id.0 >> 64) as u64;
+    let expires_at = Time((serial >> 32) * 1_000).plus_ms(KEPT_MS);
+    let is_valid = signed(app, tenant, serial)? == id && expires_at > actors::clock::wall();
+    is_valid.then_some(expires_at).ok_or_else(Problem::not_found)
+}
+
+/// The stored rating of one answer.
+#[derive(Debug, Serialize, Deserialize)]
+struct Feedback {
+    answer_id: RecordKey,
+    rating: Rating,
+    comment: Option<String>,
+    expires_at: Time,
+}
+
+impl Collection for Feedback {
+    const NAME: &'static str = "feedback";
+    const IS_PERSONAL: bool = true;
+    const RECORDS_MAX: u64 = 100_000;
+
+    fn key(&self) -> RecordKey {
+        self.answer_id.clone()
+    }
+
+    fn indexes(&self) -> Vec<IndexEntry> {
+        vec![by_rating(self.rating)]
+    }
+
+    fn timer(&self) -> Option<Timer> {
+        Some(RecordId::of::<Self>(self.key()).expiry(self.expires_at))
+    }
+}
+
+fn by_rating(rating: Rating) -> IndexEntry {
+    IndexEntry { index: RecordKey::constant("rating"), value: RecordKey::constant(rating.name()) }
+}
+
+impl Resource for Feedback {
+    type Shown = api::feedback::Feedback;
+
+    fn show(self, versioned: Versioned) -> Self::Shown {
+        let Self { answer_id, rating, comment, expires_at } = self;
+        let answer_id = answer_id.to_string();
+        let expires_at = expires_at.to_string();
+        api::feedback::Feedback { answer_id, rating, comment, expires_at, versioned }
+    }
+}
+
+/// Body of `POST /v1/answers/{id}/feedback`.
+#[derive(Debug)]
+struct Request {
+    rating: Rating,
+    comment: Option<String>,
+}
+
+request_schemas!(Request = "NewFeedback");
+
+impl FromShape for Request {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let comment = object.optional("comment", |text| text.text(0..=COMMENT_CHARS_MAX));
+        let rating = object.required("rating", |rating| rating.one_of(&RATINGS))?;
+        Some(Self { rating, comment })
+    }
+}
+
+/// Query of the list.
+#[derive(Debug)]
+struct Listing {
+    rating: Option<Rating>,
+    page: Page,
+}
+
+impl FromQuery for Listing {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let rating = parameters.one_of("rating", &RATINGS);
+        let page = Page::read(parameters);
+        parameters.about("rating", "Only feedback with this rating");
+        parameters.about("order", "By the time of the answer: `asc`, the default, or `desc`");
+        Some(Self { rating, page })
+    }
+}
+
+/// Rate an answer, or replace its rating
+#[utoipa::path(post, path = ONE, tag = "feedback", operation_id = "feedback_create",
+    params(("id" = String, Path, description = "The `id` of the answer")),
+    responses((status = 200, description = "The feedback as it is now", body = api::feedback::Feedback),
+        (status = 404, response = ProblemResponse)))]
+async fn create(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Request>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let Request { rating, comment } = body.value;
+    let id = key(path)?;
+    let expires_at = expiry(&app, caller.tenant, id)?;
+    let feedback = Feedback { answer_id: RecordKey::of_id(id), rating, comment, expires_at };
+    app.put_record(&caller, feedback, &Conditions::default(), &write).await
+}
+
+/// The feedback of the tenant, by the time of the answer
+#[utoipa::path(get, path = "/v1/answers/feedback", tag = "feedback", operation_id = "feedback_list",
+    params(Query<Read<Listing>>),
+    responses((status = 200, description = "A page", body = List<api::feedback::Feedback>)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(Read { query: Listing { rating, page }, consistency }): Query<Read<Listing>>,
+) -> Result<Response, Problem> {
+    let page = Read { query: page, consistency };
+    app.list_records::<Feedback>(caller.tenant, rating.map(by_rating), page).await
+}
+
+/// Delete the feedback on an answer
+#[utoipa::path(delete, path = ONE, tag = "feedback", operation_id = "feedback_delete",
+    params(("id" = String, Path, description = "The `id` of the answer")),
+    responses((status = 200, description = "It is deleted", body = DeletedRecord),
+        (status = 404, response = ProblemResponse)))]
+async fn delete(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    let id = RecordId::of::<Feedback>(RecordKey::of_id(key(path)?));
+    app.delete_record(&caller, id, &Conditions::default(), &write).await
+}

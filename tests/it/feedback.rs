@@ -1,0 +1,90 @@
+//! Tests the feedback on answers.
+
+use anyhow::Result;
+use client::feedback::Rating;
+use client::search::Question;
+use client::{Client, all_pages};
+use protocol::id::AnswerId;
+use serde_json::json;
+use tests::Options;
+
+use crate::cli::Shell;
+use crate::documents::kill_owner;
+use crate::stage::{account, call, on_shared_nodes, on_three_nodes, same};
+
+async fn answer_id(client: &Client) -> Result<String> {
+    let question = Question { question: "Who pays?".to_owned(), ..Question::default() };
+    Ok(client.ask(&question).await?.body.id)
+}
+
+async fn rated(client: &Client, rating: Option<Rating>) -> Result<Vec<String>> {
+    let all = all_pages(async |cursor| client.feedback(rating, cursor).await).await?;
+    Ok(all.into_iter().map(|feedback| feedback.answer_id).collect())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn feedback_and_the_ids_of_answers_survive_the_owner() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let client = cluster.clients()?;
+        let first = answer_id(&client).await?;
+        let second = answer_id(&client).await?;
+        let stored = client.rate_answer(&first, Rating::Down, Some("Too short 😀")).await?.body;
+        kill_owner(cluster).await?;
+        client.rate_answer(&second, Rating::Up, None).await?;
+        same("up", rated(&client, Some(Rating::Up)).await?, vec![second])?;
+        same("down", client.feedback(Some(Rating::Down), None).await?.body.data, vec![stored])
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_tenant_of_an_answer_can_rate_it() {
+    on_shared_nodes(async |cluster| {
+        let own = account(cluster, "rates", json!({})).await?;
+        let other = account(cluster, "rates-too", json!({})).await?;
+        let id = AnswerId::parse(&answer_id(&cluster.clients_of(&own.key)?).await?)?;
+        let rate = async |key: &str, id: AnswerId| {
+            let target = format!("/v1/answers/{id}/feedback");
+            call(cluster, 1, key, "POST", &target, Some(&json!({"rating": "up"}))).await
+        };
+        rate(&own.key, id).await?.ok(200)?;
+        rate(&other.key, id).await?.problem(404, "not_found")?;
+        // The bits of the digest, of the random part and of the time.
+        for bit in [0, 64, 96] {
+            rate(&own.key, AnswerId(id.0 ^ (1 << bit))).await?.problem(404, "not_found")?;
+        }
+        same("of the other", rated(&cluster.clients_of(&other.key)?, None).await?.len(), 0)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn feedback_expires_ninety_days_after_its_answer() {
+    on_shared_nodes(async |cluster| {
+        let client = cluster.clients_of(&account(cluster, "expires", json!({})).await?.key)?;
+        let feedback = client.rate_answer(&answer_id(&client).await?, Rating::Up, None).await?.body;
+        let left = jiff::Timestamp::now().duration_until(feedback.expires_at.parse()?);
+        same("whole hours", left.as_hours(), 90 * 24 - 1)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_replaces_lists_and_deletes_a_rating() {
+    on_shared_nodes(async |cluster| {
+        let key = account(cluster, "remarks", json!({})).await?.key;
+        let client = cluster.clients_of(&key)?;
+        let id = answer_id(&client).await?;
+        let directory = tempfile::tempdir()?;
+        let shell = Shell { node: &cluster.url(0), key: &key, directory: directory.path() };
+        shell.json(&format!("feedback up {id}")).await?;
+        shell.json(&format!("feedback down {id} --comment outdated")).await?;
+        same("up", shell.json("feedback list --rating up").await?.len(), 0)?;
+        let all = shell.json("feedback list").await?;
+        let shown: Vec<_> = all.iter().map(|it| json!([it["rating"], it["comment"]])).collect();
+        same("all", shown, vec![json!(["down", "outdated"])])?;
+        shell.json(&format!("feedback delete {id}")).await?;
+        same("after the deletion", rated(&client, None).await?.len(), 0)
+    })
+    .await;
+}
