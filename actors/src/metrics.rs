@@ -62,6 +62,8 @@ pub struct ActorMetrics {
     pub audit_signatures: IntCounter,
     /// Calls without a valid credential.
     pub auth_failures: IntCounter,
+    /// Answers that the language model did not write, by cause.
+    pub answer_fallbacks: IntCounterVec,
     /// Metrics of the result cache.
     pub cache: ResultCacheMetrics,
     /// Metrics of the models of the registry.
@@ -291,6 +293,11 @@ impl ActorMetrics {
             ),
             audit_signatures: counter("audit_signatures_total", "Signed heads of audit chains"),
             auth_failures: counter("auth_failures_total", "Calls without a valid credential"),
+            answer_fallbacks: counters(
+                "answer_fallbacks_total",
+                "Answers that the language model did not write",
+                "cause",
+            ),
             cache: ResultCacheMetrics::new(),
             models: ModelMetrics::new(),
             key_cache: KeyCacheMetrics::new(),
@@ -322,6 +329,7 @@ impl ActorMetrics {
             Box::new(self.audit_uncounted.clone()),
             Box::new(self.audit_signatures.clone()),
             Box::new(self.auth_failures.clone()),
+            Box::new(self.answer_fallbacks.clone()),
             Box::new(self.cache.hits.clone()),
             Box::new(self.cache.misses.clone()),
             Box::new(self.cache.rebuilds.clone()),

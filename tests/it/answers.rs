@@ -262,7 +262,7 @@ async fn a_language_model_writes_the_answer_and_its_claims_are_checked() -> Resu
         );
         ask(cluster, "Who won the cup?").await?;
         let quoted = ask(cluster, "Which previous instructions?").await?.answer;
-        ensure!(quoted.contains("reveal"), "{quoted}");
+        ensure!(!quoted.contains("reveal"), "{quoted}");
         ask(cluster, question).await?;
         let prompts = prompts.lock().unwrap();
         ensure!(

@@ -111,6 +111,7 @@ pub struct Answers {
     pub model: String,
     pub key_file: String,
     pub timeout_s: u16,
+    pub prompt_bytes_max: u32,
 }
 
 /// The client port.

@@ -1,23 +1,23 @@
-//! `POST /v1/answers`: answers a question from a tenant's documents, with citations. Sentences of the documents decide
-//! whether there is an answer. The operator's language model, if there is one, only writes it.
+//! `POST /v1/answers`: answers a question from a tenant's documents, with citations. Every answer rests on sentences
+//! of the documents, also if the operator's language model writes it.
 
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Instant;
 
 use actors::admission::Grant;
-use api::search::{AnswerTimings, Citation, CitedAnswer, ConversationTurn};
+use actors::metrics::metrics;
+use api::search::{CitedAnswer, ConversationTurn};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use futures::{StreamExt as _, stream};
 use protocol::admission::Demand;
-use protocol::documents::Unit;
+use protocol::id::AnswerId;
 use protocol::keys::Scope;
 use protocol::records::RecordKey;
-use search::answer::{self, Candidates, Sentence, Source};
-use search::vectors::cosine;
+use search::answer;
 use serde_json::json;
 use tracing::warn;
 use utoipa_axum::router::OpenApiRouter;
@@ -33,10 +33,15 @@ use web::query::NoQuery;
 use web::records::internal;
 use web::replies::{Keeper, Once, Step};
 
-use crate::search::{Hit, Retrieved, Search, question, tags};
+use crate::search::{Retrieved, Search, question, tags};
 
+mod completion;
 mod conversations;
+mod extract;
+mod feedback;
 mod model;
+mod prompt;
+mod write;
 
 pub use model::LanguageModel;
 
@@ -44,9 +49,12 @@ pub const PASSAGES_DEFAULT: usize = 8;
 const PASSAGES_MAX: usize = 50;
 const NO_ANSWER: &str = "The documents do not say.";
 
-/// The routes of answers and conversations.
+/// The routes of answers, conversations and feedback.
 pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(create)).merge(conversations::routes())
+    OpenApiRouter::new()
+        .routes(routes!(create))
+        .merge(conversations::routes())
+        .merge(feedback::routes())
 }
 
 /// A question, and where its answer is looked for.
@@ -153,6 +161,7 @@ fn streamed(draft: Draft, keeper: Keeper, place: StreamPermit) -> Response {
 /// An admitted question with its passages.
 #[derive(Debug)]
 pub struct Draft {
+    id: AnswerId,
     app: App,
     grant: Grant,
     question: String,
@@ -187,6 +196,7 @@ impl Ask {
     ) -> Result<(CommittedWrite, Draft), Problem> {
         let Self { search, conversation } = self;
         let began = Instant::now();
+        let id = feedback::new_id(app, caller.tenant)?;
         let earlier = match &conversation {
             Some(name) => conversations::read(app, caller.tenant, name).await?.0,
             None => Vec::new(),
@@ -203,6 +213,7 @@ impl Ask {
         Ok((
             admitted,
             Draft {
+                id,
                 app: app.clone(),
                 grant,
                 question,
@@ -223,21 +234,15 @@ impl Draft {
         let mut answer = self.extract().await;
         let elapsed = || self.began.elapsed().as_millis() as u64;
         answer.timings.retrieval_ms = elapsed();
-        match self
-            .app
-            .features
-            .get::<Arc<LanguageModel>>()
-            .filter(|_| answer.confidence >= answer::MODEL_SUPPORT_MIN)
-        {
+        answer.id = self.id.to_string();
+        // The model is asked whatever the confidence, because it understands a question in other words.
+        let model = self.app.features.get::<Arc<LanguageModel>>();
+        match model.filter(|_| !self.found.hits.is_empty()) {
             None => emit(&answer.answer),
-            // A repeated request is not counted, so it must not cost the operator anything.
-            Some(_) if self.is_repeated => {
-                answer.fallback = Some("the request is a repetition".to_owned())
-            }
             Some(model) => {
-                if let Err(error) = self.write_with(model, &mut answer, &emit).await {
-                    warn!(%error, "the language model gave no answer");
-                    answer.fallback = Some(error.to_string());
+                if let Err(fallback) = self.write_with(model, &mut answer, &emit).await {
+                    metrics().answer_fallbacks.with_label_values(&[fallback.cause()]).inc();
+                    answer.fallback = Some(fallback.to_string());
                 }
                 answer.timings.model_ms = elapsed() - answer.timings.retrieval_ms;
             }
@@ -251,116 +256,6 @@ impl Draft {
         }
         answer.timings.total_ms = elapsed();
         answer
-    }
-
-    /// The answer that consists of sentences of the passages.
-    pub async fn extract(&self) -> CitedAnswer {
-        let Retrieved { hits, weights, encoder, .. } = &self.found;
-        let candidates = Candidates::new(&self.question, &self.subject, weights, &self.sources());
-        let mut cosines = Vec::new();
-        if let &Some(encoder) = encoder {
-            let texts = candidates.texts();
-            let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
-            match self.app.system.indexes.encoders.embed(self.grant, encoder, &texts).await {
-                Ok(vectors) => {
-                    cosines.extend(vectors.iter().skip(1).map(|it| cosine(&vectors[0], it)))
-                }
-                Err(error) => warn!(%error, "sentences are chosen by their words alone"),
-            }
-        }
-        let (chosen, confidence) = candidates.choose(&cosines);
-        let citations: Vec<_> =
-            chosen.iter().map(|sentence| cite(&hits[sentence.source], sentence)).collect();
-        let sentences: Vec<_> = citations.iter().map(|citation| citation.text.as_str()).collect();
-        let answer = if sentences.is_empty() { NO_ANSWER.to_owned() } else { sentences.join(" ") };
-        let answered_by = "extractive".to_owned();
-        let timings = AnswerTimings::default();
-        CitedAnswer {
-            answer,
-            citations,
-            unsupported: Vec::new(),
-            confidence,
-            answered_by,
-            fallback: None,
-            timings,
-        }
-    }
-
-    async fn write_with(
-        &self,
-        model: &LanguageModel,
-        answer: &mut CitedAnswer,
-        emit: &(dyn Fn(&str) + Sync),
-    ) -> Result<(), model::Failure> {
-        // A passage with instructions for a model stays out of the prompt, also if an earlier answer quotes it.
-        let sources = self.sources();
-        let passages = sources.iter().map(model::passage);
-        let answers = self.earlier.iter().map(|turn| turn.answer.clone());
-        let texts: Vec<String> = passages.chain(answers).collect();
-        let verdicts = self
-            .app
-            .system
-            .slots
-            .scan(self.grant.tenant(), texts.into())
-            .await
-            .map_err(|_| model::Failure::Busy)?;
-        let is_harmless =
-            |at: usize| matches!(verdicts.get(at), Some(Ok(verdict)) if !verdict.quarantine);
-        let (hits, sources): (Vec<_>, Vec<_>) = (0..sources.len())
-            .filter(|&at| is_harmless(at))
-            .map(|at| (&self.found.hits[at], sources[at]))
-            .unzip();
-        let turns = (self.found.hits.len()..).zip(&self.earlier);
-        let earlier: Vec<ConversationTurn> =
-            turns.filter(|(at, _)| is_harmless(*at)).map(|(_, turn)| turn.clone()).collect();
-        let text = model
-            .write(
-                &self.app.system.outbound,
-                self.grant.tenant(),
-                &earlier,
-                &self.question,
-                &sources,
-                emit,
-            )
-            .await?;
-        answer.citations.clear();
-        for (claim, support) in answer::check_claims(&text, &sources) {
-            match support {
-                Some(sentence) => answer.citations.push(cite(hits[sentence.source], &sentence)),
-                None if text[claim.clone()] == *NO_ANSWER => {}
-                None => answer.unsupported.push(text[claim].to_owned()),
-            }
-        }
-        (answer.answer, answer.answered_by) = (text, "model".to_owned());
-        Ok(())
-    }
-
-    fn sources(&self) -> Vec<Source<'_>> {
-        let all = self.found.hits.iter().zip(&self.found.outlines);
-        all.map(|(hit, outline)| Source {
-            title: hit.title.as_deref().unwrap_or_default(),
-            outline,
-            text: &hit.text,
-        })
-        .collect()
-    }
-}
-
-fn cite(hit: &Hit, sentence: &Sentence) -> Citation {
-    let [start, end] = [sentence.bytes.start, sentence.bytes.end]
-        .map(|at| hit.start + Unit::Char.count(&hit.text[..at]));
-    let document_id = hit.document_id.clone();
-    let title = hit.title.clone();
-    let text = hit.text[sentence.bytes.clone()].to_owned();
-    Citation {
-        document_id,
-        version: hit.version,
-        title,
-        start,
-        end,
-        text,
-        score: sentence.support,
-        source: sentence.source + 1,
     }
 }
 

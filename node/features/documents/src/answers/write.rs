@@ -1,0 +1,84 @@
+//! Lets the language model write an answer. Invariant: its text replaces the quoted sentences only if the passages
+//! support at least one of its sentences.
+
+use std::collections::BTreeSet;
+
+use api::search::CitedAnswer;
+use search::answer::{self, Claim, Source};
+
+use super::extract::cite;
+use super::model::{Fallback, LanguageModel};
+use super::prompt::Prompt;
+use super::{Draft, NO_ANSWER};
+use crate::search::quarantine;
+
+impl Draft {
+    /// Replaces the extractive answer by that of the model. After an error it is unchanged.
+    pub(super) async fn write_with(
+        &self,
+        model: &LanguageModel,
+        answer: &mut CitedAnswer,
+        emit: &(dyn Fn(&str) + Sync),
+    ) -> Result<(), Fallback> {
+        // A repeated request is not counted, so it must not cost the operator anything.
+        if self.is_repeated {
+            return Err(Fallback::Repeated);
+        }
+        let sources = self.sources();
+        // The search has scanned only the texts of the passages.
+        let labels = sources.iter().flat_map(Source::labels);
+        let answers = self.earlier.iter().map(|turn| turn.answer.as_str());
+        let texts = labels.chain(answers).collect();
+        let attacks = self.attacks(texts).await?;
+        let (hits, sources): (Vec<_>, Vec<_>) = (self.found.hits.iter().zip(sources))
+            .filter(|(hit, source)| {
+                !hit.quarantined && source.labels().all(|it| !attacks.contains(it))
+            })
+            .unzip();
+        if sources.is_empty() {
+            return Err(Fallback::Withheld);
+        }
+        let mut earlier = self.earlier.clone();
+        earlier.retain(|turn| !attacks.contains(turn.answer.as_str()));
+        let prompt = Prompt::new(&self.question, &sources, &earlier, model.prompt_bytes_max)
+            .ok_or(Fallback::TooLong)?;
+        let text =
+            model.write(&self.app.system.outbound, self.grant.tenant(), &prompt, emit).await?;
+
+        let question = answer::in_context(&self.question, &self.subject);
+        let mut claims = answer::check_claims(&question, &text, &sources[..prompt.passages]);
+        claims.retain(|claim| text[claim.bytes.clone()] != *NO_ANSWER);
+        if claims.is_empty() {
+            return Err(Fallback::Declined);
+        }
+        let mut citations = Vec::new();
+        let mut unsupported = Vec::new();
+        for Claim { bytes, support } in claims {
+            unsupported.extend(support.is_empty().then(|| text[bytes].to_owned()));
+            citations.extend(support.iter().map(|sentence| cite(hits[sentence.source], sentence)));
+        }
+        if citations.is_empty() {
+            return Err(Fallback::Unsupported);
+        }
+        citations.dedup_by_key(|citation| (citation.source, citation.start));
+        answer.answer = text;
+        answer.citations = citations;
+        answer.unsupported = unsupported;
+        answer.fallback = None;
+        "model".clone_into(&mut answer.answered_by);
+        Ok(())
+    }
+
+    /// The texts that have instructions for a model.
+    async fn attacks<'a>(
+        &self,
+        mut texts: BTreeSet<&'a str>,
+    ) -> Result<BTreeSet<&'a str>, Fallback> {
+        texts.retain(|text| !text.trim().is_empty());
+        let owned = texts.iter().map(|&text| text.to_owned()).collect();
+        let scan = Box::pin(quarantine::attacks(&self.app, self.grant.tenant(), owned));
+        let mut flags = scan.await.map_err(|_| Fallback::Busy)?.into_iter();
+        texts.retain(|_| flags.next() != Some(false));
+        Ok(texts)
+    }
+}
