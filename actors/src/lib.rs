@@ -5,6 +5,7 @@
 
 pub mod admission;
 pub mod analyses;
+pub mod anonymize;
 pub mod audit;
 pub mod backup;
 pub mod blobs;

@@ -3,6 +3,7 @@
 use std::io::Write as _;
 use std::sync::{Arc, LazyLock};
 
+use api::anonymize::AnonymizeOptions;
 use api::files::Unread;
 use api::jobs::{Label, Record};
 use api::scan::Provenance;
@@ -35,6 +36,9 @@ pub struct Document {
     /// The places of its file that its content comes from.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub origins: Vec<Origin>,
+    /// The options of its job, if that anonymizes. A retry or a schedule keeps them with the document.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anonymize: Option<AnonymizeOptions>,
 }
 
 impl Document {
@@ -236,6 +240,8 @@ impl ResultSource {
             embedding: None,
             analysis: None,
             extraction: None,
+            anonymized: None,
+            checked_types: None,
             attempt,
             provenance: self.provenance(scored.sha256, scored.cached),
             unread: Vec::new(),

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod analyses;
+mod anonymize;
 mod answers;
 mod audit;
 mod backup;
@@ -26,11 +27,13 @@ mod embed;
 mod events;
 mod extract;
 mod failover;
+mod feedback;
 mod history;
 mod house;
 mod isolation;
 mod job_details;
 mod job_life;
+mod language_model;
 mod limits;
 mod models;
 mod openapi;

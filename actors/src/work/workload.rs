@@ -11,6 +11,7 @@ use super::{TaskError, Worker};
 use crate::task_lines::Document;
 
 mod analyze;
+mod anonymize;
 pub mod crawl;
 mod embed;
 mod extract;
@@ -27,6 +28,7 @@ pub fn of(kind: JobType) -> &'static dyn Workload {
         JobType::Analyze => &analyze::Analyze,
         JobType::Extract => &extract::Extract,
         JobType::Crawl => &crawl::Crawl,
+        JobType::Anonymize => &anonymize::Anonymize,
     }
 }
 

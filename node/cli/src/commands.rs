@@ -4,9 +4,9 @@ use futures::future::LocalBoxFuture;
 
 use crate::failure::Failure;
 use crate::{
-    Context, analysis, audit, dataset, documents, extract, file, init, job, key, limits, mbom,
-    model, operator_key, outbox, plan, quarantine, scan, schedule, search, tenant, usage, user,
-    watch, webhook,
+    Context, analysis, anonymize, audit, dataset, documents, extract, feedback, file, init, job,
+    key, limits, mbom, model, operator_key, outbox, plan, quarantine, scan, schedule, search,
+    tenant, usage, user, watch, webhook,
 };
 
 // A doc comment here would replace the description of the binary.
@@ -16,6 +16,8 @@ pub enum Command {
     Init,
     /// Scan files or stdin
     Scan(scan::Args),
+    /// Replace personal data and secrets in files or stdin
+    Anonymize(anonymize::Args),
     /// Upload files, list and delete them
     #[command(subcommand)]
     File(file::Command),
@@ -52,6 +54,9 @@ pub enum Command {
     Documents(documents::Command),
     #[command(flatten)]
     Search(search::Command),
+    /// Rate answers, and list the ratings
+    #[command(subcommand)]
+    Feedback(feedback::Command),
     /// Sign and verify manifests of approved batches
     #[command(subcommand)]
     Mbom(mbom::Command),
@@ -93,6 +98,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
     match command {
         Command::Init => init::run(context).await,
         Command::Scan(args) => scan::run(args, context).await,
+        Command::Anonymize(args) => anonymize::run(args, context).await,
         Command::File(command) => file::run(command, context).await,
         Command::Quarantine(command) => quarantine::run(command, context).await,
         Command::Job(command) => job::run(command, context).await,
@@ -106,6 +112,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Dataset(command) => dataset::run(command, context).await,
         Command::Documents(command) => documents::run(command, context).await,
         Command::Search(command) => search::run(command, context).await,
+        Command::Feedback(command) => feedback::run(command, context).await,
         Command::Mbom(command) => mbom::run(command, context).await,
         Command::Tenant(command) => tenant::run(command, context).await,
         Command::User(command) => user::run(command, context).await,

@@ -6,6 +6,7 @@ use client::Client;
 use client::jobs::{Job, JobDetails, JobFilter, JobOptions, NewJob, Submitted};
 use client::scan::Depth;
 
+use crate::anonymize::{self, Replacing};
 use crate::failure::Failure;
 use crate::input::{self, Files, Read};
 use crate::output::Output;
@@ -142,6 +143,8 @@ pub struct Submit {
     /// fast or thorough [default: as the tenant and its plan say]
     #[arg(long, env = "SKEP_DEPTH", value_parser = input::depth)]
     depth: Option<Depth>,
+    #[command(flatten)]
+    replacing: Replacing,
     /// Seconds after which the rest of the job is neither run nor billed
     #[arg(long, env = "SKEP_DEADLINE_S", value_name = "SECONDS")]
     deadline_s: Option<u64>,
@@ -325,6 +328,8 @@ async fn submit(args: Submit, context: &Context) -> Result<(), Failure> {
         Vec::new()
     } else if args.kind == "scan" {
         args.files.read_for_scan(context.output)?
+    } else if args.kind == "anonymize" {
+        anonymize::whole(args.files.read_for_scan(context.output)?)?
     } else {
         args.files.read_distinct(context.output)?
     };
@@ -347,6 +352,7 @@ async fn submit(args: Submit, context: &Context) -> Result<(), Failure> {
     let key = key(args.idempotency_key);
     (details.name, details.depth, details.labels) = (args.name, args.depth, labels);
     (details.callback_url, details.unique_key) = (args.callback_url, args.unique_key);
+    details.anonymize = args.replacing.options();
     let submitted = client.submit_job_with(&job, &details, &key).await?;
     context.output.detail(&format!("{:?}", submitted.meta));
     if args.wait.wait {

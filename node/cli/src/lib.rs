@@ -1,6 +1,7 @@
 //! The commands that work through the client.
 
 pub mod analysis;
+pub mod anonymize;
 pub mod audit;
 pub mod cluster;
 pub mod commands;
@@ -9,6 +10,7 @@ pub mod dataset;
 pub mod documents;
 pub mod extract;
 pub mod failure;
+pub mod feedback;
 pub mod file;
 pub mod init;
 mod input;

@@ -16,7 +16,7 @@ pub struct Args {
 enum Command {
     /// Explain whether the limits would admit a request now; nothing is spent
     Explain {
-        /// /v1/limits/check, /v1/scan, /v1/analyze or /v1/jobs
+        /// /v1/limits/check, /v1/scan, /v1/analyze, /v1/anonymize or /v1/jobs
         route: String,
         /// Units of the check, or documents of the others
         #[arg(long, env = "SKEP_UNITS", value_name = "N", default_value_t = 1)]

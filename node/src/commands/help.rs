@@ -5,8 +5,14 @@ use clap::Command;
 /// Every command that the help shows, under its heading.
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Get started", &["dev", "demo", "whoami", "completions"]),
-    ("Documents", &["documents", "search", "ask", "index", "extract", "crawl", "watch"]),
-    ("Scans and analyses", &["scan", "file", "quarantine", "dataset", "mbom", "analysis"]),
+    (
+        "Documents",
+        &["documents", "search", "ask", "feedback", "index", "extract", "crawl", "watch"],
+    ),
+    (
+        "Scans and analyses",
+        &["scan", "anonymize", "file", "quarantine", "dataset", "mbom", "analysis"],
+    ),
     ("Background work", &["job", "schedule", "webhook", "outbox"]),
     ("Accounts", &["tenant", "plan", "key", "user", "limits", "usage", "audit"]),
     (

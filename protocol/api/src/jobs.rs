@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use utoipa::ToSchema;
 
 use crate::analyses::Assessment;
+use crate::anonymize::EntityType;
 use crate::scan::{Provenance, Verdict};
 use crate::words::DocumentStatus;
 
@@ -306,6 +307,13 @@ pub struct Record {
     /// Content of a page; only in jobs of the types `extract` and `crawl`.
     #[serde(default)]
     pub extraction: Option<Box<super::extract::Extraction>>,
+    /// The result in a job of the type `anonymize`.
+    #[serde(default)]
+    pub anonymized: Option<Box<super::anonymize::AnonymizedText>>,
+    /// The types that a job of the type `anonymize` has looked for.
+    #[serde(default)]
+    #[schema(value_type = Option<Vec<EntityType>>)]
+    pub checked_types: Option<Vec<String>>,
     /// The attempt that produced the result.
     pub attempt: u32,
     #[serde(flatten)]
@@ -333,6 +341,8 @@ impl Serialize for Record {
             embedding,
             analysis,
             extraction,
+            anonymized,
+            checked_types,
             attempt,
             provenance,
             unread,
@@ -356,6 +366,12 @@ impl Serialize for Record {
         }
         if let Some(extraction) = extraction {
             map.serialize_entry("extraction", extraction)?;
+        }
+        if let Some(anonymized) = anonymized {
+            map.serialize_entry("anonymized", anonymized)?;
+        }
+        if let Some(checked_types) = checked_types {
+            map.serialize_entry("checked_types", checked_types)?;
         }
         map.serialize_entry("attempt", attempt)?;
         provenance.write(&mut map)?;

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 pub mod analyses;
+pub mod anonymize;
 pub mod audit;
 pub mod backups;
 pub mod cluster;
@@ -13,6 +14,7 @@ pub mod documents;
 pub mod error;
 pub mod events;
 pub mod extract;
+pub mod feedback;
 pub mod files;
 pub mod jobs;
 pub mod keys;

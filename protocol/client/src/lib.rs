@@ -5,12 +5,14 @@ mod answer;
 mod call;
 mod connection;
 mod error;
+pub mod feedback;
 mod lenient;
 mod lines;
 mod retry;
 mod tls;
 
 pub mod analyses;
+pub mod anonymize;
 pub mod audit;
 pub mod backups;
 pub mod cluster;

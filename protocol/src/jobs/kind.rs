@@ -13,6 +13,7 @@ pub enum JobType {
     Analyze,
     Extract,
     Crawl,
+    Anonymize,
 }
 
 impl JobType {
@@ -23,6 +24,7 @@ impl JobType {
         ("analyze", Self::Analyze),
         ("extract", Self::Extract),
         ("crawl", Self::Crawl),
+        ("anonymize", Self::Anonymize),
     ];
 
     /// Whether tasks of this type wait for other servers instead of inference slots.
@@ -31,10 +33,15 @@ impl JobType {
         matches!(self, Self::Extract | Self::Crawl)
     }
 
-    /// Most documents in one task. Pages are slow, and their results are large.
+    /// Most documents in one task. Pages are slow, and their results are large. An anonymized text with its entities
+    /// can be 30 times as large as the original.
     #[must_use]
     pub fn task_documents_max(self) -> usize {
-        if self.fetches() { 8 } else { super::TASK_DOCUMENTS_MAX as usize }
+        match self {
+            Self::Extract | Self::Crawl => 8,
+            Self::Anonymize => 32,
+            Self::Scan | Self::Embed | Self::Analyze => super::TASK_DOCUMENTS_MAX as usize,
+        }
     }
 
     /// The name in the API.

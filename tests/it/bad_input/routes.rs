@@ -172,7 +172,7 @@ impl Route {
     pub(super) fn body_bytes_max(&self) -> usize {
         match self.operation.path.as_str() {
             "/v1/scan" | "/v1/analyze" | "/v1/jobs" => 64 << 20,
-            "/v1/mbom" | "/v1/extract" => 16 << 20,
+            "/v1/mbom" | "/v1/extract" | "/v1/anonymize" => 16 << 20,
             "/v1/documents" | "/v1/documents/{id}/text" => 64 << 20,
             "/redline/documents" | "/redline/documents/{id}/append" => 64 << 20,
             path if path.contains("/redline") || path == "/anno/v1/semantic/index" => 24 << 20,
@@ -193,13 +193,15 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         (_, path) if DOCUMENTS.iter().any(|own| path.starts_with(own)) => {
             Guard::Tenant(Some(if method == "GET" { "jobs:read" } else { "jobs:write" }))
         }
+        ("GET", "/v1/answers/feedback") => Guard::Tenant(Some("jobs:read")),
+        (_, "/v1/answers/{id}/feedback") => Guard::Tenant(Some("jobs:write")),
         (_, "/v1/me" | "/v1/mbom/key") => Guard::Tenant(None),
         (_, "/anno/health") => Guard::Open,
         (_, path) if path.starts_with("/anno/v1/content/") => Guard::Tenant(Some("scan")),
         ("GET", path) if path.starts_with("/anno/") => Guard::Tenant(Some("jobs:read")),
         (_, path) if path.starts_with("/anno/") => Guard::Tenant(Some("jobs:write")),
         (_, "/v1/crawls") => Guard::Tenant(Some("jobs:write")),
-        (_, "/v1/extract") => Guard::Tenant(Some("scan")),
+        (_, "/v1/extract" | "/v1/anonymize") => Guard::Tenant(Some("scan")),
         (_, "/v1/whoami") => Guard::Any,
         (_, "/v1/usage" | "/v1/usage/days" | "/v1/keys/usage") => Guard::Tenant(Some("usage:read")),
         ("GET", path) if path.starts_with("/v1/keys") => Guard::Tenant(Some("keys:read")),

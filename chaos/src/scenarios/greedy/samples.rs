@@ -58,7 +58,7 @@ pub(super) fn sample(route: &str) -> Option<Value> {
         "POST /apfa/documents/semantic-search" => json!({"search_terms": ["rent#"]}),
         "POST /anno/v1/semantic/index" => json!({"documents": [{"id": "d#", "text": "The rent…"}]}),
         "POST /v1/scan" => json!({"docs": documents}),
-        "POST /v1/analyze" => json!({"texts": ["Text #…"]}),
+        "POST /v1/analyze" | "POST /v1/anonymize" => json!({"texts": ["Text #…"]}),
         "POST /v1/jobs" => job,
         "POST /v1/schedules" => json!({"every_s": 5, "job": job}),
         "POST /v1/scan/async" => json!({"job_id": "$upload", "file_ids": ["$uploads"]}),

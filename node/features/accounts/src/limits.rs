@@ -29,8 +29,13 @@ const UNITS_MAX: u64 = 1_000_000;
 const RETRIES_MAX: u32 = 4;
 const JOBS: &str = "/v1/jobs";
 /// Routes that spend units, and whether a unit is a document.
-const SPENDING: [(&str, bool); 4] =
-    [("/v1/limits/check", false), ("/v1/scan", true), ("/v1/analyze", true), (JOBS, true)];
+const SPENDING: [(&str, bool); 5] = [
+    ("/v1/limits/check", false),
+    ("/v1/scan", true),
+    ("/v1/analyze", true),
+    ("/v1/anonymize", true),
+    (JOBS, true),
+];
 
 /// The routes of this file.
 pub(crate) fn routes() -> OpenApiRouter<App> {

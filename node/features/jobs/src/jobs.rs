@@ -20,6 +20,7 @@ use web::openapi::ProblemResponse;
 use web::query::{FromQuery, Order, Page, Parameters, Query, Read, Segments, time};
 use web::{reads, signed};
 
+mod backlog;
 mod document;
 pub mod events;
 pub mod inputs;

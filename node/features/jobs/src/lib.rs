@@ -1,8 +1,9 @@
-//! Scans, jobs, uploads, data sets, manifests and schedules.
+//! Scans, anonymizing, jobs, uploads, data sets, manifests and schedules.
 
 use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
 
+mod anonymize;
 mod datasets;
 mod jobs;
 mod mbom;
@@ -20,6 +21,7 @@ pub use jobs::{
 pub fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()
         .merge(scan::routes())
+        .merge(anonymize::routes())
         .merge(mbom::routes())
         .merge(uploads::routes())
         .merge(jobs::routes())

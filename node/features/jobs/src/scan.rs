@@ -58,7 +58,7 @@ const CHUNK_DOCUMENTS: usize = 16;
 const CHUNK_BYTES: usize = 16 << 10;
 /// Longest time of a request, whatever it waits for. Soon after it the request loses its concurrency slot to
 /// others of the tenant.
-const TIME_MAX: Duration = Duration::from_millis(SLOT_TTL_MS - 10_000);
+pub(crate) const TIME_MAX: Duration = Duration::from_millis(SLOT_TTL_MS - 10_000);
 /// Bytes of a result in the response, besides its verdict.
 const RESULT_BYTES: usize = 384;
 /// Chunks of one request that are queued at a time, so that one request does not fill the queues of the slots.

@@ -64,6 +64,8 @@ pub struct JobDetails {
     /// While a job with this key is unfinished, the submission fails with 409, and `job_id` in the body of the
     /// problem names that job.
     pub unique_key: Option<String>,
+    /// The options of a job of the type `anonymize`.
+    pub anonymize: Option<crate::anonymize::AnonymizeOptions>,
 }
 
 /// Response to a submission with details.
@@ -108,6 +110,12 @@ impl Client {
         }
         if let Some(key) = &details.unique_key {
             body["unique_key"] = json!(key);
+        }
+        if let Some(options) = &details.anonymize {
+            body["options"]["mode"] = json!(options.mode);
+            if !options.entities.is_empty() {
+                body["options"]["entities"] = json!(options.entities);
+            }
         }
         if let Some(depth) = details.depth {
             body["options"]["depth"] = json!(depth);

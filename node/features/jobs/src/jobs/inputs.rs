@@ -7,6 +7,7 @@ use std::time::Duration;
 use actors::admission::Grant;
 use actors::parsers::{self, Content};
 use actors::task_lines::{self, Document};
+use api::anonymize::AnonymizeOptions;
 use formats::{Item, Options, ReadError};
 use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::id::FileId;
@@ -32,6 +33,8 @@ const READ_WITHIN: Duration = Duration::from_secs(600);
 pub struct Inputs {
     ids: Vec<String>,
     pub(super) columns: Vec<String>,
+    /// Each document of the files gets these options.
+    pub(super) anonymize: Option<AnonymizeOptions>,
     /// One of the files must belong to the upload with this `job_id`.
     pub upload: Option<JobId>,
 }
@@ -73,7 +76,8 @@ impl Inputs {
     ) -> Result<(Tasks<'a>, ReadFiles), Problem> {
         tasks.app.check_protocol(ProtocolRange::WORKLOADS)?;
         tasks.expected = self.ids.len();
-        let with_hidden = kind == JobType::Scan;
+        tasks.anonymize.clone_from(&self.anonymize);
+        let with_hidden = matches!(kind, JobType::Scan | JobType::Anonymize);
         let keeps_html = kind == JobType::Extract;
         let options = Options {
             columns: self.columns.clone(),
@@ -138,6 +142,7 @@ pub(super) struct Tasks<'a> {
     spool: Spool<'a>,
     spooled: Vec<Spooled>,
     next: Batch,
+    anonymize: Option<AnonymizeOptions>,
 }
 
 /// The size of a task in the spool.
@@ -172,6 +177,7 @@ impl<'a> Tasks<'a> {
             spool: Spool::new(app, grant),
             spooled: Vec::new(),
             next: Batch::default(),
+            anonymize: None,
         }
     }
 
@@ -200,6 +206,7 @@ impl<'a> Tasks<'a> {
                 note: (!notes.is_empty()).then(|| notes.join("; ")),
                 unread: parsers::unread(unread),
                 origins,
+                anonymize: self.anonymize.clone(),
             };
             self.add(document).await?;
         }

@@ -2,10 +2,11 @@
 
 use actors::admission::Grant;
 use actors::blobs::BlobError;
-use actors::jobs::{WorkerLoad, task_documents};
+use actors::jobs::task_documents;
 use actors::outbound;
 use actors::task_lines::{self, Document};
 use actors::work::workload;
+use api::anonymize::AnonymizeOptions;
 use api::files::Unread;
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode};
@@ -25,7 +26,7 @@ use protocol::{JobId, Name, Reply, TenantId, Time};
 use web::admission::Admitted;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_WRITE};
-use web::error::{Code, Limited, Problem, unstored};
+use web::error::{Code, Problem, unstored};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::fields::priorities;
 use web::json::{FromShape, Item, Json, Object, request_schemas};
@@ -33,9 +34,11 @@ use web::model_choice;
 use web::openapi::ProblemResponse;
 use web::query::{NoQuery, time};
 
+use super::backlog::estimate_retry_after;
 use super::inputs::{Inputs, ReadFiles, Tasks};
 use super::unique::UniqueKey;
 use super::{BLOBS_AT_ONCE, LABEL_CHARACTERS_MAX, LIST};
+use crate::anonymize::{self, names_model};
 use crate::scan::{self, Depth};
 use crate::uploads::{Changes, Uploads};
 
@@ -57,6 +60,7 @@ pub struct Submit {
     pub inputs: Option<Inputs>,
     model: Option<Name>,
     depth: Option<Depth>,
+    anonymize: Option<AnonymizeOptions>,
 }
 
 request_schemas!(Submit = "SubmitJob");
@@ -77,7 +81,7 @@ impl FromShape for Submit {
         let run_at =
             object.optional("run_at", |at| at.about("Earliest start, within a year").parsed(ahead));
         let options = object.optional("options", |value| value.named("JobOptions").object(options));
-        let Options { attempts_max, depth, columns } = options.unwrap_or_default();
+        let Options { attempts_max, depth, columns, anonymize } = options.unwrap_or_default();
         let model = object.optional("model", |model| model.parsed(Name::parse));
         if model.is_some() && depth.is_some() {
             object.mistake("model", "cannot be given together with options.depth");
@@ -85,9 +89,12 @@ impl FromShape for Submit {
         if kind.is_some_and(|kind| !runs_model(kind)) && (model.is_some() || depth.is_some()) {
             object.mistake("type", "takes neither model nor options.depth");
         }
+        if anonymize.is_some() && kind.is_some_and(|kind| kind != JobType::Anonymize) {
+            object.mistake("options", "entities and mode are only for the type anonymize");
+        }
         match &mut inputs {
-            Some(_) if kind.is_some_and(|kind| !runs_model(kind) && kind != JobType::Extract) => {
-                object.mistake("inputs", "is only for the types scan, embed and extract")
+            Some(_) if matches!(kind, Some(JobType::Analyze | JobType::Crawl)) => {
+                object.mistake("inputs", "is only for the types scan, embed, extract and anonymize")
             }
             Some(inputs) => inputs.columns = columns,
             None if !columns.is_empty() => object.mistake("options", "column is only for inputs"),
@@ -104,7 +111,7 @@ impl FromShape for Submit {
             attempts_max: attempts_max.unwrap_or(TASK_ATTEMPTS_MAX),
             model: None,
         };
-        Some(Self { profile, documents, inputs, spec, unique_key, model, depth })
+        Some(Self { profile, documents, inputs, spec, unique_key, model, depth, anonymize })
     }
 }
 
@@ -166,6 +173,7 @@ struct Options {
     attempts_max: Option<u32>,
     depth: Option<Depth>,
     columns: Vec<String>,
+    anonymize: Option<AnonymizeOptions>,
 }
 
 fn options(object: &mut Object<'_, '_>) -> Option<Options> {
@@ -176,7 +184,9 @@ fn options(object: &mut Object<'_, '_>) -> Option<Options> {
         let names = names.about("The column or field of `inputs` with the text, or a list of them");
         names.one_or_list(COLUMNS_MAX, |name| name.text(1..=NAME_CHARACTERS_MAX))
     });
-    Some(Options { attempts_max, depth: Depth::read(object), columns: columns.unwrap_or_default() })
+    let columns = columns.unwrap_or_default();
+    let anonymize = anonymize::options(object);
+    Some(Options { attempts_max, depth: Depth::read(object), columns, anonymize })
 }
 
 /// A time within a year. A time in the past means at once.
@@ -243,6 +253,7 @@ impl Submit {
             spec: JobSpec::default(),
             model: None,
             depth: None,
+            anonymize: None,
         }
     }
 
@@ -280,6 +291,9 @@ impl Submit {
         let tenant = caller.key().map(|key| &key.tenant);
         self.spec.model = match self.depth {
             Some(depth) => depth.model(app, tenant).await?,
+            None if self.profile.kind == JobType::Anonymize => {
+                Box::pin(names_model(app, tenant, self.anonymize.as_ref())).await?
+            }
             None if self.model.is_none() && !runs_model(self.profile.kind) => None,
             None => model_choice::chosen(app, tenant, self.model.as_ref()).await?,
         };
@@ -298,11 +312,13 @@ impl Submit {
         grant: Grant,
     ) -> Result<Prepared, Problem> {
         let demand = self.demand();
-        let Self { profile, documents, inputs, spec, unique_key, .. } = self;
-        let Some(inputs) = inputs else {
+        let Self { profile, mut documents, inputs, spec, unique_key, anonymize, .. } = self;
+        let Some(mut inputs) = inputs else {
+            documents.iter_mut().for_each(|document| document.anonymize.clone_from(&anonymize));
             let tasks = store(app, grant, documents, &spec, profile.kind).await?;
             return Ok(Prepared { profile, spec, tasks, unique_key, files: ReadFiles::default() });
         };
+        inputs.anonymize = anonymize;
         let size =
             |documents| task_size(app, &spec, documents).min(profile.kind.task_documents_max());
         let of_plan = caller.key().and_then(|key| key.tenant.limits().max_documents);
@@ -391,11 +407,11 @@ fn runs_model(kind: JobType) -> bool {
 
 /// 503 while some nodes may not know the type.
 pub(super) fn check_type(app: &App, kind: JobType) -> Result<(), Problem> {
-    if kind as u8 <= JobType::Embed as u8 {
-        Ok(())
-    } else {
-        app.check_protocol(ProtocolRange::WORKLOADS)
-    }
+    app.check_protocol(match kind {
+        JobType::Scan | JobType::Embed => return Ok(()),
+        JobType::Analyze | JobType::Extract | JobType::Crawl => ProtocolRange::WORKLOADS,
+        JobType::Anonymize => ProtocolRange::READERS,
+    })
 }
 
 /// Refuses a job that its type cannot run, or whose callback may not be called.
@@ -417,24 +433,6 @@ async fn check_profile(
     app.check_protocol(workload::of(profile.kind).protocol_version(documents))?;
     let Some(url) = &profile.callback_url else { return Ok(()) };
     app.check_url("/callback_url", url).await
-}
-
-/// Estimates when the backlog has room for the documents. It assumes that the cluster has no other work, because
-/// submissions of others cannot be foreseen.
-fn estimate_retry_after(app: &App, limited: &mut Limited, documents: u64) {
-    const WAIT_MS: std::ops::RangeInclusive<f64> = 1_000.0..=3_600_000.0;
-    if limited.policy != "max_backlog" {
-        return;
-    }
-    let per_s: f64 = app.system.workers.loads().values().map(WorkerLoad::documents_per_s).sum();
-    let waiting = limited.limit.saturating_sub(limited.remaining);
-    let over = (waiting + documents).saturating_sub(limited.limit);
-    let wait_ms = |documents: u64| {
-        let ms = documents as f64 * 1000.0 / per_s.max(0.001);
-        ms.clamp(*WAIT_MS.start(), *WAIT_MS.end()) as u64
-    };
-    limited.retry_after_ms = wait_ms(over);
-    limited.reset_s = wait_ms(waiting.max(over)).div_ceil(1000);
 }
 
 /// The response to a submission or a retry.

@@ -1,0 +1,63 @@
+//! Names of persons are found by the model `names`, and never claimed without it.
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use super::jobs::{results, submit};
+use super::{MAIL, each, new_key, post};
+use crate::models::hub;
+use crate::stage::{call, on_shared_nodes, same, text};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn asking_for_persons_without_the_model_is_a_conflict_and_not_billed() {
+    on_shared_nodes(async |cluster| {
+        let key = new_key(cluster).await?;
+        let options = json!({"entities": ["SSN", "PERSON"]});
+        let documents = json!([{"id": "a", "content": "Ada King"}]);
+        for (path, body) in [
+            (super::PATH, json!({"texts": ["Ada King"], "entities": options["entities"]})),
+            ("/v1/jobs", json!({"type": "anonymize", "documents": documents, "options": options})),
+        ] {
+            let refused = call(cluster, 1, &key, "POST", path, Some(&body)).await?;
+            let detail = text(&refused.problem(409, "conflict")?, "detail")?;
+            ensure!(detail.contains("skep model install names"), "{path}: {detail}");
+        }
+        same("documents", cluster.clients_of(&key)?.usage().await?.body.documents_scanned, 0)
+    })
+    .await;
+}
+
+/// One test for all that needs the model, because installing it takes long.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_model_finds_names_for_requests_and_jobs() -> Result<()> {
+    let Some(cluster) = hub::node_with("names").await? else { return Ok(()) };
+    let key = &cluster.tenant()?.api_key;
+    // The last name lies in the second piece of its text, after characters of several bytes.
+    let filler = "The café on the quay opens at nine and closes at five. ".repeat(25);
+    let texts = [
+        format!("Margaret Hamilton wrote to Peter Novak from {MAIL} in London."),
+        format!("{filler}Then Peter Novak signed the lease."),
+        " ".to_owned(),
+    ];
+    let second = format!("{filler}Then <PERSON_2> signed the lease.");
+    let first = "<PERSON_1> wrote to <PERSON_2> from <EMAIL_ADDRESS_1> in London.";
+    let answer = post(&cluster, key, &json!({"texts": texts})).await?.ok(200)?;
+    same("the texts", each(&answer, "text"), json!([first, second, " "]))?;
+    same("the first checked type", &answer["checked_types"][0], &json!("PERSON"))?;
+
+    let body = json!({"texts": ["Dear Mr. O'Brien, Zoë Müller-Schmidt and J. R. Smith met."]});
+    let whole = json!(["Dear Mr. <PERSON_1>, <PERSON_2> and <PERSON_3> met."]);
+    same("punctuation", each(&post(&cluster, key, &body).await?.ok(200)?, "text"), whole)?;
+
+    let body = json!({"texts": [texts[1]], "entities": ["SSN"]});
+    let result = json!({"text": texts[1], "classification": "sensitive", "entities": []});
+    same("a kept name", &post(&cluster, key, &body).await?.ok(200)?["results"][0], &result)?;
+
+    let refused = post(&cluster, key, &json!({"texts": ["x".repeat(50_001)]})).await?;
+    same("the limit", &refused.problem(413, "too_large")?["limit"], &json!(50_000))?;
+
+    let client = cluster.clients()?;
+    let job = json!({"type": "anonymize", "documents": [{"id": "a", "content": texts[0]}]});
+    let results = results(&client, &submit(&client, &job).await?.body).await?;
+    same("the result of a job", &results[0]["anonymized"], &answer["results"][0])
+}
