@@ -141,7 +141,8 @@ async fn find(
             .filter(|hit| hit.score >= least && seen.insert(&hit.document_id))
             .take(limit);
         let results = hits.map(|hit| {
-            let fields = json!({"id": hit.title, "content": hit.text, "score": hit.score});
+            let fields = json!({"id": hit.title, "content": hit.text, "score": hit.score,
+                "quarantined": hit.quarantined});
             WithStored::new(fields, "metadata", &hit.metadata)
         });
         Ok(admitted.respond(

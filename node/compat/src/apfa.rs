@@ -257,7 +257,8 @@ fn results(hits: &[Hit], least: f32) -> Vec<WithStored<&RawValue>> {
     let mut seen = HashSet::new();
     let best = hits.iter().filter(|hit| hit.score >= least && seen.insert(&hit.document_id));
     let shown = best.map(|hit| {
-        let fields = json!({"document_id": hit.document_id, "relevance_score": hit.score, "snippet": hit.text});
+        let fields = json!({"document_id": hit.document_id, "relevance_score": hit.score, "snippet": hit.text,
+            "quarantined": hit.quarantined});
         WithStored::new(fields, "document_metadata", &*hit.metadata)
     });
     shown.collect()

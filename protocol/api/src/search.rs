@@ -28,12 +28,15 @@ pub struct PassageHit {
     pub start: usize,
     pub end: usize,
     pub text: String,
-    /// Orders the hits of one search; at most 1.
+    /// Orders the hits of one search; at most 1. With `rerank`, it comes from the reranker.
     pub score: f32,
     /// BM25; `null` if words were not compared, or none matches.
     pub text_score: Option<f32>,
     /// The cosine; `null` if vectors were not compared, or the passage has none yet.
     pub vector_score: Option<f32>,
+    /// Whether a scan finds an attack in the passage. Personal data does not count.
+    #[serde(default)]
+    pub quarantined: bool,
 }
 
 /// A sentence of a document. `text` is the document's from `start` to `end`, counted in characters.
@@ -54,18 +57,24 @@ pub struct Citation {
 /// The answer to a question.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct CitedAnswer {
+    /// Names the answer in feedback.
+    #[serde(default)]
+    pub id: String,
     pub answer: String,
     /// Empty if the documents do not answer the question.
     pub citations: Vec<Citation>,
-    /// Sentences of a model's answer that the passages they cite do not support.
+    /// Sentences of a model's answer that no passage supports.
     pub unsupported: Vec<String>,
-    /// The support of the best sentence in the documents, from 0 to 1. It is no probability.
+    /// The probability that the best sentence of the documents answers the question.
     pub confidence: f32,
-    /// `extractive` or `model`.
+    /// `extractive` if the words chose the sentences, `reader` or `reranker` if that model did, or `model`.
     pub answered_by: String,
-    /// Why the operator's model did not write this answer.
+    /// Why a language model, a reader or a reranker of the operator did not give this answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fallback: Option<String>,
+    /// Passages that were left out because a scan finds an attack in them.
+    #[serde(default)]
+    pub withheld: usize,
     pub timings: AnswerTimings,
 }
 

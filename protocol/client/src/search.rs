@@ -56,6 +56,16 @@ impl Client {
         self.json(post("/v1/search", search)?).await
     }
 
+    /// Like [`Self::search`], with the hits in the order of the reranker.
+    pub async fn search_reranked(
+        &self,
+        search: &Search,
+    ) -> Result<Answer<List<PassageHit>>, ClientError> {
+        let mut body = json!(search);
+        body["rerank"] = true.into();
+        self.json(post("/v1/search", &body)?).await
+    }
+
     pub async fn ask(&self, question: &Question) -> Result<Answer<CitedAnswer>, ClientError> {
         self.json(post("/v1/answers", question)?).await
     }

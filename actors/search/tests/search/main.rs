@@ -15,6 +15,9 @@ use search::text::{Analysed, Store, TextIndex};
 use search::vectors::{VectorIndex, cosine, quantise};
 
 mod answers;
+mod claims;
+mod reading;
+mod quotes;
 
 fn text(random: &mut StdRng, words: usize) -> String {
     const WORDS: [&str; 9] =

@@ -20,6 +20,8 @@ use protocol::jobs::Blob;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
 use search::IsLate;
+use search::answer::Source;
+use search::answer::reading::{labelled, probability};
 use search::outline::{Cursor, Outline};
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -40,9 +42,16 @@ use crate::documents;
 
 pub mod indexes;
 pub mod occurrences;
+pub(crate) mod pairs;
+pub(crate) mod quarantine;
+
+use pairs::{Model, Pairs};
 
 pub(super) const QUESTION_CHARS_MAX: usize = 4_000;
 pub const PASSAGES_MAX: usize = search::ranking::DEPTH;
+/// With `rerank`, the reranker reads at least the first number of passages, and at most the second.
+const RERANKED_MIN: usize = 20;
+const RERANKED_MAX: usize = 50;
 const MODES: [(&str, Mode); 3] =
     [("hybrid", Mode::Hybrid), ("text", Mode::Text), ("vector", Mode::Vector)];
 
@@ -71,6 +80,8 @@ pub struct Search {
     pub limit: usize,
     /// Also finds the headings of the hits, which takes a pass over their documents.
     pub with_outlines: bool,
+    /// The reranker orders the hits.
+    pub is_reranked: bool,
 }
 
 /// The result of a [`Search`].
@@ -96,6 +107,8 @@ pub struct Hit {
     pub score: f32,
     text_score: Option<f32>,
     vector_score: Option<f32>,
+    /// A scan finds an attack in the passage.
+    pub quarantined: bool,
 }
 
 request_schemas!(Search = "SearchPassages");
@@ -105,6 +118,13 @@ impl FromShape for Search {
         let mode = object.optional("mode", |mode| mode.about("`hybrid` if absent").one_of(&MODES));
         let limit =
             object.optional("limit", |limit| limit.about("10 if absent").integer(1..=PASSAGES_MAX));
+        let rerank = object.optional("rerank", |flag| {
+            flag.about("Order the hits with the reranker; `limit` is then at most 50").boolean()
+        });
+        let is_reranked = rerank.unwrap_or(false);
+        if is_reranked && limit.is_some_and(|limit| limit > RERANKED_MAX) {
+            object.mistake("limit", format_args!("must be at most {RERANKED_MAX} with `rerank`"));
+        }
         let tags = tags(object);
         let question = object.required("query", question)?;
         Some(Self {
@@ -112,7 +132,8 @@ impl FromShape for Search {
             tags,
             mode: mode.unwrap_or(Mode::Hybrid),
             limit: limit.unwrap_or(10),
-            with_outlines: false,
+            with_outlines: is_reranked,
+            is_reranked,
         })
     }
 }
@@ -147,7 +168,7 @@ async fn passages(
 
 impl Search {
     pub fn hybrid(question: String, tags: Vec<Tag>, limit: usize) -> Self {
-        Self { question, tags, mode: Mode::Hybrid, limit, with_outlines: false }
+        Self { question, tags, mode: Mode::Hybrid, limit, with_outlines: false, is_reranked: false }
     }
 
     /// Searches, and counts a request of the caller if that succeeded.
@@ -164,9 +185,50 @@ impl Search {
         Ok((Box::pin(app.transact(caller, Vec::new(), Vec::new(), &write)).await?, found))
     }
 
+    /// Finds the passages, orders them, and marks those with an attack.
     pub async fn run(self, app: &App, grant: Grant) -> Result<Retrieved, Problem> {
         let tenant = grant.tenant();
-        let Self { question, tags, mode, limit, with_outlines } = self;
+        let mut found = if self.is_reranked {
+            let reranker = pairs::reranker(app).await?;
+            Box::pin(self.reranked(app, grant, reranker)).await?
+        } else {
+            Box::pin(self.retrieve(app, tenant)).await?
+        };
+        let passages = found.hits.iter().map(|hit| hit.text.clone()).collect();
+        let attacks = Box::pin(quarantine::attacks(app, tenant, passages)).await?;
+        for (hit, is_attack) in found.hits.iter_mut().zip(attacks) {
+            hit.quarantined = is_attack;
+        }
+        Ok(found)
+    }
+
+    async fn reranked(
+        self,
+        app: &App,
+        grant: Grant,
+        reranker: Model,
+    ) -> Result<Retrieved, Problem> {
+        let question = self.question.clone();
+        let limit = self.limit;
+        let wider = Self { limit: limit.max(RERANKED_MIN), ..self };
+        let found = wider.retrieve(app, grant.tenant()).await?;
+        let mut hits: Vec<_> = found.hits.into_iter().zip(found.outlines).collect();
+        let passage = |(hit, outline): &(Hit, Outline)| {
+            let title = hit.title.as_deref().unwrap_or_default();
+            labelled(&Source { title, outline, text: &hit.text }, &hit.text)
+        };
+        let passages: Vec<_> = hits.iter().map(passage).collect();
+        let logits = Pairs::new(app, grant).rank(reranker, &question, &passages).await?;
+        for ((hit, _), logit) in hits.iter_mut().zip(logits) {
+            hit.score = probability(logit);
+        }
+        hits.sort_by(|a, b| b.0.score.total_cmp(&a.0.score));
+        let (hits, outlines) = hits.into_iter().take(limit).unzip();
+        Ok(Retrieved { hits, outlines, weights: found.weights, encoder: found.encoder })
+    }
+
+    async fn retrieve(self, app: &App, tenant: TenantId) -> Result<Retrieved, Problem> {
+        let Self { question, tags, mode, limit, with_outlines, .. } = self;
         let (response, _) =
             ask_owner(app, tenant, owner::Request::Passages { question, tags, mode, limit })
                 .await?;
@@ -248,6 +310,7 @@ fn hits_in(
             score,
             text_score,
             vector_score,
+            quarantined: false,
         };
         hits.push((hit, outline.unwrap_or_default()));
     }
