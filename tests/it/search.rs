@@ -18,6 +18,8 @@ use crate::stage::{account, eventually, on_three_nodes, same};
 
 mod content;
 mod limits;
+mod quarantine;
+mod reading;
 
 const WAIT: Duration = Duration::from_secs(80);
 
