@@ -1,11 +1,14 @@
 //! `skep search`, `skep ask` and `skep index`: search a tenant's documents, answer questions from them, and manage
 //! their indexes.
 
-use client::search::{Question, Search};
+use client::search::{CitedAnswer, Question, Search};
 
 use crate::Context;
 use crate::documents::Within;
 use crate::failure::Failure;
+
+/// The note of `skep ask` on the models for answers.
+const BETTER_ANSWERS: &str = "answers get better with a reranker and a reader, which an operator adds with `skep model install answers`";
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -16,6 +19,9 @@ pub enum Command {
         /// Rank by words, by meaning, or by both [default: hybrid]
         #[arg(long, env = "SKEP_SEARCH_MODE", value_parser = ["hybrid", "text", "vector"])]
         mode: Option<String>,
+        /// Order the hits with the reranker
+        #[arg(long, env = "SKEP_RERANK")]
+        rerank: bool,
         #[command(flatten)]
         within: Within,
     },
@@ -51,13 +57,14 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     let output = context.output;
     let printed = match command {
-        Command::Search { query, mode, within: Within { collection } } => {
-            let hits = client
-                .search(&Search { query, mode, collection, ..Search::default() })
-                .await?
-                .body
-                .data;
-            output.items(&hits, &["document_id", "title", "start", "text"])
+        Command::Search { query, mode, rerank, within: Within { collection } } => {
+            let search = Search { query, mode, collection, ..Search::default() };
+            let hits = if rerank {
+                client.search_reranked(&search).await?
+            } else {
+                client.search(&search).await?
+            };
+            output.items(&hits.data, &["document_id", "title", "start", "quarantined", "text"])
         }
         Command::Ask { question, conversation: conversation_id, within: Within { collection } } => {
             let answer = client
@@ -65,20 +72,18 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
                 .await?
                 .body;
             if output.is_json() {
-                return Ok(output.json(&answer)?);
+                output.json(&answer)?;
+            } else {
+                for line in lines(&answer) {
+                    output.line(&line.replace(char::is_control, " "))?;
+                }
             }
-            let sources = answer.citations.into_iter().map(|it| {
-                format!(
-                    "[{}] {}, characters {} to {}",
-                    it.source,
-                    it.title.unwrap_or(it.document_id),
-                    it.start,
-                    it.end
-                )
-            });
-            let doubts = answer.unsupported.iter().map(|claim| format!("not supported: {claim}"));
-            let mut lines = [answer.answer].into_iter().chain(sources).chain(doubts);
-            lines.try_for_each(|line| output.line(&line.replace(char::is_control, " ")))
+            match &answer.fallback {
+                Some(reason) => output.note(reason),
+                None if answer.answered_by == "extractive" => output.note(BETTER_ANSWERS),
+                None => {}
+            }
+            Ok(())
         }
         Command::Index(command) => {
             let all = match command {
@@ -90,4 +95,58 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         }
     };
     Ok(printed?)
+}
+
+/// The answer with the numbers of its sources, and then the sources in the order of their numbers.
+fn lines(answer: &CitedAnswer) -> Vec<String> {
+    // The text of a language model has its own numbers.
+    let is_quoted = answer.answered_by != "model" && !answer.citations.is_empty();
+    let mut sources: Vec<_> = (1..)
+        .zip(&answer.citations)
+        .map(|(place, cited)| (if is_quoted { place } else { cited.source }, cited))
+        .collect();
+    sources.sort_by_key(|&(number, _)| number);
+    let quotes = sources.iter().map(|(number, cited)| format!("{} [{number}]", cited.text));
+    let text = if is_quoted { Vec::from_iter(quotes).join(" ") } else { answer.answer.clone() };
+    let mut lines = vec![text];
+    for (number, cited) in sources {
+        let name = cited.title.as_ref().unwrap_or(&cited.document_id);
+        lines.push(format!("[{number}] {name}, characters {} to {}", cited.start, cited.end));
+    }
+    lines.extend(answer.unsupported.iter().map(|claim| format!("not supported: {claim}")));
+    if answer.withheld > 0 {
+        lines.push(format!("quarantined passages withheld: {}", answer.withheld));
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The lines for an answer that cites the passages 3 and 1.
+    fn lines_of(answered_by: &str, answer: &str) -> Vec<String> {
+        let citations = [(3, "Elm"), (1, "Oak")].map(|(source, title)| {
+            json!({"document_id": "d", "version": 1, "title": title, "start": 0, "end": 4,
+                "text": format!("{title}."), "score": 0.9, "source": source})
+        });
+        let answer = json!({"answer": answer, "citations": citations, "unsupported": [], "confidence": 0.9,
+            "answered_by": answered_by, "timings": {"retrieval_ms": 0, "model_ms": 0, "total_ms": 0}});
+        lines(&serde_json::from_value(answer).unwrap())
+    }
+
+    #[test]
+    fn quoted_sentences_are_numbered_in_their_order() {
+        let wanted =
+            ["Elm. [1] Oak. [2]", "[1] Elm, characters 0 to 4", "[2] Oak, characters 0 to 4"];
+        assert_eq!(lines_of("reader", "Elm. Oak."), wanted);
+    }
+
+    #[test]
+    fn the_sources_of_a_language_model_keep_their_numbers_and_are_sorted() {
+        let wanted = ["A [3]. B [1].", "[1] Oak, characters 0 to 4", "[3] Elm, characters 0 to 4"];
+        assert_eq!(lines_of("model", "A [3]. B [1]."), wanted);
+    }
 }
