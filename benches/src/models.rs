@@ -246,7 +246,7 @@ async fn job(skep: &Skep, client: &Client, model: &str, documents: &[Document]) 
 }
 
 /// These processes and their children.
-fn family(parents: &[u32]) -> Result<Vec<u32>> {
+pub(crate) fn family(parents: &[u32]) -> Result<Vec<u32>> {
     let mut found = parents.to_vec();
     for entry in std::fs::read_dir("/proc")? {
         let Ok(pid) = entry?.file_name().to_string_lossy().parse::<u32>() else { continue };

@@ -17,6 +17,7 @@ use crate::skep::{Limits, Skep};
 use crate::table::line;
 
 mod answers;
+mod questions;
 mod ranking;
 mod vectors;
 mod words;
@@ -36,6 +37,8 @@ pub(crate) enum Command {
     Ranking(Data),
     /// Citations and refusals of answers, on planted facts and on public questions
     Answers(answers::Plan),
+    /// Citations, refusals, calibration and CPU time of answers, with or without a reranker and a reader
+    Questions(questions::Plan),
 }
 
 #[derive(Debug, clap::Args)]
@@ -53,6 +56,7 @@ pub(crate) async fn run(command: Command) -> Result<()> {
         Command::Vectors { data, sizes } => vectors::run(&mut skep, &data, &sizes).await,
         Command::Ranking(data) => ranking::run(&skep, &data).await,
         Command::Answers(plan) => answers::run(&skep, &plan).await,
+        Command::Questions(plan) => Box::pin(questions::run(&skep, &plan)).await,
     };
     skep.stop().await.and(outcome)
 }
