@@ -201,8 +201,9 @@ impl Reader<'_> {
         }
         let tail = self.normal.text.split_off(start);
         let origins = self.normal.origins.split_off(start);
+        let mut alikes = word.alike.iter().peekable();
         for (at, c) in tail.char_indices() {
-            let alike = word.alike.iter().find(|(place, _)| *place == start + at);
+            let alike = alikes.next_if(|(place, _)| *place == start + at);
             self.normal.push(alike.map_or(c, |(_, latin)| *latin), origins[at]);
         }
     }
