@@ -201,8 +201,8 @@ fn announce(
     let trust = trust.map_or_else(String::new, |trust| trust + " ");
     let skep = std::env::args().next().unwrap_or_else(|| "skep".to_owned());
     output.line(&format!("  {text} | {trust}{node}SKEP_KEY={key} {skep} scan -\n"))?;
-    output.note("Answers get better with a reranker and a reader. This installs both:\n");
-    output.note(&format!("  {trust}{node}SKEP_KEY={operator} {skep} model install answers\n"));
+    output.line("Answers get better with a reranker and a reader. This installs both:\n")?;
+    output.line(&format!("  {trust}{node}SKEP_KEY={operator} {skep} model install answers\n"))?;
     Ok(())
 }
 
