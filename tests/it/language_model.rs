@@ -38,9 +38,9 @@ impl Scene {
         let script = Arc::new(Mutex::new(Script::default()));
         let shared = Arc::clone(&script);
         let complete = async move |target: Uri, body: String| {
-            let body: Value = serde_json::from_str(&body).unwrap();
-            let messages = body["messages"].as_array().unwrap().iter();
-            let mut script = shared.lock().unwrap();
+            let body: Value = serde_json::from_str(&body).expect("a request in JSON");
+            let messages = body["messages"].as_array().expect("a list of messages").iter();
+            let mut script = shared.lock().expect("no test panics with the lock");
             script.targets.push(target.to_string());
             script.prompts.push(messages.filter_map(|it| it["content"].as_str()).collect());
             (script.status, script.response.clone())
@@ -56,12 +56,17 @@ impl Scene {
 
     /// The answer to a question if the model sends these events.
     async fn ask(&self, question: &str, events: &str) -> Result<CitedAnswer> {
-        events.clone_into(&mut self.script.lock().unwrap().response);
+        events.clone_into(&mut self.script.lock().expect("no test panics with the lock").response);
         ask(&self.cluster, question).await
     }
 
     fn last_prompt(&self) -> Result<String> {
-        self.script.lock().unwrap().prompts.pop().context("the model was not asked")
+        self.script
+            .lock()
+            .expect("no test panics with the lock")
+            .prompts
+            .pop()
+            .context("the model was not asked")
     }
 }
 

@@ -58,7 +58,7 @@ impl<'a> Tagger<'a> {
         if version.task != Task::Tagger || !version.labels.iter().any(is_person) {
             return Err(AnonymizeError::NoModel("it is no tagger with the label per".to_owned()));
         }
-        let labels = version.labels.to_vec();
+        let labels = version.labels.clone();
         let key = (model, number);
         encoders.models.ready(key).await?;
         Ok(Self { encoders, grant, key, labels })

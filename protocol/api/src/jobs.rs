@@ -400,6 +400,8 @@ mod tests {
             labels: None,
             embedding: None,
             analysis: None,
+            anonymized: None,
+            checked_types: None,
             extraction: None,
             attempt: 2,
             provenance: provenance(),

@@ -1,5 +1,5 @@
 //! Tests of the public API of the crate.
 
+mod convert;
 mod personal;
 mod rules;
-mod convert;

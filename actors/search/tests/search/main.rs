@@ -16,8 +16,8 @@ use search::vectors::{VectorIndex, cosine, quantise};
 
 mod answers;
 mod claims;
-mod reading;
 mod quotes;
+mod reading;
 
 fn text(random: &mut StdRng, words: usize) -> String {
     const WORDS: [&str; 9] =
