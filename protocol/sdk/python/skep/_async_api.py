@@ -15,6 +15,8 @@ from .types import (
     AnalysisSource,
     AnalyzeAnswer,
     AnalyzeTexts,
+    AnonymizeAnswer,
+    AnonymizeTexts,
     AuditClusterListQuery,
     AuditListQuery,
     AuditRecord,
@@ -60,6 +62,8 @@ from .types import (
     ExportedRecord,
     ExtractContent,
     Extraction,
+    Feedback,
+    FeedbackListQuery,
     FileScan,
     FileScanStatus,
     Health,
@@ -89,6 +93,7 @@ from .types import (
     ModelsCreateVersionQuery,
     ModelVersion,
     Move,
+    NewFeedback,
     NewKey,
     NewOperatorKey,
     NewTenant,
@@ -621,6 +626,39 @@ class AsyncExtractApi(AsyncResource):
         return await self._client.json(Extraction, call)
 
 
+class AsyncFeedbackApi(AsyncResource):
+    def list(self, **query: Unpack[FeedbackListQuery]) -> AsyncPages[Feedback]:
+        """The feedback of the tenant, by the time of the answer."""
+        call = Call("GET", "/v1/answers/feedback", query=query)
+        return AsyncPages(self._client, Feedback, call)
+
+    async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete the feedback on an answer."""
+        call = Call(
+            "DELETE",
+            f"/v1/answers/{segment(id)}/feedback",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(DeletedRecord, call)
+
+    async def create(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[NewFeedback],
+    ) -> Feedback:
+        """Rate an answer, or replace its rating."""
+        call = Call(
+            "POST",
+            f"/v1/answers/{segment(id)}/feedback",
+            body=body,
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(Feedback, call)
+
+
 class AsyncIndexesApi(AsyncResource):
     def list(self) -> AsyncPages[IndexStatus]:
         """The indexes of the tenant, and how far they are."""
@@ -1072,6 +1110,16 @@ class AsyncScanApi(AsyncResource):
         """Score texts for attacks."""
         call = Call("POST", "/v1/analyze", body=body, key=idempotency_key or new_key())
         return await self._client.json(AnalyzeAnswer, call)
+
+    async def anonymize(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[AnonymizeTexts],
+    ) -> AnonymizeAnswer:
+        """Replace personal data and secrets in texts."""
+        call = Call("POST", "/v1/anonymize", body=body, key=idempotency_key or new_key())
+        return await self._client.json(AnonymizeAnswer, call)
 
     async def mbom_create(
         self,
@@ -1630,6 +1678,10 @@ class AsyncSkep(AsyncClient):
     @property
     def extract(self) -> AsyncExtractApi:
         return AsyncExtractApi(self)
+
+    @property
+    def feedback(self) -> AsyncFeedbackApi:
+        return AsyncFeedbackApi(self)
 
     @property
     def indexes(self) -> AsyncIndexesApi:

@@ -15,6 +15,16 @@ BackupState = Literal["running", "complete", "failed", "cut_off", "damaged"]
 Decider = Literal["model", "rules"]
 Depth = Literal["fast", "thorough"]
 DocumentStatus = Literal["done", "failed"]
+EntityType = Literal[
+    "PERSON",
+    "EMAIL_ADDRESS",
+    "PHONE_NUMBER",
+    "CREDIT_CARD",
+    "SSN",
+    "IBAN",
+    "IP_ADDRESS",
+    "SECRET",
+]
 FailureCode = Literal["worker_lost", "task_failed", "deadline_exceeded"]
 JobStatus = Literal["queued", "running", "paused", "completed", "failed", "cancelled"]
 LimitName = Literal[
@@ -30,7 +40,7 @@ LimitName = Literal[
     "max_backlog",
 ]
 LimitScope = Literal["tenant", "key"]
-ModelTask = Literal["encoder", "classifier", "detector"]
+ModelTask = Literal["encoder", "classifier", "detector", "reranker", "reader", "tagger"]
 MoveDirection = Literal["joining", "leaving"]
 NodeState = Literal["up", "draining", "drained", "removing", "down", "lost"]
 #: Whether a call that ended in a 5xx may have changed something.
@@ -50,6 +60,8 @@ Policy = Literal[
     "stored_bytes",
 ]
 Priority = Literal["low", "normal", "high", "urgent"]
+#: Whether an answer has helped.
+Rating = Literal["up", "down"]
 Right = Literal["monitor", "read", "tenants", "cluster", "all"]
 Scope = Literal[
     "scan",
@@ -60,6 +72,8 @@ Scope = Literal[
     "usage:read",
     "audit:read",
 ]
+#: The class of a text: that of its most sensitive entity, whether or not this was replaced.
+Sensitivity = Literal["public", "internal", "sensitive", "restricted"]
 Severity = Literal["low", "medium", "high", "critical"]
 TenantStatus = Literal["trial", "active", "suspended", "expired"]
 #: A role sets the permissions of a user.
@@ -105,6 +119,34 @@ class AnalyzeAnswer:
 class AnalyzeTexts(TypedDict):
     options: NotRequired[ScanOptions]
     texts: Sequence[str]
+
+
+@dataclass(frozen=True, kw_only=True)
+class AnonymizeAnswer:
+    """Response of `POST /v1/anonymize`."""
+
+    checked_types: list[EntityType]
+    """The types that were looked for. The results say nothing about other types."""
+    results: list[AnonymizedText]
+    """One for each text, in order."""
+
+
+class AnonymizeTexts(TypedDict):
+    entities: NotRequired[Sequence[Literal["PERSON", "EMAIL_ADDRESS", "PHONE_NUMBER", "CREDIT_CARD", "SSN", "IBAN", "IP_ADDRESS", "SECRET"]]]
+    """The types that anonymizing replaces; by default all that it can find"""
+    mode: NotRequired[Literal["label", "mask", "hash"]]
+    """The form of a replacement; `label` if absent"""
+    texts: Sequence[str]
+
+
+@dataclass(frozen=True, kw_only=True)
+class AnonymizedText:
+    """A text whose entities are replaced."""
+
+    classification: Sensitivity
+    entities: list[ReplacedEntity]
+    """In the order of the text; they do not overlap."""
+    text: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -396,16 +438,22 @@ class CitedAnswer:
 
     answer: str
     answered_by: str
-    """`extractive` or `model`."""
+    """`extractive` if the words chose the sentences, `reader` or `reranker` if that model did, or
+    `model`.
+    """
     citations: list[Citation]
     """Empty if the documents do not answer the question."""
     confidence: float
-    """The support of the best sentence in the documents, from 0 to 1. It is no probability."""
+    """The probability that the best sentence of the documents answers the question."""
     fallback: str | None = None
-    """Why the operator's model did not write this answer."""
+    """Why a language model, a reader or a reranker of the operator did not give this answer."""
+    id: str | None = None
+    """Names the answer in feedback."""
     timings: AnswerTimings
     unsupported: list[str]
-    """Sentences of a model's answer that the passages they cite do not support."""
+    """Sentences of a model's answer that no passage supports."""
+    withheld: int | None = None
+    """Passages that were left out because a scan finds an attack in them."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -767,7 +815,7 @@ class DocumentsSearchQuery(TypedDict):
 
 
 class ExplainLimits(TypedDict):
-    route: Literal["/v1/limits/check", "/v1/scan", "/v1/analyze", "/v1/jobs"]
+    route: Literal["/v1/limits/check", "/v1/scan", "/v1/analyze", "/v1/anonymize", "/v1/jobs"]
     units: NotRequired[int]
 
 
@@ -842,6 +890,19 @@ class Failure:
     code: FailureCode
     """`worker_lost`, `task_failed` or `deadline_exceeded`."""
     detail: str
+
+
+class FeedbackListQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"]
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    rating: Literal["up", "down"]
+    """Only feedback with this rating"""
+    limit: int
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"]
+    """By the time of the answer: `asc`, the default, or `desc`"""
+    cursor: str
+    """`next_cursor` of the page before"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1031,8 +1092,12 @@ class JobOptions(TypedDict, total=False):
     column: str | Sequence[str]
     """The column or field of `inputs` with the text, or a list of them"""
     depth: Depth
+    entities: Sequence[Literal["PERSON", "EMAIL_ADDRESS", "PHONE_NUMBER", "CREDIT_CARD", "SSN", "IBAN", "IP_ADDRESS", "SECRET"]]
+    """The types that anonymizing replaces; by default all that it can find"""
     max_attempts: int
     """Attempts of each task"""
+    mode: Literal["label", "mask", "hash"]
+    """The form of a replacement; `label` if absent"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1057,7 +1122,7 @@ class JobsListQuery(TypedDict, total=False):
     """`next_cursor` of the page before"""
     status: Sequence[Literal["queued", "running", "paused", "completed", "failed", "cancelled"]]
     priority: Literal["low", "normal", "high", "urgent"]
-    type: Literal["scan", "embed", "analyze", "extract", "crawl"]
+    type: Literal["scan", "embed", "analyze", "extract", "crawl", "anonymize"]
     since: str
     """Submitted then or later"""
     until: str
@@ -1438,12 +1503,12 @@ class ModelVersion:
     """Results may depend on the other documents of a batch, so each document is run alone."""
     bytes: int
     labels: list[str]
-    """Labels of a classifier."""
+    """Labels of a classifier or a tagger."""
     precision: str
     sha256: str
     """SHA-256 of the uploaded tar in lower-case hex. Results contain it."""
     task: ModelTask
-    """`encoder` or `classifier`."""
+    """`encoder`, `classifier`, `detector`, `reranker`, `reader` or `tagger`."""
     version: int
 
 
@@ -1493,6 +1558,11 @@ class NewDocument(TypedDict):
     """Its class or answer in a data set, for the report of the job"""
     unread: NotRequired[Sequence[UnreadPart]]
     """The parts of its file that the caller left out; its result repeats them"""
+
+
+class NewFeedback(TypedDict):
+    comment: NotRequired[str]
+    rating: Literal["up", "down"]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1674,8 +1744,10 @@ class PassageHit:
     document_id: str
     end: int
     metadata: Any
+    quarantined: bool | None = None
+    """Whether a scan finds an attack in the passage. Personal data does not count."""
     score: float
-    """Orders the hits of one search; at most 1."""
+    """Orders the hits of one search; at most 1. With `rerank`, it comes from the reranker."""
     start: int
     text: str
     text_score: float | None = None
@@ -1815,8 +1887,11 @@ class DocumentResult(Provenance):
     signals: Signals | None = None
     spans: list[Span] | None = None
     analysis: Assessment | None = None
+    anonymized: AnonymizedText | None = None
     attempt: int
     """The attempt that produced the result."""
+    checked_types: list[EntityType] | None = None
+    """The types that a job of the type `anonymize` has looked for."""
     doc_id: str
     embedding: list[float] | None = None
     """Vector of an encoder; absent for other models."""
@@ -2061,6 +2136,18 @@ class RedlineTarget(TypedDict):
 
 
 @dataclass(frozen=True, kw_only=True)
+class ReplacedEntity:
+    """A piece of personal data or a secret that was replaced."""
+
+    end: int
+    """The character after its last one."""
+    replacement: str
+    start: int
+    """Its first character in the original text, from 0."""
+    type: EntityType
+
+
+@dataclass(frozen=True, kw_only=True)
 class Replacement:
     """One change of a diff."""
 
@@ -2280,7 +2367,7 @@ class ScheduledJob(TypedDict):
     priority: NotRequired[Literal["low", "normal", "high", "urgent"]]
     run_at: NotRequired[str]
     """Earliest start, within a year"""
-    type: Literal["scan", "embed", "analyze", "extract", "crawl"]
+    type: Literal["scan", "embed", "analyze", "extract", "crawl", "anonymize"]
     unique_key: NotRequired[str]
     """While a job with this key is unfinished, a submission gets 409 with its `job_id`"""
 
@@ -2294,6 +2381,8 @@ class SearchPassages(TypedDict):
     mode: NotRequired[Literal["hybrid", "text", "vector"]]
     """`hybrid` if absent"""
     query: str
+    rerank: NotRequired[bool]
+    """Order the hits with the reranker; `limit` is then at most 50"""
 
 
 class SetModelAlias(TypedDict):
@@ -2453,7 +2542,7 @@ class SubmitJob(TypedDict):
     priority: NotRequired[Literal["low", "normal", "high", "urgent"]]
     run_at: NotRequired[str]
     """Earliest start, within a year"""
-    type: Literal["scan", "embed", "analyze", "extract", "crawl"]
+    type: Literal["scan", "embed", "analyze", "extract", "crawl", "anonymize"]
     unique_key: NotRequired[str]
     """While a job with this key is unfinished, a submission gets 409 with its `job_id`"""
 
@@ -2852,6 +2941,17 @@ class ExportedRecord(Versioned):
     """Whether it may contain personal data."""
     value: Any
     """The record as it is stored."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Feedback(Versioned):
+    """The rating of an answer."""
+
+    answer_id: str
+    comment: str | None = None
+    expires_at: str
+    """When it is deleted: 90 days after the answer."""
+    rating: Rating
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -8,6 +8,8 @@ import type {
   AnalysisSource,
   AnalyzeAnswer,
   AnalyzeTexts,
+  AnonymizeAnswer,
+  AnonymizeTexts,
   AuditClusterListQuery,
   AuditListQuery,
   AuditRecord,
@@ -53,6 +55,8 @@ import type {
   ExportedRecord,
   ExtractContent,
   Extraction,
+  Feedback,
+  FeedbackListQuery,
   FileScan,
   FileScanStatus,
   Health,
@@ -82,6 +86,7 @@ import type {
   ModelVersion,
   ModelsCreateVersionQuery,
   Move,
+  NewFeedback,
   NewKey,
   NewOperatorKey,
   NewTenant,
@@ -467,6 +472,28 @@ export class ExtractApi extends Resource {
   }
 }
 
+export class FeedbackApi extends Resource {
+  /** The feedback of the tenant, by the time of the answer. */
+  list(query: FeedbackListQuery = {}, options?: CallOptions): Pages<Feedback> {
+    return new Pages(this.client, { method: 'GET', path: '/v1/answers/feedback', query, options });
+  }
+
+  /** Delete the feedback on an answer. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/answers/${id}/feedback`, options });
+  }
+
+  /** Rate an answer, or replace its rating. */
+  create(id: string, body: NewFeedback, options?: CallOptions): Promise<Feedback> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/answers/${id}/feedback`,
+      body,
+      options,
+    });
+  }
+}
+
 export class IndexesApi extends Resource {
   /** The indexes of the tenant, and how far they are. */
   list(options?: CallOptions): Pages<IndexStatus> {
@@ -849,6 +876,11 @@ export class ScanApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/analyze', body, options });
   }
 
+  /** Replace personal data and secrets in texts. */
+  anonymize(body: AnonymizeTexts, options?: CallOptions): Promise<AnonymizeAnswer> {
+    return this.client.json({ method: 'POST', path: '/v1/anonymize', body, options });
+  }
+
   /** Approve results and get their signed manifest. */
   mbomCreate(body: CreateMbom, options?: CallOptions): Promise<Mbom> {
     return this.client.json({ method: 'POST', path: '/v1/mbom', body, options });
@@ -1192,6 +1224,7 @@ export class Skep extends Client {
   readonly datasets = new DatasetsApi(this);
   readonly documents = new DocumentsApi(this);
   readonly extract = new ExtractApi(this);
+  readonly feedback = new FeedbackApi(this);
   readonly indexes = new IndexesApi(this);
   readonly jobs = new JobsApi(this);
   readonly keys = new KeysApi(this);

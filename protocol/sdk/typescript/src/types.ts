@@ -70,6 +70,30 @@ export interface AnalyzeTexts {
   texts: string[];
 }
 
+/** Response of `POST /v1/anonymize`. */
+export interface AnonymizeAnswer {
+  /** The types that were looked for. The results say nothing about other types. */
+  checked_types: EntityType[];
+  /** One for each text, in order. */
+  results: AnonymizedText[];
+}
+
+export interface AnonymizeTexts {
+  /** The types that anonymizing replaces; by default all that it can find */
+  entities?: ('PERSON' | 'EMAIL_ADDRESS' | 'PHONE_NUMBER' | 'CREDIT_CARD' | 'SSN' | 'IBAN' | 'IP_ADDRESS' | 'SECRET')[];
+  /** The form of a replacement; `label` if absent */
+  mode?: 'label' | 'mask' | 'hash';
+  texts: string[];
+}
+
+/** A text whose entities are replaced. */
+export interface AnonymizedText {
+  classification: Sensitivity;
+  /** In the order of the text; they do not overlap. */
+  entities: ReplacedEntity[];
+  text: string;
+}
+
 /** The milliseconds that an answer took. */
 export interface AnswerTimings {
   model_ms: number;
@@ -321,17 +345,24 @@ export interface Citation {
 /** The answer to a question. */
 export interface CitedAnswer {
   answer: string;
-  /** `extractive` or `model`. */
+  /**
+   * `extractive` if the words chose the sentences, `reader` or `reranker` if that model did, or
+   * `model`.
+   */
   answered_by: string;
   /** Empty if the documents do not answer the question. */
   citations: Citation[];
-  /** The support of the best sentence in the documents, from 0 to 1. It is no probability. */
+  /** The probability that the best sentence of the documents answers the question. */
   confidence: number;
-  /** Why the operator's model did not write this answer. */
+  /** Why a language model, a reader or a reranker of the operator did not give this answer. */
   fallback?: string | null;
+  /** Names the answer in feedback. */
+  id?: string;
   timings: AnswerTimings;
-  /** Sentences of a model's answer that the passages they cite do not support. */
+  /** Sentences of a model's answer that no passage supports. */
   unsupported: string[];
+  /** Passages that were left out because a scan finds an attack in them. */
+  withheld?: number;
 }
 
 /** Response of `GET /admin/v1/cluster`: the cluster as the reporting node sees it. */
@@ -626,8 +657,11 @@ export interface DocumentResult extends Provenance {
   signals?: Signals;
   spans?: Span[];
   analysis?: Assessment | null;
+  anonymized?: AnonymizedText | null;
   /** The attempt that produced the result. */
   attempt: number;
+  /** The types that a job of the type `anonymize` has looked for. */
+  checked_types?: EntityType[] | null;
   doc_id: string;
   /** Vector of an encoder; absent for other models. */
   embedding?: number[] | null;
@@ -728,6 +762,16 @@ export interface DocumentsSearchQuery {
   cursor?: string;
 }
 
+export type EntityType =
+  | 'PERSON'
+  | 'EMAIL_ADDRESS'
+  | 'PHONE_NUMBER'
+  | 'CREDIT_CARD'
+  | 'SSN'
+  | 'IBAN'
+  | 'IP_ADDRESS'
+  | 'SECRET';
+
 /** Data of a job event. */
 export interface Event extends Job {
   /** The number of the event, from 1; also in `id`. */
@@ -735,7 +779,7 @@ export interface Event extends Job {
 }
 
 export interface ExplainLimits {
-  route: '/v1/limits/check' | '/v1/scan' | '/v1/analyze' | '/v1/jobs';
+  route: '/v1/limits/check' | '/v1/scan' | '/v1/analyze' | '/v1/anonymize' | '/v1/jobs';
   units?: number;
 }
 
@@ -815,6 +859,28 @@ export interface Failure {
 }
 
 export type FailureCode = 'worker_lost' | 'task_failed' | 'deadline_exceeded';
+
+/** The rating of an answer. */
+export interface Feedback extends Versioned {
+  answer_id: string;
+  comment?: string | null;
+  /** When it is deleted: 90 days after the answer. */
+  expires_at: string;
+  rating: Rating;
+}
+
+export interface FeedbackListQuery {
+  /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
+  consistency?: 'linearizable' | 'stale';
+  /** Only feedback with this rating */
+  rating?: 'up' | 'down';
+  /** Most items on the page; 50 if absent */
+  limit?: number;
+  /** By the time of the answer: `asc`, the default, or `desc` */
+  order?: 'asc' | 'desc';
+  /** `next_cursor` of the page before */
+  cursor?: string;
+}
 
 /** Response of `POST /v1/scan/async`. */
 export interface FileScan {
@@ -977,8 +1043,12 @@ export interface JobOptions {
   /** The column or field of `inputs` with the text, or a list of them */
   column?: string | string[];
   depth?: Depth;
+  /** The types that anonymizing replaces; by default all that it can find */
+  entities?: ('PERSON' | 'EMAIL_ADDRESS' | 'PHONE_NUMBER' | 'CREDIT_CARD' | 'SSN' | 'IBAN' | 'IP_ADDRESS' | 'SECRET')[];
   /** Attempts of each task */
   max_attempts?: number;
+  /** The form of a replacement; `label` if absent */
+  mode?: 'label' | 'mask' | 'hash';
 }
 
 /** Signs of poisoning among the documents of a job. */
@@ -1003,7 +1073,7 @@ export interface JobsListQuery {
   cursor?: string;
   status?: ('queued' | 'running' | 'paused' | 'completed' | 'failed' | 'cancelled')[];
   priority?: 'low' | 'normal' | 'high' | 'urgent';
-  type?: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl';
+  type?: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl' | 'anonymize';
   /** Submitted then or later */
   since?: string;
   /** Submitted before */
@@ -1359,7 +1429,7 @@ export interface ModelCanary {
   version: number;
 }
 
-export type ModelTask = 'encoder' | 'classifier' | 'detector';
+export type ModelTask = 'encoder' | 'classifier' | 'detector' | 'reranker' | 'reader' | 'tagger';
 
 /** An immutable version of a model. */
 export interface ModelVersion {
@@ -1367,12 +1437,12 @@ export interface ModelVersion {
   /** Results may depend on the other documents of a batch, so each document is run alone. */
   batch_dependent: boolean;
   bytes: number;
-  /** Labels of a classifier. */
+  /** Labels of a classifier or a tagger. */
   labels: string[];
   precision: string;
   /** SHA-256 of the uploaded tar in lower-case hex. Results contain it. */
   sha256: string;
-  /** `encoder` or `classifier`. */
+  /** `encoder`, `classifier`, `detector`, `reranker`, `reader` or `tagger`. */
   task: ModelTask;
   version: number;
 }
@@ -1419,6 +1489,11 @@ export interface NewDocument {
   label?: string;
   /** The parts of its file that the caller left out; its result repeats them */
   unread?: UnreadPart[];
+}
+
+export interface NewFeedback {
+  comment?: string;
+  rating: 'up' | 'down';
 }
 
 /** A new API key. The complete key is only shown once. */
@@ -1598,7 +1673,9 @@ export interface PassageHit {
   document_id: string;
   end: number;
   metadata: unknown;
-  /** Orders the hits of one search; at most 1. */
+  /** Whether a scan finds an attack in the passage. Personal data does not count. */
+  quarantined?: boolean;
+  /** Orders the hits of one search; at most 1. With `rerank`, it comes from the reranker. */
   score: number;
   start: number;
   text: string;
@@ -1850,6 +1927,9 @@ export interface Queue {
   weight: number;
 }
 
+/** Whether an answer has helped. */
+export type Rating = 'up' | 'down';
+
 export interface ReadQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
   consistency?: 'linearizable' | 'stale';
@@ -1953,6 +2033,16 @@ export interface RedlineResults {
 export interface RedlineTarget {
   occurrence?: number;
   text: string;
+}
+
+/** A piece of personal data or a secret that was replaced. */
+export interface ReplacedEntity {
+  /** The character after its last one. */
+  end: number;
+  replacement: string;
+  /** Its first character in the original text, from 0. */
+  start: number;
+  type: EntityType;
 }
 
 /** One change of a diff. */
@@ -2178,7 +2268,7 @@ export interface ScheduledJob {
   priority?: 'low' | 'normal' | 'high' | 'urgent';
   /** Earliest start, within a year */
   run_at?: string;
-  type: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl';
+  type: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl' | 'anonymize';
   /** While a job with this key is unfinished, a submission gets 409 with its `job_id` */
   unique_key?: string;
 }
@@ -2201,7 +2291,12 @@ export interface SearchPassages {
   /** `hybrid` if absent */
   mode?: 'hybrid' | 'text' | 'vector';
   query: string;
+  /** Order the hits with the reranker; `limit` is then at most 50 */
+  rerank?: boolean;
 }
+
+/** The class of a text: that of its most sensitive entity, whether or not this was replaced. */
+export type Sensitivity = 'public' | 'internal' | 'sensitive' | 'restricted';
 
 export interface SetModelAlias {
   canary?: ModelCanary | null;
@@ -2349,7 +2444,7 @@ export interface SubmitJob {
   priority?: 'low' | 'normal' | 'high' | 'urgent';
   /** Earliest start, within a year */
   run_at?: string;
-  type: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl';
+  type: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl' | 'anonymize';
   /** While a job with this key is unfinished, a submission gets 409 with its `job_id` */
   unique_key?: string;
 }
