@@ -72,7 +72,8 @@ pub(crate) fn options(object: &mut Object<'_, '_>) -> Option<AnonymizeOptions> {
     let mode = object.optional("mode", |mode| {
         mode.about("The form of a replacement; `label` if absent").one_of(Mode::NAMES)
     });
-    if entities.is_none() && mode.is_none() {
+    // An empty list is the rest of a mistake that is reported already.
+    if entities.as_ref().is_none_or(Vec::is_empty) && mode.is_none() {
         return None;
     }
     let entities = entities.into_iter().flatten().map(str::to_owned).collect();
