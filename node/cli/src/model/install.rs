@@ -27,10 +27,10 @@ pub struct Args {
     #[arg(value_name = "NAME")]
     model: String,
     /// What the model of ORG/REPO is for
-    #[arg(long, env = "SKEP_TASK")]
+    #[arg(long, env = "SKEP_MODEL_TASK")]
     task: Option<TaskArg>,
-    /// Its name in the cluster [default: the one that search, answers or anonymising use; REPO for a classifier]
-    #[arg(long, env = "SKEP_NAME", requires = "task")]
+    /// Its name in the cluster [default: the one that search, answers or anonymizing use; REPO for a classifier]
+    #[arg(long, env = "SKEP_MODEL_NAME", requires = "task")]
     name: Option<String>,
     /// The numbers in which it computes [default: int8]
     #[arg(long, env = "SKEP_PRECISION", requires = "task")]
