@@ -74,7 +74,7 @@ impl Task {
     }
 
     /// Whether a job can have the results of such a model as its own. The others serve searches, answers and
-    /// anonymising.
+    /// anonymizing.
     #[must_use]
     pub fn scores_documents(self) -> bool {
         matches!(self, Self::Encoder | Self::Classifier | Self::Detector)

@@ -64,7 +64,7 @@ impl ProtocolRange {
     pub const HISTORY_INDEX: u16 = 8;
     /// First version in which requests are admitted before their work, and plans limit the stored bytes.
     pub const ADMISSION: u16 = 9;
-    /// First version with rerankers, readers and taggers in the registry, and with jobs that anonymise.
+    /// First version with rerankers, readers and taggers in the registry, and with jobs that anonymize.
     pub const READERS: u16 = 9;
 
     /// Whether this version is supported.

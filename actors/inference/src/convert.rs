@@ -57,7 +57,7 @@ impl Precision {
     }
 }
 
-/// What a model is converted into.
+/// The choices of a conversion.
 #[derive(Clone, Copy, Debug)]
 pub struct Recipe {
     /// A detector is the thorough one, so its model must be the encoder on which that was trained.

@@ -1,4 +1,4 @@
-//! Finds personal data and secrets in a text, for scans and for anonymising.
+//! Finds personal data and secrets in a text, for scans and for anonymizing.
 //!
 //! The recognisers read the normalized text, so full-width digits and invisible characters hide nothing. In a scan,
 //! numbers worth stealing (card, SSN, IBAN) weigh `High`; a way to reach a person is `Low`, and `High` in bulk.

@@ -26,7 +26,7 @@ pub struct Args {
     /// `encoder`, `multilingual`, `answers`, `names`, `thorough`, or ORG/REPO of Hugging Face with --task
     #[arg(value_name = "NAME")]
     model: String,
-    /// What the model of ORG/REPO is for
+    /// The task of the model in ORG/REPO
     #[arg(long, env = "SKEP_MODEL_TASK")]
     task: Option<TaskArg>,
     /// Its name in the cluster [default: the one that search, answers or anonymizing use; REPO for a classifier]
