@@ -196,6 +196,16 @@ test('an uploaded file is found, marked, changed and cited', async () => {
   assert.deepEqual([await tab.locator('del').textContent(), await tab.locator('ins').textContent()], ['March', 'April']);
   assert.equal(await tab.locator('main img').count(), 0);
   await search('Answer', 'When does the hive open?');
+  await tab.getByText('Passages left out because a scan finds an attack in them: 1').waitFor();
+  await search('Words', 'april');
+  await tab.getByRole('link', { name: 'hive.txt' }).click();
+  await heading(tab, 'hive.txt');
+  await tab.getByRole('button', { name: 'Replace' }).click();
+  await tab.getByLabel('Text to replace').fill(NASTY);
+  await tab.getByLabel('New text').fill('Welcome');
+  await confirm('Replace');
+  await tab.locator('ins', { hasText: 'Welcome' }).waitFor();
+  await search('Answer', 'When does the hive open?');
   await tab.getByText('The hive opens in April.').first().waitFor();
   tab.isClean();
   await tab.context().close();

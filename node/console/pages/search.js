@@ -62,8 +62,9 @@ async function passages(query, abort) {
 }
 
 async function answer(question, abort) {
-  const { answer: text, citations, unsupported } = await call('answer', { abort, body: { question } });
+  const { answer: text, citations, unsupported, withheld } = await call('answer', { abort, body: { question } });
   const lead = html`<p class="prose" dir="auto"><b>${text}</b></p>
-    ${unsupported.map((claim) => html`<p class="warm">Not supported by the documents: ${claim}</p>`)}`;
+    ${unsupported.map((claim) => html`<p class="warm">Not supported by the documents: ${claim}</p>`)}
+    ${withheld > 0 ? html`<p class="warm">Passages left out because a scan finds an attack in them: ${withheld}</p>` : ''}`;
   return { lead, hits: citations };
 }
