@@ -195,7 +195,8 @@ async fn redlines_have_exact_places() {
 #[tokio::test(flavor = "multi_thread")]
 async fn versions_are_conditional_private_and_deleted() {
     on_three_nodes(Options::default(), async |cluster| {
-        let (client, other) = (cluster.clients()?, account(cluster, "other", json!({})).await?);
+        let client = cluster.clients()?;
+        let other = account(cluster, "other", json!({})).await?;
         let id = create(&client, "").await?;
         client.put_document_text(&id, "second", Some(1)).await?;
         let stale = client.put_document_text(&id, "lost", Some(1)).await;
@@ -252,14 +253,13 @@ async fn versions_are_conditional_private_and_deleted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn large_requests_are_repeatable() {
     on_three_nodes(Options::default(), async |cluster| {
-        let (client, longest) = (cluster.clients()?, "-".repeat(5_000_000));
+        let client = cluster.clients()?;
+        let longest = "-".repeat(5_000_000);
         send(cluster, "POST /v1/documents", json!({"text": longest.clone() + "-"}))
             .await?
             .problem(413, "too_large")?;
-        let (id, changes): (_, Vec<_>) = (
-            create(&client, &longest).await?,
-            (0..1000).map(|at| range(at * 9, at * 9 + 1, "ä")).collect(),
-        );
+        let id = create(&client, &longest).await?;
+        let changes: Vec<_> = (0..1000).map(|at| range(at * 9, at * 9 + 1, "ä")).collect();
         let request = Request::post("/v1/documents/redline")
             .bearer(&cluster.tenant()?.api_key)
             .header("Idempotency-Key", "large");

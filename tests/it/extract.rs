@@ -76,7 +76,8 @@ async fn each_format_has_the_main_content() {
 #[tokio::test(flavor = "multi_thread")]
 async fn refusals_name_their_reason_and_cost_nothing() {
     beside_a_site(async |cluster, site| {
-        let (private, usage) = (Site::start().await?, get(cluster, "/v1/usage").await?);
+        let private = Site::start().await?;
+        let usage = get(cluster, "/v1/usage").await?;
         site.hold("/slow");
         for (url, reason) in [
             (private.url("/0/"), "private_address"),
@@ -206,7 +207,8 @@ async fn hostile_pages_leave_the_node_small() {
 #[tokio::test(flavor = "multi_thread")]
 async fn files_are_extracted_alone_and_in_jobs() {
     beside_a_site(async |cluster, site| {
-        let (client, wanted) = (cluster.client(0)?, json!(format!("## Winter\n\n{PROSE}")));
+        let client = cluster.client(0)?;
+        let wanted = json!(format!("## Winter\n\n{PROSE}"));
         let file_names = ["page.html", "urls.csv", "zeros"].map(String::from).into();
         let upload = NewUpload { file_count: 3, file_names, ..NewUpload::default() };
         let files = client.create_upload(&upload).await?.body.upload_urls;

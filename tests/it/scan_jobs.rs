@@ -356,7 +356,8 @@ async fn rates_are_kept() {
         while left(cluster, &home, "rate").await? < Some(3) {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        let (mut granted, began) = (0, Instant::now());
+        let mut granted = 0;
+        let began = Instant::now();
         let refused = loop {
             let answer =
                 call(cluster, granted % 3, &home.key, "POST", "/v1/scan", Some(&scan)).await?;

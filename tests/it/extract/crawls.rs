@@ -125,7 +125,8 @@ async fn a_header_forbids_the_links_of_a_page() {
 async fn a_redirect_to_an_excluded_path_fails() {
     beside_a_site(async |cluster, site| {
         let client = &cluster.clients()?;
-        let (url, exclude) = (site.url("/links?/to?/1/,/to?/2/"), vec!["/2".to_owned()]);
+        let url = site.url("/links?/to?/1/,/to?/2/");
+        let exclude = vec!["/2".to_owned()];
         let crawl = NewCrawl { url, exclude, max_depth: Some(1), ..NewCrawl::default() };
         let job = client.crawl(&crawl).await?.body.id;
         let pages = ended(client, site, &job, "completed").await?[1..].join(", ");
