@@ -129,6 +129,16 @@ async fn the_quoted_answer_stands_if_a_model_invents_declines_or_breaks_off() ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_sentence_beside_the_question_does_not_get_the_confidence_of_the_answer() -> Result<()> {
+    let scene = Scene::start(Options::default()).await?;
+    let right = scene.ask(QUESTION, &says(DEPOSIT)).await?;
+    let beside = scene.ask(QUESTION, &says("Pets are not allowed.")).await?;
+    same("the author", beside.answered_by.as_str(), "model")?;
+    ensure!(right.confidence > 0.8 && beside.confidence < 0.2, "{right:?} {beside:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_model_answers_a_paraphrase_that_the_words_refuse() -> Result<()> {
     let scene = Scene::start(Options::default()).await?;
     let question = "Which sum must newcomers hand over as security before moving into Alder Lodge?";

@@ -13,7 +13,7 @@ mod marks;
 mod wording;
 
 use marks::Unmarked;
-use wording::{Gap, Kind, Wording};
+use wording::{Clause, Gap, Kind, Wording};
 
 /// The share of its words that a claim must have in common with a sentence and its context.
 const CLAIM_SHARE_MIN: f32 = 0.6;
@@ -134,6 +134,10 @@ impl Statement {
         if shared.all(|key| question.names.contains(key)) {
             return None;
         }
+        // A model may only repeat the title, which answers nothing unless the sentence is about the question.
+        if claim.keys.is_subset(&self.labels) && self.wording.keys.is_disjoint(&question.keys) {
+            return None;
+        }
         let mut sum = 0.0;
         for token in &claim.tokens {
             let is_earlier = self.earlier.contains(&token.key);
@@ -148,8 +152,8 @@ impl Statement {
             };
         }
         let share = sum / claim.tokens.len() as f32;
-        let agrees = share >= CLAIM_SHARE_MIN && !self.has_substitute(claim) && !self.denies(claim);
-        agrees.then_some(share)
+        let differs = || self.has_substitute(claim) || self.denies(claim) || self.is_crossed(claim);
+        (share >= CLAIM_SHARE_MIN && !differs()).then_some(share)
     }
 
     fn has(&self, key: &str) -> bool {
@@ -175,6 +179,29 @@ impl Statement {
             | (Kind::Name, Kind::Number) => false,
         };
         foreign.iter().any(|gap| own.iter().any(|other| is_replaced(gap, other)))
+    }
+
+    /// Whether a clause of the claim joins halves of two parallel clauses: "the tenant pays for heating" from "the
+    /// tenant pays for water, and the landlord pays for heating".
+    fn is_crossed(&self, claim: &Wording) -> bool {
+        let gives_half = |own: &Clause, other: &Clause, to: &Clause| {
+            let mut distinct = own.keys.difference(&other.keys);
+            distinct.clone().any(|key| to.keys.contains(key))
+                && distinct.any(|key| !to.keys.contains(key))
+        };
+        let clauses = &self.wording.clauses;
+        let mut neighbours = clauses.iter().filter(|clause| !clause.keys.is_empty()).peekable();
+        while let (Some(first), Some(second)) = (neighbours.next(), neighbours.peek()) {
+            let crosses = |to: &Clause| {
+                first.keys.intersection(&second.keys).any(|key| to.keys.contains(key))
+                    && gives_half(first, second, to)
+                    && gives_half(second, first, to)
+            };
+            if claim.clauses.iter().any(crosses) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Whether a clause of the claim is negated and the most similar clause of the sentence is not, or the reverse.

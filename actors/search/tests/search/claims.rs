@@ -207,3 +207,31 @@ fn a_true_claim_about_another_name_is_unsupported() {
     assert_eq!(support("What is the rent of Birch House?", answer, &[OAK]), [""]);
     assert_ne!(support("What is the rent of Oak House?", answer, &[OAK]), [""]);
 }
+
+#[test]
+fn halves_of_parallel_clauses_support_no_claim() {
+    check(
+        "The tenant pays for water, and the landlord pays for heating.",
+        &[
+            "The landlord pays for heating.",
+            "The tenant pays for water.",
+            "The landlord pays for heating, and the tenant pays for water.",
+        ],
+        &["Yes, the tenant pays for heating.", "The landlord pays for water."],
+    );
+    check(
+        "The tenant pays for water and pays for heating.",
+        &["The tenant pays for water and heating."],
+        &[],
+    );
+}
+
+#[test]
+fn a_bare_title_answers_only_a_question_about_its_sentence() {
+    let text = "The rent at Lindenhof is 950 euros. Pets are not allowed.";
+    let source = Source { title: "Lindenhof", outline: &Outline::default(), text };
+    let sources = [source];
+    let cited = |question| check_claims(question, "Lindenhof", &sources)[0].support.len();
+    assert_eq!(cited("Are pets allowed?"), 0);
+    assert_eq!(cited("Where is the rent 950 euros?"), 1);
+}

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use api::search::CitedAnswer;
+use api::search::{Citation, CitedAnswer};
 use search::answer::{self, Claim, Source};
 
 use super::extract::cite;
@@ -61,6 +61,11 @@ impl Draft {
             return Err(Fallback::Unsupported);
         }
         citations.dedup_by_key(|citation| (citation.source, citation.start));
+        let is_cited = |quoted: &Citation| citations.iter().any(|own| overlap(own, quoted));
+        if !answer.citations.is_empty() && !answer.citations.iter().any(is_cited) {
+            // The confidence belongs to the quoted sentences, which leaves only the rest to all others.
+            answer.confidence = answer.confidence.min(1.0 - answer.confidence);
+        }
         answer.answer = text;
         answer.citations = citations;
         answer.unsupported = unsupported;
@@ -86,4 +91,8 @@ impl Draft {
         texts.retain(|_| flags.next() != Some(false));
         Ok(texts)
     }
+}
+
+fn overlap(one: &Citation, other: &Citation) -> bool {
+    one.document_id == other.document_id && one.start < other.end && other.start < one.end
 }
