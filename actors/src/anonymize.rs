@@ -18,6 +18,7 @@ mod error;
 mod names;
 mod pieces;
 mod replace;
+mod spellings;
 
 pub use error::AnonymizeError;
 use names::Tagger;

@@ -5,6 +5,7 @@
 
 mod accounts;
 mod addresses;
+mod codes;
 mod emails;
 mod labels;
 mod numbers;
@@ -16,7 +17,7 @@ mod text;
 
 use std::{cmp::Reverse, collections::BTreeSet, ops::Range};
 
-use self::text::Text;
+use self::{codes::Decoded, text::Text};
 use super::{
     detect::{Findings, Hit},
     normal::Normal,
@@ -106,25 +107,51 @@ pub fn find_all(text: &str) -> Vec<Found> {
     let normal = Normal::of(text);
     let unescaped = text::unescaped(&normal);
     let plain = Text::of(unescaped.as_ref().unwrap_or(&normal));
-    let mut all = find_in(plain, addresses::Scope::Private);
-    all.extend(secrets::all(plain));
+    let mut all: Vec<Found> = secrets::all(plain).collect();
     if unescaped.is_some() {
         // A backslash and a letter can also be a part of a password.
         all.extend(secrets::all(Text::of(&normal)));
     }
-    let in_tables = tables::find(text);
-    if all.is_empty() {
-        return in_tables;
+    let decoded = Decoded::of(text);
+    if decoded.is_none() {
+        all.extend(find_in(plain, addresses::Scope::Private));
     }
-    let offsets: Vec<usize> = text.char_indices().map(|(at, _)| at).chain([text.len()]).collect();
-    for found in &mut all {
-        let (start, end) = normal.origin(found.bytes.start, found.bytes.end);
-        found.bytes = offsets[start as usize]..offsets[end as usize];
+    if !all.is_empty() {
+        let offsets: Vec<_> = text.char_indices().map(|(at, _)| at).chain([text.len()]).collect();
+        move_to_original(&mut all, &normal, &offsets);
     }
-    all.extend(in_tables);
+    // In `user:a%2Fb@host`, the end of the password and the host are no mail address.
+    let ends = BTreeSet::from_iter(all.iter().map(|found| found.bytes.end));
+    let is_login =
+        |found: &Found| ends.range(found.bytes.clone()).any(|&end| text[end..].starts_with('@'));
+    all.extend(decoded.iter().flat_map(find_decoded).filter(|found| !is_login(found)));
+    all.extend(tables::find(text));
     all.sort_by_key(|found| (found.bytes.start, Reverse(found.bytes.end)));
     all.dedup();
     all
+}
+
+/// A value with signs in the places of the codes of URLs and HTML.
+#[must_use]
+pub fn decode(value: &str) -> String {
+    Decoded::of(value).map_or_else(|| value.to_owned(), |decoded| decoded.text)
+}
+
+/// All types except secrets, in which a code can be a part of the value, in bytes of the original.
+fn find_decoded(decoded: &Decoded) -> Vec<Found> {
+    let normal = Normal::of(&decoded.text);
+    let normal = text::unescaped(&normal).unwrap_or(normal);
+    let mut all = find_in(Text::of(&normal), addresses::Scope::Private);
+    move_to_original(&mut all, &normal, &decoded.offsets);
+    all
+}
+
+/// `offsets` has the byte of the original for each character that was normalized.
+fn move_to_original(all: &mut [Found], normal: &Normal, offsets: &[usize]) {
+    for found in all {
+        let (start, end) = normal.origin(found.bytes.start, found.bytes.end);
+        found.bytes = offsets[start as usize]..offsets[end as usize];
+    }
 }
 
 /// Adds the personal data of a normal form to the findings of a scan.

@@ -10,6 +10,7 @@ use protocol::models::{ModelId, Task};
 
 use super::error::AnonymizeError;
 use super::pieces::{self, PIECE_BYTES_MAX};
+use super::spellings;
 use crate::admission::Grant;
 use crate::indexes::Encoders;
 use crate::models::{Key, NotReady};
@@ -69,12 +70,18 @@ impl<'a> Tagger<'a> {
         &self,
         texts: &[String],
     ) -> Result<Vec<Vec<Found>>, AnonymizeError> {
-        let runs: Vec<_> = batches(texts).into_iter().map(|batch| self.tag(batch)).collect();
+        let texts: Vec<String> = texts.iter().map(|text| spellings::unescaped(text)).collect();
+        let runs: Vec<_> = batches(&texts).into_iter().map(|batch| self.tag(batch)).collect();
         let persons: Vec<Person> =
             futures::stream::iter(runs).buffered(BATCHES_AT_ONCE).try_concat().await?;
         let mut by_text: Vec<Vec<Found>> = texts.iter().map(|_| Vec::new()).collect();
         for Person { number, found } in persons {
             by_text[number].push(found);
+        }
+        for (text, names) in texts.iter().zip(&mut by_text) {
+            let repeats =
+                spellings::repeats(text, names.iter().map(|name| &text[name.bytes.clone()]));
+            names.extend(repeats.into_iter().map(|bytes| Found { kind: Kind::Person, bytes }));
         }
         Ok(by_text)
     }
@@ -108,6 +115,7 @@ impl Piece<'_> {
             }
         }
         let person = |name: Range<usize>| {
+            let name = spellings::whole(content, name);
             let bytes = start + name.start..start + name.end;
             Person { number, found: Found { kind: Kind::Person, bytes } }
         };

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::ops::Range;
 
 use api::anonymize::{AnonymizeOptions, AnonymizedText, Labels, Mode, ReplacedEntity, Sensitivity};
-use inference::personal::{Found, Kind};
+use inference::personal::{Found, Kind, decode};
 use protocol::TenantId;
 
 use crate::pepper::Pepper;
@@ -74,13 +74,13 @@ fn sensitivity(kind: Kind) -> Sensitivity {
 fn normal_form(kind: Kind, value: &str) -> String {
     match kind {
         Kind::Person => value.split_whitespace().collect::<Vec<_>>().join(" ").to_lowercase(),
-        Kind::EmailAddress => value.to_lowercase(),
+        Kind::EmailAddress => decode(value).replace('\\', "").to_lowercase(),
         Kind::PhoneNumber | Kind::CreditCard | Kind::Ssn | Kind::Iban => {
-            value.replace(|character: char| !character.is_alphanumeric(), "").to_lowercase()
+            decode(value).replace(|character: char| !character.is_alphanumeric(), "").to_lowercase()
         }
-        Kind::IpAddress => {
-            value.parse::<IpAddr>().map_or_else(|_| value.to_owned(), |parsed| parsed.to_string())
-        }
+        Kind::IpAddress => decode(value)
+            .parse::<IpAddr>()
+            .map_or_else(|_| value.to_owned(), |parsed| parsed.to_string()),
         Kind::Secret => value.to_owned(),
     }
 }

@@ -54,6 +54,11 @@ async fn requests_and_jobs_replace_names(cluster: &Cluster) -> Result<()> {
     same("the texts", each(&answer, "text"), json!([first, second, " "]))?;
     same("the first checked type", &answer["checked_types"][0], &json!("PERSON"))?;
 
+    let texts = [r"Regards,\nColin Watson", "Colin Watson and COLIN WATSON", "Theodore Y. Ts'o"];
+    let answer = post(cluster, key, &json!({"texts": texts})).await?.ok(200)?;
+    let whole = json!([r"Regards,\n<PERSON_1>", "<PERSON_1> and <PERSON_1>", "<PERSON_2>"]);
+    same("spellings", each(&answer, "text"), whole)?;
+
     let body = json!({"texts": ["Dear Mr. O'Brien, Zoë Müller-Schmidt and J. R. Smith met."]});
     let whole = json!(["Dear Mr. <PERSON_1>, <PERSON_2> and <PERSON_3> met."]);
     same("punctuation", each(&post(cluster, key, &body).await?.ok(200)?, "text"), whole)?;

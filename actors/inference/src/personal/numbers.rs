@@ -102,7 +102,7 @@ impl Finder<'_> {
         if is_card { self.add(Kind::CreditCard, start..end) } else { start }
     }
 
-    /// The end of a labelled phone number that has a slash after this area code.
+    /// The end of a labelled or international phone number that has a slash after this area code.
     fn slashed_phone_end(&self, code: Range<usize>) -> Option<usize> {
         let text = self.text;
         let slash = ["/", " / ", "/ ", " /"]
@@ -112,10 +112,14 @@ impl Finder<'_> {
         let run_end = self.run_end(rest);
         let end = (code.start..run_end).find(|&at| text.ends_line(at)).unwrap_or(run_end);
         let digits = digits_of(text.part(code.start..end));
+        // A quotient such as `+1024/1000000` has no groups.
+        let is_international =
+            text.byte(code.start) == b'+' && text.part(code.clone()).contains([' ', '-', '(']);
+        let code_digits = 2..DIGITS_MIN + usize::from(is_international);
         // A date has a second slash, and a whole number before the slash begins a list.
         let is_one_number = end > rest
             && digits.len() > DIGITS_MIN
-            && (2..DIGITS_MIN).contains(&digits_of(text.part(code.clone())).len())
+            && code_digits.contains(&digits_of(text.part(code.clone())).len())
             && !(text.byte(end) == b'/' && text.is_digit(end + 1) && end - rest <= 2);
         if !is_one_number || is_in_url_path(text, code.start) {
             return None;
@@ -124,7 +128,8 @@ impl Finder<'_> {
             self.shared_label(code.start).or_else(|| labels::nearest(text, &(code.start..end)));
         let is_labelled = label.is_some_and(|near| near.label == Label::Phone)
             && (label.is_some_and(|near| near.is_adjacent) || digits[0] == 0);
-        (is_labelled && phones::is_phone(text.part(code.start..end), &digits, label)).then_some(end)
+        let is_phone = phones::is_phone(text.part(code.start..end), &digits, label);
+        (is_phone && (is_labelled || is_international)).then_some(end)
     }
 
     /// The end of a run of digits with the separators that cards, phones and SSNs use.

@@ -2,7 +2,19 @@
 
 use std::ops::Range;
 
-use super::{Found, Kind, labels::is_one_of, passwords, text::Text};
+use super::{
+    Found, Kind,
+    labels::is_one_of,
+    passwords::{self, is_reference},
+    text::Text,
+};
+
+/// The meaning of a name for the value behind it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Named {
+    Password,
+    Token,
+}
 
 /// The keys of one or more issuers.
 struct Issuer {
@@ -36,14 +48,12 @@ const RANDOM_RUN_MIN: usize = 12;
 /// Bytes of the longest key; the limit keeps the search linear.
 const KEY_BYTES_MAX: usize = 512;
 
-/// Endings of the names of secret values, without the signs between their words.
-const PASSWORD_NAMES: &str = "password|passwd|pwd|passphrase|passwort";
+/// Endings of the names of tokens, without the signs between their words.
 const TOKEN_NAMES: &str = "secret|token|apikey|accesskey|secretkey|privatekey|accountkey|authkey|masterkey|\
     signingkey|encryptionkey|licensekey";
 const NAME_REACH: usize = 24;
-const PASSWORD_BYTES_MIN: usize = 6;
 const TOKEN_BYTES_MIN: usize = 12;
-/// Bytes of a value that decide whether it is a secret, and of the longest password in quotation marks or in a URL.
+/// Bytes of a value that decide whether it is a secret, and of the longest password in quotation marks.
 const VALUE_REACH: usize = 128;
 
 /// The keys whose form proves that they are keys, in order.
@@ -137,88 +147,114 @@ fn web_token(text: Text<'_>, start: usize) -> Option<Range<usize>> {
 /// The secret value that follows the sign or word at `at`.
 fn value(text: Text<'_>, at: usize) -> Option<Range<usize>> {
     match text.byte(at) {
-        b':' if text.has(at, "://") => url_password(text, at + 3),
+        b':' if text.has(at, "://") => passwords::in_url(text, at + 3),
         b':' | b'=' => named_value(text, at, at + 1),
+        b'>' => element(text, at),
         b' ' if text.has(at, " is ") => named_value(text, at, at + 3),
         b' ' if text.has(at, " -") => {
             passwords::in_option(text, at).filter(|bytes| !is_reference(text.part(bytes.clone())))
         }
+        b' ' if passwords::is_announced(text, at) => named_value(text, at, at),
         b' ' => {
             let before = text.before(at, NAME_REACH);
             let is_scheme = before.ends_with("bearer") || before.ends_with("authorization: basic");
-            is_scheme.then(|| unquoted(text, at + 1, TOKEN_BYTES_MIN))?
+            is_scheme.then(|| unquoted(text, at + 1, Named::Token))?
         }
         _ => None,
     }
 }
 
-/// The password in `user:password@host`.
-fn url_password(text: Text<'_>, start: usize) -> Option<Range<usize>> {
-    let authority = text.part(start..start + VALUE_REACH).split([' ', '/', '"', '?']).next()?;
-    let (user, password) = authority.rsplit_once('@')?.0.split_once(':')?;
-    let start = start + user.len() + 1;
-    (!password.is_empty() && !is_reference(password)).then_some(start..start + password.len())
+impl Named {
+    fn of(name: &str) -> Option<Named> {
+        let name = name.replace([' ', '_', '-', '"', '\'', '*', '\\'], "");
+        let is_named = |names: &str| names.split('|').any(|known| name.ends_with(known));
+        if is_named(passwords::NAMES) || name.ends_with("identifiedby") {
+            return Some(Named::Password);
+        }
+        is_named(TOKEN_NAMES).then_some(Named::Token)
+    }
+
+    fn bytes_min(self) -> usize {
+        match self {
+            Named::Password => passwords::BYTES_MIN,
+            Named::Token => TOKEN_BYTES_MIN,
+        }
+    }
+}
+
+/// The content of an element of XML whose opening tag ends at `at`.
+fn element(text: Text<'_>, at: usize) -> Option<Range<usize>> {
+    let tag = text.before(at, VALUE_REACH).rsplit_once('<')?.1.split(' ').next()?;
+    let named = Named::of(tag)?;
+    let start = text.run_end(at + 1, |byte| byte == b' ');
+    let (value, rest) = text.part(start..start + VALUE_REACH).split_once('<')?;
+    rest.strip_prefix('/')?.strip_prefix(tag)?;
+    let value = value.trim_end();
+    match named {
+        Named::Password => passwords::is_value(value).then_some(start..start + value.len()),
+        Named::Token => unquoted(text, start, named),
+    }
 }
 
 fn named_value(text: Text<'_>, name_end: usize, sign_end: usize) -> Option<Range<usize>> {
-    let name = text.before(name_end, NAME_REACH).replace([' ', '_', '-', '"', '\'', '*'], "");
-    let is_named = |names: &str| names.split('|').any(|known| name.ends_with(known));
-    let is_password = is_named(PASSWORD_NAMES);
-    if !is_password && !is_named(TOKEN_NAMES) {
-        return None;
-    }
-    let bytes_min = if is_password { PASSWORD_BYTES_MIN } else { TOKEN_BYTES_MIN };
+    let named = Named::of(text.before(name_end, NAME_REACH))?;
     let start = text.run_end(sign_end, |byte| byte == b' ');
-    let quote = text.byte(start);
+    // JSON inside a string has backslashes before its quotation marks.
+    let escapes = text.run_end(start, |byte| byte == b'\\') - start;
+    let quote = text.byte(start + escapes);
     if !b"\"'`".contains(&quote) {
-        // After "is" or in the next line, a plain word belongs to a sentence.
-        let is_setting = is_password
-            && text.byte(name_end) != b' '
-            && !(sign_end..start).any(|at| text.ends_line(at));
-        return unquoted(text, start, bytes_min).or_else(|| {
-            let word = passwords::last_word(text, start)?;
-            (is_setting && !is_reference(text.part(word.clone()))).then_some(word)
-        });
-    }
-    let start = start + 1;
-    match text.part(start..start + VALUE_REACH).split_once(char::from(quote)) {
-        // Quotation marks show that a password is a value, also if it is made of words.
-        Some((value, _)) if is_password => {
-            (value.len() >= bytes_min && !is_reference(value)).then_some(start..start + value.len())
+        let is_wrapped = (sign_end..start).any(|at| text.ends_line(at));
+        if is_wrapped && text.byte(name_end) == b'=' && passwords::begins_setting(text, start) {
+            return None;
         }
-        _ => unquoted(text, start, bytes_min),
+        // After "is" or in the next line, a plain word belongs to a sentence.
+        let is_setting = named == Named::Password && text.byte(name_end) != b' ' && !is_wrapped;
+        if !is_setting {
+            return unquoted(text, start, named);
+        }
+        return passwords::phrase(text, name_end, start)
+            .or_else(|| unquoted(text, start, named))
+            .or_else(|| passwords::last_word(text, start));
     }
+    let start = start + escapes + 1;
+    match quoted(text.part(start..start + VALUE_REACH), char::from(quote), escapes) {
+        // Quotation marks show that a password is a value, also if it is made of words.
+        Some(value) if named == Named::Password => {
+            let is_value = value.len() >= named.bytes_min() && !is_reference(value);
+            is_value.then_some(start..start + value.len())
+        }
+        Some(_) | None => unquoted(text, start, named),
+    }
+}
+
+/// The text before the closing quotation mark, which has as many backslashes as the opening one.
+fn quoted(after: &str, quote: char, escapes: usize) -> Option<&str> {
+    let closes = |before: &&str| {
+        let backslashes = before.len() - before.trim_end_matches('\\').len();
+        // Each level of escaping doubles the backslashes of the value itself.
+        backslashes % (2 * escapes + 2) == escapes
+    };
+    let before = after.match_indices(quote).map(|(at, _)| &after[..at]).find(closes)?;
+    Some(&before[..before.len() - escapes])
 }
 
 /// A value that ends at a blank. It needs a digit or a rare sign, because words and code follow such names too.
-fn unquoted(text: Text<'_>, start: usize, bytes_min: usize) -> Option<Range<usize>> {
-    let is_part = |byte: u8| byte.is_ascii_graphic() && !b"\"'`,;<>".contains(&byte);
-    let after = text.part(start..start + VALUE_REACH);
-    let head = &after[..after.bytes().take_while(|byte| is_part(*byte)).count()];
+fn unquoted(text: Text<'_>, start: usize, named: Named) -> Option<Range<usize>> {
+    let ends = |&at: &usize| match [text.byte(at), text.byte(at + 1)] {
+        [b'\\', b'"' | b'\''] => true,
+        [b'\\', b'n' | b'r'] if at - start >= named.bytes_min() => true,
+        [b'\\', b'n' | b'r' | b't'] => passwords::begins_setting(text, at + 2),
+        [b';', next] if named == Named::Password && next.is_ascii_alphanumeric() => {
+            at == start || passwords::begins_setting(text, at + 1)
+        }
+        [byte, _] => !byte.is_ascii_graphic() || b"\"'`,;<>".contains(&byte),
+    };
+    let reach = start + VALUE_REACH;
+    let head = text.part(start..(start..reach).find(ends).unwrap_or(reach));
     let head = head.trim_end_matches(['.', ')', ']', '}', '!', '?']);
-    let is_random = head.contains(|c: char| c.is_ascii_digit() || "@#$%^+=".contains(c));
-    let is_code = head.contains(['(', '[']) || head.contains("::") || head.contains("://");
-    if head.len() < bytes_min
-        || !is_random
-        || is_code
-        || is_reference(head)
-        || head.starts_with('=')
-    {
+    if head.len() < named.bytes_min() || !passwords::is_random(head) || is_reference(head) {
         return None;
     }
-    let whole = text.part(start..text.run_end(start, is_part));
+    let whole = text.part(start..(start..=text.bytes.len()).find(ends)?);
     Some(start..start + whole.trim_end_matches(['.', ')', ']', '}']).len())
-}
-
-/// Whether a value stands for a secret that is elsewhere: a variable, a path or a placeholder.
-fn is_reference(value: &str) -> bool {
-    let is_variable = value.strip_prefix('$').is_some_and(|name| {
-        name.starts_with(['{', '('])
-            || name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_')
-    });
-    is_variable
-        || ["{", "<", "./", "~/", "file:", "env:", "your"]
-            .iter()
-            .any(|start| value.starts_with(start))
-        || value.bytes().all(|byte| b"x*.".contains(&byte))
 }

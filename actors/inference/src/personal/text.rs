@@ -60,6 +60,10 @@ impl<'t> Text<'t> {
         self.byte(at).is_ascii_alphanumeric() || self.byte(at) == b'_'
     }
 
+    pub(super) fn begins_line(self, at: usize) -> bool {
+        self.normal.starts_line(at)
+    }
+
     /// Whether the blank at this position stands for the end of a line.
     pub(super) fn ends_line(self, at: usize) -> bool {
         self.byte(at) == b' ' && self.normal.starts_line(at + 1)

@@ -281,6 +281,131 @@ fn a_number_in_the_path_of_a_url_is_no_phone_number() {
 }
 
 #[test]
+fn a_quoted_password_ends_at_its_own_quotation_mark() {
+    check(
+        Kind::Secret,
+        &[
+            r#"{\"password\":\"«Xk29pqLm»\",\"user\":\"root\"}"#,
+            r#"{\\\"password\\\": \\\"«Xk29pqLm»\\\"}"#,
+            r#"{"password": "«ab\"cd12ef»", "pwd": "«abc123\\»"}"#,
+            r#"{\"password\":\"\",\"user\":\"root1234\"}"#,
+        ],
+    );
+}
+
+#[test]
+fn a_password_ends_before_the_next_setting() {
+    check(
+        Kind::Secret,
+        &[
+            r"password=«Xk29!pq»\nmode=fast\nport=80",
+            r"password=\nmode=fast\nport=80",
+            "pwd=«Xk29;pqLm»",
+            "Pwd=«Xk29pqLm»;User Id=sa;Pwd=;Port=5432",
+        ],
+    );
+}
+
+#[test]
+fn a_header_labels_a_column_of_passwords() {
+    check(
+        Kind::Secret,
+        &[
+            "user,password\nroot,«Xk29!pqLm»\r\nann,\"«two, words»\"\nbob,********",
+            "name;Ort;Passwort\nx;Ulm;«Geheim123!»",
+            "| user | password |\n|---|---|\n| root | `«Xk29!pqLm»` |\n| ann | not needed |",
+            "| name | type |\n|---|---|\n| password | text |\n| sha256sum | text |",
+            "Enter the name, password\nand address, then continue",
+            "connect(user,password,\nserver,timeout2,",
+        ],
+    );
+}
+
+#[test]
+fn a_password_may_follow_its_name_without_a_sign() {
+    check(
+        Kind::Secret,
+        &[
+            "login --password «Xk29pqLm» --api-key «9f8e7d6c5b4a3210»",
+            "CREATE USER x WITH PASSWORD '«Xk29pqLm»'; CREATE USER y IDENTIFIED BY '«sunshine»'",
+            "machine h login bob password «Xk29pqLm»",
+            "--password PASSWORD, --password --port=80, --no-password backup1.sql",
+            "The password must have eight characters. Hash the password sha256 style.",
+        ],
+    );
+}
+
+#[test]
+fn an_element_labels_its_content() {
+    check(
+        Kind::Secret,
+        &[
+            "<password>«Xk29pqLm»</password>",
+            "<password>string</password> Use <password> twice2<br>",
+        ],
+    );
+}
+
+#[test]
+fn a_password_may_have_several_words() {
+    check(
+        Kind::Secret,
+        &[
+            "password: «correct horse battery9»",
+            "user: root\npassword: «two words»",
+            "user: root\npassword: at least 8 characters",
+            "Password: salted sha256",
+            "passwd: files systemd\ngroup: files",
+        ],
+    );
+}
+
+#[test]
+fn a_password_may_have_a_chinese_label() {
+    check(Kind::Secret, &["密码：«Abc12345!»", "密码：至少8个字符"]);
+}
+
+#[test]
+fn a_password_in_a_url_may_have_a_slash() {
+    check(
+        Kind::Secret,
+        &[
+            "mysql://root:«p@ss/w0rd»@db/x",
+            "mysql://root:«pa/ss»@db/x",
+            "https://ann:«pa%2Fss»@example.com",
+            "https://ann:«s3cret»@example.com/a@b http://host:8080/a@b http://host:port/a@b",
+        ],
+    );
+}
+
+#[test]
+fn an_international_number_with_a_slash_needs_no_label() {
+    check(
+        Kind::PhoneNumber,
+        &["Reach me at «+49 30/1234567»", "«+49 (0)30 / 12 34 56 7»", "x = y +1024/1000000"],
+    );
+}
+
+#[test]
+fn a_table_goes_on_after_a_quoted_line_break_and_a_blank_line() {
+    check(
+        Kind::Ssn,
+        &[
+            "\"note\",\"ssn\"\n\"two\n\"\"long\"\"\nlines\",\"«536221235»\"\n5\" disk of the old kind in a box,«536221236»",
+            "id,ssn,note\n1,«536221234»,\n\n2,«536221235»,a long remark on the row\n4,«536221237»,",
+            "id,ssn,note\n1,«536221234»,a long remark on the first row\n\nid,lot,note\n2,536221235,",
+        ],
+    );
+}
+
+#[test]
+fn percent_encoding_hides_no_value() {
+    check(Kind::EmailAddress, &["«ann%40firma%2Ede», é%20«ann%2540firma.de»", "logo%402x.png"]);
+    check(Kind::PhoneNumber, &["?phone=«%2B49301234567»", "/Report%202024%2005%2017"]);
+    check(Kind::CreditCard, &["card=«4539%201488%200343%206467»", "5%«4539148803436467»"]);
+}
+
+#[test]
 fn places_are_bytes_of_the_original() {
     check(Kind::CreditCard, &["Größe 語 «４１１１ 1111\u{200b} 1111  111１» é"]);
 }
@@ -293,7 +418,24 @@ fn every_occurrence_in_a_long_list_is_found() {
 
 #[test]
 fn long_runs_of_near_misses_are_read_to_their_end() {
-    for piece in ["1 ", "(1", "a@", "eyj-", "sk-", "token=", "a:", "://", "-----begin ", "de12 "] {
+    for piece in [
+        "1 ",
+        "(1",
+        "a@",
+        "eyj-",
+        "sk-",
+        "token=",
+        "a:",
+        "://",
+        "-----begin ",
+        "de12 ",
+        "%25",
+        "ssn\",\"\n\nx\",\"\n",
+        "ssn,\"\n",
+        "pwd=a;",
+        "<pwd>",
+        "pwd:\\",
+    ] {
         let text = format!("{} then anna@example.com", piece.repeat(20_000));
         let last = find_all(&text).pop().map(|found| &text[found.bytes]);
         assert_eq!(last, Some("anna@example.com"), "{piece}");
@@ -303,7 +445,7 @@ fn long_runs_of_near_misses_are_read_to_their_end() {
 proptest! {
     #[test]
     fn places_ascend_and_lie_between_characters(
-        text in "(tel|card|password|sk-|://|eyj|a\\.de|-----begin private key|[0-9]{1,4}|[-+(). :=@'\"\n]|[é語ø½\u{200b}]){0,60}",
+        text in "(tel|card|password|sk-|://|eyj|a\\.de|-----begin private key|[0-9]{1,4}|%40|--|[-+(). :=@'\"\n,;<>/\\\\]|[é語ø½\u{200b}]){0,60}",
     ) {
         let all = find_all(&text);
         prop_assert!(all.is_sorted_by_key(|found| found.bytes.start));

@@ -47,6 +47,10 @@ fn spellings_of_a_value_share_a_label_and_secrets_keep_their_case() {
     for (kind, first, second, number) in [
         (Kind::Person, "Ada King", "ADA\n KING", 1),
         (Kind::PhoneNumber, "(212) 555-0142", "212.555.0142", 1),
+        (Kind::PhoneNumber, "+49 301234567", "%2B49%20301234567", 1),
+        (Kind::EmailAddress, "ann@firma.de", "ann%2540firma%2Ede", 1),
+        (Kind::EmailAddress, "a_b@firma.de", r"a\_b&#64;firma.de", 1),
+        (Kind::Secret, "a@b", "a%40b", 2),
         (Kind::Iban, "DE89 3704", "de893704", 1),
         (Kind::IpAddress, "2001:DB8:0::1", "2001:db8::1", 1),
         (Kind::IpAddress, "1.11.1.1", "11.1.1.1", 2),
