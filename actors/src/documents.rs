@@ -1,20 +1,24 @@
 //! Changes documents on the owner of their shard. Changes of one document wait for each other in order of arrival, so
 //! each is decided against the current text. The transaction checks the versions all the same, because the outcome of
-//! an earlier proposal may be unknown.
+//! an earlier proposal may be unknown. The locks of external ids are taken before those of documents.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
+use http::StatusCode;
 use protocol::admission::{Demand, Payer};
 use protocol::audit::RequestInfo;
-use protocol::documents::{Change, Document, NotProposed, Payload, Receipt};
+use protocol::documents::{
+    Change, Document, ExternalId, NewDocument, NotProposed, Payload, Receipt,
+};
 use protocol::id::DocumentId;
 use protocol::idempotency::{IdempotencyRecord, RETENTION_MS};
 use protocol::peer::{ChangeRequest, OwnerResponse};
-use protocol::records::{Admission, Check, Transaction, Write};
+use protocol::records::{Admission, Check, RecordId, Transaction, Write};
 use protocol::{Command, Refusal, TenantId, codec};
+use raft::Group;
 use tokio::sync::OwnedMutexGuard;
 use tracing::{error, warn};
 
@@ -27,6 +31,7 @@ use crate::shares::Pool;
 
 mod decide;
 pub mod edit;
+mod targets;
 
 pub use decide::Changed;
 use decide::{Decider, Decision, Failure};
@@ -38,8 +43,8 @@ const RESULT_INLINE_MAX: usize = 1024;
 /// Bytes of the texts that a node edits for one tenant at a time. All tenants have twice as many.
 const TEXT_BYTES_AT_ONCE: usize = 64 << 20;
 
-/// One lock for each document that is being changed.
-type Locks = HashMap<(TenantId, DocumentId), Weak<tokio::sync::Mutex<()>>>;
+/// One lock for each document that is being changed, and for each external id that is being looked up.
+type Locks = HashMap<(TenantId, RecordId), Weak<tokio::sync::Mutex<()>>>;
 
 /// The writer of documents on this node. Clones share it.
 #[derive(Clone, Debug)]
@@ -101,7 +106,7 @@ impl DocumentStore {
         let ChangeRequest { change, billing, idempotency, request_info } = request;
         let blobs = &self.blobs;
         let busy = OwnerError::Overloaded { group: owned.group.id() };
-        let change: Change = blobs.of(tenant).unpack(&change).await?;
+        let mut change: Change = blobs.of(tenant).unpack(&change).await?;
         let mut grant = None;
         if let Some(bytes) = decide::bytes_needed(&owned.group, tenant, &change)? {
             let idempotency = idempotency.clone();
@@ -115,14 +120,15 @@ impl DocumentStore {
         let admission = match change {
             // No limit refuses a deletion.
             Change::Delete { .. } => Admission::Free,
-            Change::Create(_) | Change::Update { .. } | Change::Redline { .. } => {
-                Admission::Request { billing, units: 0 }
-            }
+            Change::Create(_)
+            | Change::Batch(_)
+            | Change::Update { .. }
+            | Change::Redline { .. } => Admission::Request { billing, units: 0 },
         };
+        let _external_locks = self.lock(owned, tenant, external_records(&change)).await?;
+        let external_checks = resolve(&owned.group, tenant, &mut change)?;
         let _room = self.indexes.wait_for_room(&owned.group, tenant, &change).await?;
-        let _locks = tokio::time::timeout(LOCK_TIMEOUT, self.lock(tenant, &change))
-            .await
-            .map_err(|_| busy.clone())?;
+        let _locks = self.lock(owned, tenant, document_records(&change)).await?;
         let (now, author) = (owned.clock.now(), &request_info.actor);
         let decider = Decider {
             group: &owned.group,
@@ -133,8 +139,10 @@ impl DocumentStore {
             author,
             now,
         };
-        let Decision { checks, mut writes, changed, current_version, is_unfit } =
+        let Decision { mut checks, mut writes, changed, current_version, is_unfit } =
             decider.decide(change).await?;
+        checks.extend(external_checks);
+        let request_info = with_status(request_info, &changed);
 
         let json = serde_json::to_vec(&changed)?;
         let mut result = match grant.filter(|_| json.len() > RESULT_INLINE_MAX) {
@@ -164,23 +172,25 @@ impl DocumentStore {
         Ok(OwnerResponse::DocumentsChanged(Box::new(response), result))
     }
 
-    /// Locks the documents in the order of their ids, which prevents deadlocks.
-    async fn lock(&self, tenant: TenantId, change: &Change) -> Vec<OwnedMutexGuard<()>> {
-        let ids: BTreeSet<DocumentId> = match change {
-            Change::Create(documents) => documents.iter().map(|new| new.id).collect(),
-            Change::Update { id, .. } | Change::Delete { id, .. } => [*id].into(),
-            Change::Redline { documents, .. } => {
-                documents.iter().filter_map(|one| DocumentId::parse(&one.id).ok()).collect()
+    /// Locks records in the order of their ids, which prevents deadlocks.
+    async fn lock(
+        &self,
+        owned: &OwnedShard,
+        tenant: TenantId,
+        ids: BTreeSet<RecordId>,
+    ) -> Result<Vec<OwnedMutexGuard<()>>, OwnerError> {
+        let all = async {
+            let mut held = Vec::new();
+            for id in ids {
+                held.push(self.lock_of(tenant, id).lock_owned().await);
             }
+            held
         };
-        let mut held = Vec::new();
-        for id in ids {
-            held.push(self.lock_of(tenant, id).lock_owned().await);
-        }
-        held
+        let held = tokio::time::timeout(LOCK_TIMEOUT, all).await;
+        held.map_err(|_| OwnerError::Overloaded { group: owned.group.id() })
     }
 
-    fn lock_of(&self, tenant: TenantId, id: DocumentId) -> Arc<tokio::sync::Mutex<()>> {
+    fn lock_of(&self, tenant: TenantId, id: RecordId) -> Arc<tokio::sync::Mutex<()>> {
         let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
         if locks.len() == locks.capacity() {
             locks.retain(|_, lock| lock.strong_count() > 0);
@@ -190,6 +200,51 @@ impl DocumentStore {
         *known = Arc::downgrade(&lock);
         lock
     }
+}
+
+fn external_records(change: &Change) -> BTreeSet<RecordId> {
+    let (Change::Create(all) | Change::Batch(all)) = change else { return BTreeSet::new() };
+    all.iter().filter_map(NewDocument::external_record).collect()
+}
+
+fn document_records(change: &Change) -> BTreeSet<RecordId> {
+    let ids: Vec<DocumentId> = match change {
+        Change::Create(all) | Change::Batch(all) => all.iter().map(|new| new.id).collect(),
+        Change::Update { id, .. } | Change::Delete { id, .. } => vec![*id],
+        Change::Redline { documents, .. } => {
+            documents.iter().filter_map(|one| DocumentId::parse(&one.id).ok()).collect()
+        }
+    };
+    ids.into_iter().map(Document::record).collect()
+}
+
+/// Gives each new document whose external id exists the id of that document, and returns the checks that this still
+/// holds.
+fn resolve(
+    group: &Group,
+    tenant: TenantId,
+    change: &mut Change,
+) -> Result<Vec<(RecordId, Check)>, Failure> {
+    let (Change::Create(all) | Change::Batch(all)) = change else { return Ok(Vec::new()) };
+    let view = group.view();
+    let mut checks = Vec::new();
+    for new in all {
+        let Some(id) = new.external_record() else { continue };
+        let record = view.records.get(tenant, &id);
+        if let Some(record) = &record {
+            new.id = record.value::<ExternalId>()?.document;
+        }
+        checks.push((id, Check::Unchanged(record.map_or(0, |record| record.version))));
+    }
+    Ok(checks)
+}
+
+/// The audit has the status that the client gets, which is 200 if the external id of a new document exists.
+fn with_status(mut request: RequestInfo, changed: &Changed) -> RequestInfo {
+    if request.status == StatusCode::CREATED && changed.has_created_nothing() {
+        request.status = StatusCode::OK.as_u16();
+    }
+    request
 }
 
 /// Admits a change. Breaks with the response if the limits refuse it, or if it repeats an earlier one.

@@ -1,22 +1,31 @@
-//! A tenant's documents as records, and the requests that change them. Texts, metadata and edits are blobs.
-
-use std::ops::Range;
+//! A tenant's documents as records. Texts, metadata, edits and files are blobs.
 
 use serde::{Deserialize, Serialize};
 
-use crate::Time;
 use crate::id::DocumentId;
 use crate::jobs::Blob;
 use crate::records::timers::Timer;
 use crate::records::{Collection, IndexEntry, RecordId, RecordKey};
+use crate::{Digest, Time};
 
+mod change;
 pub mod search;
+
+pub use change::{
+    Base, Change, Choice, Comparison, NewDocument, NotProposed, OnRefusal, Origin, Place, Redline,
+    Rules, Target, Update,
+};
 
 pub const TEXT_CHARS_MAX: usize = 5_000_000;
 /// Versions that are kept of a document. One log entry must be able to delete them all.
 pub const VERSIONS_KEPT: u64 = 2_500;
 /// Every so many versions, the whole text is kept. It bounds the edits that are undone to read an old version.
 pub const WHOLE_TEXT_EVERY: u64 = 32;
+/// Files that are kept of a document: the first one, and the newest ones.
+pub const FILES_KEPT: usize = 10;
+/// Most documents of a batch.
+pub const BATCH_DOCUMENTS_MAX: usize = 1_000;
+pub const EXTERNAL_ID_CHARS_MAX: usize = 1_000;
 
 /// The current version of a document.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +41,27 @@ pub struct Document {
     pub text: Text,
     pub created_at: Time,
     pub updated_at: Time,
+    /// The client's name for the document; see [`ExternalId`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_id: Option<String>,
+    /// The DOCX files from which versions were read, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<KeptFile>,
+}
+
+/// A DOCX file as it was uploaded.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct File {
+    pub name: Option<String>,
+    pub blob: Blob,
+    pub sha256: String,
+}
+
+/// A file, and the version that was read from it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptFile {
+    pub version: u64,
+    pub file: File,
 }
 
 /// A stored text.
@@ -52,6 +82,18 @@ impl Document {
     pub fn in_collection(value: RecordKey) -> IndexEntry {
         IndexEntry { index: RecordKey::constant("collection"), value }
     }
+
+    /// The record that leads to the document from its external id.
+    #[must_use]
+    pub fn external_record(&self) -> Option<RecordId> {
+        Some(ExternalId::record(self.collection.as_ref(), self.external_id.as_ref()?))
+    }
+
+    /// The file that has the formatting of a version: the newest one up to it, or else the first one.
+    #[must_use]
+    pub fn file_of(&self, version: u64) -> Option<&KeptFile> {
+        self.files.iter().rfind(|kept| kept.version <= version).or(self.files.first())
+    }
 }
 
 impl Collection for Document {
@@ -68,7 +110,37 @@ impl Collection for Document {
     }
 
     fn blobs(&self) -> Vec<Blob> {
-        self.metadata.into_iter().chain([self.text.blob]).collect()
+        let files = self.files.iter().map(|kept| kept.file.blob);
+        self.metadata.into_iter().chain([self.text.blob]).chain(files).collect()
+    }
+}
+
+/// Leads from an external id to its document. It is a record and not an index entry, so that a transaction can check
+/// that the id is still free.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ExternalId {
+    pub key: RecordKey,
+    #[serde(with = "id_as_text")]
+    pub document: DocumentId,
+}
+
+impl ExternalId {
+    /// The key is a hash, because an external id may be longer than a key.
+    #[must_use]
+    pub fn record(collection: Option<&RecordKey>, external_id: &str) -> RecordId {
+        let collection = collection.map_or("", RecordKey::as_str);
+        let digest = Digest::blake3(format!("{collection}\0{external_id}"));
+        RecordId::of::<Self>(RecordKey::of_id(digest))
+    }
+}
+
+impl Collection for ExternalId {
+    const NAME: &'static str = "document_external_ids";
+    const IS_PERSONAL: bool = true;
+    const RECORDS_MAX: u64 = Document::RECORDS_MAX;
+
+    fn key(&self) -> RecordKey {
+        self.key.clone()
     }
 }
 
@@ -85,6 +157,23 @@ pub struct Version {
     pub undo: Option<Blob>,
     /// See [`WHOLE_TEXT_EVERY`].
     pub text: Option<Blob>,
+    #[serde(default, skip_serializing_if = "Remark::is_empty")]
+    pub remark: Remark,
+}
+
+/// The words of a client about a version.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Remark {
+    pub comment: Option<String>,
+    /// The name that exports show. skep does not verify it.
+    pub author_name: Option<String>,
+}
+
+impl Remark {
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 impl Version {
@@ -148,92 +237,6 @@ pub enum Payload {
     Stored(Blob),
 }
 
-/// Why the owner did not propose a [`Change`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum NotProposed {
-    TooLarge { what: String, limit: u64, got: u64 },
-    DiskFull,
-}
-
-impl Change {
-    /// Bytes of the texts that the change brings. A tenant needs room for them, because the old texts stay as versions.
-    #[must_use]
-    pub fn bytes(&self) -> u64 {
-        let bytes: usize = match self {
-            Self::Create(documents) => documents.iter().map(|new| new.text.len()).sum(),
-            Self::Update { update, .. } => update.text.as_ref().map_or(0, String::len),
-            Self::Redline { documents, .. } => {
-                let changes = documents.iter().flat_map(|redline| &redline.changes);
-                changes.map(|(_, replacement)| replacement.len()).sum()
-            }
-            Self::Delete { .. } => 0,
-        };
-        bytes as u64
-    }
-}
-
-/// A change of documents. It is one log entry.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Change {
-    /// Updates those documents that exist.
-    Create(Vec<NewDocument>),
-    Update {
-        id: DocumentId,
-        if_version: Option<u64>,
-        update: Update,
-    },
-    Delete {
-        id: DocumentId,
-        if_version: Option<u64>,
-    },
-    Redline {
-        documents: Vec<Redline>,
-        unit: Unit,
-        base: Base,
-        /// Older nodes neither send nor read it.
-        #[serde(default)]
-        on_refusal: OnRefusal,
-    },
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct NewDocument {
-    pub id: DocumentId,
-    pub title: Option<String>,
-    pub collection: Option<RecordKey>,
-    pub metadata: Option<serde_json::Value>,
-    pub text: String,
-}
-
-/// New values for the fields that are present.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Update {
-    pub title: Option<String>,
-    pub metadata: Option<serde_json::Value>,
-    pub text: Option<String>,
-}
-
-/// Replacements in one document: all or none.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Redline {
-    /// As the client sent it; it may be no id.
-    pub id: String,
-    pub if_version: Option<u64>,
-    pub changes: Vec<(Place, String)>,
-}
-
-/// The part of a text that is replaced.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Place {
-    Range(Range<usize>),
-    /// Occurrences count from 1, from the left, without overlap.
-    Target {
-        text: String,
-        occurrence: usize,
-    },
-    End,
-}
-
 /// The unit of offsets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Unit {
@@ -255,25 +258,6 @@ impl Unit {
         };
         text.chars().count() + pairs
     }
-}
-
-/// The text to which the place of a replacement refers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Base {
-    /// The text before the call.
-    Original,
-    /// The result of the replacement before it.
-    Previous,
-}
-
-/// The outcome of a request if the redline of a document is refused.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum OnRefusal {
-    /// The request succeeds, and its result has the reason.
-    #[default]
-    Report,
-    /// The request has one document, and fails with it.
-    Fail,
 }
 
 /// Most readers of JSON cannot hold a number of 128 bits.

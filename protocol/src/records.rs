@@ -53,7 +53,7 @@ pub trait Collection: Serialize + DeserializeOwned {
 }
 
 /// Identifies a record of a tenant.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RecordId {
     pub collection: RecordKey,
     pub key: RecordKey,

@@ -68,6 +68,9 @@ impl ProtocolRange {
     pub const READERS: u16 = 9;
     /// First version in which a scan job names the source of its documents.
     pub const SOURCES: u16 = 9;
+    /// First version with external ids, batches, kept files, remarks on versions, rules for the targets of redlines,
+    /// and boolean searches.
+    pub const DOCUMENT_TOOLS: u16 = 9;
 
     /// Whether this version is supported.
     #[must_use]

@@ -14,6 +14,9 @@ use tests::{Cluster, Options};
 
 use crate::stage::{account, call, eventually, on_three_nodes, same, text};
 
+mod batches;
+mod rules;
+
 const MIXED: &str = "\u{FEFF}😀 cafe\u{301}\r\nשלום aaaa end";
 
 /// Sends `METHOD target` to node 1 with the key of the cluster's tenant. `null` is no body.

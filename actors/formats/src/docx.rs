@@ -31,6 +31,12 @@ struct Reader<'a, R> {
     links: Vec<Link>,
 }
 
+/// Whether a file is a DOCX. It reads only the directory of the archive.
+pub fn is_docx(file: impl Read + Seek) -> bool {
+    let archive = Archive::open(file, "DOCX");
+    archive.is_ok_and(|archive| archive.names().iter().any(|name| name.starts_with(BODY)))
+}
+
 pub(crate) fn read(
     archive: &mut Archive<impl Read + Seek>,
     sink: &mut Sink<'_>,

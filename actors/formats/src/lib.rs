@@ -32,6 +32,7 @@ pub mod worker;
 mod xml;
 
 pub use content::{Origin, Place, UNREAD_MAX, Unread, bounded};
+pub use docx::is_docx;
 pub use error::ReadError;
 pub use file::read;
 pub use sink::{Document, Format, Item, Options};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::answer::Source;
 use crate::outline::Cursor;
 use crate::passages::passages;
-use crate::query::{Pattern, Query};
+use crate::query::{Pattern, Phrase, Query};
 use crate::words::{fold, stems, words};
 use crate::{IsLate, Key, Passage};
 
@@ -203,38 +203,60 @@ impl TextIndex {
         Ok(())
     }
 
-    /// The texts that have all words of a query, with their scores. Some may lack a phrase, which
+    /// The texts that have the words of a query, with their scores. Some may lack a phrase, which
     /// [`Query::occurrences`] shows.
     pub fn find(
         &self,
         query: &Query,
         is_late: IsLate<'_>,
     ) -> Result<Option<Vec<(Key, f32)>>, Error> {
-        let mut found: Option<Vec<(Passage, f32)>> = None;
-        for pattern in query.phrases.iter().flatten() {
-            if is_late() {
-                return Ok(None);
+        let mut found = None;
+        for choice in query.choices() {
+            let mut any = Vec::new();
+            for phrase in choice {
+                let Some(scores) = self.find_phrase(phrase, is_late)? else { return Ok(None) };
+                any.extend(scores);
             }
-            let (_, mut scores) = self.scores(Level::Text, pattern)?;
-            if let Some(before) = found {
-                scores.retain_mut(|(unit, score)| {
-                    let at = before.binary_search_by_key(unit, |&(unit, _)| unit);
-                    at.map(|at| *score += before[at].1).is_ok()
-                });
-            }
-            found = Some(scores);
+            any.sort_by_key(|&(unit, _)| unit);
+            any.dedup_by(|next, first| {
+                let is_same = next.0 == first.0;
+                first.1 += if is_same { next.1 } else { 0.0 };
+                is_same
+            });
+            found = Some(in_both(found, any));
         }
-        let mut found: Vec<_> =
-            found.into_iter().flatten().map(|(unit, score)| (unit.key, score)).collect();
-        for phrase in
-            query.phrases.iter().flat_map(|phrase| phrase.split(|part| part.word().is_none()))
-        {
+        let mut found = found.unwrap_or_default();
+        // Only the text shows whether it has a longer phrase.
+        for phrase in query.excluded().filter(|phrase| phrase.patterns.len() == 1) {
+            let Some(having) = self.find_phrase(phrase, is_late)? else { return Ok(None) };
+            found.retain(|(unit, _)| having.binary_search_by_key(unit, |&(unit, _)| unit).is_err());
+        }
+        Ok(Some(found.into_iter().map(|(unit, score)| (unit.key, score)).collect()))
+    }
+
+    /// The texts that may have a phrase, sorted.
+    fn find_phrase(
+        &self,
+        phrase: &Phrase,
+        is_late: IsLate<'_>,
+    ) -> Result<Option<Vec<(Passage, f32)>>, Error> {
+        let mut found = None;
+        for pattern in &phrase.patterns {
             if is_late() {
                 return Ok(None);
             }
-            if phrase.len() > 1 {
-                let keys = self.store.phrase(&self.tenant, phrase)?;
-                found.retain(|(key, _)| keys.contains(key) || self.recent.contains_key(key));
+            found = Some(in_both(found, self.scores(Level::Text, pattern)?.1));
+        }
+        let mut found = found.unwrap_or_default();
+        for words in phrase.patterns.split(|part| part.word().is_none()) {
+            if is_late() {
+                return Ok(None);
+            }
+            if words.len() > 1 {
+                let keys = self.store.phrase(&self.tenant, words)?;
+                found.retain(|(unit, _)| {
+                    keys.contains(&unit.key) || self.recent.contains_key(&unit.key)
+                });
             }
         }
         Ok(Some(found))
@@ -325,4 +347,18 @@ impl TextIndex {
         postings.sort_unstable_by_key(|posting| posting.unit);
         Ok(postings)
     }
+}
+
+/// The units of two sorted lists that both have, with the sums of their scores. `None` has all units.
+fn in_both(
+    before: Option<Vec<(Passage, f32)>>,
+    mut scores: Vec<(Passage, f32)>,
+) -> Vec<(Passage, f32)> {
+    if let Some(before) = before {
+        scores.retain_mut(|(unit, score)| {
+            let at = before.binary_search_by_key(unit, |&(unit, _)| unit);
+            at.map(|at| *score += before[at].1).is_ok()
+        });
+    }
+    scores
 }

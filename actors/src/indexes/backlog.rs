@@ -197,13 +197,14 @@ fn text_sizes(group: &Group, tenant: TenantId, change: &Change) -> BTreeMap<Docu
     };
     let mut sizes = BTreeMap::new();
     match change {
-        Change::Create(documents) => {
+        Change::Create(documents) | Change::Batch(documents) => {
             sizes.extend(documents.iter().map(|new| (new.id, new.text.len())));
         }
         Change::Update { id, update, .. } => {
             let bytes = update.text.as_ref().map(String::len).or_else(|| stored(*id));
             sizes.extend(bytes.map(|bytes| (*id, bytes)));
         }
+        Change::Redline { is_dry_run: true, .. } | Change::Delete { .. } => {}
         Change::Redline { documents, .. } => {
             for redline in documents {
                 let Ok(id) = DocumentId::parse(&redline.id) else { continue };
@@ -211,7 +212,6 @@ fn text_sizes(group: &Group, tenant: TenantId, change: &Change) -> BTreeMap<Docu
                 sizes.extend(stored(id).map(|bytes| (id, bytes + added)));
             }
         }
-        Change::Delete { .. } => {}
     }
     sizes
 }

@@ -13,7 +13,7 @@ use protocol::peer::OwnerResponse;
 use protocol::{GroupId, Refusal, TenantId};
 use raft::Group;
 use search::IsLate;
-use search::query::Query;
+use search::query::{BadQuery, Query, Syntax};
 use search::ranking::{self, Ranked};
 use search::text::Ranking;
 use search::vectors::Filter;
@@ -75,12 +75,11 @@ impl Indexes {
     ) -> Result<SearchResponse, IndexError> {
         match request {
             Request::Documents { query, tags, ranks } => {
-                let corpus = self.current(group, tenant).await?;
-                let state = Arc::clone(&corpus.state).read_owned().await;
-                self.compute(tenant, state, move |state, is_late| {
-                    documents(state, &query, tags, ranks, is_late)
-                })
-                .await
+                self.documents(group, tenant, Query::parse(&query), tags, ranks).await
+            }
+            Request::BooleanDocuments { query, tags, ranks } => {
+                let query = Query::parse_in(Syntax::Boolean, &query);
+                self.documents(group, tenant, query, tags, ranks).await
             }
             Request::Passages { question, tags, mode, limit } => {
                 let corpus = self.current(group, tenant).await?;
@@ -95,6 +94,24 @@ impl Indexes {
             }
             Request::History(search) => self.search_history(group, tenant, search).await,
         }
+    }
+
+    async fn documents(
+        self: &Arc<Self>,
+        group: &Group,
+        tenant: TenantId,
+        query: Result<Query, BadQuery>,
+        tags: Vec<Tag>,
+        ranks: Range<usize>,
+    ) -> Result<SearchResponse, IndexError> {
+        // The node of the client has checked the query.
+        let Ok(query) = query else { return Ok(SearchResponse::Documents(Vec::new())) };
+        let corpus = self.current(group, tenant).await?;
+        let state = Arc::clone(&corpus.state).read_owned().await;
+        self.compute(tenant, state, move |state, is_late| {
+            documents(state, &query, tags, ranks, is_late)
+        })
+        .await
     }
 
     /// Waits until the text index of a tenant has all documents of the replica.
@@ -231,14 +248,12 @@ fn failure(error: IndexError, group: GroupId, tenant: TenantId) -> OwnerError {
 
 fn documents(
     state: &State,
-    query: &str,
+    query: &Query,
     tags: Vec<Tag>,
     ranks: Range<usize>,
     is_late: IsLate<'_>,
 ) -> Result<SearchResponse, IndexError> {
-    // The node of the client has checked the query.
-    let Ok(query) = Query::parse(query) else { return Ok(SearchResponse::Documents(Vec::new())) };
-    let mut found = state.text.find(&query, is_late)?.ok_or(IndexError::Deadline)?;
+    let mut found = state.text.find(query, is_late)?.ok_or(IndexError::Deadline)?;
     let allows = state.filter(tags, is_late)?;
     found.retain(|&(key, _)| allows(key));
     // Of documents with equal scores, the oldest comes first.

@@ -51,7 +51,8 @@ impl FromShape for Index {
             let name = name?;
             let id = DocumentId(u128::from_be_bytes(*Digest::blake3(&name).0.first_chunk()?));
             let collection = Some(RecordKey::constant(COLLECTION));
-            Some((id, NewDocument { id, title: Some(name), collection, metadata, text: text? }))
+            let new = NewDocument::new(id, text?);
+            Some((id, NewDocument { title: Some(name), collection, metadata, ..new }))
         };
         let all = object.required("documents", |all| {
             all.list(1..=redline::DOCUMENTS_MAX, |one| one.object(document))

@@ -9,7 +9,7 @@ use axum::response::Response;
 use documents::redline::{self as native, Asked, DOCUMENTS_MAX};
 use documents::search::occurrences::Find;
 use documents::{Create, NUMBER_MAX, Named, NewText, Parts, change_documents, required_version};
-use protocol::documents::{Base, Change, OnRefusal, Place, Redline, Unit};
+use protocol::documents::{Base, Change, OnRefusal, Place, Redline, Remark, Unit};
 use protocol::id::DocumentId;
 use serde_json::{Value, json};
 use utoipa_axum::router::OpenApiRouter;
@@ -69,7 +69,7 @@ impl FromShape for Targets {
     const BODY_BYTES_MAX: usize = native::BODY_BYTES_MAX;
 
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
-        batch(object, |object| native::target(object, "target_text")).map(Self)
+        batch(object, |object| native::target(object, "target_text").map(Place::Target)).map(Self)
     }
 }
 
@@ -312,8 +312,14 @@ impl Call {
     ) -> Result<(CommittedWrite, Vec<RedlineResult>), Problem> {
         self.caller.check_size(documents.len(), self.body.bytes)?;
         let write = self.caller.idempotent_write(&self.idempotency, self.body);
-        let change =
-            Change::Redline { documents, unit: Unit::Char, base: Base::Previous, on_refusal };
+        let change = Change::Redline {
+            documents,
+            unit: Unit::Char,
+            base: Base::Previous,
+            on_refusal,
+            remark: Remark::default(),
+            is_dry_run: false,
+        };
         let (written, changed) =
             change_documents(&self.app, &self.caller, change, &write, StatusCode::OK).await?;
         Ok((written, changed.redlines))

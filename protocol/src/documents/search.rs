@@ -176,6 +176,12 @@ pub enum Request {
     },
     Status,
     History(HistoryQuery),
+    /// Like [`Self::Documents`], for a query with `OR` and `-word`.
+    BooleanDocuments {
+        query: String,
+        tags: Vec<Tag>,
+        ranks: Range<usize>,
+    },
 }
 
 /// A list of a tenant that grows with use and can be searched.

@@ -16,7 +16,7 @@ pub const KEY_BYTES_MAX: usize = 200;
 pub struct BadKey;
 
 /// A key of a record, a value in an index, or the name of a collection or index. The default sorts first.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RecordKey(String);
 
 impl RecordKey {

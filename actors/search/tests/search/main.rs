@@ -9,7 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use search::answer::terms;
 use search::best;
 use search::passages::{PASSAGE_BYTES_MAX, passages, sentences};
-use search::query::{BadQuery, Query};
+use search::query::{BadQuery, Query, Syntax};
 use search::rows::{BLOCK_ROWS, RowIndex};
 use search::text::{Analysed, Store, TextIndex};
 use search::vectors::{VectorIndex, cosine, quantise};
@@ -62,6 +62,31 @@ fn a_query_finds_each_occurrence_in_any_case_and_script() {
 }
 
 #[test]
+fn the_boolean_syntax_has_alternatives_and_exclusions() {
+    let text = "The rent or the fee is due - in May.";
+    let found = |syntax, query| {
+        let found = Query::parse_in(syntax, query).unwrap().occurrences(text, 9, &|| false);
+        found.unwrap().into_iter().map(|bytes| &text[bytes]).collect::<Vec<_>>().join(" ")
+    };
+    for (query, wanted) in [
+        ("rent OR deposit due", "rent due"),
+        ("deposit OR \"the fee\" OR rent", "rent the fee"),
+        ("rent deposit OR charge", ""),
+        ("rent -may", ""),
+        ("rent -june -\"fee due\"", "rent"),
+        ("rent -\"in may\"", ""),
+        ("due - may -- \"OR\"", "or due May"),
+    ] {
+        assert_eq!(found(Syntax::Boolean, query), wanted, "{query}");
+    }
+    assert_eq!(found(Syntax::Plain, "rent OR -may"), "rent or May");
+    for query in ["OR a", "a OR", "a OR OR b", "a OR -b", "c -a OR b"] {
+        assert_eq!(Query::parse_in(Syntax::Boolean, query), Err(BadQuery::Alternative), "{query}");
+    }
+    assert_eq!(Query::parse_in(Syntax::Boolean, "-a"), Err(BadQuery::OnlyExcluded));
+}
+
+#[test]
 fn scores_depend_on_neither_history_nor_commits_nor_other_tenants() {
     let (dir, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(1));
     let store = Arc::new(Store::open(dir.path()).unwrap());
@@ -84,8 +109,12 @@ fn scores_depend_on_neither_history_nor_commits_nor_other_tenants() {
     }
     let mut fresh = open("c");
     texts.iter().for_each(|(&key, text)| fresh.insert(key, Analysed::new("", text)));
-    for query in ["lease", "term* due", "leasd~1", "trem~1", "ret~2", "\"the term\"", "東京 😀"]
-        .map(|query| Query::parse(query).unwrap())
+    let plain = ["lease", "term* due", "leasd~1", "trem~1", "ret~2", "\"the term\"", "東京 😀"];
+    let boolean = ["lease OR \"the term\" due", "none OR lease -\"due 東京 due\" -none"];
+    for query in plain
+        .into_iter()
+        .chain(boolean)
+        .map(|query| Query::parse_in(Syntax::Boolean, query).unwrap())
     {
         let matches = |key: &u64| !query.occurrences(&texts[key], 1, &|| false).unwrap().is_empty();
         let [found, expected] = [&index, &fresh].map(|index| {

@@ -165,13 +165,8 @@ impl Part {
         let items = parsers::read(grant, Content::Memory(self.content.clone()), options);
         let (text, account) = uploads::whole_text(items, "/file").await?;
         let metadata = Some(json!({"filename": title}));
-        let document = NewDocument {
-            id: documents::new_id(),
-            title: Some(title),
-            collection: None,
-            metadata,
-            text,
-        };
+        let new = NewDocument::new(documents::new_id(), text);
+        let document = NewDocument { title: Some(title), metadata, ..new };
         Ok((document, account.unread))
     }
 }

@@ -8,7 +8,6 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use jobs::uploads::Account;
 use protocol::documents::{Change, Unit, Update};
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
@@ -17,30 +16,30 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
-use web::admission::storing;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
-use web::conditions::{Conditions, tagged};
-use web::error::{Code, Problem};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::conditions::Conditions;
+use web::error::Problem;
+use web::idempotency::Idempotency;
 use web::json::{BodyDigests, Json, WithStored};
 use web::openapi::ProblemResponse;
 use web::query::{Consistency, FromQuery, NoQuery, Parameters, Query, Read, Segments, key};
-use web::records::internal;
-use web::replies::Once;
 
+mod batch;
 mod diff;
 mod fields;
 pub mod history;
 mod list;
 pub mod redline;
 mod store;
+mod write;
 
-use fields::Patch;
 pub(crate) use fields::collection;
+use fields::{Content, Patch, PutText};
 pub use fields::{Create, NewText, check_title, metadata, new_id, text};
 pub use list::all;
 pub use store::{change_documents, required_version, stored_document};
+use write::Request;
 
 const ALL: &str = "/v1/documents";
 const ONE: &str = "/v1/documents/{id}";
@@ -55,12 +54,17 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
     let own = OpenApiRouter::new()
         .routes(routes!(list::list, create))
         .routes(routes!(get, patch, delete));
-    own.routes(routes!(put_text)).merge(history::routes()).merge(redline::routes())
+    own.routes(routes!(put_text))
+        .merge(history::routes())
+        .merge(redline::routes())
+        .merge(batch::routes())
 }
 
 /// Store a document
 #[utoipa::path(post, path = ALL, tag = "documents", operation_id = "documents_create",
-    responses((status = 201, description = "The document", body = StoredDocument)))]
+    responses((status = 201, description = "The document", body = StoredDocument),
+        (status = 200, description = "The `external_id` exists: its next version, or the same if nothing differs",
+            body = StoredDocument)))]
 async fn create(
     State(app): State<App>,
     caller: Caller<JOBS_WRITE>,
@@ -78,20 +82,17 @@ pub async fn store_new(
     idempotency: &Idempotency,
     body: Json<Create>,
 ) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(idempotency, body.digests);
-    let is_file = body.value.is_file();
-    let create = async |grant| {
-        let (change, account) = match body.value.into_change(app, caller, grant).await {
-            Ok(found) => found,
-            Err(problem) => (replay_only(problem, &write)?, Account::default()),
-        };
-        write_one(app, caller, change, &write, StatusCode::CREATED, Some(account)).await
+    let status = StatusCode::CREATED;
+    let request = Request { app, caller, idempotency, body: body.digests, status };
+    let is_file = body.value.content.is_file();
+    let change = async |grant| {
+        let (change, account) = body.value.into_change(app, caller, grant).await?;
+        Ok((change, Some(account)))
     };
-    if !is_file {
-        return Box::pin(create(None)).await;
+    if is_file {
+        return request.commit_file(|grant| change(Some(grant))).await;
     }
-    let once = Once::new(app, caller, idempotency, body.digests).demand(storing(1));
-    Ok(tagged(once.status(StatusCode::CREATED).respond(|grant| create(Some(grant))).await?, 1))
+    request.commit(Box::pin(change(None)).await).await
 }
 
 /// The metadata of a document as it is stored.
@@ -189,7 +190,7 @@ pub async fn read(
     conditions.select((Extension(served), axum::Json(shown)).into_response(), version)
 }
 
-/// Replace the text of a document
+/// Replace the text of a document, by a text or an uploaded file
 #[utoipa::path(put, path = "/v1/documents/{id}/text", tag = "documents", operation_id = "documents_put_text",
     params(("id" = String, Path, description = "The document"), Conditions),
     responses((status = 200, description = "The new version", body = StoredDocument),
@@ -201,12 +202,21 @@ async fn put_text(
     _: NoQuery,
     conditions: Conditions,
     idempotency: Idempotency,
-    body: Json<NewText>,
+    body: Json<PutText>,
 ) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
-    caller.check_size(1, body.value.0.len() as u64)?;
-    let fields = Update { text: Some(body.value.0), ..Update::default() };
-    update(&app, &caller, key(path)?, fields, &conditions, &write).await
+    let id = key(path)?;
+    let request = Request::update(&app, &caller, &idempotency, body.digests);
+    let is_file = body.value.is_file();
+    let change = async |grant| {
+        let Content { text, origin, account, .. } = body.value.read(&app, &caller, grant).await?;
+        let if_version = required_version(&app, caller.tenant, id, &conditions).await?;
+        let update = Update { text: Some(text), origin, ..Update::default() };
+        Ok((Change::Update { id, if_version, update }, is_file.then_some(account)))
+    };
+    if is_file {
+        return request.commit_file(|grant| change(Some(grant))).await;
+    }
+    request.commit(Box::pin(change(None)).await).await
 }
 
 /// Replace the title or the metadata of a document
@@ -223,8 +233,10 @@ async fn patch(
     idempotency: Idempotency,
     body: Json<Patch>,
 ) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
-    update(&app, &caller, key(path)?, body.value.0, &conditions, &write).await
+    let id = key(path)?;
+    let if_version = required_version(&app, caller.tenant, id, &conditions).await?;
+    let change = Change::Update { id, if_version, update: body.value.0 };
+    Request::update(&app, &caller, &idempotency, body.digests).commit(Ok((change, None))).await
 }
 
 /// Delete a document with all its versions
@@ -260,43 +272,4 @@ pub async fn remove(
         change_documents(app, caller, Change::Delete { id, if_version }, &write, StatusCode::OK)
             .await?;
     Ok(written.respond(StatusCode::OK, body))
-}
-
-async fn update(
-    app: &App,
-    caller: &Caller<JOBS_WRITE>,
-    id: DocumentId,
-    update: Update,
-    conditions: &Conditions,
-    write: &IdempotentWrite,
-) -> Result<Response, Problem> {
-    let if_version = required_version(app, caller.tenant, id, conditions).await?;
-    let change = Change::Update { id, if_version, update };
-    write_one(app, caller, change, write, StatusCode::OK, None).await
-}
-
-/// The change for a request whose file or version is missing. It names no existing document, so a repeated request
-/// gets its first response and every other one 404.
-fn replay_only(problem: Problem, write: &IdempotentWrite) -> Result<Change, Problem> {
-    if problem.code() != Code::NotFound || write.key.is_none() {
-        return Err(problem);
-    }
-    Ok(Change::Update { id: new_id(), if_version: None, update: Update::default() })
-}
-
-async fn write_one(
-    app: &App,
-    caller: &Caller<JOBS_WRITE>,
-    change: Change,
-    write: &IdempotentWrite,
-    status: StatusCode,
-    account: Option<Account>,
-) -> Result<Response, Problem> {
-    let (written, changed) = change_documents(app, caller, change, write, status).await?;
-    let document = changed.documents.into_iter().next().ok_or_else(|| internal(()))?;
-    let document = match account {
-        Some(Account { note, unread }) => StoredDocument { note, unread: Some(unread), ..document },
-        None => document,
-    };
-    Ok(tagged(written.respond(status, &document), document.version))
 }

@@ -29,9 +29,11 @@ pub(super) fn diff(old: &str, new: &str, unit: Unit, changes_max: usize) -> Vec<
         let [from, to] =
             [0, 1].map(|side| joined[0][side].start..joined[joined.len() - 1][side].end);
         let start = end + unit.count(&old[byte..from.start]);
-        (byte, end) = (from.end, start + unit.count(&old[from]));
-        changes
-            .push(Replacement { range: TextRange { start, end }, replacement: new[to].to_owned() });
+        byte = from.end;
+        let old = old[from].to_owned();
+        end = start + unit.count(&old);
+        let range = TextRange { start, end };
+        changes.push(Replacement { range, old, replacement: new[to].to_owned() });
     }
     changes
 }
@@ -90,8 +92,9 @@ mod tests {
             let (changes, mut text) =
                 (diff(&old, &new, Unit::Char, round % 7 + 1), old.chars().collect::<Vec<_>>());
             assert!(changes.len() <= round % 7 + 1);
-            for Replacement { range, replacement } in changes.iter().rev() {
-                text.splice(range.start..range.end, replacement.chars());
+            for Replacement { range, old, replacement } in changes.iter().rev() {
+                let replaced = text.splice(range.start..range.end, replacement.chars());
+                assert_eq!(replaced.collect::<String>(), *old);
             }
             assert_eq!(String::from_iter(text), new);
         }

@@ -2,8 +2,10 @@
 
 use actors::admission::Grant;
 use formats::{TITLE_CHARS_MAX, title_of};
-use jobs::uploads::{Account, file_text};
-use protocol::documents::{Change, NewDocument, TEXT_CHARS_MAX, Update};
+use jobs::uploads::{Account, FileText, file_text};
+use protocol::documents::{
+    Change, EXTERNAL_ID_CHARS_MAX, NewDocument, Origin, Remark, TEXT_CHARS_MAX, Update,
+};
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
 use serde_json::Value;
@@ -18,54 +20,123 @@ const METADATA_BYTES_MAX: usize = 16 << 10;
 const METADATA_LEVELS_MAX: usize = 100;
 /// `serde_json` reads an object with such a key as another value, or fails.
 const RESERVED_KEY_PREFIX: &str = "$serde_json::private::";
+const COMMENT_CHARS_MAX: usize = 2_000;
+const AUTHOR_CHARS_MAX: usize = 200;
 
-request_schemas!(Create = "CreateDocument", Patch = "UpdateDocument", NewText = "DocumentText");
+request_schemas!(
+    Create = "CreateDocument",
+    Patch = "UpdateDocument",
+    NewText = "DocumentText",
+    PutText = "PutDocumentText"
+);
 
 /// The body that creates a document.
 #[derive(Debug)]
 pub struct Create {
-    fields: Update,
-    file_id: Option<String>,
-    collection: Option<RecordKey>,
+    /// Its text is empty.
+    document: NewDocument,
+    pub(super) content: PutText,
 }
 
 impl FromShape for Create {
     const BODY_BYTES_MAX: usize = DOCUMENTS_BODY_BYTES_MAX;
 
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
-        let fields = Update { text: object.optional("text", text), ..Patch::from_shape(object)?.0 };
-        let file_id = object
-            .optional("file_id", |id| id.about("An uploaded file, instead of `text`").text(1..=64));
-        Some(Self { fields, file_id, collection: collection(object) })
+        Some(Self { document: labelled(object)?, content: PutText::from_shape(object)? })
     }
 }
 
 impl Create {
-    pub fn is_file(&self) -> bool {
-        self.file_id.is_some() && self.fields.text.is_none()
-    }
-
     /// The change that stores the document, and the account of its file. Only a file needs a grant.
-    pub async fn into_change(
+    pub(super) async fn into_change(
         self,
         app: &App,
         caller: &Caller<JOBS_WRITE>,
         grant: Option<Grant>,
     ) -> Result<(Change, Account), Problem> {
-        let Self { fields: Update { mut title, metadata, text }, file_id, collection } = self;
-        let (text, account) = match (text, file_id, grant) {
-            (Some(text), None, _) => (text, Account::default()),
-            (None, Some(id), Some(grant)) => {
-                let file = Box::pin(file_text(app, grant, &id)).await?;
-                title = title.or_else(|| file.name.as_deref().map(title_of));
-                (file.text, file.account)
+        let Content { text, origin, file_name, account } =
+            self.content.read(app, caller, grant).await?;
+        let title = self.document.title.clone().or_else(|| file_name.as_deref().map(title_of));
+        Ok((Change::Create(vec![NewDocument { title, text, origin, ..self.document }]), account))
+    }
+}
+
+/// Reads the fields of a new document apart from its content.
+pub(super) fn labelled(object: &mut Object<'_, '_>) -> Option<NewDocument> {
+    let Patch(Update { title, metadata, .. }) = Patch::from_shape(object)?;
+    let external_id = object.optional("external_id", |id| {
+        id.about("Your own name for it. If the collection has it, the call makes the next version")
+            .text(1..=EXTERNAL_ID_CHARS_MAX)
+    });
+    check_title(object, "external_id", external_id.as_deref());
+    let collection = collection(object);
+    let empty = NewDocument::new(new_id(), String::new());
+    Some(NewDocument { title, collection, metadata, external_id, ..empty })
+}
+
+/// The content of a version: a text or an uploaded file.
+#[derive(Debug)]
+pub(super) struct PutText {
+    text: Option<String>,
+    file_id: Option<String>,
+    remark: Remark,
+}
+
+/// A [`PutText`] whose file was read.
+pub(super) struct Content {
+    pub(super) text: String,
+    pub(super) origin: Origin,
+    file_name: Option<String>,
+    pub(super) account: Account,
+}
+
+impl FromShape for PutText {
+    const BODY_BYTES_MAX: usize = DOCUMENTS_BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let text = object.optional("text", text);
+        let file_id = object
+            .optional("file_id", |id| id.about("An uploaded file, instead of `text`").text(1..=64));
+        Some(Self { text, file_id, remark: remark(object) })
+    }
+}
+
+impl PutText {
+    pub(super) fn is_file(&self) -> bool {
+        self.file_id.is_some() && self.text.is_none()
+    }
+
+    /// Only a file needs a grant.
+    pub(super) async fn read(
+        self,
+        app: &App,
+        caller: &Caller<JOBS_WRITE>,
+        grant: Option<Grant>,
+    ) -> Result<Content, Problem> {
+        let FileText { name, text, account, docx } = match (self.text, self.file_id, grant) {
+            (Some(text), None, _) => {
+                FileText { name: None, text, account: Account::default(), docx: None }
             }
+            (None, Some(id), Some(grant)) => Box::pin(file_text(app, grant, &id)).await?,
             _ => return Err(Problem::invalid("/text", "either text or file_id is required")),
         };
         caller.check_size(1, text.len() as u64)?;
-        let document = NewDocument { id: new_id(), title, collection, metadata, text };
-        Ok((Change::Create(vec![document]), account))
+        let origin = Origin { remark: self.remark, file: docx };
+        Ok(Content { text, origin, file_name: name, account })
     }
+}
+
+/// Reads `comment` and `author`.
+pub(super) fn remark(object: &mut Object<'_, '_>) -> Remark {
+    let comment = object.optional("comment", |comment| {
+        comment.about("The reason for the new version; exports show it").text(0..=COMMENT_CHARS_MAX)
+    });
+    let author_name = object.optional("author", |name| {
+        name.about("The name that exports show for the new version").text(0..=AUTHOR_CHARS_MAX)
+    });
+    check_title(object, "author", author_name.as_deref());
+    let stated = |text: Option<String>| text.filter(|text| !text.trim().is_empty());
+    Remark { comment: stated(comment), author_name: stated(author_name) }
 }
 
 /// Body of `PATCH /v1/documents/{id}`.
@@ -76,7 +147,7 @@ impl FromShape for Patch {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let title = object.optional("title", |title| title.text(0..=TITLE_CHARS_MAX));
         check_title(object, "title", title.as_deref());
-        Some(Self(Update { title, metadata: metadata(object, "metadata"), text: None }))
+        Some(Self(Update { title, metadata: metadata(object, "metadata"), ..Update::default() }))
     }
 }
 
@@ -96,7 +167,7 @@ pub fn new_id() -> DocumentId {
     DocumentId(uuid::Uuid::now_v7().as_u128())
 }
 
-/// Checks a field that becomes the title of a document.
+/// Checks a field that is shown on one line, such as a title.
 pub fn check_title(object: &Object<'_, '_>, name: &str, title: Option<&str>) {
     if title.is_some_and(|title| title.contains(char::is_control)) {
         object.mistake(name, "must have no control characters");
@@ -114,8 +185,8 @@ pub(crate) fn collection(object: &mut Object<'_, '_>) -> Option<RecordKey> {
 /// Reads metadata, or a filter for it.
 pub fn metadata(object: &mut Object<'_, '_>, name: &str) -> Option<Value> {
     let value =
-        object.optional(name, |value| value.about("An object of at most 16 KiB").exact_json())?;
-    if !value.is_object() || value.to_string().len() > METADATA_BYTES_MAX {
+        object.optional(name, |value| value.about("An object of at most 16 KiB").exact_object())?;
+    if value.to_string().len() > METADATA_BYTES_MAX {
         object.mistake(name, format!("must be an object of at most {METADATA_BYTES_MAX} bytes"));
     } else if !is_readable(&value, METADATA_LEVELS_MAX) {
         let detail = format!(

@@ -9,7 +9,6 @@ use api::List;
 use api::documents::{DocumentDiff, DocumentVersion, StoredDocument};
 use axum::Extension;
 use axum::extract::State;
-use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use protocol::documents::{
     Change, Document, Splice, TEXT_CHARS_MAX, Unit, Update, Version, WHOLE_TEXT_EVERY,
@@ -29,6 +28,7 @@ use web::query::{Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query
 use web::records::internal;
 
 use super::redline::CHANGES_MAX;
+use super::write::Request;
 use super::{NUMBER_MAX, Named, content_of, store};
 use crate::documents::store::{required_version, stored_document, values};
 
@@ -121,10 +121,12 @@ pub async fn version_page(
     let rows = values::<Version>(app, caller.tenant, query, consistency).await?;
     let is_cut = rows.has_more && rows.values.iter().all(|row| row.document == id);
     let mut own = rows.values.into_iter().filter(|row| row.document == id);
-    let show = |Version { version, author, created_at, .. }| DocumentVersion {
+    let show = |Version { version, author, created_at, remark, .. }| DocumentVersion {
         version,
         author,
         created_at: created_at.to_string(),
+        author_name: remark.author_name,
+        comment: remark.comment,
     };
     let shown: Vec<_> = own.by_ref().take(page.limit).map(show).collect();
     let last = shown.last().filter(|_| is_cut || own.next().is_some());
@@ -203,7 +205,6 @@ async fn restore(
     idempotency: Idempotency,
     body: Json<Restore>,
 ) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
     let tenant = caller.tenant;
     let id = path?.0.0;
     let version = body.value.0;
@@ -211,13 +212,12 @@ async fn restore(
         Ok((document, _)) => Box::pin(text_at(&app, tenant, &document, version)).await,
         Err(problem) => Err(problem),
     };
-    let (change, _memory) = match earlier {
-        Ok(TextAt { text, memory, .. }) => {
-            let if_version = required_version(&app, tenant, id, &conditions).await?;
-            let update = Update { text: Some(text), ..Update::default() };
-            (Change::Update { id, if_version, update }, memory)
-        }
-        Err(problem) => (super::replay_only(problem, &write)?, None),
+    let request = Request::update(&app, &caller, &idempotency, body.digests);
+    let TextAt { text, memory: _memory, .. } = match earlier {
+        Ok(earlier) => earlier,
+        Err(problem) => return request.commit(Err(problem)).await,
     };
-    super::write_one(&app, &caller, change, &write, StatusCode::OK, None).await
+    let if_version = required_version(&app, tenant, id, &conditions).await?;
+    let update = Update { text: Some(text), ..Update::default() };
+    request.commit(Ok((Change::Update { id, if_version, update }, None))).await
 }

@@ -7,14 +7,14 @@ use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use protocol::TenantId;
-use protocol::documents::Document;
+use protocol::documents::{Document, ExternalId};
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
 use search::words::fold;
 use serde_json::Value;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
-use web::error::Problem;
+use web::error::{Code, Problem};
 use web::json::WithStored;
 use web::memory::{self, PAGE_BYTES_MAX};
 use web::query::{Consistency, FromQuery, Order, PAGE_LIMIT_MAX, Page, Parameters, Query, Read};
@@ -25,7 +25,7 @@ use super::{ALL, stored_metadata};
 
 /// Pages of records that one page of a list looks through for a title.
 const PAGES_SCANNED_MAX: usize = 10;
-/// Most bytes of a document in a list, without its metadata.
+/// Most bytes of a document in a list, without its metadata and the names of its source.
 const ROW_BYTES_MAX: usize = 2 << 10;
 
 /// Query of `GET /v1/documents`.
@@ -33,6 +33,7 @@ const ROW_BYTES_MAX: usize = 2 << 10;
 pub(super) struct Listing {
     collection: Option<RecordKey>,
     title: Option<String>,
+    external_id: Option<String>,
     page: Page,
 }
 
@@ -42,7 +43,10 @@ impl FromQuery for Listing {
         let title = parameters.text("title").map(|title| folded(&title));
         parameters.about("collection", "Only documents of this collection");
         parameters.about("title", "Part of the title, in any case");
-        Some(Self { collection, title, page: Page::read(parameters) })
+        let external_id = parameters.text("external_id");
+        parameters
+            .about("external_id", "Only the document with it, in `collection` or outside of any");
+        Some(Self { collection, title, external_id, page: Page::read(parameters) })
     }
 }
 
@@ -88,6 +92,9 @@ impl Listing {
         after: Option<DocumentId>,
         consistency: Consistency,
     ) -> Result<Found, Problem> {
+        if let Some(external_id) = &self.external_id {
+            return self.look_up(app, tenant, external_id, consistency).await;
+        }
         let limit = if self.title.is_some() { PAGE_LIMIT_MAX } else { self.page.limit };
         let mut found = Found { documents: Vec::new(), last: after, served: None };
         for _ in 0..PAGES_SCANNED_MAX {
@@ -101,6 +108,27 @@ impl Listing {
             if found.last.is_none() || found.documents.len() >= self.page.limit {
                 break;
             }
+        }
+        Ok(found)
+    }
+
+    async fn look_up(
+        &self,
+        app: &App,
+        tenant: TenantId,
+        external_id: &str,
+        consistency: Consistency,
+    ) -> Result<Found, Problem> {
+        let mut found = Found { documents: Vec::new(), last: None, served: None };
+        let key = ExternalId::record(self.collection.as_ref(), external_id).key;
+        let Some((entry, _)) = app.find::<ExternalId>(tenant, key).await? else { return Ok(found) };
+        match store::stored_document(app, tenant, entry.document, consistency).await {
+            Ok((document, served)) => {
+                found.served = Some(served);
+                found.documents.extend(Some(document).filter(|it| self.matches(it)));
+            }
+            Err(problem) if problem.code() == Code::NotFound => {}
+            Err(problem) => return Err(problem),
         }
         Ok(found)
     }
@@ -124,6 +152,8 @@ impl Found {
     fn cut_to_page(&mut self, limit: usize) -> usize {
         let mut bytes = 0;
         let fitting = self.documents.iter().take(limit).take_while(|document| {
+            let file_name = document.files.last().and_then(|kept| kept.file.name.as_ref());
+            bytes += document.external_id.iter().chain(file_name).map(String::len).sum::<usize>();
             bytes += ROW_BYTES_MAX + document.metadata.map_or(0, |blob| blob.bytes as usize);
             bytes <= PAGE_BYTES_MAX
         });

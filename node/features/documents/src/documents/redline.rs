@@ -4,7 +4,10 @@ use api::documents::RedlineResults;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use protocol::documents::{Base, Change, OnRefusal, Place, Redline, TEXT_CHARS_MAX, Unit};
+use protocol::documents::{
+    Base, Change, Choice, Comparison, OnRefusal, Place, Redline, Remark, Rules, TEXT_CHARS_MAX,
+    Target, Unit,
+};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
@@ -15,6 +18,7 @@ use web::json::{FromShape, Item, Json, Object, request_schemas};
 use web::query::NoQuery;
 
 use super::NUMBER_MAX;
+use super::fields::remark;
 use crate::documents::store::change_documents;
 
 pub const DOCUMENTS_MAX: usize = 100;
@@ -34,6 +38,8 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 struct Body {
     documents: Vec<(String, Option<u64>, Vec<Asked>)>,
     unit: Unit,
+    remark: Remark,
+    is_dry_run: bool,
 }
 
 request_schemas!(Body = "Redline");
@@ -62,7 +68,9 @@ impl FromShape for Body {
         let unit = object.optional("unit", |unit| {
             unit.about("The unit of offsets; `char` if absent").one_of(&Unit::NAMES)
         });
-        Some(Self { documents: documents?, unit: unit.unwrap_or_default() })
+        let is_dry_run = flag(object, "dry_run", "Answer with the replacements, and store nothing");
+        let remark = remark(object);
+        Some(Self { documents: documents?, unit: unit.unwrap_or_default(), remark, is_dry_run })
     }
 }
 
@@ -72,10 +80,19 @@ pub fn id(item: Item<'_, '_>) -> Option<String> {
 
 /// Reads the fields `range` and `target`.
 pub fn place(object: &mut Object<'_, '_>) -> Option<Place> {
-    let by_text = object.optional("target", |item| {
-        item.named("RedlineTarget").object(|object| target(object, "text"))
-    });
-    object.optional("range", range).xor(by_text)
+    let by_text =
+        object.optional("target", |item| item.named("RedlineTarget").object(ruled_target));
+    let place = object.optional("range", range).xor(by_text);
+    let old =
+        object.optional("old", |old| super::text(old.about("The text that the `range` must have")));
+    match (place?, old) {
+        (place, None) => Some(place),
+        (Place::Range(range), Some(old)) => Some(Place::Known(range, old)),
+        (place, Some(_)) => {
+            object.mistake("old", "belongs to a range");
+            Some(place)
+        }
+    }
 }
 
 fn range(item: Item<'_, '_>) -> Option<Place> {
@@ -87,14 +104,39 @@ fn range(item: Item<'_, '_>) -> Option<Place> {
 }
 
 /// Reads `occurrence`, and the text from the field `name`.
-pub fn target(object: &mut Object<'_, '_>, name: &str) -> Option<Place> {
+pub fn target(object: &mut Object<'_, '_>, name: &str) -> Option<Target> {
     let occurrence = object
         .optional("occurrence", |number| number.integer(1..=NUMBER_MAX as usize))
         .unwrap_or(1);
-    Some(Place::Target {
-        text: object.required(name, |text| text.text(1..=TEXT_CHARS_MAX))?,
-        occurrence,
-    })
+    let text = object.required(name, |text| text.text(1..=TEXT_CHARS_MAX))?;
+    Some(Target { text, occurrence, rules: Rules::default() })
+}
+
+/// Reads a target with its rules.
+fn ruled_target(object: &mut Object<'_, '_>) -> Option<Place> {
+    let is_numbered = object.may_have("occurrence");
+    let target = target(object, "text");
+    let is_all = flag(object, "all", "Replace every occurrence");
+    let is_unique = flag(object, "unique", "Refuse the redline if there is a second occurrence");
+    let comparison = Comparison {
+        whole_words: flag(object, "whole_words", "Neither begin nor end inside a word or a number"),
+        loose: flag(object, "loose", "Accept any white space, curly quotes and line-end hyphens"),
+    };
+    if is_all && (is_unique || is_numbered) {
+        object.mistake("all", "excludes unique and occurrence");
+    } else if is_unique && target.as_ref().is_some_and(|target| target.occurrence > 1) {
+        object.mistake("unique", "excludes an occurrence after the first");
+    }
+    let choice = match (is_all, is_unique) {
+        (true, _) => Choice::All,
+        (false, true) => Choice::Unique,
+        (false, false) => Choice::Numbered,
+    };
+    Some(Place::Target(Target { rules: Rules { choice, comparison }, ..target? }))
+}
+
+fn flag(object: &mut Object<'_, '_>, name: &str, about: &'static str) -> bool {
+    object.optional(name, |flag| flag.about(about).boolean()).unwrap_or(false)
 }
 
 /// Refuses changes without a place. `pointer` is that of the object that has them.
@@ -137,6 +179,8 @@ async fn redline(
         unit: body.value.unit,
         base: Base::Original,
         on_refusal: OnRefusal::Report,
+        remark: body.value.remark,
+        is_dry_run: body.value.is_dry_run,
     };
     let (written, changed) =
         change_documents(&app, &caller, change, &write, StatusCode::OK).await?;

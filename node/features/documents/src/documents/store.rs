@@ -79,15 +79,16 @@ pub async fn change_documents(
     write: &IdempotentWrite,
     status: StatusCode,
 ) -> Result<(CommittedWrite, Changed), Problem> {
-    app.check_protocol(ProtocolRange::WORKLOADS)?;
+    app.check_protocol(change.protocol())?;
     let blobs = app.system.blobs.of(caller.tenant);
     let json = serde_json::to_vec(&change).map_err(internal)?;
+    let stores_nothing =
+        matches!(change, Change::Delete { .. } | Change::Redline { is_dry_run: true, .. });
     let demand = storing(change.bytes());
-    let is_deletion = matches!(change, Change::Delete { .. });
     drop(change);
     let change = if json.len() <= CHANGE_INLINE_MAX {
         // The owner admits the change before it stores anything.
-        if !is_deletion {
+        if !stores_nothing {
             app.check_disk(demand.bytes)?;
         }
         Payload::Inline(json)
@@ -95,8 +96,7 @@ pub async fn change_documents(
         match caller.admit(app, write, demand).await? {
             Admitted::Work(grant) => Payload::Stored(app.system.blobs.put(grant, json).await?),
             Admitted::Repeated(first) => {
-                let sealed = first.replayed.clone().flatten().ok_or_else(|| internal(()))?;
-                let changed = blobs.unpack(&codec::decode(&sealed).map_err(internal)?).await?;
+                let changed = first_result(app, caller.tenant, &first).await?;
                 return Ok((*first, changed));
             }
         }
@@ -113,6 +113,16 @@ pub async fn change_documents(
         .await
         .map_err(|error| Problem::from(error).outcome(Outcome::Unknown))?;
     Ok((written, changed))
+}
+
+/// The result of the first request with the Idempotency-Key of a repeated one.
+pub(super) async fn first_result(
+    app: &App,
+    tenant: TenantId,
+    first: &CommittedWrite,
+) -> Result<Changed, Problem> {
+    let sealed = first.replayed.clone().flatten().ok_or_else(|| internal(()))?;
+    Ok(app.system.blobs.of(tenant).unpack(&codec::decode(&sealed).map_err(internal)?).await?)
 }
 
 pub(super) async fn values<C: Collection>(

@@ -13,8 +13,10 @@ use protocol::documents::Unit;
 use protocol::documents::search::{self as owner, Match, Tag};
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
+use protocol::versions::ProtocolRange;
 use protocol::{TenantId, codec};
 use search::IsLate;
+use search::query::Syntax;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
@@ -46,6 +48,7 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 #[derive(Debug, Clone)]
 pub struct Find {
     text: String,
+    syntax: Syntax,
     query: search::query::Query,
     collection: Option<RecordKey>,
     buffer: usize,
@@ -75,8 +78,11 @@ impl Found {
 
 impl FromQuery for Find {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let syntaxes = [("plain", Syntax::Plain), ("boolean", Syntax::Boolean)];
+        let syntax = parameters.one_of("syntax", &syntaxes).unwrap_or_default();
+        parameters.about("syntax", "With `boolean`, `q` may have `OR` and `-word`");
         let query = parameters.required("q", |text| {
-            search::query::Query::parse(text).map(|query| (text.to_owned(), query))
+            search::query::Query::parse_in(syntax, text).map(|query| (text.to_owned(), query))
         });
         let collection = parameters.parsed("collection", RecordKey::parse);
         let buffer = parameters.integer("buffer", 0..=BUFFER_MAX).unwrap_or(50) as usize;
@@ -85,7 +91,7 @@ impl FromQuery for Find {
         parameters.about("collection", "Only documents of this collection");
         parameters.about("buffer", "Characters of context on each side; 50 if absent");
         parameters.about("unit", "The unit of offsets; `char` if absent");
-        query.map(|(text, query)| Self { text, query, collection, buffer, unit })
+        query.map(|(text, query)| Self { text, syntax, query, collection, buffer, unit })
     }
 }
 
@@ -227,9 +233,14 @@ impl Find {
         }
         let query = self.text.clone();
         let tags = Tag::all(self.collection.as_ref(), None);
-        match super::ask_owner(app, tenant, owner::Request::Documents { query, tags, ranks })
-            .await?
-        {
+        let request = match self.syntax {
+            Syntax::Plain => owner::Request::Documents { query, tags, ranks },
+            Syntax::Boolean => {
+                app.check_protocol(ProtocolRange::DOCUMENT_TOOLS)?;
+                owner::Request::BooleanDocuments { query, tags, ranks }
+            }
+        };
+        match super::ask_owner(app, tenant, request).await? {
             (SearchResponse::Documents(documents), served) => Ok((documents, served)),
             _ => Err(internal(())),
         }

@@ -1,21 +1,26 @@
 //! The bytes, the documents and the text of an uploaded file, for other handlers.
 
+use std::io::Cursor;
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use actors::admission::Grant;
+use actors::blobs::BLOB_BYTES_MAX;
 use actors::parsers;
-use actors::shares::Pool;
+use actors::shares::{Pool, compute};
 use api::files::Unread;
 use bytes::Bytes;
 use formats::{Document, Format, Item, Options, ReadError, UNREAD_MAX};
-use protocol::TenantId;
 use protocol::id::FileId;
 use protocol::jobs::Blob;
 use protocol::records::Collection as _;
+use protocol::versions::ProtocolRange;
+use protocol::{TenantId, documents};
 use tokio::sync::mpsc::Receiver;
 use web::app::App;
 use web::error::{Code, Outcome, Problem, unstored};
+use web::memory;
+use web::records::internal;
 
 use super::file::File;
 use super::spool::Spool;
@@ -36,6 +41,8 @@ pub struct FileText {
     /// Rows are separated by blank lines.
     pub text: String,
     pub account: Account,
+    /// The file itself if it is a DOCX, stored for a record of the caller.
+    pub docx: Option<documents::File>,
 }
 
 /// The guesses with which a file was read, and the parts that were left out.
@@ -50,8 +57,43 @@ pub async fn file_text(app: &App, grant: Grant, id: &str) -> Result<FileText, Pr
     let file = named_file(app, grant.tenant(), id).await?;
     let items =
         read_file(app, grant, &file, Options { all_columns: true, ..Options::default() }).await?;
-    let (text, account) = whole_text(items, POINTER).await?;
-    Ok(FileText { name: file.name, text, account })
+    let (text, mut account) = whole_text(items, POINTER).await?;
+    let docx = Box::pin(keep_docx(app, grant, &file, &mut account)).await?;
+    Ok(FileText { name: file.name, text, account, docx })
+}
+
+/// Stores a DOCX as one blob, which outlives the upload. The account says if it is too large for that.
+async fn keep_docx(
+    app: &App,
+    grant: Grant,
+    file: &File,
+    account: &mut Account,
+) -> Result<Option<documents::File>, Problem> {
+    let tenant = grant.tenant();
+    let is_named_so = file.name.as_deref().is_some_and(|it| it.to_lowercase().ends_with(".docx"));
+    let obstacle = if file.stored_bytes() > BLOB_BYTES_MAX as u64 {
+        Some("it has 32 MiB or more")
+    } else {
+        app.check_protocol(ProtocolRange::DOCUMENT_TOOLS).err().map(|_| "an upgrade is in progress")
+    };
+    if let Some(obstacle) = obstacle {
+        if is_named_so {
+            let note = format!("the file and its formatting are not kept, because {obstacle}");
+            let notes: Vec<_> = account.note.take().into_iter().chain([note]).collect();
+            account.note = Some(notes.join("; "));
+        }
+        return Ok(None);
+    }
+    let size = file.stored_bytes() as usize;
+    let _memory = memory::for_read(tenant, size).await?;
+    let content = content_of(app, tenant, file).await?;
+    let checked = content.clone();
+    if !compute(size, move || formats::is_docx(Cursor::new(checked))).await.map_err(internal)? {
+        return Ok(None);
+    }
+    let sha256 = file.content_hash().ok_or_else(|| internal(()))?.to_string();
+    let blob = app.system.blobs.put(grant, content).await?;
+    Ok(Some(documents::File { name: file.name.clone(), blob, sha256 }))
 }
 
 /// The content as it was uploaded, and the format that its name stands for; 413 if it is larger.
@@ -62,16 +104,19 @@ pub async fn file_bytes(
     bytes_max: usize,
 ) -> Result<(Bytes, Option<Format>), Problem> {
     let file = named_file(app, tenant, id).await?;
-    let parts = file.blobs();
-    let size: u64 = parts.iter().map(|part| part.bytes).sum();
+    let size = file.stored_bytes();
     if size > bytes_max as u64 {
         return Err(Problem::too_large(bytes_max as u64, size));
     }
-    let mut bytes = Vec::with_capacity(size as usize);
-    for part in parts {
+    Ok((content_of(app, tenant, &file).await?, file.name.as_deref().and_then(Format::of_name)))
+}
+
+async fn content_of(app: &App, tenant: TenantId, file: &File) -> Result<Bytes, Problem> {
+    let mut bytes = Vec::with_capacity(file.stored_bytes() as usize);
+    for part in file.blobs() {
         bytes.extend_from_slice(&read_part(app, tenant, part).await?);
     }
-    Ok((bytes.into(), file.name.as_deref().and_then(Format::of_name)))
+    Ok(bytes.into())
 }
 
 /// Gives a file to a parser. The format follows from its name.

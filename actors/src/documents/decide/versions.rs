@@ -1,0 +1,253 @@
+//! The next version of one document: its records, and the blobs to which they refer.
+
+use api::documents::{RedlineResult, StoredDocument, WriteStatus};
+use protocol::Digest;
+use protocol::documents::{
+    Base, Document, ExternalId, FILES_KEPT, KeptFile, NewDocument, Origin, Redline, Remark, Splice,
+    Text, Unit, Update, VERSIONS_KEPT, Version, WHOLE_TEXT_EVERY,
+};
+use protocol::jobs::Blob;
+use protocol::records::Write;
+use raft::background::compute;
+use serde::Serialize;
+use serde_json::json;
+
+use super::{Decider, Failure};
+use crate::admission::Grant;
+use crate::documents::LOCK_TIMEOUT;
+use crate::documents::edit::{self, Unfit};
+use crate::indexes::unless_lost;
+use crate::owner_request::OwnerError;
+use crate::shares::{Busy, Permit};
+
+/// A document after a change, and the writes that store it.
+pub(super) struct Written {
+    pub(super) document: StoredDocument,
+    pub(super) status: WriteStatus,
+    pub(super) writes: Vec<Write>,
+}
+
+/// The settings that all documents of a redline share.
+#[derive(Clone, Copy)]
+pub(super) struct Manner<'a> {
+    pub(super) unit: Unit,
+    pub(super) base: Base,
+    pub(super) remark: &'a Remark,
+    pub(super) is_dry_run: bool,
+}
+
+impl Decider<'_> {
+    pub(super) async fn create(
+        &self,
+        found: Option<Document>,
+        new: NewDocument,
+    ) -> Result<Written, Failure> {
+        let NewDocument { id, title, collection, metadata: value, text, external_id, origin } = new;
+        if let Some(document) = found {
+            // A client that knows the id replaces the whole document, and an import keeps what others have added.
+            let cleared = document.metadata.filter(|_| external_id.is_none()).map(|_| json!({}));
+            let update = Update { title, metadata: value.or(cleared), text: Some(text), origin };
+            return Box::pin(self.update(document, update)).await;
+        }
+        let (text, metadata) =
+            tokio::try_join!(self.put_text(text), self.put_json(value.as_ref()))?;
+        let mut document = Document {
+            id,
+            title,
+            collection,
+            metadata,
+            version: 0,
+            text,
+            created_at: self.now,
+            updated_at: self.now,
+            external_id,
+            files: Vec::new(),
+        };
+        let mut writes = self.next_version(&mut document, None, origin)?;
+        if let Some(record) = document.external_record() {
+            writes.push(Write::put(&ExternalId { key: record.key, document: id })?);
+        }
+        let document = StoredDocument::new(document, value.unwrap_or_else(|| json!({})));
+        Ok(Written { document, status: WriteStatus::Created, writes })
+    }
+
+    pub(super) async fn update(
+        &self,
+        mut document: Document,
+        mut update: Update,
+    ) -> Result<Written, Failure> {
+        let _memory = self.hold_text(&document).await?;
+        let before = document.clone();
+        let lost = OwnerError::ContentLost { document: document.id };
+        let metadata = match &update.metadata {
+            Some(metadata) => metadata.clone(),
+            None => unless_lost(self.blobs.of(self.tenant).object(document.metadata).await)?
+                .ok_or(lost)?,
+        };
+        let is_same_metadata = update.metadata.is_none()
+            || unless_lost(self.blobs.of(self.tenant).object(document.metadata).await)?.as_ref()
+                == Some(&metadata);
+        if !is_same_metadata {
+            document.metadata = self.put_json(Some(&metadata)).await?;
+        }
+        document.title = update.title.or(document.title);
+        let newest_file = document.files.last().map(|kept| kept.file.blob);
+        update.origin.file.take_if(|file| Some(file.blob) == newest_file);
+        let old = unless_lost(self.blobs.of(self.tenant).text(document.text.blob).await)?;
+        let is_same_content =
+            (update.text.is_none() || update.text == old) && update.origin.file.is_none();
+        if is_same_content && is_same_metadata && document.title == before.title {
+            let document = StoredDocument::new(before, metadata);
+            return Ok(Written { document, status: WriteStatus::Unchanged, writes: Vec::new() });
+        }
+        let origin = update.origin;
+        let writes = match (old, update.text) {
+            (Some(old), text) => {
+                // An unchanged text is stored again, because the new version may refer to it.
+                let text = text.unwrap_or_else(|| old.clone());
+                let bytes = text.len() + old.len();
+                let (undo, text) =
+                    compute(bytes, move || (edit::difference(&text, &old), text)).await?;
+                self.set_text(&mut document, text, undo.as_slice(), origin).await?
+            }
+            (None, Some(text)) => self.replace_lost_text(&mut document, text, origin).await?,
+            (None, None) => self.next_version(&mut document, None, origin)?,
+        };
+        let document = StoredDocument::new(document, metadata);
+        Ok(Written { document, status: WriteStatus::Changed, writes })
+    }
+
+    pub(super) async fn redline(
+        &self,
+        asked: Redline,
+        found: Option<Document>,
+        Manner { unit, base, remark, is_dry_run }: Manner<'_>,
+    ) -> Result<(RedlineResult, Vec<Write>), Failure> {
+        let Redline { id, if_version, changes } = asked;
+        let version = found.as_ref().map(|document| document.version);
+        let result = |status: &str, changes| RedlineResult {
+            id: id.clone(),
+            status: status.to_owned(),
+            version,
+            changes,
+            reason: None,
+            change: None,
+            diff: None,
+        };
+        let refused = |Unfit { reason, change }| {
+            let reason = Some(reason.to_owned());
+            Ok((RedlineResult { reason, change, ..result("refused", Vec::new()) }, Vec::new()))
+        };
+        let Some(mut document) = found else { return refused(Unfit::new("not_found")) };
+        if if_version.is_some() && if_version != version {
+            return refused(Unfit::new("version_conflict"));
+        }
+        let _memory = self.hold_text(&document).await?;
+        let Some(old) = unless_lost(self.blobs.of(self.tenant).text(document.text.blob).await)?
+        else {
+            return refused(Unfit::new("content_lost"));
+        };
+        // A short text may get long replacements at many places.
+        let bytes = old.len() + changes.iter().map(|(_, new)| new.len()).sum::<usize>();
+        let edit =
+            move || edit::redline(&old, &changes, unit, base).map(|new| (new.text == old, new));
+        let (is_same, edited) = match compute(bytes, edit).await? {
+            Ok(outcome) => outcome,
+            Err(unfit) => return refused(unfit),
+        };
+        let diff = is_dry_run.then(|| edited.diff(unit));
+        let status = if is_same { "unchanged" } else { "changed" };
+        let mut writes = Vec::new();
+        if !is_same && !is_dry_run {
+            let origin = Origin { remark: remark.clone(), file: None };
+            writes = self.set_text(&mut document, edited.text, &edited.undo, origin).await?;
+        }
+        let version = Some(document.version);
+        Ok((RedlineResult { version, diff, ..result(status, edited.places) }, writes))
+    }
+
+    /// Replaces a text that no replica has. The versions that are computed from it are deleted, unless the new text is
+    /// the same.
+    async fn replace_lost_text(
+        &self,
+        document: &mut Document,
+        text: String,
+        origin: Origin,
+    ) -> Result<Vec<Write>, Failure> {
+        let Document { id, version, text: Text { blob: lost, .. }, .. } = *document;
+        let mut writes = self.set_text(document, text, &[], origin).await?;
+        if document.text.blob != lost {
+            let last_whole = (version - 1) / WHOLE_TEXT_EVERY * WHOLE_TEXT_EVERY;
+            let gone = (last_whole + 1..=version).map(|version| Version::record(id, version));
+            writes.extend(gone.map(Write::Delete));
+        }
+        Ok(writes)
+    }
+
+    async fn hold_text(&self, document: &Document) -> Result<Permit, Busy> {
+        self.memory.take(self.tenant, document.text.blob.bytes as usize, LOCK_TIMEOUT).await
+    }
+
+    async fn set_text(
+        &self,
+        document: &mut Document,
+        text: String,
+        undo: &[Splice],
+        origin: Origin,
+    ) -> Result<Vec<Write>, Failure> {
+        let undo = Some(&undo).filter(|undo| !undo.is_empty());
+        let (text, undo) = tokio::try_join!(self.put_text(text), self.put_json(undo))?;
+        document.text = text;
+        self.next_version(document, undo, origin)
+    }
+
+    fn next_version(
+        &self,
+        document: &mut Document,
+        undo: Option<Blob>,
+        Origin { remark, file }: Origin,
+    ) -> Result<Vec<Write>, Failure> {
+        let id = document.id;
+        let version = document.version + 1;
+        document.version = version;
+        document.updated_at = self.now;
+        document.files.extend(file.map(|file| KeptFile { version, file }));
+        if document.files.len() > FILES_KEPT {
+            document.files.remove(1);
+        }
+        let text = version.is_multiple_of(WHOLE_TEXT_EVERY).then_some(document.text.blob);
+        let entry = Version {
+            document: id,
+            version,
+            author: self.author.to_owned(),
+            created_at: self.now,
+            undo,
+            text,
+            remark,
+        };
+        let oldest = version
+            .checked_sub(VERSIONS_KEPT)
+            .map(|oldest| Write::Delete(Version::record(id, oldest)));
+        Ok([Write::put(document)?, Write::put(&entry)?].into_iter().chain(oldest).collect())
+    }
+
+    async fn put_text(&self, text: String) -> Result<Text, Failure> {
+        let characters = Unit::Char.count(&text) as u64;
+        let content = bytes::Bytes::from(text);
+        let hashed = content.clone();
+        // The hash is computed while the disks sync.
+        let sha256 = compute(hashed.len(), move || Digest::of(hashed).to_string());
+        let blob = self.blobs.put(self.grant()?, content).await?;
+        Ok(Text { blob, characters, sha256: sha256.await? })
+    }
+
+    async fn put_json(&self, value: Option<&impl Serialize>) -> Result<Option<Blob>, Failure> {
+        let Some(value) = value else { return Ok(None) };
+        Ok(Some(self.blobs.put_json(self.grant()?, value).await?))
+    }
+
+    /// Fails if the document got the required version while the change waited for its lock. The client repeats it.
+    fn grant(&self) -> Result<Grant, Failure> {
+        self.grant.ok_or_else(|| OwnerError::Overloaded { group: self.group.id() }.into())
+    }
+}
