@@ -117,6 +117,11 @@ impl Draft {
         Some(serde_json::Value::Null)
     }
 
+    pub(super) fn any_object(&self) -> Option<serde_json::Value> {
+        self.set(ObjectBuilder::new().schema_type(Type::Object));
+        Some(serde_json::Map::new().into())
+    }
+
     pub(super) fn list<'v, T>(
         &self,
         lengths: &RangeInclusive<usize>,

@@ -16,6 +16,8 @@ use super::tree::Value;
 use crate::body;
 use crate::error::{InvalidField, MISTAKES_MAX, Problem};
 
+mod free;
+
 /// A type that a JSON object can be read into.
 pub trait FromShape: Sized + Send + 'static {
     /// Largest body in bytes.
@@ -443,23 +445,6 @@ impl<'v> Item<'_, 'v> {
             map.extend(read(&key, item).map(|value| (key.into_owned(), value)));
         }
         Some(map)
-    }
-
-    /// Any value, which is only passed on.
-    pub fn json(self) -> Option<serde_json::Value> {
-        if let Some(draft) = self.draft {
-            return draft.json();
-        }
-        Some(self.value.into_json())
-    }
-
-    /// Any value that is stored, and must come back as it was sent.
-    pub fn exact_json(self) -> Option<serde_json::Value> {
-        if self.value.has_long_integer() {
-            return self
-                .wrong("must have no integer beyond 64 bits: send such a number as a string");
-        }
-        self.json()
     }
 
     fn take_text(mut self) -> Option<(Cow<'v, str>, Self)> {
