@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, MissedTickBehavior};
 use tracing::{error, info, warn};
 
+mod cause;
 mod check;
 mod credentials;
 mod https;

@@ -26,6 +26,8 @@ use object_store::{ClientOptions, HeaderValue};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::time::{Instant, timeout};
 
+use super::cause::plain;
+
 /// Time limit for connecting to one address of a host.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Idle time after which a connection is closed. Services close theirs a little later.
@@ -217,7 +219,7 @@ impl Https {
 /// The MD5 of a body. A bucket with object lock rejects uploads without a checksum, and this is the one that every
 /// service supports: some reject requests with `x-amz-checksum-sha256`. It need not be signed.
 async fn checksum(body: HttpRequestBody) -> Result<HeaderValue, S3RequestError> {
-    let broken = |error: &dyn std::error::Error| S3RequestError::Broken(deepest(error));
+    let broken = |error: &(dyn std::error::Error + 'static)| S3RequestError::Broken(plain(error));
     let pieces: Vec<Bytes> =
         body.into_data_stream().try_collect().await.map_err(|error| broken(&error))?;
     let sum = move || {
@@ -277,7 +279,7 @@ where
         loop {
             let began = Instant::now();
             let piece = match timeout(left, body.frame()).await {
-                Ok(Some(piece)) => piece.map_err(|error| S3RequestError::Broken(deepest(&error))),
+                Ok(Some(piece)) => piece.map_err(|error| S3RequestError::Broken(plain(&error))),
                 Ok(None) => return,
                 Err(_) => Err(S3RequestError::Slow(schedule)),
             };
@@ -296,21 +298,12 @@ where
 }
 
 fn fault(error: &ClientError) -> S3RequestError {
-    let text = deepest(error);
+    let text = plain(error);
     if error.is_connect() {
         S3RequestError::Unreachable(text)
     } else {
         S3RequestError::Broken(text)
     }
-}
-
-/// The innermost cause of an error; the outer errors only say that there was one.
-fn deepest(error: &dyn std::error::Error) -> String {
-    let mut deepest = error;
-    while let Some(deeper) = deepest.source() {
-        deepest = deeper;
-    }
-    deepest.to_string()
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ use object_store::{
 use tokio::io::AsyncWriteExt as _;
 use tracing::debug;
 
+use super::cause::plain;
 use super::credentials::CredentialsError;
 use super::https::{self, S3ClientError, S3RequestError};
 use super::location::{BackupLocation, Bucket};
@@ -40,7 +41,7 @@ const REMOVALS_MAX: usize = 8;
 /// Why a storage operation failed. The text names the object and never contains a secret.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    #[error("{location}: {cause}")]
+    #[error("{location}: {}", plain(.cause))]
     Missing { location: String, cause: object_store::Error },
     #[error("{location}: {cause}")]
     Credentials { location: String, cause: CredentialsError },
@@ -49,9 +50,9 @@ pub enum StoreError {
     /// The service rejected the request or did not answer.
     #[error("{object}: {fault}")]
     Service { object: String, fault: S3RequestError },
-    #[error("{name}: {cause}")]
+    #[error("{name}: {}", plain(.cause))]
     Object { name: String, cause: object_store::Error },
-    #[error("{name}: {cause}")]
+    #[error("{name}: {}", plain(.cause))]
     Io { name: String, cause: std::io::Error },
     #[error("{name} has {bytes} bytes, more than the {limit} allowed")]
     TooLong { name: String, bytes: u64, limit: u64 },
@@ -177,15 +178,13 @@ impl Store {
         if matches!(cause, object_store::Error::NotFound { .. }) {
             return StoreError::Gone(name);
         }
+        let location = self.location.to_string();
+        let object = format!("{}/{name}", location.trim_end_matches('/'));
+        // An error of the location itself has no object name.
+        let object = object.trim_end_matches('/').to_owned();
         match fault_in(&cause) {
-            Some(fault) => {
-                let location = self.location.to_string();
-                let object = format!("{}/{name}", location.trim_end_matches('/'));
-                // An error of the location itself has no object name.
-                let object = object.trim_end_matches('/').to_owned();
-                StoreError::Service { object, fault }
-            }
-            None => StoreError::Object { name, cause },
+            Some(fault) => StoreError::Service { object, fault },
+            None => StoreError::Object { name: object, cause },
         }
     }
 }
