@@ -172,6 +172,7 @@ fn quorums(view: &ClusterView) -> Vec<Problem> {
     let up: Vec<&str> = view.nodes.iter().filter(|node| answers(node)).map(|n| &*n.id).collect();
     let mut lost = Vec::new();
     let mut bare = Vec::new();
+    let mut pairs = Vec::new();
     for shard in &view.shards {
         let votes = shard.replicas.iter().filter(|replica| replica.role == "voter");
         let all = shard.voters();
@@ -180,6 +181,8 @@ fn quorums(view: &ClusterView) -> Vec<Problem> {
             lost.push(&*shard.id);
         } else if live < all && live == all / 2 + 1 {
             bare.push(&*shard.id);
+        } else if all == 2 {
+            pairs.push(&*shard.id);
         }
     }
     let mut found = Vec::new();
@@ -195,6 +198,14 @@ fn quorums(view: &ClusterView) -> Vec<Problem> {
             detail,
             "bring the missing nodes back",
         ));
+    }
+    if !pairs.is_empty() {
+        let whole = pairs.len() == view.shards.len();
+        let stopped = if whole { "the cluster".to_owned() } else { groups(&pairs) };
+        let detail =
+            format!("one more failure loses the majority of two voters and stops {stopped}");
+        let advice = "three nodes survive the loss of one: add a node with `skep cluster token`";
+        found.push(problem(ProblemSeverity::Warn, ProblemTopic::Quorum, detail, advice));
     }
     found
 }

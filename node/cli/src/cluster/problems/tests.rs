@@ -52,6 +52,20 @@ fn one_node_down_leaves_bare_majorities() {
 }
 
 #[test]
+fn two_voters_survive_no_failure_and_a_single_one_is_no_problem() {
+    let voter = |node: &str| json!({"node": node, "role": "voter", "lag": 0});
+    check(
+        &[
+            ("/shards/0/replicas", json!([voter("n1"), voter("n2")])),
+            ("/shards/0/voters_wanted", 2.into()),
+            ("/shards/1/replicas", json!([voter("n1")])),
+            ("/shards/1/voters_wanted", 1.into()),
+        ],
+        &["warn quorum: one more failure loses the majority of two voters and stops group 0"],
+    );
+}
+
+#[test]
 fn two_of_three_down_are_no_quorum() {
     check(
         &[
