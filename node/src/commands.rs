@@ -80,8 +80,8 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Dev(args) => dev::run(args, context.output).await,
         Command::Serve(args) => serve::run(args).await,
         Command::Client(command) => cli::commands::run(command, context).await,
-        Command::Cluster(command) => cluster::run(command, context).await,
-        Command::Doctor(args) => doctor::run(args, context).await,
+        Command::Cluster(command) => cluster::run(command, &context.for_operator()).await,
+        Command::Doctor(args) => doctor::run(args, &context.for_operator()).await,
         // Blocks this thread, because the process has no other work.
         Command::ModelWorker => worker::run().map_err(|error| Failure::failed(error.to_string())),
         Command::ParserWorker => Ok(formats::worker::run()?),

@@ -49,6 +49,7 @@ async fn play() -> Result<()> {
         jobs(&tenant, &admin).await,
         tenants(&admin).await,
         audits(&tenant, &admin).await,
+        key_files(&tenant, &admin).await,
     ];
     // Reports all failures at once, because another run takes just as long.
     let faults: Vec<_> = parts.into_iter().filter_map(Result::err).collect();
@@ -259,6 +260,24 @@ async fn keys(shell: &Shell<'_>) -> Result<()> {
     Shell { key: &new, ..*shell }.says(&[("limits", 3, "401")]).await
 }
 
+async fn key_files(shell: &Shell<'_>, admin: &Shell<'_>) -> Result<()> {
+    let printed = serde_json::json!({"api_key": admin.key});
+    let dev =
+        serde_json::json!({"admin_key": admin.key, "tenant": {"api_key": shell.key}, "nodes": []});
+    std::fs::write(shell.directory.join("printed.json"), printed.to_string())?;
+    std::fs::create_dir(shell.directory.join(".skep"))?;
+    std::fs::write(shell.directory.join(".skep/dev.json"), dev.to_string())?;
+    let rows = [
+        ("model list", 3, " --key-file .skep/dev.json model list\n"),
+        ("--key-file .skep/dev.json model list", 0, "[]"),
+        ("--key-file .skep/dev.json scan good", 0, "\"doc_id\":\"good\""),
+        ("--key-file printed.json model list", 0, "[]"),
+        ("--key-file printed.json job list", 1, "name it with --tenant"),
+        ("--key-file good whoami", 2, "its text is not a key"),
+    ];
+    shell.says(&rows).await
+}
+
 async fn operator_keys(admin: &Shell<'_>) -> Result<()> {
     let viewer = admin.one("operator-key create viewer --right read").await?;
     let (key, revoke) =
@@ -289,6 +308,8 @@ async fn nodes(admin: &Shell<'_>) -> Result<()> {
     let rows = [
         ("cluster token --ttl 60 --out token", 0, "--token-file"),
         ("cluster token --out token", 5, "token: "),
+        ("cluster token --out token", 5, "rm token && "),
+        ("cluster token --out key", 5, "name another file\n"),
         ("cluster token --ttl 0", 1, "ttl_s"),
         ("SKEP_DRY_RUN=true cluster rebalance", 0, "changes"),
         ("cluster drain n9", 4, "404"),
@@ -321,6 +342,9 @@ async fn jobs(shell: &Shell<'_>, admin: &Shell<'_>) -> Result<()> {
         ("job list --query completed --limit 1000", 0, &*done),
         ("job list --query *", 1, "must have a word"),
         (&*format!("job results {done}"), 0, "\"doc_id\":\"bad\""),
+        (&*format!("job results {done} -o table"), 0, "VERDICT"),
+        ("job submit --wait good bad", 0, "1 document is quarantined"),
+        (&*format!("job status --wait {done}"), 0, &*format!(" quarantine list {done}\n")),
         (&*format!("job cancel {done}"), 5, "completed"),
         ("job status job_nobody", 4, "404"),
         ("job submit --model nobody good", 1, "there is no model of this name"),

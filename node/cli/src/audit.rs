@@ -50,10 +50,9 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     match command {
         Command::List(args) => list::run(args, context).await,
         Command::Export { cluster } => {
-            let client = context.client()?;
             let text = match cluster {
-                true => client.export_cluster_audit().await?,
-                false => client.export_audit().await?,
+                true => context.for_operator().client()?.export_cluster_audit().await?,
+                false => context.client()?.export_audit().await?,
             };
             Ok(context.output.line(text.trim_end())?)
         }

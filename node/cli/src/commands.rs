@@ -13,7 +13,7 @@ use crate::{
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
     /// Make the first operator key, once, on the node's own machine
-    Init,
+    Init(init::Args),
     /// Scan files or stdin
     Scan(scan::Args),
     /// Replace personal data and secrets in files or stdin
@@ -96,7 +96,7 @@ pub fn run(command: Command, context: &Context) -> LocalBoxFuture<'_, Result<(),
 
 async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
     match command {
-        Command::Init => init::run(context).await,
+        Command::Init(args) => init::run(args, context).await,
         Command::Scan(args) => scan::run(args, context).await,
         Command::Anonymize(args) => anonymize::run(args, context).await,
         Command::File(command) => file::run(command, context).await,
@@ -114,15 +114,15 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Search(command) => search::run(command, context).await,
         Command::Feedback(command) => feedback::run(command, context).await,
         Command::Mbom(command) => mbom::run(command, context).await,
-        Command::Tenant(command) => tenant::run(command, context).await,
+        Command::Tenant(command) => tenant::run(command, &context.for_operator()).await,
         Command::User(command) => user::run(command, context).await,
         Command::Key(command) => key::run(command, context).await,
-        Command::OperatorKey(command) => operator_key::run(command, context).await,
+        Command::OperatorKey(command) => operator_key::run(command, &context.for_operator()).await,
         Command::Whoami => operator_key::whoami(context).await,
-        Command::Plan(command) => plan::run(command, context).await,
+        Command::Plan(command) => plan::run(command, &context.for_operator()).await,
         Command::Limits(args) => limits::run(args, context).await,
         Command::Usage(args) => usage::run(args, context).await,
         Command::Audit(command) => audit::run(command, context).await,
-        Command::Model(command) => model::run(command, context).await,
+        Command::Model(command) => model::run(command, &context.for_operator()).await,
     }
 }

@@ -1,70 +1,118 @@
 //! The global flags, and the clients that are made from them.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use client::{Client, Credential, Tls};
 
-use crate::failure::{Exit, Failure};
+use crate::failure::{Exit, Failure, hints};
 use crate::input;
 use crate::output::{Format, Output};
+
+mod key_file;
+
+use key_file::DevFile;
 
 /// The node that commands talk to by default.
 pub const NODE: &str = "http://127.0.0.1:7700";
 
-/// The longest file with a key.
-const KEY_BYTES_MAX: u64 = 64 << 10;
+/// The heading of the global flags in the help of a command.
+const HEADING: &str = "Global options";
 
 /// The longest file with certificates: the authorities of a system take a quarter of it.
 const CERTIFICATES_BYTES_MAX: u64 = 1 << 20;
 
 // A doc comment here would replace the description of the command.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub struct Global {
     /// How results are printed [default: a table on a terminal, else JSON]
-    #[arg(short, long, global = true, env = "SKEP_OUTPUT", value_name = "FORMAT")]
+    #[arg(
+        short,
+        long,
+        global = true,
+        help_heading = HEADING,
+        env = "SKEP_OUTPUT",
+        value_name = "FORMAT"
+    )]
     pub(crate) output: Option<Format>,
     /// A node to talk to, `http://127.0.0.1:7700` if none is named; several, separated by commas,
     /// are tried in turn
     #[arg(
         long,
         global = true,
+        help_heading = HEADING,
         visible_alias = "url",
         env = "SKEP_NODE",
         value_name = "URL",
         value_delimiter = ','
     )]
     node: Vec<String>,
-    /// A file that holds the key, `-` for stdin; without it the variable `SKEP_KEY` is used
-    #[arg(long, global = true, env = "SKEP_KEY_FILE", value_name = "FILE")]
+    /// A file that holds the key, `-` for stdin, or the dev.json of `skep dev`; without it the variable `SKEP_KEY` is used
+    #[arg(long, global = true, help_heading = HEADING, env = "SKEP_KEY_FILE", value_name = "FILE")]
     key_file: Option<PathBuf>,
     /// A PEM file with the authorities that sign certificates of nodes [default: those of the system]
-    #[arg(long, global = true, env = "SKEP_CA", value_name = "FILE")]
+    #[arg(long, global = true, help_heading = HEADING, env = "SKEP_CA", value_name = "FILE")]
     ca: Option<PathBuf>,
     /// A PEM file with a client certificate and its key, for nodes that need one
-    #[arg(long, global = true, env = "SKEP_CLIENT_CERT", value_name = "FILE")]
+    #[arg(
+        long,
+        global = true,
+        help_heading = HEADING,
+        env = "SKEP_CLIENT_CERT",
+        value_name = "FILE"
+    )]
     client_cert: Option<PathBuf>,
     /// The tenant that an operator's key acts for
-    #[arg(long, global = true, env = "SKEP_TENANT", value_name = "ID")]
+    #[arg(long, global = true, help_heading = HEADING, env = "SKEP_TENANT", value_name = "ID")]
     pub(crate) tenant: Option<String>,
     /// Print results only
-    #[arg(short, long, global = true, env = "SKEP_QUIET")]
+    #[arg(short, long, global = true, help_heading = HEADING, env = "SKEP_QUIET")]
     quiet: bool,
     /// Print more details on stderr
-    #[arg(short, long, global = true, env = "SKEP_VERBOSE", overrides_with = "verbose")]
+    #[arg(
+        short,
+        long,
+        global = true,
+        help_heading = HEADING,
+        env = "SKEP_VERBOSE",
+        overrides_with = "verbose"
+    )]
     verbose: bool,
 }
 
 /// The global flags and the output, for every command.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Context {
     pub(crate) global: Global,
     pub output: Output,
+    /// The file of `skep dev`, if `--key-file` names it.
+    dev: Option<DevFile>,
+    /// Which key of that file the command uses.
+    caller: Caller,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Caller {
+    Tenant,
+    Operator,
 }
 
 impl Context {
-    pub fn new(global: Global) -> Self {
+    pub fn new(mut global: Global) -> Self {
         let output = Output::new(global.output, global.quiet, global.verbose);
-        Self { global, output }
+        let dev = global.key_file.as_deref().and_then(DevFile::read);
+        if let Some(dev) = &dev {
+            if global.node.is_empty() {
+                global.node = dev.nodes.iter().map(|node| node.http.clone()).collect();
+            }
+            global.ca = global.ca.or_else(|| dev.ca.clone());
+        }
+        let caller = if global.tenant.is_some() { Caller::Operator } else { Caller::Tenant };
+        Self { global, output, dev, caller }
+    }
+
+    /// The context of a command that needs an operator key.
+    pub fn for_operator(&self) -> Self {
+        Self { caller: Caller::Operator, ..self.clone() }
     }
 
     /// Whether the caller has named nodes to talk to.
@@ -79,8 +127,7 @@ impl Context {
     /// A client with the key of the caller.
     pub fn client(&self) -> Result<Client, Failure> {
         let key = self.key()?.ok_or_else(|| {
-            Failure::new(Exit::Authentication, "no key is given")
-                .with_hint("give a key with SKEP_KEY or --key-file")
+            Failure::new(Exit::Authentication, "no key is given").with_hint(hints::without_key())
         })?;
         let client = self.connect(self.nodes(), Credential::key(key))?;
         match &self.global.tenant {
@@ -119,13 +166,23 @@ impl Context {
 
     /// The key of the caller. It is never an argument, because every user of a machine can read the command line.
     pub fn key(&self) -> Result<Option<String>, Failure> {
-        let text = match &self.global.key_file {
-            Some(path) => Some(input::text(path, KEY_BYTES_MAX, self.output).map_err(|error| {
-                let message = format!("key file {}: {error}", path.display());
-                Failure::new(Exit::Authentication, message)
-            })?),
-            None => std::env::var("SKEP_KEY").ok(),
+        let key = match (&self.dev, self.caller, &self.global.key_file) {
+            (Some(dev), Caller::Operator, _) => dev.admin_key.clone(),
+            (Some(dev), Caller::Tenant, _) => dev.tenant.api_key.clone(),
+            (None, _, Some(path)) => self.key_of_file(path)?,
+            (None, _, None) => std::env::var("SKEP_KEY").unwrap_or_default().trim().to_owned(),
         };
-        Ok(text.map(|text| text.trim().to_owned()).filter(|key| !key.is_empty()))
+        Ok(Some(key).filter(|key| !key.is_empty()))
+    }
+
+    fn key_of_file(&self, path: &Path) -> Result<String, Failure> {
+        let name = path.display();
+        let text = input::text(path, key_file::BYTES_MAX, self.output).map_err(|error| {
+            Failure::new(Exit::Authentication, format!("key file {name}: {error}"))
+        })?;
+        key_file::key_in(&text).ok_or_else(|| {
+            Failure::new(Exit::Usage, format!("key file {name}: its text is not a key"))
+                .with_hint("--key-file takes a file with only a key, or the dev.json of `skep dev`")
+        })
     }
 }

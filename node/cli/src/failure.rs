@@ -1,9 +1,14 @@
 //! Failures of commands: an exit code that scripts can tell apart, one line, and a hint.
 
 use std::io;
+use std::path::Path;
 use std::process::ExitCode;
 
-use client::{ClientError, Outcome};
+use client::ClientError;
+
+use crate::plain::plain;
+
+pub(crate) mod hints;
 
 /// The exit codes of `skep`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +38,8 @@ pub struct Failure {
     pub exit: Exit,
     /// One line; empty if there is nothing to report.
     pub message: String,
-    pub hint: Option<&'static str>,
+    /// The next thing to try. A second line is a command.
+    pub hint: Option<String>,
 }
 
 impl Failure {
@@ -46,18 +52,23 @@ impl Failure {
         Failure::new(Exit::Failed, message)
     }
 
-    pub fn with_hint(self, hint: &'static str) -> Failure {
-        Failure { hint: Some(hint), ..self }
+    /// A file or directory cannot be read or written.
+    pub fn of_file(path: &Path, error: &io::Error) -> Failure {
+        Failure::failed(format!("{}: {error}", path.display()))
+    }
+
+    pub fn with_hint(self, hint: impl Into<String>) -> Failure {
+        Failure { hint: Some(hint.into()), ..self }
     }
 
     /// Prints the failure on stderr and returns its exit code.
     #[expect(clippy::print_stderr, reason = "this is where the command line reports errors")]
     pub fn report(&self) -> ExitCode {
         if !self.message.is_empty() {
-            eprintln!("skep: {}", self.message.replace('\n', " "));
+            eprintln!("skep: {}", plain(&self.message).replace('\n', " "));
         }
-        if let Some(hint) = self.hint {
-            eprintln!("  {hint}");
+        if let Some(hint) = &self.hint {
+            eprintln!("  {}", hint.replace('\n', "\n    "));
         }
         self.exit.into()
     }
@@ -71,7 +82,7 @@ impl From<ClientError> for Failure {
             ClientError::Decode { .. } | ClientError::TooLarge { .. } => Exit::Failed,
             ClientError::Setup(_) => Exit::Usage,
         };
-        let hint = hint_for(&error);
+        let hint = hints::of(&error);
         Failure { exit, message: error.to_string(), hint }
     }
 }
@@ -94,31 +105,5 @@ fn exit_of(status: u16) -> Exit {
         402 | 429 => Exit::Limited,
         502..=504 | 507 => Exit::Unavailable,
         _ => Exit::Failed,
-    }
-}
-
-fn hint_for(error: &ClientError) -> Option<&'static str> {
-    match error {
-        ClientError::Transport { .. } => {
-            Some("is a node running there? start one with `skep dev`, or name another with --node")
-        }
-        ClientError::Problem(problem) if problem.status == 401 => {
-            Some("give a key with SKEP_KEY or --key-file")
-        }
-        ClientError::Problem(problem) if problem.detail.contains("X-Tenant-Id") => {
-            Some("an operator's key acts for a tenant: name it with --tenant")
-        }
-        ClientError::Problem(problem)
-            if problem.status == 504 && problem.outcome == Outcome::Unknown =>
-        {
-            Some("the change may have been made or not: check it, and repeat the command if needed")
-        }
-        ClientError::Setup(why) if why.contains("is not trusted") => {
-            Some("name the authority of its certificate with --ca or SKEP_CA")
-        }
-        ClientError::Problem(_)
-        | ClientError::Decode { .. }
-        | ClientError::TooLarge { .. }
-        | ClientError::Setup(_) => None,
     }
 }

@@ -29,7 +29,7 @@ pub enum Command {
         /// The job's id
         job: String,
     },
-    /// Print the results of a job, one JSON record per line
+    /// Print the results of a job; with -o json one whole record per line
     Results(results::Wanted),
     /// Show how many documents of a job have which risk and which reasons
     Summary {
@@ -390,6 +390,9 @@ async fn show(client: &Client, id: &str, wait: &Wait, output: Output) -> Result<
     }
     output.detail(&format!("{:?}", answer.meta));
     print(&answer.body, output)?;
+    if wait.wait && answer.kind == "scan" && !output.is_quiet() {
+        results::report_quarantined(client, id, output).await;
+    }
     if wait.wait && answer.status != "completed" {
         return Err(Failure::failed(format!("the job is {}", answer.status)));
     }

@@ -4,10 +4,15 @@ use std::io::{self, IsTerminal, Write};
 use std::sync::LazyLock;
 
 use clap::ValueEnum;
-use comfy_table::{Table, presets};
+use comfy_table::{Table, TableStyle, presets};
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use serde::Serialize;
 use serde_json::Value;
+use unicode_width::UnicodeWidthStr as _;
+
+use crate::plain::plain;
+
+mod fit;
 
 /// All progress bars and spinners, so that two of them do not overwrite each other.
 static PROGRESS: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);
@@ -59,15 +64,21 @@ impl Output {
         stdout.write_all(b"\n")
     }
 
-    /// Prints a table. Without a terminal it has plain columns without lines.
-    pub fn table(&self, header: &[&str], rows: Vec<Vec<String>>) -> io::Result<()> {
-        let mut table = Table::new();
-        let style = if self.terminal { presets::UTF8_BORDERS_ONLY } else { presets::NOTHING };
-        table.load_style(style).set_header(header.to_vec());
-        for row in rows {
-            table.add_row(row);
+    /// Prints a table that fits the terminal. Without a terminal it has plain columns of any width.
+    pub fn table(&self, header: &[&str], mut rows: Vec<Vec<String>>) -> io::Result<()> {
+        if !self.terminal {
+            return self.line(&unwrapped(header, &rows, presets::NOTHING));
         }
-        self.line(&table.trim_fmt())
+        // The width of a tab or an escape sequence is unknown.
+        rows.iter_mut().flatten().for_each(|cell| *cell = printable(cell));
+        let whole = unwrapped(header, &rows, presets::UTF8_BORDERS_ONLY);
+        // A terminal that does not know its size has no limit.
+        let size = console::Term::stdout().size_checked();
+        let width = size.map_or(usize::MAX, |(_, columns)| usize::from(columns));
+        if whole.lines().all(|line| line.width() <= width) {
+            return self.line(&whole);
+        }
+        self.line(&fit::lines(header, &rows, width).join("\n"))
     }
 
     /// Prints each item as a line of JSON, or these of its fields as a table.
@@ -93,7 +104,7 @@ impl Output {
     pub fn note(&self, text: &str) {
         if !self.quiet {
             // stderr may be closed; only the result on stdout counts.
-            let _ = writeln!(io::stderr().lock(), "{text}");
+            let _ = writeln!(io::stderr().lock(), "{}", plain(text));
         }
     }
 
@@ -110,7 +121,7 @@ impl Output {
             return ProgressBar::hidden();
         }
         let bar = PROGRESS.add(ProgressBar::new(length).with_message(what.to_owned()));
-        let template = "{msg} {bar:40} {pos}/{len} {eta}";
+        let template = "{msg} {wide_bar} {pos}/{len} {eta}";
         match ProgressStyle::with_template(template) {
             Ok(style) => bar.with_style(style),
             Err(_) => bar,
@@ -132,11 +143,24 @@ impl Output {
     }
 }
 
+fn unwrapped(header: &[&str], rows: &[Vec<String>], style: TableStyle) -> String {
+    let mut table = Table::new();
+    table.load_style(style).set_header(header.to_vec());
+    for row in rows {
+        table.add_row(row);
+    }
+    table.trim_fmt()
+}
+
+fn printable(text: &str) -> String {
+    text.replace(|c: char| c.is_control() && c != '\n', " ")
+}
+
 /// A value in a table. An object is shown by its name. Texts may come from pages, so they lose control characters.
 fn cell(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
-        Value::String(text) => text.replace(|c: char| c.is_control() && c != '\n', " "),
+        Value::String(text) => printable(text),
         Value::Array(items) => items.iter().map(cell).collect::<Vec<_>>().join(", "),
         Value::Object(_) => cell(&value["name"]),
         Value::Bool(_) | Value::Number(_) => value.to_string(),

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use cli::failure::{Exit, Failure};
 use cli::output::Output;
+use cli::shell::quoted;
 use launch::signals::stop_requested;
 use launch::{
     Cluster, LocalCertificate, Ports, Spec, TenantKey, from_environment, remove_if_there,
@@ -16,6 +17,8 @@ use crate::commands::launched::not_launched;
 
 const NODES_MAX: u16 = 15;
 const TENANT: &str = "demo";
+/// Names only the files of the cluster, because `--data` may be a directory with other files.
+const IGNORED: &str = "# Keys and data of `skep dev`.\n/.gitignore\n/dev.*\n/node-[0-9]*/\n/tls/\n";
 const WATCH_PAUSE: std::time::Duration = std::time::Duration::from_millis(200);
 
 #[derive(Debug, clap::Args)]
@@ -43,6 +46,7 @@ pub(super) async fn run(args: Args, output: Output) -> Result<(), Failure> {
     let authority = certificate.as_ref().map(|made| made.authority.as_path());
     let spec = spec(args, certificate.as_ref())?;
     let mut cluster = Cluster::open(spec).map_err(not_launched)?;
+    hide_from_git(cluster.directory())?;
     let ready_file = cluster.directory().join("dev.json");
     remove_if_there(&ready_file).map_err(not_launched)?;
     let done = tokio::select! {
@@ -53,6 +57,15 @@ pub(super) async fn run(args: Args, output: Output) -> Result<(), Failure> {
     };
     cluster.stop_all().await.map_err(not_launched)?;
     done
+}
+
+/// Writes a `.gitignore`, unless the directory has one.
+fn hide_from_git(directory: &Path) -> Result<(), Failure> {
+    let file = directory.join(".gitignore");
+    if file.exists() {
+        return Ok(());
+    }
+    std::fs::write(&file, IGNORED).map_err(|error| Failure::of_file(&file, &error))
 }
 
 /// Forms the cluster and watches it. Returns only if the cluster cannot be formed.
@@ -204,13 +217,4 @@ fn announce(
     output.line("Answers get better with a reranker and a reader. This installs both:\n")?;
     output.line(&format!("  {trust}{node}SKEP_KEY={operator} {skep} model install answers\n"))?;
     Ok(())
-}
-
-/// A value as a shell reads it.
-fn quoted(text: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-+,:@%".contains(c);
-    if text.chars().all(is_plain) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', r"'\''"))
 }

@@ -142,7 +142,7 @@ fn show(findings: &[Finding], output: Output) -> Result<(), Failure> {
     let row = |finding: &Finding| {
         let Finding { check, verdict, found, bound, advice } = finding;
         let verdict = verdict.name().to_owned();
-        vec![(*check).to_owned(), verdict, found.clone(), bound.clone(), advice.clone()]
+        vec![(*check).to_owned(), verdict, cli::plain::plain(found), bound.clone(), advice.clone()]
     };
     let header = ["CHECK", "IS", "FOUND", "BOUND", "DO"];
     Ok(output.table(&header, findings.iter().map(row).collect())?)

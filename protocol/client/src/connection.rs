@@ -23,7 +23,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Redirects of one request that are followed.
 const REDIRECTS_MAX: usize = 10;
 /// Largest response body. The results of the largest job, with reasons and spans, are much smaller.
-const ANSWER_BYTES_MAX: usize = 256 << 20;
+pub(crate) const ANSWER_BYTES_MAX: usize = 256 << 20;
 
 /// An API key, or none. `Debug` hides it.
 #[derive(Clone, Default)]
@@ -228,6 +228,10 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
+    pub(crate) fn header(&self, name: &str) -> Option<String> {
+        self.response.headers().get(name)?.to_str().ok().map(str::to_owned)
+    }
+
     pub(crate) async fn chunk(&mut self) -> Result<Option<Bytes>, ClientError> {
         self.response.chunk().await.map_err(|error| transport(&self.base, error))
     }
@@ -263,6 +267,9 @@ fn parse_base(text: &str) -> Result<Url, ClientError> {
     let url = Url::parse(&with_scheme).map_err(|error| unusable(error.to_string()))?;
     if url.cannot_be_a_base() || url.host_str().is_none() {
         return Err(unusable("it has no host".to_owned()));
+    }
+    if !["http", "https"].contains(&url.scheme()) {
+        return Err(unusable("it must begin with http:// or https://".to_owned()));
     }
     Ok(url)
 }

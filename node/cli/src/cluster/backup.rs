@@ -8,6 +8,7 @@ use client::backups::Backup;
 
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
+use crate::plain::plain;
 
 /// Interval at which an awaited backup is checked.
 const POLL_PAUSE: Duration = Duration::from_millis(250);
@@ -94,7 +95,7 @@ fn row(backup: &Backup) -> Vec<String> {
         number(backup.bytes),
         number(backup.blobs),
         backup.node.clone().unwrap_or_default(),
-        backup.reason.clone().or_else(|| losses(backup)).unwrap_or_default(),
+        backup.reason.as_deref().map(plain).or_else(|| losses(backup)).unwrap_or_default(),
     ]
 }
 

@@ -1,15 +1,17 @@
 //! `skep cluster token`: makes a token with which one more node can join.
 
-use std::fs::OpenOptions;
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use protocol::nodes::TOKEN_TTL_MAX_S;
+use protocol::nodes::{JoinToken, TOKEN_TTL_MAX_S};
 
 use crate::Context;
-use crate::failure::{Exit, Failure};
+use crate::failure::Failure;
 use crate::output::Format;
+use crate::secret_file::SecretFile;
+use crate::shell::{CommandLine, quoted};
+
+/// A longer file is no token.
+const TOKEN_BYTES_MAX: u64 = 1 << 10;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -22,12 +24,10 @@ pub struct Args {
 }
 
 pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
-    if let Some(path) = args.out.as_deref().filter(|path| path.exists()) {
-        return Err(unwritten(path, &io::ErrorKind::AlreadyExists.into()));
-    }
+    let file = args.out.as_deref().map(create).transpose()?;
     let made = context.client()?.create_join_token(args.ttl).await?.body;
-    match &args.out {
-        Some(path) => write(path, &made.token).map_err(|error| unwritten(path, &error))?,
+    match file {
+        Some(file) => file.write(&made.token)?,
         // JSON only on request: a node reads the plain token from a pipe.
         None if context.global.output == Some(Format::Json) => context.output.json(&made)?,
         None => context.output.line(&made.token)?,
@@ -37,14 +37,19 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Writes the token to a new file. An existing file may hold the token of a node that is yet to join.
-fn write(path: &Path, token: &str) -> io::Result<()> {
-    let mut file = OpenOptions::new().create_new(true).write(true).mode(0o600).open(path)?;
-    writeln!(file, "{token}")
+/// An existing file may hold the token of a node that is yet to join.
+fn create(path: &Path) -> Result<SecretFile<'_>, Failure> {
+    SecretFile::create(path, if_exists(path))
 }
 
-fn unwritten(path: &Path, error: &io::Error) -> Failure {
-    let there = error.kind() == io::ErrorKind::AlreadyExists;
-    let exit = if there { Exit::Refused } else { Exit::Failed };
-    Failure::new(exit, format!("{}: {error}", path.display()))
+/// The hint suggests `rm` only for a token, because another file may hold the only operator key.
+fn if_exists(path: &Path) -> String {
+    let text = path.is_file().then(|| formats::text::read(path, TOKEN_BYTES_MAX).ok()).flatten();
+    if text.is_none_or(|text| JoinToken::parse(text.content.trim()).is_err()) {
+        return "name another file".to_owned();
+    }
+    let file = quoted(&path.display().to_string());
+    let again = CommandLine::of_process().same();
+    let advice = "each node needs a token of its own: name another file, or replace this one";
+    format!("{advice}:\nrm {file} && {again}")
 }

@@ -1,8 +1,8 @@
 //! `skep job tasks|results|summary|document|report`: prints the tasks of a job and the results of its documents.
 
 use bytes::Bytes;
-use client::Unread;
 use client::jobs::{Failure as Cause, ResultFilter};
+use client::{Client, Unread};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -10,8 +10,13 @@ use super::PAGE;
 use crate::Context;
 use crate::failure::Failure;
 use crate::output::Output;
+use crate::shell::CommandLine;
 use crate::unread::{Report, Strict};
 use crate::windows::{self, Group, Results};
+
+mod table;
+
+use table::Printer;
 
 #[derive(Debug, clap::Args)]
 pub struct Wanted {
@@ -83,6 +88,21 @@ pub(super) async fn summary(job: &str, context: &Context) -> Result<(), Failure>
     Ok(output.table(&["RESULT", "DOCUMENTS"], rows.collect())?)
 }
 
+/// Says how many documents of a job are quarantined, because its status is `completed` all the same.
+pub(super) async fn report_quarantined(client: &Client, job: &str, output: Output) {
+    let count = match client.job_summary(job).await {
+        Ok(summary) => summary.body.quarantined,
+        Err(error) => return output.note(&format!("quarantined documents not counted: {error}")),
+    };
+    let found = match count {
+        0 => return,
+        1 => "1 document is quarantined. This lists it".to_owned(),
+        _ => format!("{count} documents are quarantined. This lists them"),
+    };
+    let command = CommandLine::of_process().with(&["quarantine", "list", job]);
+    output.note(&format!("{found}:\n  {command}"));
+}
+
 pub(super) async fn document(job: &str, id: &str, context: &Context) -> Result<(), Failure> {
     let document = context.client()?.job_document(job, id).await?.body;
     match context.output.is_json() {
@@ -97,13 +117,15 @@ pub(super) async fn print(wanted: Wanted, context: &Context) -> Result<(), Failu
     let mut lines = context.client()?.find_results_stream(&job, &filter).await?;
     let complete = lines.meta.complete;
     let mut results = Results::default();
+    let mut printer = Printer::new(context.output);
     let mut report = Report::default();
     while let Some(line) = lines.body.next_line().await? {
         let of: ResultId = serde_json::from_slice(&line).unwrap_or_default();
         of.report(&mut report, context.output);
-        print_results(results.push(&of.doc_id, line), context.output)?;
+        print_results(results.push(&of.doc_id, line), &mut printer)?;
     }
-    print_results(results.end(), context.output)?;
+    print_results(results.end(), &mut printer)?;
+    printer.end()?;
     if complete == Some(false) {
         context.output.note("The job is not over; these are the results so far.");
     }
@@ -147,14 +169,14 @@ pub(super) async fn check_files(
     report.check(strict)
 }
 
-fn print_results(groups: Vec<Group<Bytes>>, output: Output) -> Result<(), Failure> {
+fn print_results(groups: Vec<Group<Bytes>>, printer: &mut Printer) -> Result<(), Failure> {
     for group in groups {
         match group {
-            Group::Single(line) => output.bytes(&line)?,
+            Group::Single(line) => printer.push(&line)?,
             Group::Windows(id, windows) => match joined(id, &windows) {
-                Some(record) => output.json(&record)?,
+                Some(record) => printer.push(Value::Object(record).to_string().as_bytes())?,
                 // If a window has no verdict, the document has none.
-                None => windows.iter().try_for_each(|(_, line)| output.bytes(line))?,
+                None => windows.iter().try_for_each(|(_, line)| printer.push(line))?,
             },
         }
     }

@@ -145,14 +145,13 @@ impl Fetcher {
             status @ StatusCode::NOT_FOUND => return Ok(Ended::Missing(status)),
             status => return Err(unavailable(&format!("{file}: {status}"))),
         };
-        fs::create_dir_all(path.parent().unwrap_or(&self.dir))?;
-        let target = File::options().create(true).append(true).open(&path)?;
-        target.set_len(start)?;
+        let unwritten = |error| self.unwritten(&error);
+        fs::create_dir_all(path.parent().unwrap_or(&self.dir)).map_err(unwritten)?;
+        let target = File::options().create(true).append(true).open(&path).map_err(unwritten)?;
+        target.set_len(start).map_err(unwritten)?;
         if start == 0 {
-            fs::write(
-                tag_path,
-                response.headers().get(ETAG).map_or(&[][..], |tag| tag.as_bytes()),
-            )?;
+            let tag = response.headers().get(ETAG).map_or(&[][..], |tag| tag.as_bytes());
+            fs::write(tag_path, tag).map_err(unwritten)?;
         }
         self.output
             .note(&format!("{} {file}", if start == 0 { "downloading" } else { "resuming" }));
@@ -178,7 +177,7 @@ impl Fetcher {
             }
             match response.chunk().await {
                 Ok(Some(chunk)) => {
-                    target.write_all(&chunk)?;
+                    target.write_all(&chunk).map_err(|error| self.unwritten(&error))?;
                     bytes += chunk.len() as u64;
                     bar.set_position(bytes >> 20);
                 }
@@ -188,6 +187,11 @@ impl Fetcher {
         };
         bar.finish_and_clear();
         Ok(ended)
+    }
+
+    fn unwritten(&self, error: &std::io::Error) -> Failure {
+        Failure::of_file(&self.dir, error)
+            .with_hint("XDG_CACHE_HOME names the folder for downloads")
     }
 }
 

@@ -1,0 +1,81 @@
+//! The hints for errors of the client: the next thing to try, where possible as a line that can be pasted.
+
+use std::path::Path;
+
+use client::{ClientError, Outcome, Problem};
+
+use crate::shell::CommandLine;
+
+/// The file of `skep dev` in its default directory.
+const DEV_FILE: &str = ".skep/dev.json";
+/// The file of `skep init --out`, as the manual names it.
+const OPERATOR_FILE: &str = "admin.key";
+const GIVE_A_KEY: &str = "give a key with SKEP_KEY or --key-file";
+
+pub(super) fn of(error: &ClientError) -> Option<String> {
+    match error {
+        ClientError::Transport { .. } => Some(of_transport(&error.to_string()).to_owned()),
+        ClientError::Problem(problem) => of_problem(problem),
+        ClientError::Setup(why) if why.contains("is not trusted") => {
+            Some("name the authority of its certificate with --ca or SKEP_CA".to_owned())
+        }
+        ClientError::Decode { .. } | ClientError::TooLarge { .. } | ClientError::Setup(_) => None,
+    }
+}
+
+/// The hint for a command without any key.
+pub(crate) fn without_key() -> String {
+    if !Path::new(DEV_FILE).is_file() {
+        return GIVE_A_KEY.to_owned();
+    }
+    let line = CommandLine::of_process().using_key_file(DEV_FILE).same();
+    format!("{GIVE_A_KEY}:\n{line}")
+}
+
+fn of_transport(message: &str) -> &'static str {
+    if message.contains("received corrupt message") {
+        return "write http:// instead of https:// in --node";
+    }
+    if message.contains("invalid HTTP version") {
+        return "--node takes the port for clients, 7700 by default, and not the peer port";
+    }
+    if message.contains("received fatal alert") {
+        return "name a client certificate with --client-cert";
+    }
+    "is a node running there? start one with `skep dev`, or name another with --node"
+}
+
+fn of_problem(problem: &Problem) -> Option<String> {
+    if problem.code == "scope_missing" {
+        return of_missing_permission(&problem.detail);
+    }
+    let hint = if problem.status == 401 {
+        GIVE_A_KEY
+    } else if problem.detail.to_lowercase().contains("x-tenant-id") {
+        "an operator's key acts for a tenant: name it with --tenant"
+    } else if problem.status == 504 && problem.outcome == Outcome::Unknown {
+        "the change may have been made or not: check it, and repeat the command if needed"
+    } else {
+        return None;
+    };
+    Some(hint.to_owned())
+}
+
+fn of_missing_permission(detail: &str) -> Option<String> {
+    if let Some((_, right)) = detail.split_once("lacks the right ") {
+        let line = format!("skep operator-key create NAME --right {right}");
+        return Some(format!("an operator key with all rights makes a key that has it:\n{line}"));
+    }
+    let (_, scope) = detail.split_once("lacks the scope ")?;
+    if scope != "operator" {
+        let line = format!("skep key create NAME --scope {scope}");
+        return Some(format!("the first key of the tenant makes a key that has it:\n{line}"));
+    }
+    let (origin, file) = if Path::new(DEV_FILE).is_file() {
+        ("of `skep dev`", DEV_FILE)
+    } else {
+        ("from `skep init --out`, or the dev.json of `skep dev`", OPERATOR_FILE)
+    };
+    let line = CommandLine::of_process().using_key_file(file).same();
+    Some(format!("this command needs the operator key {origin}:\n{line}"))
+}
