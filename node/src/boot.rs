@@ -35,6 +35,7 @@ use tracing::info;
 
 use crate::identity::{self, NodeFile};
 
+mod join;
 mod log;
 mod membership;
 mod peer_services;
@@ -91,6 +92,8 @@ pub enum BootError {
     BadToken,
     #[error("no cluster answers at {0}")]
     NoCluster(String),
+    #[error("{address}: {why}; --join takes the peer address")]
+    NotAPeer { address: String, why: &'static str },
     #[error("{what}: {cause}")]
     Io { what: String, cause: io::Error },
     #[error("{0}")]

@@ -28,6 +28,7 @@ mod events;
 mod extract;
 mod failover;
 mod feedback;
+mod first_steps;
 mod history;
 mod house;
 mod isolation;

@@ -7,22 +7,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use protocol::nodes::{Command, Directory, JoinToken, Registration, Secrets, StartId};
 use protocol::{ClusterId, NodeId, Refusal, ReplicaId};
 use raft::NodeHost;
 use raft::network::trust::{CertificateAuthority, Keys, NodeKey};
 use raft::network::{Peers, Reason, Trust};
-use raft::node::{DirectoryError, JoinAnswer, JoinInfo, JoinRequest};
+use raft::node::{DirectoryError, JoinInfo};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::{BootError, Join, failed};
 use crate::identity::{self, NodeFile};
 
-/// How long a new node waits for the cluster that it joins.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
-const JOIN_PAUSE: Duration = Duration::from_millis(250);
+const REGISTER_PAUSE: Duration = Duration::from_millis(250);
 /// A node that has seen no leader for this long registers again, because it may have been removed.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 const LISTEN_EVERY: Duration = Duration::from_secs(1);
@@ -163,7 +160,7 @@ pub(super) async fn join_or_bootstrap(
         Registration { incarnation: 1, start_id, pin: key.pin(), ..registration.clone() };
     let (file, authority, directory) = match &asked.join {
         Some(join) => {
-            let welcome = request_join(join, registration).await?;
+            let welcome = super::join::request(join, registration).await?;
             if let Some(cluster) = asked.cluster.filter(|&cluster| cluster != welcome.cluster) {
                 return Err(refused(format!("this is {}, not {cluster}", welcome.cluster)));
             }
@@ -195,38 +192,6 @@ fn member(
     let identity = file.identity().ok_or_else(|| failed("node.json has no identity"))?;
     let trust = Trust::new(identity, Keys { authority, key, term }, actors::clock::wall);
     Ok(Member { file, trust: trust.map_err(|error| failed(&error.to_string()))? })
-}
-
-async fn request_join(join: &Join, registration: Registration) -> Result<JoinInfo, BootError> {
-    let token = JoinToken::parse(&join.token).map_err(|_| BootError::BadToken)?;
-    let request = JoinRequest { secret: token.secret, registration };
-    let request = protocol::codec::encode(&request).map_err(|error| failed(&error.to_string()))?;
-    let request = Bytes::from(request);
-    let deadline = Instant::now() + JOIN_TIMEOUT;
-    // Each address gets several attempts, even if addresses before it do not answer.
-    let wait = JOIN_TIMEOUT / (3 * join.addresses.len().max(1) as u32);
-    for address in join.addresses.iter().cycle().take_while(|_| Instant::now() < deadline) {
-        let request = request.clone();
-        let asked = raft::network::request_join(address, token.authority, request, wait);
-        let answer = match asked.await {
-            Ok(answer) => protocol::codec::decode(&answer).ok(),
-            // The address belongs to another cluster than the token. The token was not sent.
-            Err(error) if Reason::of(&error) == Some(Reason::Authority) => {
-                return Err(BootError::BadToken);
-            }
-            Err(error) => {
-                warn!(address, %error, "cluster not reached yet");
-                None
-            }
-        };
-        match answer {
-            Some(JoinAnswer::Accepted(welcome)) => return Ok(*welcome),
-            Some(JoinAnswer::Refused(Refusal::BadToken)) => return Err(BootError::BadToken),
-            Some(JoinAnswer::Refused(refusal)) => return Err(refused(refusal)),
-            Some(JoinAnswer::Unavailable) | None => tokio::time::sleep(JOIN_PAUSE).await,
-        }
-    }
-    Err(BootError::NoCluster(join.addresses.join(",")))
 }
 
 /// Completes the start: bootstraps a new cluster, or starts the replica of the meta group. Then registers the
@@ -295,7 +260,7 @@ async fn register(host: &NodeHost, registration: Registration) {
             },
             Err(error) => tracing::debug!(%error, "not registered yet"),
         }
-        tokio::time::sleep(JOIN_PAUSE).await;
+        tokio::time::sleep(REGISTER_PAUSE).await;
     }
 }
 

@@ -98,6 +98,7 @@ fn cluster(text: &str) -> Result<ClusterId, String> {
 /// Runs a node until SIGTERM or SIGINT, or until the node fails.
 pub(super) async fn run(args: Args) -> Result<(), Failure> {
     let config = config_of(&args)?;
+    check_join(&args)?;
     if let Some(files) = Files::of(&config.http.tls) {
         // Before the node takes its place in the cluster.
         files.load().map_err(|error| Failure::new(Exit::Usage, format!("http.tls: {error}")))?;
@@ -191,11 +192,26 @@ fn make_dir(data: &Path) -> Result<(), Failure> {
     made.map_err(|error| Failure::failed(format!("{}: {error}", data.display())))
 }
 
+/// Refuses a new node that has a token and no address: it would create a second cluster.
+fn check_join(args: &Args) -> Result<(), Failure> {
+    if args.token_file.is_none() || !args.join.is_empty() || is_node(&args.data) {
+        return Ok(());
+    }
+    let message = "--token-file needs --join: without it, this node would create a new cluster";
+    let hint = "add --join PEER_ADDR, or leave out --token-file for the first node of a cluster";
+    Err(Failure::new(Exit::Usage, message).with_hint(hint))
+}
+
+fn is_node(data: &Path) -> bool {
+    // The start reports a directory that cannot be read.
+    data.join("node.json").try_exists().unwrap_or(true)
+}
+
 fn join_of(args: &Args) -> Result<Option<Join>, Failure> {
     if args.join.is_empty() {
         return Ok(None);
     }
-    let joined = args.data.join("node.json").exists();
+    let joined = is_node(&args.data);
     let Some(file) = &args.token_file else {
         let needed = "--join needs --token-file: an empty directory joins with a token";
         return if joined { Ok(None) } else { Err(Failure::new(Exit::Usage, needed)) };
@@ -205,8 +221,8 @@ fn join_of(args: &Args) -> Result<Option<Join>, Failure> {
     if joined && !file.exists() {
         return Ok(None);
     }
-    let token = text::read(file, TOKEN_BYTES_MAX);
-    let token = token.map_err(|error| Failure::failed(format!("token file: {error}")))?;
+    let token = text::read(file, TOKEN_BYTES_MAX)
+        .map_err(|error| Failure::failed(format!("token file {}: {error}", file.display())))?;
     if let Some(encoding) = token.encoding {
         warn!(encoding, "the token file is not UTF-8");
     }
@@ -218,6 +234,10 @@ fn failure(error: BootError) -> Failure {
         BootError::Refused(_) => Exit::Refused,
         BootError::BadToken => Exit::Authentication,
         BootError::NoCluster(_) => Exit::Unavailable,
+        BootError::NotAPeer { .. } => {
+            let hint = "`skep cluster status` shows it under PEER; its default port is 7800";
+            return Failure::new(Exit::Usage, error.to_string()).with_hint(hint);
+        }
         BootError::Damaged(_) | BootError::Io { .. } | BootError::Failed(_) => Exit::Failed,
     };
     let refused = matches!(error, BootError::Refused(_) | BootError::BadToken);
