@@ -26,17 +26,19 @@ use web::admission::storing;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ};
 use web::error::Problem;
-use web::event_stream::{self, StreamPermit, event};
+use web::event_stream::{self, StreamPermit};
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::query::NoQuery;
 use web::records::internal;
 use web::replies::{Keeper, Once, Step};
 
+use self::events::AnswerEventData;
 use crate::search::{Retrieved, Search, question, tags};
 
 mod completion;
 mod conversations;
+mod events;
 mod extract;
 mod feedback;
 mod model;
@@ -99,7 +101,8 @@ pub fn conversation(item: Item<'_, '_>) -> Option<RecordKey> {
 
 /// Answer a question from the documents
 #[utoipa::path(post, path = "/v1/answers", tag = "answers", operation_id = "answers_create",
-    responses((status = 200, body = CitedAnswer,
+    responses((status = 200,
+        content((CitedAnswer = "application/json"), (AnswerEventData = "text/event-stream")),
         description = "The answer. With `stream`, events `delta` with a `text`, then `done` with the answer")))]
 async fn create(
     State(app): State<App>,
@@ -126,8 +129,8 @@ async fn create(
         }
         Step::Repeat(first, answer) => {
             let answer: serde_json::Value = serde_json::from_slice(&answer).map_err(internal)?;
-            let events =
-                [event(1, "delta", &json!({"text": answer["answer"]})), event(2, "done", &answer)];
+            let delta = AnswerEventData::delta(answer["answer"].as_str().unwrap_or_default());
+            let events = [delta.render(1), AnswerEventData::Done(answer).render(2)];
             let events = stream::iter(events.into_iter().flatten()).map(Ok::<_, Infallible>);
             Ok(first.complete(event_stream::of(Body::from_stream(events))))
         }
@@ -142,18 +145,17 @@ fn streamed(draft: Draft, keeper: Keeper, place: StreamPermit) -> Response {
         let app = draft.app.clone();
         let is_first = !draft.is_repeated;
         let answer = Box::pin(
-            draft.finish(|text| drop(sender.unbounded_send(("delta", json!({"text": text}))))),
+            draft.finish(|text| drop(sender.unbounded_send(AnswerEventData::delta(text)))),
         )
         .await;
         let answer = json!(answer);
         if is_first {
             Box::pin(keeper.keep(&app, answer.to_string().into())).await;
         }
-        drop((sender.unbounded_send(("done", answer)), place));
+        drop((sender.unbounded_send(AnswerEventData::Done(answer)), place));
         None
     };
-    let events =
-        events.enumerate().map(|(number, (name, data))| event(number as u64 + 1, name, &data));
+    let events = events.enumerate().map(|(number, data)| data.render(number as u64 + 1));
     let events = stream::select(stream::once(write), events).filter_map(std::future::ready);
     event_stream::of(Body::from_stream(events.map(Ok::<_, Infallible>)))
 }
