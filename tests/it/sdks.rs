@@ -1,5 +1,5 @@
-//! Runs one scenario with each SDK, and the example of its README. A test is skipped, with a message, if the tools of
-//! the language are missing.
+//! Runs with each SDK the examples of its README, single calls, the tutorial of the manual and one scenario. A test is
+//! skipped, with a message, if the tools of the language are missing.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -7,14 +7,16 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use tests::{Cluster, Options};
-use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::Command;
 
 use crate::house::{read, root};
-use crate::stage::{on_three_nodes, skipped};
+use crate::stage::{on_three_nodes, skipped, unlimited_account};
 
 /// Each document takes so long that the job still runs when its first event arrives.
 const DELAY: &str = "inference.delay_ms=40";
+/// The programs receive webhooks on ports that the system chooses.
+const RECEIVERS: &str = "fetch.allow=127.0.0.1";
 const TOOLS_WITHIN: Duration = Duration::from_secs(60);
 
 /// An SDK, and commands for a shell in the directory of the programs. `$SDK` is the path of the package.
@@ -22,6 +24,8 @@ struct Sdk {
     language: &'static str,
     ending: &'static str,
     scenario: &'static str,
+    /// The file in `tests/fixtures/sdk` that tests single calls.
+    calls: &'static str,
     /// Installs what the package needs. If this fails, the test is skipped.
     tools: &'static str,
     /// Installs the package and checks the types of the programs.
@@ -35,10 +39,11 @@ async fn a_python_program_goes_on_when_its_node_is_killed() {
         language: "python",
         ending: "py",
         scenario: include_str!("../fixtures/sdk.py"),
+        calls: "calls.py",
         tools: "python3 -m venv venv && venv/bin/pip install -q flit_core httpx mypy",
         install: "venv/bin/pip install -q --no-build-isolation --no-deps $SDK && \
-            venv/bin/mypy --strict -p skep && venv/bin/mypy --strict scenario.py && \
-            venv/bin/mypy --strict example.py",
+            venv/bin/mypy --strict -p skep && \
+            venv/bin/mypy --strict scenario.py example.py tutorial.py calls.py",
         run: "venv/bin/python",
     })
     .await;
@@ -50,11 +55,12 @@ async fn a_typescript_program_goes_on_when_its_node_is_killed() {
         language: "typescript",
         ending: "ts",
         scenario: include_str!("../fixtures/sdk.ts"),
+        calls: "calls.mjs",
         tools: "node --version && npx --yes --package=typescript@7 tsc --version",
         install: "mkdir sdk && cp -r $SDK/package.json $SDK/tsconfig.json $SDK/src sdk && \
             echo '{\"type\": \"module\"}' > package.json && npm install --loglevel error ./sdk && \
             npx --yes --package=typescript@7 tsc --strict --module nodenext --target es2022 \
-                --types '' scenario.ts example.ts",
+                --types '' scenario.ts example.ts tutorial.ts",
         run: "node",
     })
     .await;
@@ -72,48 +78,78 @@ async fn check(sdk: Sdk) {
     if let Some(reason) = reason {
         return skipped(&format!("SDK for {}", sdk.language), &reason);
     }
-    on_three_nodes(Options::default().set(DELAY), async |cluster| {
+    on_three_nodes(Options::default().set(DELAY).set(RECEIVERS), async |cluster| {
         write_programs(&sdk, home.path())?;
         let installed = shell(&sdk, sdk.install, home.path()).output().await?;
         let output = [installed.stdout, installed.stderr].concat();
         ensure!(installed.status.success(), "{}", String::from_utf8_lossy(&output));
-        run(cluster, &sdk, "example", home.path()).await.context("the example of the README")?;
-        run(cluster, &sdk, "scenario", home.path()).await.context("the scenario")
+        let ending = if sdk.ending == "ts" { "js" } else { sdk.ending };
+        let of_tenants =
+            [format!("example.{ending}"), sdk.calls.to_owned(), format!("tutorial.{ending}")];
+        for program in of_tenants {
+            let key = unlimited_account(cluster, &program).await?.key;
+            run(cluster, &sdk, &program, &key, home.path()).await.context(program)?;
+        }
+        let key = cluster.admin_key()?.to_owned();
+        let scenario = format!("scenario.{ending}");
+        run(cluster, &sdk, &scenario, &key, home.path()).await.context(scenario)
     })
     .await;
 }
 
-/// Writes the scenario, and the first program of the README.
+/// Writes the programs. The examples of the README continue each other, so they are one program.
 fn write_programs(sdk: &Sdk, home: &Path) -> Result<()> {
     let readme = read(&root().join("protocol/sdk").join(sdk.language).join("README.md"));
     let begin = format!("```{}\n", sdk.language);
-    let example = readme.split(&begin).nth(1).and_then(|rest| rest.split("```").next());
-    let example = example.context("the README has no example")?;
+    let examples = readme.split(&begin).skip(1).filter_map(|rest| rest.split("```").next());
+    let example: String = examples.collect();
+    ensure!(!example.is_empty(), "the README has no example");
     std::fs::write(home.join(format!("example.{}", sdk.ending)), example)?;
     std::fs::write(home.join(format!("scenario.{}", sdk.ending)), sdk.scenario)?;
+    for name in [sdk.calls, &format!("tutorial.{}", sdk.ending)] {
+        std::fs::copy(root().join("tests/fixtures/sdk").join(name), home.join(name))?;
+    }
     Ok(())
 }
 
-/// Runs a program with the operator key. When it prints `kill`, the first node is killed.
-async fn run(cluster: &Cluster, sdk: &Sdk, program: &str, home: &Path) -> Result<()> {
+/// Runs a program. When it prints `kill`, the first node is killed. When it prints `kill the owner`, the owner of its
+/// tenant is killed, the program gets a line, and the node starts again after the program has ended.
+async fn run(
+    cluster: &mut Cluster,
+    sdk: &Sdk,
+    program: &str,
+    key: &str,
+    home: &Path,
+) -> Result<()> {
     let urls: Vec<String> = (0..cluster.len()).map(|i| cluster.url(i)).collect();
-    let ending = if sdk.ending == "ts" { "js" } else { sdk.ending };
-    let key =
-        if program == "example" { &cluster.tenant()?.api_key } else { cluster.admin_key()? };
-    let mut running = shell(sdk, &format!("{} {program}.{ending}", sdk.run), home)
+    let mut running = shell(sdk, &format!("{} {program}", sdk.run), home)
         .env("SKEP_KEY", key)
         .env("SKEP_NODE", urls.join(","))
+        .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()?;
+    let mut input = running.stdin.take().context("its input")?;
     let output = running.stdout.take().context("its output")?;
     let mut lines = BufReader::new(output).lines();
+    let mut printed = Vec::new();
+    let mut dead_owner = None;
     while let Some(line) = lines.next_line().await? {
         if line == "kill" {
             cluster.kill(0).await?;
+        } else if line == "kill the owner" {
+            let owner = cluster.clients_of(key)?.usage().await?.meta.owner;
+            let owner = owner.and_then(|id| cluster.index_of(&id)).context("no owner")?;
+            cluster.kill(owner).await?;
+            dead_owner = Some(owner);
+            input.write_all(b"\n").await?;
         }
+        printed.push(line);
     }
     let status = running.wait().await?;
-    ensure!(status.success(), "it ended with {status}");
+    ensure!(status.success(), "it ended with {status}:\n{}", printed.join("\n"));
+    if let Some(owner) = dead_owner {
+        cluster.restart(owner).await?;
+    }
     Ok(())
 }
 

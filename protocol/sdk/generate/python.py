@@ -18,19 +18,31 @@ from document import (
     alternatives,
     bracketed,
     filled,
+    is_free_object,
+    is_time,
     name_of,
     pascal,
 )
 
 STANDARD = {
-    "collections.abc": ["AsyncIterator", "Sequence"],
+    "collections.abc": ["AsyncIterator", "Iterator", "Mapping", "Sequence"],
     "dataclasses": ["dataclass", "field"],
-    "typing": ["TYPE_CHECKING", "Any", "Literal", "TypedDict"],
+    "datetime": ["datetime"],
+    "typing": ["TYPE_CHECKING", "Any", "Literal", "TypedDict", "overload"],
 }
+OVERLAP = "  # type: ignore[overload-overlap]\n"
+ITERATORS = """
+    def __iter__(self) -> Iterator[{item}]:
+        return iter(self.data)
+
+    async def __aiter__(self) -> AsyncIterator[{item}]:
+        for item in self.data:
+            yield item
+"""
 
 
-def files(document: Document, client: str) -> dict[str, str]:
-    """The generated modules. `client` is the text of `_async_client.py`."""
+def files(document: Document, client: str, transfers: str) -> dict[str, str]:
+    """The generated modules. `client` and `transfers` are the texts of asynchronous modules."""
     models = document.requests + document.results
     types = "\nif TYPE_CHECKING:\n    from typing_extensions import NotRequired\n\n"
     for model in in_order(models):
@@ -40,7 +52,11 @@ def files(document: Document, client: str) -> dict[str, str]:
     api += "\n\n".join([*starmap(group_class, document.groups), client_class(document)])
     own = {
         "._async_client": ["AsyncClient", "AsyncJobHelpers", "AsyncPages", "AsyncResource"],
+        "._async_transfers": ["AsyncUploadHelpers", "answer_events", "save"],
         "._core": ["Call", "new_key", "segment"],
+        "._files": ["FilePath"],
+        "._values": ["given"],
+        ".answers": ["AnswerEvent"],
         ".types": sorted((model.name for model in models), key=str.lower),
     }
     api = module("The operations, by group.", [STANDARD, own], api)
@@ -51,6 +67,7 @@ def files(document: Document, client: str) -> dict[str, str]:
         "python/skep/_async_api.py": api,
         "python/skep/_api.py": synchronous(api),
         "python/skep/_client.py": synchronous(client),
+        "python/skep/_transfers.py": synchronous(transfers),
     }
 
 
@@ -91,6 +108,11 @@ def declaration(model: Model, is_request: bool) -> str:
     fields = ""
     for each in model.fields:
         kind = type_of(each.schema, "Sequence" if is_request else "list")
+        if model.is_input:
+            kind = "Mapping[str, Any]" if is_free_object(each.schema) else kind
+            kind = f"datetime | {kind}" if is_time(each.schema) else kind
+            if not each.is_required and kind != "Any":
+                kind = kind.removesuffix(" | None") + " | None"
         if is_request:
             kind = f"NotRequired[{kind}]" if model.is_total and not each.is_required else kind
         elif not each.is_required or kind.endswith(" | None"):
@@ -108,6 +130,8 @@ def declaration(model: Model, is_request: bool) -> str:
     body = doc + ("\n" if doc and fields else "") + fields
     if is_request:
         return f"class {model.name}(TypedDict{'' if model.is_total else ', total=False'}):\n{body}"
+    if model.item:
+        body += ITERATORS.format(item=type_of(model.item))
     bases = f"({', '.join(model.bases)})" if model.bases else ""
     return f"@dataclass(frozen=True, kw_only=True)\nclass {model.name}{bases}:\n{body}"
 
@@ -154,6 +178,8 @@ def method(operation: Operation) -> str:
     values = [f"{each.name}: {type_of(each.schema)}" for each in operation.arguments]
     path = re.sub(r"{(\w+)}", r"{segment(\1)}", operation.path)
     call = [f'"{operation.method}"', f'f"{path}"' if values else f'"{path}"']
+    if operation.reading == "file":
+        values.append("path: FilePath")
     options, fields = [], []
     if operation.query:
         fields = [f"**query: Unpack[{operation.query.name}]"]
@@ -162,11 +188,19 @@ def method(operation: Operation) -> str:
         media, schema = operation.body
         if media != "application/json":
             values.append("body: bytes")
+            call += ["body=body", f'media="{media}"']
         else:
             if operation.query:
                 options.append(f"query: {operation.query.name}")
             fields = [f"**body: Unpack[{name_of(schema)}]"]
-        call.append("body=body")
+            names = ["body", *map(json.dumps, operation.nullable)]
+            body = bracketed(" " * 12 + "body=given(", names, ")").lstrip()
+            if operation.question and operation.reading == "answer":
+                fields = [f"**body: Unpack[{operation.question.name}]"]
+                body += ' | {"stream": True}'
+            call.append(body)
+    if operation.accept:
+        call.append(f'accept="{operation.accept}"')
     if "Idempotency-Key" in operation.headers:
         options.append("idempotency_key: str | None = None")
         call.append("key=idempotency_key" + (" or new_key()" if operation.is_keyed else ""))
@@ -183,13 +217,31 @@ def method(operation: Operation) -> str:
     start, result, run = {
         "json": ("async def", returned, f"await self._client.json({item}, call)"),
         "text": ("async def", "str", "await self._client.text(call)"),
+        "bytes": ("async def", "bytes", "await self._client.content(call)"),
+        "file": ("async def", "None", "await save(self._client, call, path)"),
+        "answer": ("def", "AsyncIterator[AnswerEvent]", "answer_events(self._client, call)"),
         "lines": ("def", "AsyncIterator[str]", "self._client.lines(call)"),
         "events": ("def", f"AsyncIterator[{item}]", f"self._client.events({item}, call)"),
         "list": ("def", f"AsyncPages[{item}]", f"AsyncPages(self._client, {item}, call)"),
     }[operation.reading]
-    head = bracketed(f"    {start} {operation.name}(", arguments, f") -> {result}:")
-    call = bracketed("        call = Call(", call, ")")
-    return f"{head}\n{docstring(operation.doc, ' ' * 8)}{call}\n        return {run}\n"
+    start = f"    {start} {operation.name}("
+    body = docstring(operation.doc, " " * 8) + bracketed("        call = Call(", call, ")\n")
+    if not operation.question or operation.reading == "answer":
+        return bracketed(start, arguments, f") -> {result}:\n") + f"{body}        return {run}\n"
+    events = "AsyncIterator[AnswerEvent]"
+    question = f"**body: Unpack[{operation.question.name}]"
+    streamed = [*arguments[:-1], "stream: Literal[True]", question]
+    overloads = [
+        # The second form also takes `stream=True`, but type checkers choose the first that fits.
+        bracketed(start, streamed, f") -> {events}: ...\n").replace("\n", OVERLAP, 1),
+        bracketed(start, arguments, f") -> {result}: ...\n"),
+    ]
+    return (
+        "".join(f"    @overload\n{each}\n" for each in overloads)
+        + bracketed(start, [*arguments[:-1], "**body: Any"], f") -> {result} | {events}:\n")
+        + f'{body}        if body.get("stream"):\n'
+        + f"            return answer_events(self._client, call)\n        return {run}\n"
+    )
 
 
 def docstring(text: str, margin: str = "    ") -> str:
@@ -207,11 +259,13 @@ def synchronous(text: str) -> str:
         (r"\basyncio\b", "time"),
         (r"\basync (def|for|with)\b", r"\1"),
         (r"\bawait ", ""),
+        (r"\bAwaitable, ", ""),
+        (r"\bAwaitable\[(\w+)\]", r"\1"),
         (r"\bAsync(?=[A-Z])", ""),
-        (r"\b_async_(?!client\.py)", "_"),
-        (r"\ba(close|read|iter_text)\b", r"\1"),
+        (r"\b_async_", "_"),
+        (r"\ba(close|read|iter_text|iter_bytes)\b", r"\1"),
         (r"__a(enter|exit|iter)__", r"__\1__"),
-        (r"`_client.py` is made from this file", "Made from `_async_client.py`"),
+        (r"`_(\w+).py` is made from this file", r"Made from `_async_\1.py`"),
     ]:
         text = re.sub(pattern, replacement, text)
     return text

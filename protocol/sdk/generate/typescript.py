@@ -10,6 +10,7 @@ from document import (
     WIDTH,
     WITH_HELPERS,
     Document,
+    Field,
     Model,
     Operation,
     Schema,
@@ -17,17 +18,30 @@ from document import (
     bracketed,
     camel,
     filled,
+    is_free_object,
+    is_nullable,
+    is_time,
     name_of,
     pascal,
 )
+
+IMPORTS = {
+    "answers": ["answerEvents", "type AnswerEvent"],
+    "client": ["Client", "JobHelpers", "path", "Resource", "type CallOptions"],
+    "files": ["save", "UploadHelpers"],
+    "lists": ["List", "listing", "type Listing"],
+    "streams": ["type Bytes"],
+}
 
 
 def files(document: Document) -> dict[str, str]:
     models = sorted(document.requests + document.results, key=lambda model: model.name)
     classes = "\n".join([*starmap(group_class, document.groups), client_class(document)])
     used = [model.name for model in models if re.search(rf"\b{model.name}\b", classes)]
-    names = "Client, JobHelpers, Pages, path, Resource, type CallOptions"
-    imports = f"import {{ {names} }} from './client.js';\n"
+    imports = ""
+    for source, names in IMPORTS.items():
+        needed = [name for name in names if re.search(rf"\b{name.split()[-1]}\b", classes)]
+        imports += f"import {{ {', '.join(needed)} }} from './{source}.js';\n" if needed else ""
     imports += bracketed("import type { ", used, " } from './types.js';\n", indent=2)
     return {
         "typescript/src/types.ts": "\n".join([f"// {NOTICE}\n", *map(declaration, models)]),
@@ -45,11 +59,26 @@ def declaration(model: Model) -> str:
     fields = "".join(
         comment(each.doc, "  ")
         + f"  {each.name if each.name.isidentifier() else repr(each.name)}"
-        + f"{'' if each.is_required else '?'}: {type_of(each.schema)};\n"
+        + f"{'' if each.is_required else '?'}: {type_of_field(each, model)};\n"
         for each in model.fields
     )
     extends = f" extends {', '.join(model.bases)}" if model.bases else ""
     return f"{comment(model.doc)}export interface {model.name}{extends} {{\n{fields}}}\n"
+
+
+def type_of_field(field: Field, model: Model) -> str:
+    kind = type_of(field.schema)
+    if not model.is_input:
+        # Programs pass `metadata` of a result to a request, which takes only an object.
+        return "any" if kind == "unknown" and field.name == "metadata" else kind
+    if is_free_object(field.schema):
+        # A value whose type is an interface does not fit `Record<string, unknown>`.
+        kind = "Record<string, any>"
+    if is_time(field.schema):
+        kind = f"Date | {kind}"
+    if model.name.endswith("Query") and not field.is_required and not is_nullable(field.schema):
+        kind += " | null | undefined"
+    return kind
 
 
 def type_of(schema: Schema) -> str:
@@ -94,11 +123,16 @@ def method(operation: Operation) -> str:
         path = re.sub(r"{(\w+)}", lambda name: f"${{{camel(name[1])}}}", operation.path)
         path = f"path`{path}`"
     call = [f"method: '{operation.method}'", f"path: {path}"]
+    if operation.reading == "file":
+        arguments.append("file: string")
     if operation.body:
         media, schema = operation.body
         kind = type_of(schema) if media == "application/json" else "Blob"
+        sent = "body" if kind != "Blob" else f"body, media: '{media}'"
+        if operation.question and operation.reading == "answer":
+            kind, sent = operation.question.name, "body: { ...body, stream: true }"
         arguments.append(f"body: {kind}" if operation.needs_body else f"body: {kind} = {{}}")
-        call.append("body")
+        call.append(sent)
     if query := operation.query:
         arguments.append(
             f"query: {query.name}" if query.is_total else f"query: {query.name} = {{}}"
@@ -106,18 +140,37 @@ def method(operation: Operation) -> str:
         call.append("query")
     if operation.method != "GET" and not operation.is_keyed:
         call.append("unkeyed: true")
+    if operation.accept:
+        call.append(f"accept: '{operation.accept}'")
     item = type_of(operation.result)
     result, run = {
         "json": (f"Promise<{item}>", "this.client.json("),
         "text": ("Promise<string>", "this.client.text("),
+        "bytes": ("Promise<Bytes>", "this.client.bytes("),
+        "file": ("Promise<void>", "save(this.client, file, "),
+        "answer": ("AsyncGenerator<AnswerEvent>", "answerEvents(this.client, "),
         "lines": ("AsyncGenerator<string>", "this.client.lines("),
         "events": (f"AsyncGenerator<{item}>", "this.client.events("),
-        "list": (f"Pages<{item}>", "new Pages(this.client, "),
+        "list": (f"List<{item}>", "new List(this.client, "),
     }[operation.reading]
+    if operation.is_listing:
+        result, run = f"Listing<{item}>", "listing(this.client, "
     arguments.append("options?: CallOptions")
-    head = bracketed(f"  {camel(operation.name)}(", arguments, f"): {result} {{", indent=2)
-    body = bracketed(f"    return {run}{{ ", [*call, "options"], " });", indent=2)
-    return f"{comment(operation.doc, '  ')}{head}\n{body}\n  }}\n"
+    start, doc = f"  {camel(operation.name)}(", comment(operation.doc, "  ")
+    if not operation.question or operation.reading == "answer":
+        head = bracketed(start, arguments, f"): {result} {{", indent=2)
+        body = bracketed(f"    return {run}{{ ", [*call, "options"], " });", indent=2)
+        return f"{doc}{head}\n{body}\n  }}\n"
+    events = "AsyncGenerator<AnswerEvent>"
+    streamed = [each + " & { stream: true }" * each.startswith("body:") for each in arguments]
+    lines = [
+        doc + bracketed(start, streamed, f"): {events};", indent=2),
+        doc + bracketed(start, arguments, f"): {result};", indent=2),
+        bracketed(start, arguments, f"): {result} | {events} {{", indent=2),
+        bracketed("    const call = { ", [*call, "options"], " };", indent=2),
+        f"    return body.stream ? answerEvents(this.client, call) : {run}call);",
+    ]
+    return "\n".join(lines) + "\n  }\n"
 
 
 def comment(text: str, margin: str = "") -> str:

@@ -2,6 +2,7 @@
 
 from ._api import Skep
 from ._async_api import AsyncSkep
+from .answers import AnswerDelta, AnswerDone, AnswerEvent
 from .errors import (
     ApiError,
     AuthenticationError,
@@ -15,8 +16,12 @@ from .errors import (
     ServerError,
     SkepError,
 )
+from .webhooks import WebhookEvent, WebhookVerificationError, verify_webhook
 
 __all__ = [
+    "AnswerDelta",
+    "AnswerDone",
+    "AnswerEvent",
     "ApiError",
     "AsyncSkep",
     "AuthenticationError",
@@ -30,4 +35,7 @@ __all__ = [
     "ServerError",
     "Skep",
     "SkepError",
+    "WebhookEvent",
+    "WebhookVerificationError",
+    "verify_webhook",
 ]

@@ -4,10 +4,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal, overload
 
 from ._client import Client, JobHelpers, Pages, Resource
+from ._transfers import UploadHelpers, answer_events, save
 from ._core import Call, new_key, segment
+from ._files import FilePath
+from ._values import given
+from .answers import AnswerEvent
 from .types import (
     AccessToken,
     AnalysesListQuery,
@@ -21,6 +25,7 @@ from .types import (
     AuditListQuery,
     AuditRecord,
     Backup,
+    BatchResults,
     Begun,
     Checked,
     CheckLimits,
@@ -46,14 +51,15 @@ from .types import (
     DatasetsListQuery,
     DeletedRecord,
     DeletedWebhook,
+    DocumentBatch,
     DocumentDiff,
     DocumentResult,
     DocumentsDiffQuery,
+    DocumentsExportQuery,
     DocumentsGetQuery,
     DocumentsListQuery,
     DocumentsSearchOneQuery,
     DocumentsSearchQuery,
-    DocumentText,
     DocumentVersion,
     Event,
     Explained,
@@ -106,11 +112,13 @@ from .types import (
     PlacementPlan,
     Plan,
     PutDataset,
+    PutDocumentText,
     PutPlan,
     PutUser,
     QuarantinedDocument,
     QuarantineListQuery,
     Question,
+    QuestionFields,
     Queue,
     ReadQuery,
     Ready,
@@ -181,7 +189,7 @@ class AnalysesApi(Resource):
         **body: Unpack[CreateAnalysis],
     ) -> Analysis:
         """Analyse a measurement or an event; its source learns from it."""
-        call = Call("POST", "/v1/analyses", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/analyses", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Analysis, call)
 
     def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Analysis:
@@ -191,15 +199,52 @@ class AnalysesApi(Resource):
 
 
 class AnswersApi(Resource):
+    @overload
+    def create(  # type: ignore[overload-overlap]
+        self,
+        *,
+        idempotency_key: str | None = None,
+        stream: Literal[True],
+        **body: Unpack[QuestionFields],
+    ) -> Iterator[AnswerEvent]: ...
+
+    @overload
     def create(
         self,
         *,
         idempotency_key: str | None = None,
         **body: Unpack[Question],
-    ) -> CitedAnswer:
+    ) -> CitedAnswer: ...
+
+    def create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Any,
+    ) -> CitedAnswer | Iterator[AnswerEvent]:
         """Answer a question from the documents."""
-        call = Call("POST", "/v1/answers", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/answers", body=given(body), key=idempotency_key or new_key())
+        if body.get("stream"):
+            return answer_events(self._client, call)
         return self._client.json(CitedAnswer, call)
+
+    def stream(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[QuestionFields],
+    ) -> Iterator[AnswerEvent]:
+        """Answer a question from the documents.
+
+        Yields events `delta`, and then one `done`.
+        """
+        call = Call(
+            "POST",
+            "/v1/answers",
+            body=given(body) | {"stream": True},
+            key=idempotency_key or new_key(),
+        )
+        return answer_events(self._client, call)
 
 
 class AuditApi(Resource):
@@ -281,7 +326,12 @@ class ClusterApi(Resource):
         **body: Unpack[CreateJoinToken],
     ) -> JoinToken:
         """Make a token with which one more node can join."""
-        call = Call("POST", "/admin/v1/join-tokens", body=body, key=idempotency_key or new_key())
+        call = Call(
+            "POST",
+            "/admin/v1/join-tokens",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
         return self._client.json(JoinToken, call)
 
     def operator_keys_list(self) -> Pages[OperatorKey]:
@@ -296,8 +346,13 @@ class ClusterApi(Resource):
         **body: Unpack[CreateOperatorKey],
     ) -> NewOperatorKey:
         """Make an operator key with some rights or all."""
-        call = Call("POST", "/admin/v1/keys", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/admin/v1/keys", body=given(body), key=idempotency_key or new_key())
         return self._client.json(NewOperatorKey, call)
+
+    def operator_keys_get(self, id: int, /) -> OperatorKey:
+        """One operator key."""
+        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
+        return self._client.json(OperatorKey, call)
 
     def operator_keys_revoke(
         self,
@@ -309,11 +364,6 @@ class ClusterApi(Resource):
         """Revoke an operator key; the last one that has all rights and does not expire stays."""
         call = Call("DELETE", f"/admin/v1/keys/{segment(id)}", key=idempotency_key or new_key())
         return self._client.json(KeyDeleted, call)
-
-    def operator_keys_get(self, id: int, /) -> OperatorKey:
-        """One operator key."""
-        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
-        return self._client.json(OperatorKey, call)
 
     def nodes_drain(self, id: str, /, *, idempotency_key: str | None = None) -> NodeChange:
         """Drain a node: move leadership and new work away from it; its replicas stay."""
@@ -398,7 +448,7 @@ class ClusterApi(Resource):
         call = Call(
             "POST",
             f"/admin/v1/shards/{segment(id)}/transfer",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
         )
         return self._client.json(Transfer, call)
@@ -410,6 +460,11 @@ class ClusterApi(Resource):
 
 
 class ConversationsApi(Resource):
+    def get(self, name: str, /) -> Pages[ConversationTurn]:
+        """The last ten turns of a conversation."""
+        call = Call("GET", f"/v1/conversations/{segment(name)}")
+        return Pages(self._client, ConversationTurn, call)
+
     def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
         """Delete a conversation."""
         call = Call(
@@ -419,34 +474,12 @@ class ConversationsApi(Resource):
         )
         return self._client.json(DeletedRecord, call)
 
-    def get(self, name: str, /) -> Pages[ConversationTurn]:
-        """The last ten turns of a conversation."""
-        call = Call("GET", f"/v1/conversations/{segment(name)}")
-        return Pages(self._client, ConversationTurn, call)
-
 
 class DatasetsApi(Resource):
     def list(self, **query: Unpack[DatasetsListQuery]) -> Pages[Dataset]:
         """Data sets of the tenant, by name."""
         call = Call("GET", "/v1/datasets", query=query)
         return Pages(self._client, Dataset, call)
-
-    def delete(
-        self,
-        name: str,
-        /,
-        *,
-        idempotency_key: str | None = None,
-        if_match: int | None = None,
-    ) -> DeletedRecord:
-        """Delete a data set; its jobs stay."""
-        call = Call(
-            "DELETE",
-            f"/v1/datasets/{segment(name)}",
-            key=idempotency_key or new_key(),
-            if_match=if_match,
-        )
-        return self._client.json(DeletedRecord, call)
 
     def get(self, name: str, /, **query: Unpack[ReadQuery]) -> Dataset:
         """One data set."""
@@ -466,11 +499,28 @@ class DatasetsApi(Resource):
         call = Call(
             "PUT",
             f"/v1/datasets/{segment(name)}",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
         return self._client.json(Dataset, call)
+
+    def delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a data set; its jobs stay."""
+        call = Call(
+            "DELETE",
+            f"/v1/datasets/{segment(name)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(DeletedRecord, call)
 
 
 class DocumentsApi(Resource):
@@ -486,8 +536,23 @@ class DocumentsApi(Resource):
         **body: Unpack[CreateDocument],
     ) -> StoredDocument:
         """Store a document."""
-        call = Call("POST", "/v1/documents", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/documents", body=given(body), key=idempotency_key or new_key())
         return self._client.json(StoredDocument, call)
+
+    def batch(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[DocumentBatch],
+    ) -> BatchResults:
+        """Store many documents, all or none."""
+        call = Call(
+            "POST",
+            "/v1/documents/batch",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(BatchResults, call)
 
     def redline(
         self,
@@ -496,13 +561,23 @@ class DocumentsApi(Resource):
         **body: Unpack[Redline],
     ) -> RedlineResults:
         """Replace ranges or quoted texts in documents."""
-        call = Call("POST", "/v1/documents/redline", body=body, key=idempotency_key or new_key())
+        call = Call(
+            "POST",
+            "/v1/documents/redline",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
         return self._client.json(RedlineResults, call)
 
     def search(self, **query: Unpack[DocumentsSearchQuery]) -> Pages[Occurrence]:
         """Find words in all documents."""
         call = Call("GET", "/v1/documents/search", query=query)
         return Pages(self._client, Occurrence, call)
+
+    def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
+        """One document."""
+        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
+        return self._client.json(StoredDocument, call)
 
     def delete(
         self,
@@ -521,11 +596,6 @@ class DocumentsApi(Resource):
         )
         return self._client.json(DeletedRecord, call)
 
-    def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
-        """One document."""
-        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
-        return self._client.json(StoredDocument, call)
-
     def update(
         self,
         id: str,
@@ -539,7 +609,7 @@ class DocumentsApi(Resource):
         call = Call(
             "PATCH",
             f"/v1/documents/{segment(id)}",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -549,6 +619,25 @@ class DocumentsApi(Resource):
         """The redline that turns one version of a document into another."""
         call = Call("GET", f"/v1/documents/{segment(id)}/diff", query=query)
         return self._client.json(DocumentDiff, call)
+
+    def export(self, id: str, /, **query: Unpack[DocumentsExportQuery]) -> bytes:
+        """A document with its changes between two versions as tracked changes."""
+        call = Call("GET", f"/v1/documents/{segment(id)}/export", query=query)
+        return self._client.content(call)
+
+    def export_to_file(
+        self,
+        id: str,
+        path: FilePath,
+        /,
+        **query: Unpack[DocumentsExportQuery],
+    ) -> None:
+        """A document with its changes between two versions as tracked changes.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", f"/v1/documents/{segment(id)}/export", query=query)
+        return save(self._client, call, path)
 
     def restore(
         self,
@@ -563,7 +652,7 @@ class DocumentsApi(Resource):
         call = Call(
             "POST",
             f"/v1/documents/{segment(id)}/restore",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -586,13 +675,13 @@ class DocumentsApi(Resource):
         *,
         idempotency_key: str | None = None,
         if_match: int | None = None,
-        **body: Unpack[DocumentText],
+        **body: Unpack[PutDocumentText],
     ) -> StoredDocument:
-        """Replace the text of a document."""
+        """Replace the text of a document, by a text or an uploaded file."""
         call = Call(
             "PUT",
             f"/v1/documents/{segment(id)}/text",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -612,7 +701,7 @@ class ExtractApi(Resource):
         **body: Unpack[SubmitCrawl],
     ) -> Submitted:
         """Crawl a site, as a job."""
-        call = Call("POST", "/v1/crawls", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/crawls", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Submitted, call)
 
     def content(
@@ -622,7 +711,7 @@ class ExtractApi(Resource):
         **body: Unpack[ExtractContent],
     ) -> Extraction:
         """Extract the main content of a page or a file."""
-        call = Call("POST", "/v1/extract", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/extract", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Extraction, call)
 
 
@@ -631,15 +720,6 @@ class FeedbackApi(Resource):
         """The feedback of the tenant, by the time of the answer."""
         call = Call("GET", "/v1/answers/feedback", query=query)
         return Pages(self._client, Feedback, call)
-
-    def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete the feedback on an answer."""
-        call = Call(
-            "DELETE",
-            f"/v1/answers/{segment(id)}/feedback",
-            key=idempotency_key or new_key(),
-        )
-        return self._client.json(DeletedRecord, call)
 
     def create(
         self,
@@ -653,10 +733,19 @@ class FeedbackApi(Resource):
         call = Call(
             "POST",
             f"/v1/answers/{segment(id)}/feedback",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
         )
         return self._client.json(Feedback, call)
+
+    def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete the feedback on an answer."""
+        call = Call(
+            "DELETE",
+            f"/v1/answers/{segment(id)}/feedback",
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(DeletedRecord, call)
 
 
 class IndexesApi(Resource):
@@ -672,7 +761,12 @@ class IndexesApi(Resource):
         **body: Unpack[RebuildIndex],
     ) -> List_IndexStatus:
         """Build a new vector index beside the active one, and switch if its recall is good."""
-        call = Call("POST", "/v1/indexes/rebuild", body=body, key=idempotency_key or new_key())
+        call = Call(
+            "POST",
+            "/v1/indexes/rebuild",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
         return self._client.json(List_IndexStatus, call)
 
     def rollback(self, *, idempotency_key: str | None = None) -> List_IndexStatus:
@@ -694,18 +788,18 @@ class JobsApi(JobHelpers):
         **body: Unpack[SubmitJob],
     ) -> Submitted:
         """Submit documents."""
-        call = Call("POST", "/v1/jobs", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/jobs", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Submitted, call)
-
-    def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete a job that has ended, with its documents and results."""
-        call = Call("DELETE", f"/v1/jobs/{segment(id)}", key=idempotency_key or new_key())
-        return self._client.json(DeletedRecord, call)
 
     def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Job:
         """One job."""
         call = Call("GET", f"/v1/jobs/{segment(id)}", query=query)
         return self._client.json(Job, call)
+
+    def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a job that has ended, with its documents and results."""
+        call = Call("DELETE", f"/v1/jobs/{segment(id)}", key=idempotency_key or new_key())
+        return self._client.json(DeletedRecord, call)
 
     def cancel(self, id: str, /, *, idempotency_key: str | None = None) -> Job:
         """Cancel a job; documents without a result are not billed."""
@@ -776,7 +870,7 @@ class KeysApi(Resource):
         **body: Unpack[CreateKey],
     ) -> NewKey:
         """Make a key."""
-        call = Call("POST", "/v1/keys", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/keys", body=given(body), key=idempotency_key or new_key())
         return self._client.json(NewKey, call)
 
     def create_named(
@@ -799,15 +893,15 @@ class KeysApi(Resource):
         call = Call("GET", "/v1/keys/usage", query=query)
         return self._client.json(KeyUsage, call)
 
-    def revoke(self, id: int, /, *, idempotency_key: str | None = None) -> KeyDeleted:
-        """Revoke a key."""
-        call = Call("DELETE", f"/v1/keys/{segment(id)}", key=idempotency_key or new_key())
-        return self._client.json(KeyDeleted, call)
-
     def get(self, id: int, /, **query: Unpack[ReadQuery]) -> Key:
         """One key."""
         call = Call("GET", f"/v1/keys/{segment(id)}", query=query)
         return self._client.json(Key, call)
+
+    def revoke(self, id: int, /, *, idempotency_key: str | None = None) -> KeyDeleted:
+        """Revoke a key."""
+        call = Call("DELETE", f"/v1/keys/{segment(id)}", key=idempotency_key or new_key())
+        return self._client.json(KeyDeleted, call)
 
     def rotate(
         self,
@@ -821,7 +915,7 @@ class KeysApi(Resource):
         call = Call(
             "POST",
             f"/v1/keys/{segment(id)}/rotate",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
         )
         return self._client.json(NewKey, call)
@@ -850,7 +944,7 @@ class LimitsApi(Resource):
         **body: Unpack[CheckLimits],
     ) -> Checked:
         """Spend units if the limits allow it."""
-        call = Call("POST", "/v1/limits/check", body=body, key=idempotency_key)
+        call = Call("POST", "/v1/limits/check", body=given(body), key=idempotency_key)
         return self._client.json(Checked, call)
 
     def explain(
@@ -860,7 +954,12 @@ class LimitsApi(Resource):
         **body: Unpack[ExplainLimits],
     ) -> Explained:
         """Explain which limits apply to a request, and whether they would admit it."""
-        call = Call("POST", "/v1/limits/explain", body=body, key=idempotency_key or new_key())
+        call = Call(
+            "POST",
+            "/v1/limits/explain",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
         return self._client.json(Explained, call)
 
 
@@ -877,7 +976,7 @@ class ModelsApi(Resource):
         **body: Unpack[CreateModel],
     ) -> Model:
         """Make a model, without a version yet."""
-        call = Call("POST", "/v1/models", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/models", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Model, call)
 
     def get(self, name: str, /) -> Model:
@@ -898,7 +997,7 @@ class ModelsApi(Resource):
         call = Call(
             "PUT",
             f"/v1/models/{segment(name)}/alias",
-            body=body,
+            body=given(body, "canary"),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -941,6 +1040,7 @@ class ModelsApi(Resource):
             f"/v1/models/{segment(name)}/versions",
             query=query,
             body=body,
+            media="application/x-tar",
             key=idempotency_key or new_key(),
         )
         return self._client.json(ModelVersion, call)
@@ -1040,7 +1140,29 @@ class PlansApi(Resource):
         call = Call(
             "PUT",
             f"/v1/plans/{segment(name)}",
-            body=body,
+            body=given(
+                body,
+                "budget",
+                "burst",
+                "concurrency",
+                "default_model",
+                "key_burst",
+                "key_rate",
+                "max_backlog",
+                "max_bytes",
+                "max_documents",
+                "max_running",
+                "max_stored_bytes",
+                "models",
+                "per_day",
+                "per_minute",
+                "per_month",
+                "rate",
+                "retention_days",
+                "shadow",
+                "trial_days",
+                "weight",
+            ),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -1061,7 +1183,7 @@ class QuarantineApi(Resource):
         call = Call(
             "POST",
             f"/v1/jobs/{segment(id)}/documents/{segment(doc_id)}/confirm",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
         )
         return self._client.json(QuarantinedDocument, call)
@@ -1079,7 +1201,7 @@ class QuarantineApi(Resource):
         call = Call(
             "POST",
             f"/v1/jobs/{segment(id)}/documents/{segment(doc_id)}/release",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
         )
         return self._client.json(QuarantinedDocument, call)
@@ -1108,7 +1230,7 @@ class ScanApi(Resource):
         **body: Unpack[AnalyzeTexts],
     ) -> AnalyzeAnswer:
         """Score texts for attacks."""
-        call = Call("POST", "/v1/analyze", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/analyze", body=given(body), key=idempotency_key or new_key())
         return self._client.json(AnalyzeAnswer, call)
 
     def anonymize(
@@ -1118,7 +1240,7 @@ class ScanApi(Resource):
         **body: Unpack[AnonymizeTexts],
     ) -> AnonymizeAnswer:
         """Replace personal data and secrets in texts."""
-        call = Call("POST", "/v1/anonymize", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/anonymize", body=given(body), key=idempotency_key or new_key())
         return self._client.json(AnonymizeAnswer, call)
 
     def mbom_create(
@@ -1128,7 +1250,7 @@ class ScanApi(Resource):
         **body: Unpack[CreateMbom],
     ) -> Mbom:
         """Approve results and get their signed manifest."""
-        call = Call("POST", "/v1/mbom", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/mbom", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Mbom, call)
 
     def mbom_key(self) -> MbomKey:
@@ -1143,7 +1265,7 @@ class ScanApi(Resource):
         **body: Unpack[ScanDocuments],
     ) -> ScanAnswer:
         """Score documents for attacks."""
-        call = Call("POST", "/v1/scan", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/scan", body=given(body), key=idempotency_key or new_key())
         return self._client.json(ScanAnswer, call)
 
     def files(
@@ -1153,7 +1275,7 @@ class ScanApi(Resource):
         **body: Unpack[ScanFiles],
     ) -> FileScan:
         """Scan uploaded files in the background."""
-        call = Call("POST", "/v1/scan/async", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/scan/async", body=given(body), key=idempotency_key or new_key())
         return self._client.json(FileScan, call)
 
     def status(self, id: str, /, **query: Unpack[ReadQuery]) -> FileScanStatus:
@@ -1175,7 +1297,12 @@ class SchedulesApi(Resource):
         **body: Unpack[CreateSchedule],
     ) -> Schedule:
         """Create a schedule."""
-        call = Call("POST", "/v1/schedules", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/schedules", body=given(body), key=idempotency_key or new_key())
+        return self._client.json(Schedule, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
+        """One schedule."""
+        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
         return self._client.json(Schedule, call)
 
     def delete(
@@ -1194,11 +1321,6 @@ class SchedulesApi(Resource):
             if_match=if_match,
         )
         return self._client.json(DeletedRecord, call)
-
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
-        """One schedule."""
-        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
-        return self._client.json(Schedule, call)
 
     def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Schedule:
         """Pause a schedule."""
@@ -1233,7 +1355,7 @@ class SearchApi(Resource):
         **body: Unpack[SearchPassages],
     ) -> List_PassageHit:
         """Find passages by words and by meaning."""
-        call = Call("POST", "/v1/search", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/search", body=given(body), key=idempotency_key or new_key())
         return self._client.json(List_PassageHit, call)
 
 
@@ -1242,6 +1364,11 @@ class SourcesApi(Resource):
         """Sources of the tenant, by name."""
         call = Call("GET", "/v1/sources", query=query)
         return Pages(self._client, AnalysisSource, call)
+
+    def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
+        """The baselines of a source."""
+        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
+        return self._client.json(AnalysisSource, call)
 
     def delete(
         self,
@@ -1260,11 +1387,6 @@ class SourcesApi(Resource):
         )
         return self._client.json(DeletedRecord, call)
 
-    def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
-        """The baselines of a source."""
-        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
-        return self._client.json(AnalysisSource, call)
-
 
 class TenantsApi(Resource):
     def list(self, **query: Unpack[TenantsListQuery]) -> Pages[ListedTenant]:
@@ -1279,8 +1401,13 @@ class TenantsApi(Resource):
         **body: Unpack[CreateTenant],
     ) -> NewTenant:
         """Make a tenant and its first key."""
-        call = Call("POST", "/v1/tenants", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/tenants", body=given(body), key=idempotency_key or new_key())
         return self._client.json(NewTenant, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
+        """One tenant."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
+        return self._client.json(Tenant, call)
 
     def delete(
         self,
@@ -1299,11 +1426,6 @@ class TenantsApi(Resource):
         )
         return self._client.json(TenantDeleted, call)
 
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
-        """One tenant."""
-        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
-        return self._client.json(Tenant, call)
-
     def update(
         self,
         id: str,
@@ -1317,7 +1439,7 @@ class TenantsApi(Resource):
         call = Call(
             "PATCH",
             f"/v1/tenants/{segment(id)}",
-            body=body,
+            body=given(body, "domain", "model", "region", "time_zone"),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -1336,7 +1458,7 @@ class TenantsApi(Resource):
         call = Call(
             "PUT",
             f"/v1/tenants/{segment(id)}/plan",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -1382,7 +1504,7 @@ class TenantsApi(Resource):
         return self._client.json(Tenant, call)
 
 
-class UploadsApi(Resource):
+class UploadsApi(UploadHelpers):
     def list(self, **query: Unpack[ListQuery]) -> Pages[UploadedFile]:
         """Files of the tenant, oldest first."""
         call = Call("GET", "/v1/uploads", query=query)
@@ -1395,8 +1517,13 @@ class UploadsApi(Resource):
         **body: Unpack[CreateUpload],
     ) -> Upload:
         """Announce files, and get a URL for the content of each."""
-        call = Call("POST", "/v1/uploads", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/uploads", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Upload, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
+        """One file."""
+        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
+        return self._client.json(UploadedFile, call)
 
     def delete(
         self,
@@ -1414,11 +1541,6 @@ class UploadsApi(Resource):
             if_match=if_match,
         )
         return self._client.json(DeletedRecord, call)
-
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
-        """One file."""
-        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
-        return self._client.json(UploadedFile, call)
 
     def complete(self, id: str, /, *, idempotency_key: str | None = None) -> UploadedFile:
         """Complete a file, so that its content no longer changes."""
@@ -1444,11 +1566,6 @@ class UsersApi(Resource):
         call = Call("GET", "/v1/users", query=query)
         return Pages(self._client, User, call)
 
-    def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete a user; the tokens end at once."""
-        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
-        return self._client.json(DeletedRecord, call)
-
     def put(
         self,
         name: str,
@@ -1462,11 +1579,16 @@ class UsersApi(Resource):
         call = Call(
             "PUT",
             f"/v1/users/{segment(name)}",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
         return self._client.json(User, call)
+
+    def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a user; the tokens end at once."""
+        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
+        return self._client.json(DeletedRecord, call)
 
     def create_token(
         self,
@@ -1480,7 +1602,7 @@ class UsersApi(Resource):
         call = Call(
             "POST",
             f"/v1/users/{segment(name)}/tokens",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
         )
         return self._client.json(AccessToken, call)
@@ -1499,7 +1621,12 @@ class WatchesApi(Resource):
         **body: Unpack[CreateWatch],
     ) -> Watch:
         """Watch a page; the first check runs at once."""
-        call = Call("POST", "/v1/watches", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/watches", body=given(body), key=idempotency_key or new_key())
+        return self._client.json(Watch, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
+        """One watch."""
+        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
         return self._client.json(Watch, call)
 
     def delete(
@@ -1518,11 +1645,6 @@ class WatchesApi(Resource):
             if_match=if_match,
         )
         return self._client.json(DeletedRecord, call)
-
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
-        """One watch."""
-        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
-        return self._client.json(Watch, call)
 
     def events(self, id: str, /, **query: Unpack[ListQuery]) -> Pages[WatchEvent]:
         """The last 100 events of a watch."""
@@ -1553,7 +1675,7 @@ class WebhooksApi(Resource):
         **body: Unpack[CreateWebhook],
     ) -> Webhook:
         """Create a webhook."""
-        call = Call("POST", "/v1/webhooks", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/webhooks", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Webhook, call)
 
     def retry_delivery(
@@ -1571,9 +1693,14 @@ class WebhooksApi(Resource):
         )
         return self._client.json(WebhookDelivery, call)
 
+    def get(self, id: str | int, /, **query: Unpack[ReadQuery]) -> Webhook:
+        """One webhook."""
+        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
+        return self._client.json(Webhook, call)
+
     def delete(
         self,
-        id: str,
+        id: str | int,
         /,
         *,
         idempotency_key: str | None = None,
@@ -1588,19 +1715,19 @@ class WebhooksApi(Resource):
         )
         return self._client.json(DeletedWebhook, call)
 
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Webhook:
-        """One webhook."""
-        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
-        return self._client.json(Webhook, call)
-
-    def deliveries(self, id: str, /, **query: Unpack[ListQuery]) -> Pages[WebhookDelivery]:
+    def deliveries(
+        self,
+        id: str | int,
+        /,
+        **query: Unpack[ListQuery],
+    ) -> Pages[WebhookDelivery]:
         """Deliveries of a webhook, in the order of their events."""
         call = Call("GET", f"/v1/webhooks/{segment(id)}/deliveries", query=query)
         return Pages(self._client, WebhookDelivery, call)
 
     def retry(
         self,
-        id: str,
+        id: str | int,
         delivery_id: str,
         /,
         *,
@@ -1614,19 +1741,19 @@ class WebhooksApi(Resource):
         )
         return self._client.json(WebhookDelivery, call)
 
-    def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Webhook:
+    def pause(self, id: str | int, /, *, idempotency_key: str | None = None) -> Webhook:
         """Pause a webhook: it gets no new events, and its pending deliveries fail."""
         call = Call("POST", f"/v1/webhooks/{segment(id)}/pause", key=idempotency_key or new_key())
         return self._client.json(Webhook, call)
 
-    def resume(self, id: str, /, *, idempotency_key: str | None = None) -> Webhook:
+    def resume(self, id: str | int, /, *, idempotency_key: str | None = None) -> Webhook:
         """Resume a paused webhook."""
         call = Call("POST", f"/v1/webhooks/{segment(id)}/resume", key=idempotency_key or new_key())
         return self._client.json(Webhook, call)
 
     def rotate(
         self,
-        id: str,
+        id: str | int,
         /,
         *,
         idempotency_key: str | None = None,
@@ -1638,7 +1765,7 @@ class WebhooksApi(Resource):
         call = Call(
             "POST",
             f"/v1/webhooks/{segment(id)}/rotate",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
         )
         return self._client.json(Webhook, call)

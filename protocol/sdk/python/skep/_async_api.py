@@ -4,10 +4,14 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal, overload
 
 from ._async_client import AsyncClient, AsyncJobHelpers, AsyncPages, AsyncResource
+from ._async_transfers import AsyncUploadHelpers, answer_events, save
 from ._core import Call, new_key, segment
+from ._files import FilePath
+from ._values import given
+from .answers import AnswerEvent
 from .types import (
     AccessToken,
     AnalysesListQuery,
@@ -21,6 +25,7 @@ from .types import (
     AuditListQuery,
     AuditRecord,
     Backup,
+    BatchResults,
     Begun,
     Checked,
     CheckLimits,
@@ -46,14 +51,15 @@ from .types import (
     DatasetsListQuery,
     DeletedRecord,
     DeletedWebhook,
+    DocumentBatch,
     DocumentDiff,
     DocumentResult,
     DocumentsDiffQuery,
+    DocumentsExportQuery,
     DocumentsGetQuery,
     DocumentsListQuery,
     DocumentsSearchOneQuery,
     DocumentsSearchQuery,
-    DocumentText,
     DocumentVersion,
     Event,
     Explained,
@@ -106,11 +112,13 @@ from .types import (
     PlacementPlan,
     Plan,
     PutDataset,
+    PutDocumentText,
     PutPlan,
     PutUser,
     QuarantinedDocument,
     QuarantineListQuery,
     Question,
+    QuestionFields,
     Queue,
     ReadQuery,
     Ready,
@@ -181,7 +189,7 @@ class AsyncAnalysesApi(AsyncResource):
         **body: Unpack[CreateAnalysis],
     ) -> Analysis:
         """Analyse a measurement or an event; its source learns from it."""
-        call = Call("POST", "/v1/analyses", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/analyses", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Analysis, call)
 
     async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Analysis:
@@ -191,15 +199,52 @@ class AsyncAnalysesApi(AsyncResource):
 
 
 class AsyncAnswersApi(AsyncResource):
+    @overload
+    async def create(  # type: ignore[overload-overlap]
+        self,
+        *,
+        idempotency_key: str | None = None,
+        stream: Literal[True],
+        **body: Unpack[QuestionFields],
+    ) -> AsyncIterator[AnswerEvent]: ...
+
+    @overload
     async def create(
         self,
         *,
         idempotency_key: str | None = None,
         **body: Unpack[Question],
-    ) -> CitedAnswer:
+    ) -> CitedAnswer: ...
+
+    async def create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Any,
+    ) -> CitedAnswer | AsyncIterator[AnswerEvent]:
         """Answer a question from the documents."""
-        call = Call("POST", "/v1/answers", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/answers", body=given(body), key=idempotency_key or new_key())
+        if body.get("stream"):
+            return answer_events(self._client, call)
         return await self._client.json(CitedAnswer, call)
+
+    def stream(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[QuestionFields],
+    ) -> AsyncIterator[AnswerEvent]:
+        """Answer a question from the documents.
+
+        Yields events `delta`, and then one `done`.
+        """
+        call = Call(
+            "POST",
+            "/v1/answers",
+            body=given(body) | {"stream": True},
+            key=idempotency_key or new_key(),
+        )
+        return answer_events(self._client, call)
 
 
 class AsyncAuditApi(AsyncResource):
@@ -281,7 +326,12 @@ class AsyncClusterApi(AsyncResource):
         **body: Unpack[CreateJoinToken],
     ) -> JoinToken:
         """Make a token with which one more node can join."""
-        call = Call("POST", "/admin/v1/join-tokens", body=body, key=idempotency_key or new_key())
+        call = Call(
+            "POST",
+            "/admin/v1/join-tokens",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
         return await self._client.json(JoinToken, call)
 
     def operator_keys_list(self) -> AsyncPages[OperatorKey]:
@@ -296,8 +346,13 @@ class AsyncClusterApi(AsyncResource):
         **body: Unpack[CreateOperatorKey],
     ) -> NewOperatorKey:
         """Make an operator key with some rights or all."""
-        call = Call("POST", "/admin/v1/keys", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/admin/v1/keys", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(NewOperatorKey, call)
+
+    async def operator_keys_get(self, id: int, /) -> OperatorKey:
+        """One operator key."""
+        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
+        return await self._client.json(OperatorKey, call)
 
     async def operator_keys_revoke(
         self,
@@ -309,11 +364,6 @@ class AsyncClusterApi(AsyncResource):
         """Revoke an operator key; the last one that has all rights and does not expire stays."""
         call = Call("DELETE", f"/admin/v1/keys/{segment(id)}", key=idempotency_key or new_key())
         return await self._client.json(KeyDeleted, call)
-
-    async def operator_keys_get(self, id: int, /) -> OperatorKey:
-        """One operator key."""
-        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
-        return await self._client.json(OperatorKey, call)
 
     async def nodes_drain(self, id: str, /, *, idempotency_key: str | None = None) -> NodeChange:
         """Drain a node: move leadership and new work away from it; its replicas stay."""
@@ -398,7 +448,7 @@ class AsyncClusterApi(AsyncResource):
         call = Call(
             "POST",
             f"/admin/v1/shards/{segment(id)}/transfer",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
         )
         return await self._client.json(Transfer, call)
@@ -410,6 +460,11 @@ class AsyncClusterApi(AsyncResource):
 
 
 class AsyncConversationsApi(AsyncResource):
+    def get(self, name: str, /) -> AsyncPages[ConversationTurn]:
+        """The last ten turns of a conversation."""
+        call = Call("GET", f"/v1/conversations/{segment(name)}")
+        return AsyncPages(self._client, ConversationTurn, call)
+
     async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
         """Delete a conversation."""
         call = Call(
@@ -419,34 +474,12 @@ class AsyncConversationsApi(AsyncResource):
         )
         return await self._client.json(DeletedRecord, call)
 
-    def get(self, name: str, /) -> AsyncPages[ConversationTurn]:
-        """The last ten turns of a conversation."""
-        call = Call("GET", f"/v1/conversations/{segment(name)}")
-        return AsyncPages(self._client, ConversationTurn, call)
-
 
 class AsyncDatasetsApi(AsyncResource):
     def list(self, **query: Unpack[DatasetsListQuery]) -> AsyncPages[Dataset]:
         """Data sets of the tenant, by name."""
         call = Call("GET", "/v1/datasets", query=query)
         return AsyncPages(self._client, Dataset, call)
-
-    async def delete(
-        self,
-        name: str,
-        /,
-        *,
-        idempotency_key: str | None = None,
-        if_match: int | None = None,
-    ) -> DeletedRecord:
-        """Delete a data set; its jobs stay."""
-        call = Call(
-            "DELETE",
-            f"/v1/datasets/{segment(name)}",
-            key=idempotency_key or new_key(),
-            if_match=if_match,
-        )
-        return await self._client.json(DeletedRecord, call)
 
     async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> Dataset:
         """One data set."""
@@ -466,11 +499,28 @@ class AsyncDatasetsApi(AsyncResource):
         call = Call(
             "PUT",
             f"/v1/datasets/{segment(name)}",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
         return await self._client.json(Dataset, call)
+
+    async def delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a data set; its jobs stay."""
+        call = Call(
+            "DELETE",
+            f"/v1/datasets/{segment(name)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
 
 
 class AsyncDocumentsApi(AsyncResource):
@@ -486,8 +536,23 @@ class AsyncDocumentsApi(AsyncResource):
         **body: Unpack[CreateDocument],
     ) -> StoredDocument:
         """Store a document."""
-        call = Call("POST", "/v1/documents", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/documents", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(StoredDocument, call)
+
+    async def batch(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[DocumentBatch],
+    ) -> BatchResults:
+        """Store many documents, all or none."""
+        call = Call(
+            "POST",
+            "/v1/documents/batch",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(BatchResults, call)
 
     async def redline(
         self,
@@ -496,13 +561,23 @@ class AsyncDocumentsApi(AsyncResource):
         **body: Unpack[Redline],
     ) -> RedlineResults:
         """Replace ranges or quoted texts in documents."""
-        call = Call("POST", "/v1/documents/redline", body=body, key=idempotency_key or new_key())
+        call = Call(
+            "POST",
+            "/v1/documents/redline",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
         return await self._client.json(RedlineResults, call)
 
     def search(self, **query: Unpack[DocumentsSearchQuery]) -> AsyncPages[Occurrence]:
         """Find words in all documents."""
         call = Call("GET", "/v1/documents/search", query=query)
         return AsyncPages(self._client, Occurrence, call)
+
+    async def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
+        """One document."""
+        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
+        return await self._client.json(StoredDocument, call)
 
     async def delete(
         self,
@@ -521,11 +596,6 @@ class AsyncDocumentsApi(AsyncResource):
         )
         return await self._client.json(DeletedRecord, call)
 
-    async def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
-        """One document."""
-        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
-        return await self._client.json(StoredDocument, call)
-
     async def update(
         self,
         id: str,
@@ -539,7 +609,7 @@ class AsyncDocumentsApi(AsyncResource):
         call = Call(
             "PATCH",
             f"/v1/documents/{segment(id)}",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -549,6 +619,25 @@ class AsyncDocumentsApi(AsyncResource):
         """The redline that turns one version of a document into another."""
         call = Call("GET", f"/v1/documents/{segment(id)}/diff", query=query)
         return await self._client.json(DocumentDiff, call)
+
+    async def export(self, id: str, /, **query: Unpack[DocumentsExportQuery]) -> bytes:
+        """A document with its changes between two versions as tracked changes."""
+        call = Call("GET", f"/v1/documents/{segment(id)}/export", query=query)
+        return await self._client.content(call)
+
+    async def export_to_file(
+        self,
+        id: str,
+        path: FilePath,
+        /,
+        **query: Unpack[DocumentsExportQuery],
+    ) -> None:
+        """A document with its changes between two versions as tracked changes.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", f"/v1/documents/{segment(id)}/export", query=query)
+        return await save(self._client, call, path)
 
     async def restore(
         self,
@@ -563,7 +652,7 @@ class AsyncDocumentsApi(AsyncResource):
         call = Call(
             "POST",
             f"/v1/documents/{segment(id)}/restore",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -586,13 +675,13 @@ class AsyncDocumentsApi(AsyncResource):
         *,
         idempotency_key: str | None = None,
         if_match: int | None = None,
-        **body: Unpack[DocumentText],
+        **body: Unpack[PutDocumentText],
     ) -> StoredDocument:
-        """Replace the text of a document."""
+        """Replace the text of a document, by a text or an uploaded file."""
         call = Call(
             "PUT",
             f"/v1/documents/{segment(id)}/text",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -612,7 +701,7 @@ class AsyncExtractApi(AsyncResource):
         **body: Unpack[SubmitCrawl],
     ) -> Submitted:
         """Crawl a site, as a job."""
-        call = Call("POST", "/v1/crawls", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/crawls", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Submitted, call)
 
     async def content(
@@ -622,7 +711,7 @@ class AsyncExtractApi(AsyncResource):
         **body: Unpack[ExtractContent],
     ) -> Extraction:
         """Extract the main content of a page or a file."""
-        call = Call("POST", "/v1/extract", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/extract", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Extraction, call)
 
 
@@ -631,15 +720,6 @@ class AsyncFeedbackApi(AsyncResource):
         """The feedback of the tenant, by the time of the answer."""
         call = Call("GET", "/v1/answers/feedback", query=query)
         return AsyncPages(self._client, Feedback, call)
-
-    async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete the feedback on an answer."""
-        call = Call(
-            "DELETE",
-            f"/v1/answers/{segment(id)}/feedback",
-            key=idempotency_key or new_key(),
-        )
-        return await self._client.json(DeletedRecord, call)
 
     async def create(
         self,
@@ -653,10 +733,19 @@ class AsyncFeedbackApi(AsyncResource):
         call = Call(
             "POST",
             f"/v1/answers/{segment(id)}/feedback",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
         )
         return await self._client.json(Feedback, call)
+
+    async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete the feedback on an answer."""
+        call = Call(
+            "DELETE",
+            f"/v1/answers/{segment(id)}/feedback",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(DeletedRecord, call)
 
 
 class AsyncIndexesApi(AsyncResource):
@@ -672,7 +761,12 @@ class AsyncIndexesApi(AsyncResource):
         **body: Unpack[RebuildIndex],
     ) -> List_IndexStatus:
         """Build a new vector index beside the active one, and switch if its recall is good."""
-        call = Call("POST", "/v1/indexes/rebuild", body=body, key=idempotency_key or new_key())
+        call = Call(
+            "POST",
+            "/v1/indexes/rebuild",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
         return await self._client.json(List_IndexStatus, call)
 
     async def rollback(self, *, idempotency_key: str | None = None) -> List_IndexStatus:
@@ -694,18 +788,18 @@ class AsyncJobsApi(AsyncJobHelpers):
         **body: Unpack[SubmitJob],
     ) -> Submitted:
         """Submit documents."""
-        call = Call("POST", "/v1/jobs", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/jobs", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Submitted, call)
-
-    async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete a job that has ended, with its documents and results."""
-        call = Call("DELETE", f"/v1/jobs/{segment(id)}", key=idempotency_key or new_key())
-        return await self._client.json(DeletedRecord, call)
 
     async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Job:
         """One job."""
         call = Call("GET", f"/v1/jobs/{segment(id)}", query=query)
         return await self._client.json(Job, call)
+
+    async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a job that has ended, with its documents and results."""
+        call = Call("DELETE", f"/v1/jobs/{segment(id)}", key=idempotency_key or new_key())
+        return await self._client.json(DeletedRecord, call)
 
     async def cancel(self, id: str, /, *, idempotency_key: str | None = None) -> Job:
         """Cancel a job; documents without a result are not billed."""
@@ -776,7 +870,7 @@ class AsyncKeysApi(AsyncResource):
         **body: Unpack[CreateKey],
     ) -> NewKey:
         """Make a key."""
-        call = Call("POST", "/v1/keys", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/keys", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(NewKey, call)
 
     async def create_named(
@@ -799,15 +893,15 @@ class AsyncKeysApi(AsyncResource):
         call = Call("GET", "/v1/keys/usage", query=query)
         return await self._client.json(KeyUsage, call)
 
-    async def revoke(self, id: int, /, *, idempotency_key: str | None = None) -> KeyDeleted:
-        """Revoke a key."""
-        call = Call("DELETE", f"/v1/keys/{segment(id)}", key=idempotency_key or new_key())
-        return await self._client.json(KeyDeleted, call)
-
     async def get(self, id: int, /, **query: Unpack[ReadQuery]) -> Key:
         """One key."""
         call = Call("GET", f"/v1/keys/{segment(id)}", query=query)
         return await self._client.json(Key, call)
+
+    async def revoke(self, id: int, /, *, idempotency_key: str | None = None) -> KeyDeleted:
+        """Revoke a key."""
+        call = Call("DELETE", f"/v1/keys/{segment(id)}", key=idempotency_key or new_key())
+        return await self._client.json(KeyDeleted, call)
 
     async def rotate(
         self,
@@ -821,7 +915,7 @@ class AsyncKeysApi(AsyncResource):
         call = Call(
             "POST",
             f"/v1/keys/{segment(id)}/rotate",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
         )
         return await self._client.json(NewKey, call)
@@ -850,7 +944,7 @@ class AsyncLimitsApi(AsyncResource):
         **body: Unpack[CheckLimits],
     ) -> Checked:
         """Spend units if the limits allow it."""
-        call = Call("POST", "/v1/limits/check", body=body, key=idempotency_key)
+        call = Call("POST", "/v1/limits/check", body=given(body), key=idempotency_key)
         return await self._client.json(Checked, call)
 
     async def explain(
@@ -860,7 +954,12 @@ class AsyncLimitsApi(AsyncResource):
         **body: Unpack[ExplainLimits],
     ) -> Explained:
         """Explain which limits apply to a request, and whether they would admit it."""
-        call = Call("POST", "/v1/limits/explain", body=body, key=idempotency_key or new_key())
+        call = Call(
+            "POST",
+            "/v1/limits/explain",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
         return await self._client.json(Explained, call)
 
 
@@ -877,7 +976,7 @@ class AsyncModelsApi(AsyncResource):
         **body: Unpack[CreateModel],
     ) -> Model:
         """Make a model, without a version yet."""
-        call = Call("POST", "/v1/models", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/models", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Model, call)
 
     async def get(self, name: str, /) -> Model:
@@ -898,7 +997,7 @@ class AsyncModelsApi(AsyncResource):
         call = Call(
             "PUT",
             f"/v1/models/{segment(name)}/alias",
-            body=body,
+            body=given(body, "canary"),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -941,6 +1040,7 @@ class AsyncModelsApi(AsyncResource):
             f"/v1/models/{segment(name)}/versions",
             query=query,
             body=body,
+            media="application/x-tar",
             key=idempotency_key or new_key(),
         )
         return await self._client.json(ModelVersion, call)
@@ -1040,7 +1140,29 @@ class AsyncPlansApi(AsyncResource):
         call = Call(
             "PUT",
             f"/v1/plans/{segment(name)}",
-            body=body,
+            body=given(
+                body,
+                "budget",
+                "burst",
+                "concurrency",
+                "default_model",
+                "key_burst",
+                "key_rate",
+                "max_backlog",
+                "max_bytes",
+                "max_documents",
+                "max_running",
+                "max_stored_bytes",
+                "models",
+                "per_day",
+                "per_minute",
+                "per_month",
+                "rate",
+                "retention_days",
+                "shadow",
+                "trial_days",
+                "weight",
+            ),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -1061,7 +1183,7 @@ class AsyncQuarantineApi(AsyncResource):
         call = Call(
             "POST",
             f"/v1/jobs/{segment(id)}/documents/{segment(doc_id)}/confirm",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
         )
         return await self._client.json(QuarantinedDocument, call)
@@ -1079,7 +1201,7 @@ class AsyncQuarantineApi(AsyncResource):
         call = Call(
             "POST",
             f"/v1/jobs/{segment(id)}/documents/{segment(doc_id)}/release",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
         )
         return await self._client.json(QuarantinedDocument, call)
@@ -1108,7 +1230,7 @@ class AsyncScanApi(AsyncResource):
         **body: Unpack[AnalyzeTexts],
     ) -> AnalyzeAnswer:
         """Score texts for attacks."""
-        call = Call("POST", "/v1/analyze", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/analyze", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(AnalyzeAnswer, call)
 
     async def anonymize(
@@ -1118,7 +1240,7 @@ class AsyncScanApi(AsyncResource):
         **body: Unpack[AnonymizeTexts],
     ) -> AnonymizeAnswer:
         """Replace personal data and secrets in texts."""
-        call = Call("POST", "/v1/anonymize", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/anonymize", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(AnonymizeAnswer, call)
 
     async def mbom_create(
@@ -1128,7 +1250,7 @@ class AsyncScanApi(AsyncResource):
         **body: Unpack[CreateMbom],
     ) -> Mbom:
         """Approve results and get their signed manifest."""
-        call = Call("POST", "/v1/mbom", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/mbom", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Mbom, call)
 
     async def mbom_key(self) -> MbomKey:
@@ -1143,7 +1265,7 @@ class AsyncScanApi(AsyncResource):
         **body: Unpack[ScanDocuments],
     ) -> ScanAnswer:
         """Score documents for attacks."""
-        call = Call("POST", "/v1/scan", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/scan", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(ScanAnswer, call)
 
     async def files(
@@ -1153,7 +1275,7 @@ class AsyncScanApi(AsyncResource):
         **body: Unpack[ScanFiles],
     ) -> FileScan:
         """Scan uploaded files in the background."""
-        call = Call("POST", "/v1/scan/async", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/scan/async", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(FileScan, call)
 
     async def status(self, id: str, /, **query: Unpack[ReadQuery]) -> FileScanStatus:
@@ -1175,7 +1297,12 @@ class AsyncSchedulesApi(AsyncResource):
         **body: Unpack[CreateSchedule],
     ) -> Schedule:
         """Create a schedule."""
-        call = Call("POST", "/v1/schedules", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/schedules", body=given(body), key=idempotency_key or new_key())
+        return await self._client.json(Schedule, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
+        """One schedule."""
+        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
         return await self._client.json(Schedule, call)
 
     async def delete(
@@ -1194,11 +1321,6 @@ class AsyncSchedulesApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
-
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
-        """One schedule."""
-        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
-        return await self._client.json(Schedule, call)
 
     async def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Schedule:
         """Pause a schedule."""
@@ -1233,7 +1355,7 @@ class AsyncSearchApi(AsyncResource):
         **body: Unpack[SearchPassages],
     ) -> List_PassageHit:
         """Find passages by words and by meaning."""
-        call = Call("POST", "/v1/search", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/search", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(List_PassageHit, call)
 
 
@@ -1242,6 +1364,11 @@ class AsyncSourcesApi(AsyncResource):
         """Sources of the tenant, by name."""
         call = Call("GET", "/v1/sources", query=query)
         return AsyncPages(self._client, AnalysisSource, call)
+
+    async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
+        """The baselines of a source."""
+        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
+        return await self._client.json(AnalysisSource, call)
 
     async def delete(
         self,
@@ -1260,11 +1387,6 @@ class AsyncSourcesApi(AsyncResource):
         )
         return await self._client.json(DeletedRecord, call)
 
-    async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
-        """The baselines of a source."""
-        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
-        return await self._client.json(AnalysisSource, call)
-
 
 class AsyncTenantsApi(AsyncResource):
     def list(self, **query: Unpack[TenantsListQuery]) -> AsyncPages[ListedTenant]:
@@ -1279,8 +1401,13 @@ class AsyncTenantsApi(AsyncResource):
         **body: Unpack[CreateTenant],
     ) -> NewTenant:
         """Make a tenant and its first key."""
-        call = Call("POST", "/v1/tenants", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/tenants", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(NewTenant, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
+        """One tenant."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
+        return await self._client.json(Tenant, call)
 
     async def delete(
         self,
@@ -1299,11 +1426,6 @@ class AsyncTenantsApi(AsyncResource):
         )
         return await self._client.json(TenantDeleted, call)
 
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
-        """One tenant."""
-        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
-        return await self._client.json(Tenant, call)
-
     async def update(
         self,
         id: str,
@@ -1317,7 +1439,7 @@ class AsyncTenantsApi(AsyncResource):
         call = Call(
             "PATCH",
             f"/v1/tenants/{segment(id)}",
-            body=body,
+            body=given(body, "domain", "model", "region", "time_zone"),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -1336,7 +1458,7 @@ class AsyncTenantsApi(AsyncResource):
         call = Call(
             "PUT",
             f"/v1/tenants/{segment(id)}/plan",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -1382,7 +1504,7 @@ class AsyncTenantsApi(AsyncResource):
         return await self._client.json(Tenant, call)
 
 
-class AsyncUploadsApi(AsyncResource):
+class AsyncUploadsApi(AsyncUploadHelpers):
     def list(self, **query: Unpack[ListQuery]) -> AsyncPages[UploadedFile]:
         """Files of the tenant, oldest first."""
         call = Call("GET", "/v1/uploads", query=query)
@@ -1395,8 +1517,13 @@ class AsyncUploadsApi(AsyncResource):
         **body: Unpack[CreateUpload],
     ) -> Upload:
         """Announce files, and get a URL for the content of each."""
-        call = Call("POST", "/v1/uploads", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/uploads", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Upload, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
+        """One file."""
+        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
+        return await self._client.json(UploadedFile, call)
 
     async def delete(
         self,
@@ -1414,11 +1541,6 @@ class AsyncUploadsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
-
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
-        """One file."""
-        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
-        return await self._client.json(UploadedFile, call)
 
     async def complete(self, id: str, /, *, idempotency_key: str | None = None) -> UploadedFile:
         """Complete a file, so that its content no longer changes."""
@@ -1444,11 +1566,6 @@ class AsyncUsersApi(AsyncResource):
         call = Call("GET", "/v1/users", query=query)
         return AsyncPages(self._client, User, call)
 
-    async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete a user; the tokens end at once."""
-        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
-        return await self._client.json(DeletedRecord, call)
-
     async def put(
         self,
         name: str,
@@ -1462,11 +1579,16 @@ class AsyncUsersApi(AsyncResource):
         call = Call(
             "PUT",
             f"/v1/users/{segment(name)}",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
         return await self._client.json(User, call)
+
+    async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a user; the tokens end at once."""
+        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
+        return await self._client.json(DeletedRecord, call)
 
     async def create_token(
         self,
@@ -1480,7 +1602,7 @@ class AsyncUsersApi(AsyncResource):
         call = Call(
             "POST",
             f"/v1/users/{segment(name)}/tokens",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
         )
         return await self._client.json(AccessToken, call)
@@ -1499,7 +1621,12 @@ class AsyncWatchesApi(AsyncResource):
         **body: Unpack[CreateWatch],
     ) -> Watch:
         """Watch a page; the first check runs at once."""
-        call = Call("POST", "/v1/watches", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/watches", body=given(body), key=idempotency_key or new_key())
+        return await self._client.json(Watch, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
+        """One watch."""
+        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
         return await self._client.json(Watch, call)
 
     async def delete(
@@ -1518,11 +1645,6 @@ class AsyncWatchesApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
-
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
-        """One watch."""
-        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
-        return await self._client.json(Watch, call)
 
     def events(self, id: str, /, **query: Unpack[ListQuery]) -> AsyncPages[WatchEvent]:
         """The last 100 events of a watch."""
@@ -1553,7 +1675,7 @@ class AsyncWebhooksApi(AsyncResource):
         **body: Unpack[CreateWebhook],
     ) -> Webhook:
         """Create a webhook."""
-        call = Call("POST", "/v1/webhooks", body=body, key=idempotency_key or new_key())
+        call = Call("POST", "/v1/webhooks", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Webhook, call)
 
     async def retry_delivery(
@@ -1571,9 +1693,14 @@ class AsyncWebhooksApi(AsyncResource):
         )
         return await self._client.json(WebhookDelivery, call)
 
+    async def get(self, id: str | int, /, **query: Unpack[ReadQuery]) -> Webhook:
+        """One webhook."""
+        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
+        return await self._client.json(Webhook, call)
+
     async def delete(
         self,
-        id: str,
+        id: str | int,
         /,
         *,
         idempotency_key: str | None = None,
@@ -1588,19 +1715,19 @@ class AsyncWebhooksApi(AsyncResource):
         )
         return await self._client.json(DeletedWebhook, call)
 
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Webhook:
-        """One webhook."""
-        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
-        return await self._client.json(Webhook, call)
-
-    def deliveries(self, id: str, /, **query: Unpack[ListQuery]) -> AsyncPages[WebhookDelivery]:
+    def deliveries(
+        self,
+        id: str | int,
+        /,
+        **query: Unpack[ListQuery],
+    ) -> AsyncPages[WebhookDelivery]:
         """Deliveries of a webhook, in the order of their events."""
         call = Call("GET", f"/v1/webhooks/{segment(id)}/deliveries", query=query)
         return AsyncPages(self._client, WebhookDelivery, call)
 
     async def retry(
         self,
-        id: str,
+        id: str | int,
         delivery_id: str,
         /,
         *,
@@ -1614,19 +1741,19 @@ class AsyncWebhooksApi(AsyncResource):
         )
         return await self._client.json(WebhookDelivery, call)
 
-    async def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Webhook:
+    async def pause(self, id: str | int, /, *, idempotency_key: str | None = None) -> Webhook:
         """Pause a webhook: it gets no new events, and its pending deliveries fail."""
         call = Call("POST", f"/v1/webhooks/{segment(id)}/pause", key=idempotency_key or new_key())
         return await self._client.json(Webhook, call)
 
-    async def resume(self, id: str, /, *, idempotency_key: str | None = None) -> Webhook:
+    async def resume(self, id: str | int, /, *, idempotency_key: str | None = None) -> Webhook:
         """Resume a paused webhook."""
         call = Call("POST", f"/v1/webhooks/{segment(id)}/resume", key=idempotency_key or new_key())
         return await self._client.json(Webhook, call)
 
     async def rotate(
         self,
-        id: str,
+        id: str | int,
         /,
         *,
         idempotency_key: str | None = None,
@@ -1638,7 +1765,7 @@ class AsyncWebhooksApi(AsyncResource):
         call = Call(
             "POST",
             f"/v1/webhooks/{segment(id)}/rotate",
-            body=body,
+            body=given(body),
             key=idempotency_key or new_key(),
         )
         return await self._client.json(Webhook, call)

@@ -6,13 +6,13 @@ import asyncio
 import copy
 import json
 import os
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import replace
 from typing import Any, Generic, TypeVar
 
 import httpx
 
-from . import _core
+from . import _core, _secrets
 from ._core import Attempts, Call, EventReader, Page
 from .errors import ApiError, NetworkError, SkepError
 from .types import Job
@@ -42,7 +42,7 @@ class AsyncClient:
     ) -> None:
         self._nodes = _core.nodes_of(base_url)
         self._preferred = 0
-        self._key = key or os.environ.get("SKEP_KEY")
+        self._key = _secrets.checked_key(key or os.environ.get("SKEP_KEY"))
         self._tenant = tenant
         self._timeout = timeout
         self._retry_for = retry_for
@@ -80,6 +80,10 @@ class AsyncClient:
         """Sends a call and reads the response as text."""
         return (await self._send(call)).text
 
+    async def content(self, call: Call) -> bytes:
+        """Sends a call and reads the response as bytes."""
+        return (await self._send(call)).content
+
     async def lines(self, call: Call) -> AsyncIterator[str]:
         """Sends a call and yields the lines of the response as they arrive."""
         async for line in self._lines_of(await self._send(call, stream=True)):
@@ -113,17 +117,20 @@ class AsyncClient:
             if rest:
                 yield rest
         except httpx.TransportError as error:
-            raise _core.unreachable(response.url, error) from error
+            raise self._unreachable(response.url, error) from error
         finally:
             await response.aclose()
 
     async def _send(self, call: Call, *, stream: bool = False) -> httpx.Response:
         """Sends a call until it succeeds or another try cannot help."""
+        return await self._repeat(lambda node: self._send_once(call, node, stream))
+
+    async def _repeat(self, attempt: Callable[[str], Awaitable[T]]) -> T:
         attempts = Attempts(self._retry_for, len(self._nodes))
         while True:
             node = self._preferred
             try:
-                return await self._send_once(call, self._nodes[node], stream)
+                return await attempt(self._nodes[node])
             except SkepError as error:
                 pause = attempts.pause_after(error)
                 if pause is None:
@@ -133,25 +140,35 @@ class AsyncClient:
             await asyncio.sleep(pause)
 
     async def _send_once(self, call: Call, node: str, stream: bool) -> httpx.Response:
-        silence = max(self._timeout, _core.STREAM_TIMEOUT) if stream else self._timeout
         request = self._http.build_request(
             call.method,
             node + call.path,
-            timeout=httpx.Timeout(silence, connect=min(self._timeout, _core.CONNECT_TIMEOUT)),
+            timeout=self._timeouts(stream),
             **call.arguments(),
         )
         if self._key:
             request.headers["Authorization"] = f"Bearer {self._key}"
         if self._tenant:
             request.headers["X-Tenant-Id"] = self._tenant
+        return await self._exchange(request, node, stream=stream)
+
+    def _timeouts(self, stream: bool) -> httpx.Timeout:
+        silence = max(self._timeout, _core.STREAM_TIMEOUT) if stream else self._timeout
+        return httpx.Timeout(silence, connect=min(self._timeout, _core.CONNECT_TIMEOUT))
+
+    async def _exchange(self, request: httpx.Request, peer: str, **options: Any) -> httpx.Response:
         try:
-            response = await self._http.send(request, stream=stream)
+            response = await self._http.send(request, **options)
             if response.is_success:
                 return response
             await response.aread()
         except httpx.TransportError as error:
-            raise _core.unreachable(node, error) from error
-        raise _core.error_in(response)
+            raise self._unreachable(peer, error) from error
+        raise _core.error_in(response, self._key)
+
+    def _unreachable(self, peer: httpx.URL | str, error: httpx.TransportError) -> NetworkError:
+        _secrets.redact_chain(error, self._key)
+        return _core.unreachable(_secrets.redacted(str(peer), self._key), error)
 
 
 class AsyncResource:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import functools
+import json
 import math
 import os
 import random
@@ -17,6 +18,8 @@ from urllib.parse import quote
 
 import httpx
 
+from ._secrets import redacted
+from ._values import json_bytes, parameters
 from .errors import ApiError, NetworkError, SkepError, error_of
 from .types import Problem
 
@@ -40,6 +43,7 @@ class Call:
     query: Mapping[str, Any] = dataclasses.field(default_factory=dict)
     #: Sent as JSON, except for `bytes`.
     body: Any = None
+    media: str = "application/json"
     key: str | None = None
     if_match: int | None = None
     last_event_id: int | str | None = None
@@ -51,18 +55,15 @@ class Call:
             "Idempotency-Key": self.key,
             "If-Match": self.if_match and f'"{self.if_match}"',
             "Accept": self.accept,
-            "Content-Type": "application/x-tar" if isinstance(self.body, bytes) else None,
+            "Content-Type": None if self.body is None else self.media,
             "Last-Event-ID": self.last_event_id and str(self.last_event_id),
         }
+        is_json = self.body is not None and not isinstance(self.body, bytes)
         return {
-            "params": {name.rstrip("_"): _text(value) for name, value in self.query.items()},
+            "params": parameters(self.query),
             "headers": {name: value for name, value in headers.items() if value},
-            "content" if isinstance(self.body, bytes) else "json": self.body,
+            "content": json_bytes(self.body) if is_json else self.body,
         }
-
-
-def _text(value: Any) -> Any:
-    return ",".join(value) if isinstance(value, (list, tuple)) else value
 
 
 def new_key() -> str:
@@ -125,16 +126,16 @@ def unreachable(node: httpx.URL | str, error: httpx.TransportError) -> NetworkEr
     return NetworkError(f"{node} does not answer: {error or type(error).__name__}")
 
 
-def error_in(response: httpx.Response) -> ApiError:
+def error_in(response: httpx.Response, key: str | None) -> ApiError:
     """The error for a response. A proxy may have sent it, without a problem document."""
     try:
-        sent = response.json()
+        sent = json.loads(redacted(response.text, key))
     except ValueError:
         sent = {}
     wait = response.headers.get("Retry-After", "")
     body = {
         "code": "",
-        "detail": response.reason_phrase,
+        "detail": redacted(response.reason_phrase, key),
         "retry_after_ms": int(wait) * 1000 if wait.isdecimal() else None,
         **(sent if isinstance(sent, dict) else {}),
         "status": response.status_code,
@@ -155,17 +156,23 @@ class EventReader:
 
     def __init__(self, last_id: int | str | None) -> None:
         self.last_id = last_id
+        #: The name of the event that `read` has returned last.
+        self.name = ""
+        self._next_name = ""
         self._data: list[str] = []
 
     def read(self, line: str) -> str | None:
         """The data of the event that this line ends, if it ends one."""
-        name, _, value = line.partition(":")
+        name, _, value = line.removesuffix("\r").partition(":")
         value = value.removeprefix(" ")
         if name == "id":
             self.last_id = value
+        elif name == "event":
+            self._next_name = value
         elif name == "data":
             self._data.append(value)
-        elif not line and self._data:
+        elif line in ("", "\r") and self._data:
+            self.name, self._next_name = self._next_name, ""
             data, self._data = "\n".join(self._data), []
             return data
         return None

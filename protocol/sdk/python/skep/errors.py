@@ -17,7 +17,15 @@ class ApiError(SkepError):
     """A node refused the call or failed. Raised as the subclass for its status."""
 
     def __init__(self, problem: Problem) -> None:
-        super().__init__(f"{problem.detail} ({problem.status} {problem.code})")
+        # The detail of a problem with one mistake already has it.
+        mistakes = [
+            each
+            for each in problem.errors or []
+            if each.detail and f"{each.pointer}: {each.detail}" != problem.detail
+        ]
+        fields = [f"{each.pointer or ''} {each.detail}".strip() for each in mistakes]
+        detail = f"{problem.detail}: {'; '.join(fields)}" if fields else problem.detail
+        super().__init__(f"{detail} ({problem.status} {problem.code})")
         self.problem = problem
         self.status = problem.status
         self.code = problem.code

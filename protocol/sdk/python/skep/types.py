@@ -3,8 +3,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
 if TYPE_CHECKING:
@@ -79,6 +80,8 @@ Severity = Literal["low", "medium", "high", "critical"]
 TenantStatus = Literal["trial", "active", "suspended", "expired"]
 #: A role sets the permissions of a user.
 UserRole = Literal["viewer", "editor", "admin"]
+#: The effect of a request on a document.
+WriteStatus = Literal["created", "changed", "unchanged"]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -98,15 +101,15 @@ class Alias:
 
 
 class AnalysesListQuery(TypedDict, total=False):
-    consistency: Literal["linearizable", "stale"]
+    consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
-    verdict: Literal["normal", "anomaly", "threat", "learning"]
+    verdict: Literal["normal", "anomaly", "threat", "learning"] | None
     """Only analyses with this verdict"""
-    limit: int
+    limit: int | None
     """Most items on the page; 50 if absent"""
-    order: Literal["asc", "desc"]
+    order: Literal["asc", "desc"] | None
     """By age: `asc`, the default, begins with the oldest"""
-    cursor: str
+    cursor: str | None
     """`next_cursor` of the page before"""
 
 
@@ -118,7 +121,7 @@ class AnalyzeAnswer:
 
 
 class AnalyzeTexts(TypedDict):
-    options: NotRequired[ScanOptions]
+    options: NotRequired[ScanOptions | None]
     texts: Sequence[str]
 
 
@@ -133,9 +136,9 @@ class AnonymizeAnswer:
 
 
 class AnonymizeTexts(TypedDict):
-    entities: NotRequired[Sequence[Literal["PERSON", "EMAIL_ADDRESS", "PHONE_NUMBER", "CREDIT_CARD", "SSN", "IBAN", "IP_ADDRESS", "SECRET"]]]
+    entities: NotRequired[Sequence[Literal["PERSON", "EMAIL_ADDRESS", "PHONE_NUMBER", "CREDIT_CARD", "SSN", "IBAN", "IP_ADDRESS", "SECRET"]] | None]
     """The types that anonymizing replaces; by default all that it can find"""
-    mode: NotRequired[Literal["label", "mask", "hash"]]
+    mode: NotRequired[Literal["label", "mask", "hash"] | None]
     """The form of a replacement; `label` if absent"""
     texts: Sequence[str]
 
@@ -173,20 +176,20 @@ class ApprovedResult(TypedDict):
     doc_id: str
     engine: NotRequired[Any]
     """Not part of the manifest"""
-    model: NotRequired[str]
+    model: NotRequired[str | None]
     note: NotRequired[Any]
     """Not part of the manifest"""
     quarantine: bool
-    reasons: NotRequired[Sequence[str]]
+    reasons: NotRequired[Sequence[str] | None]
     risk: int
-    sha256: NotRequired[str]
+    sha256: NotRequired[str | None]
     signals: NotRequired[Any]
     """Not part of the manifest"""
     spans: NotRequired[Any]
     """Not part of the manifest"""
     status: NotRequired[Any]
     """Not part of the manifest"""
-    unread: NotRequired[Sequence[UnreadPart]]
+    unread: NotRequired[Sequence[UnreadPart] | None]
     """The parts of the document that the verdict does not cover"""
 
 
@@ -221,46 +224,46 @@ class Analysis(Assessment):
 
 
 class AuditClusterListQuery(TypedDict, total=False):
-    limit: int
+    limit: int | None
     """Most items on the page; 50 if absent"""
-    order: Literal["asc", "desc"]
+    order: Literal["asc", "desc"] | None
     """By age: `asc`, the default, begins with the oldest"""
-    cursor: str
+    cursor: str | None
     """`next_cursor` of the page before"""
-    key: int
+    key: int | None
     """Calls with this key"""
-    path: str
+    path: str | None
     """The beginning of the path"""
-    status: str
+    status: str | None
     """A status like 404, or a class like 4xx"""
-    since: str
+    since: datetime | str | None
     """Written then or later"""
-    until: str
+    until: datetime | str | None
     """Written before"""
-    q: str
+    q: str | None
     """Words, phrases in quotes, `prefix*` and `fuzzy~1` in any field"""
 
 
 class AuditListQuery(TypedDict, total=False):
-    consistency: Literal["linearizable", "stale"]
+    consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
-    limit: int
+    limit: int | None
     """Most items on the page; 50 if absent"""
-    order: Literal["asc", "desc"]
+    order: Literal["asc", "desc"] | None
     """By age: `asc`, the default, begins with the oldest"""
-    cursor: str
+    cursor: str | None
     """`next_cursor` of the page before"""
-    key: int
+    key: int | None
     """Calls with this key"""
-    path: str
+    path: str | None
     """The beginning of the path"""
-    status: str
+    status: str | None
     """A status like 404, or a class like 4xx"""
-    since: str
+    since: datetime | str | None
     """Written then or later"""
-    until: str
+    until: datetime | str | None
     """Written before"""
-    q: str
+    q: str | None
     """Words, phrases in quotes, `prefix*` and `fuzzy~1` in any field"""
 
 
@@ -368,6 +371,36 @@ class Baseline:
     samples: int
 
 
+class BatchDocument(TypedDict):
+    author: NotRequired[str | None]
+    """The name that exports show for the new version"""
+    collection: NotRequired[str | None]
+    comment: NotRequired[str | None]
+    """The reason for the new version; exports show it"""
+    external_id: NotRequired[str | None]
+    """Your own name for it. If the collection has it, the call makes the next version"""
+    metadata: NotRequired[Mapping[str, Any] | None]
+    """An object of at most 16 KiB"""
+    text: str
+    title: NotRequired[str | None]
+
+
+@dataclass(frozen=True, kw_only=True)
+class BatchResult:
+    """The result of a batch for one document."""
+
+    id: str
+    status: WriteStatus
+    version: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class BatchResults:
+    """The results of a batch, in the order of the request."""
+
+    documents: list[BatchResult]
+
+
 @dataclass(frozen=True, kw_only=True)
 class Begun:
     """Response of `POST /admin/v1/backups`."""
@@ -399,8 +432,8 @@ class Check:
 
 
 class CheckLimits(TypedDict, total=False):
-    policy: Literal["rate", "key_rate", "per_minute", "per_day", "per_month"]
-    units: int
+    policy: Literal["rate", "key_rate", "per_minute", "per_day", "per_month"] | None
+    units: int | None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -518,15 +551,15 @@ class ClusterEvent:
 
 
 class ClusterEventsQuery(TypedDict, total=False):
-    limit: int
+    limit: int | None
     """Most items on the page; 50 if absent"""
-    order: Literal["asc", "desc"]
+    order: Literal["asc", "desc"] | None
     """By age: `asc`, the default, begins with the oldest"""
-    cursor: str
+    cursor: str | None
     """`next_cursor` of the page before"""
-    kind: str
+    kind: str | None
     """Kinds of events, separated by commas"""
-    since: str
+    since: datetime | str | None
     """Happened then or later"""
 
 
@@ -561,14 +594,14 @@ class Counts:
 
 
 class CreateAccessToken(TypedDict, total=False):
-    ttl_s: int
+    ttl_s: int | None
     """Seconds until it expires; 900 if absent"""
 
 
 class CreateAnalysis(TypedDict):
     data: dict[str, Any]
     """Numbers by name, or the fields of an event; `at` is their time"""
-    priority: NotRequired[Literal["low", "normal", "high", "urgent"]]
+    priority: NotRequired[Literal["low", "normal", "high", "urgent"] | None]
     """Is passed on with a finding"""
     source: str
     """Names the baselines"""
@@ -576,31 +609,37 @@ class CreateAnalysis(TypedDict):
 
 
 class CreateDocument(TypedDict, total=False):
-    collection: str
-    file_id: str
+    author: str | None
+    """The name that exports show for the new version"""
+    collection: str | None
+    comment: str | None
+    """The reason for the new version; exports show it"""
+    external_id: str | None
+    """Your own name for it. If the collection has it, the call makes the next version"""
+    file_id: str | None
     """An uploaded file, instead of `text`"""
-    metadata: Any
+    metadata: Mapping[str, Any] | None
     """An object of at most 16 KiB"""
-    text: str
-    title: str
+    text: str | None
+    title: str | None
 
 
 class CreateJoinToken(TypedDict, total=False):
-    ttl_s: int
+    ttl_s: int | None
     """Seconds for which the token is valid"""
 
 
 class CreateKey(TypedDict):
-    expires_at: NotRequired[str]
+    expires_at: NotRequired[datetime | str | None]
     name: str
-    overrides: NotRequired[KeyLimitOverrides]
-    scopes: NotRequired[Sequence[Literal["scan", "jobs:read", "jobs:write", "keys:read", "keys:write", "usage:read", "audit:read"]]]
+    overrides: NotRequired[KeyLimitOverrides | None]
+    scopes: NotRequired[Sequence[Literal["scan", "jobs:read", "jobs:write", "keys:read", "keys:write", "usage:read", "audit:read"]] | None]
     """Rights of the key; without them it has those of the caller"""
 
 
 class CreateMbom(TypedDict):
     approved_by: str
-    batch_id: NotRequired[str]
+    batch_id: NotRequired[str | None]
     results: Sequence[ApprovedResult]
 
 
@@ -609,70 +648,70 @@ class CreateModel(TypedDict):
 
 
 class CreateOperatorKey(TypedDict):
-    expires_at: NotRequired[str]
+    expires_at: NotRequired[datetime | str | None]
     name: str
     rights: Sequence[Literal["monitor", "read", "tenants", "cluster", "all"]]
 
 
 class CreateSchedule(TypedDict):
-    catch_up: NotRequired[Literal["none", "last", "all"]]
+    catch_up: NotRequired[Literal["none", "last", "all"] | None]
     """The overdue ticks that still run; `last` if absent"""
-    cron: NotRequired[str]
+    cron: NotRequired[str | None]
     """Five fields, or six with seconds first"""
-    every_s: NotRequired[int]
+    every_s: NotRequired[int | None]
     """Instead of `cron`"""
     job: ScheduledJob
-    time_zone: NotRequired[str]
+    time_zone: NotRequired[str | None]
     """That of the tenant if absent"""
 
 
 class CreateTenant(TypedDict):
-    domain: NotRequired[str]
+    domain: NotRequired[str | None]
     name: str
-    overrides: NotRequired[LimitOverrides]
+    overrides: NotRequired[LimitOverrides | None]
     """Limits that differ from those of the plan; `null` is unlimited"""
-    plan: NotRequired[str]
-    region: NotRequired[str]
-    time_zone: NotRequired[str]
+    plan: NotRequired[str | None]
+    region: NotRequired[str | None]
+    time_zone: NotRequired[str | None]
 
 
 class CreateUpload(TypedDict):
     file_count: int
-    file_names: NotRequired[Sequence[str]]
+    file_names: NotRequired[Sequence[str] | None]
     """The extension tells text, HTML, CSV and JSON Lines apart"""
-    sha256: NotRequired[Sequence[str]]
-    sizes: NotRequired[Sequence[int]]
+    sha256: NotRequired[Sequence[str] | None]
+    sizes: NotRequired[Sequence[int] | None]
     """Bytes of each file; without them a file has up to 64 MiB"""
-    ttl_minutes: NotRequired[int]
+    ttl_minutes: NotRequired[int | None]
     """Life of the URLs; 15 if absent"""
 
 
 class CreateWatch(TypedDict):
-    callback_url: NotRequired[str]
+    callback_url: NotRequired[str | None]
     """Gets a signed message for each change"""
     every_s: int
-    threshold: NotRequired[float]
+    threshold: NotRequired[float | None]
     """Least share of changed words; any change if absent"""
     url: str
 
 
 class CreateWebhook(TypedDict):
     events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed"]]
-    secret: NotRequired[str]
+    secret: NotRequired[str | None]
     """`whsec_` and 16 to 64 bytes in base64; random if absent"""
     url: str
 
 
 class DatasetsListQuery(TypedDict, total=False):
-    consistency: Literal["linearizable", "stale"]
+    consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
-    status: Literal["draft", "approved", "rejected"]
+    status: Literal["draft", "approved", "rejected"] | None
     """Only data sets with this status"""
-    limit: int
+    limit: int | None
     """Most items on the page; 50 if absent"""
-    order: Literal["asc", "desc"]
+    order: Literal["asc", "desc"] | None
     """By name: `asc`, the default, or `desc`"""
-    cursor: str
+    cursor: str | None
     """`next_cursor` of the page before"""
 
 
@@ -727,11 +766,26 @@ class DiskReport:
     reserve_bytes: int
 
 
+class DocumentBatch(TypedDict):
+    documents: Sequence[BatchDocument]
+
+
 @dataclass(frozen=True, kw_only=True)
 class DocumentDiff:
     """The redline that turns one version into another."""
 
     changes: list[Replacement]
+
+
+@dataclass(frozen=True, kw_only=True)
+class DocumentFile:
+    """A file that is kept with its document."""
+
+    bytes: int
+    name: str | None = None
+    sha256: str
+    version: int
+    """The version that was read from it."""
 
 
 class DocumentText(TypedDict):
@@ -744,80 +798,98 @@ class DocumentVersion:
 
     author: str
     """The masked API key, the user or the operator."""
+    author_name: str | None = None
+    """The `author` that the request has stated. skep does not verify it."""
+    comment: str | None = None
     created_at: str
     version: int
 
 
 class DocumentsDiffQuery(TypedDict, total=False):
-    from_: int
+    from_: int | None
     """The version before `to` if absent"""
-    to: int
+    to: int | None
     """The current version if absent"""
-    unit: Literal["char", "utf16"]
+    unit: Literal["char", "utf16"] | None
     """The unit of offsets; `char` if absent"""
 
 
+class DocumentsExportQuery(TypedDict, total=False):
+    format: Literal["docx", "html", "original"] | None
+    """`docx` if absent. `original` is the kept file of version `to`"""
+    from_: int | None
+    """The oldest kept version if absent"""
+    to: int | None
+    """The current version if absent"""
+
+
 class DocumentsGetQuery(TypedDict, total=False):
-    consistency: Literal["linearizable", "stale"]
+    consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
-    text: bool
+    text: bool | None
     """With the text"""
-    version: int
+    version: int | None
     """An earlier version of the text. Title and metadata are the current ones"""
 
 
 class DocumentsListQuery(TypedDict, total=False):
-    consistency: Literal["linearizable", "stale"]
+    consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
-    collection: str
+    collection: str | None
     """Only documents of this collection"""
-    title: str
+    title: str | None
     """Part of the title, in any case"""
-    limit: int
+    external_id: str | None
+    """Only the document with it, in `collection` or outside of any"""
+    limit: int | None
     """Most items on the page; 50 if absent"""
-    order: Literal["asc", "desc"]
+    order: Literal["asc", "desc"] | None
     """By age: `asc`, the default, begins with the oldest"""
-    cursor: str
+    cursor: str | None
     """`next_cursor` of the page before"""
 
 
 class DocumentsSearchOneQuery(TypedDict):
+    syntax: NotRequired[Literal["plain", "boolean"] | None]
+    """With `boolean`, `q` may have `OR` and `-word`"""
     q: str
     """Words, phrases in quotes, `prefix*` and `fuzzy~1`; all must occur"""
-    collection: NotRequired[str]
+    collection: NotRequired[str | None]
     """Only documents of this collection"""
-    buffer: NotRequired[int]
+    buffer: NotRequired[int | None]
     """Characters of context on each side; 50 if absent"""
-    unit: NotRequired[Literal["char", "utf16"]]
+    unit: NotRequired[Literal["char", "utf16"] | None]
     """The unit of offsets; `char` if absent"""
-    limit: NotRequired[int]
+    limit: NotRequired[int | None]
     """Most items on the page; 50 if absent"""
-    order: NotRequired[Literal["asc", "desc"]]
+    order: NotRequired[Literal["asc", "desc"] | None]
     """Only `asc`: the best document first, and its hits from the beginning"""
-    cursor: NotRequired[str]
+    cursor: NotRequired[str | None]
     """`next_cursor` of the page before"""
 
 
 class DocumentsSearchQuery(TypedDict):
+    syntax: NotRequired[Literal["plain", "boolean"] | None]
+    """With `boolean`, `q` may have `OR` and `-word`"""
     q: str
     """Words, phrases in quotes, `prefix*` and `fuzzy~1`; all must occur"""
-    collection: NotRequired[str]
+    collection: NotRequired[str | None]
     """Only documents of this collection"""
-    buffer: NotRequired[int]
+    buffer: NotRequired[int | None]
     """Characters of context on each side; 50 if absent"""
-    unit: NotRequired[Literal["char", "utf16"]]
+    unit: NotRequired[Literal["char", "utf16"] | None]
     """The unit of offsets; `char` if absent"""
-    limit: NotRequired[int]
+    limit: NotRequired[int | None]
     """Most items on the page; 50 if absent"""
-    order: NotRequired[Literal["asc", "desc"]]
+    order: NotRequired[Literal["asc", "desc"] | None]
     """Only `asc`: the best document first, and its hits from the beginning"""
-    cursor: NotRequired[str]
+    cursor: NotRequired[str | None]
     """`next_cursor` of the page before"""
 
 
 class ExplainLimits(TypedDict):
     route: Literal["/v1/limits/check", "/v1/scan", "/v1/analyze", "/v1/anonymize", "/v1/jobs"]
-    units: NotRequired[int]
+    units: NotRequired[int | None]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -845,15 +917,15 @@ class Explanation:
 
 
 class ExtractContent(TypedDict, total=False):
-    confidence: bool
+    confidence: bool | None
     """`false` saves the second extractor"""
-    file_id: str
-    format: Literal["markdown", "text", "nodes"]
+    file_id: str | None
+    format: Literal["markdown", "text", "nodes"] | None
     """`markdown` if absent"""
-    html: str
-    max_nodes: int
+    html: str | None
+    max_nodes: int | None
     """Most headings, paragraphs and other blocks"""
-    url: str
+    url: str | None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -894,15 +966,15 @@ class Failure:
 
 
 class FeedbackListQuery(TypedDict, total=False):
-    consistency: Literal["linearizable", "stale"]
+    consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
-    rating: Literal["up", "down"]
+    rating: Literal["up", "down"] | None
     """Only feedback with this rating"""
-    limit: int
+    limit: int | None
     """Most items on the page; 50 if absent"""
-    order: Literal["asc", "desc"]
+    order: Literal["asc", "desc"] | None
     """By the time of the answer: `asc`, the default, or `desc`"""
-    cursor: str
+    cursor: str | None
     """`next_cursor` of the page before"""
 
 
@@ -1091,16 +1163,16 @@ class JobDocument:
 
 
 class JobOptions(TypedDict, total=False):
-    column: str | Sequence[str]
+    column: str | Sequence[str] | None
     """The column or field of `inputs` with the text, or a list of them"""
-    depth: Depth
-    entities: Sequence[Literal["PERSON", "EMAIL_ADDRESS", "PHONE_NUMBER", "CREDIT_CARD", "SSN", "IBAN", "IP_ADDRESS", "SECRET"]]
+    depth: Depth | None
+    entities: Sequence[Literal["PERSON", "EMAIL_ADDRESS", "PHONE_NUMBER", "CREDIT_CARD", "SSN", "IBAN", "IP_ADDRESS", "SECRET"]] | None
     """The types that anonymizing replaces; by default all that it can find"""
-    max_attempts: int
+    max_attempts: int | None
     """Attempts of each task"""
-    mode: Literal["label", "mask", "hash"]
+    mode: Literal["label", "mask", "hash"] | None
     """The form of a replacement; `label` if absent"""
-    source: ScanSource
+    source: ScanSource | None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1115,42 +1187,42 @@ class JobReport:
 
 
 class JobsListQuery(TypedDict, total=False):
-    consistency: Literal["linearizable", "stale"]
+    consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
-    limit: int
+    limit: int | None
     """Most items on the page; 50 if absent"""
-    order: Literal["asc", "desc"]
+    order: Literal["asc", "desc"] | None
     """By age: `asc`, the default, begins with the oldest"""
-    cursor: str
+    cursor: str | None
     """`next_cursor` of the page before"""
-    status: Sequence[Literal["queued", "running", "paused", "completed", "failed", "cancelled"]]
-    priority: Literal["low", "normal", "high", "urgent"]
-    type: Literal["scan", "embed", "analyze", "extract", "crawl", "anonymize"]
-    since: str
+    status: Sequence[Literal["queued", "running", "paused", "completed", "failed", "cancelled"]] | None
+    priority: Literal["low", "normal", "high", "urgent"] | None
+    type: Literal["scan", "embed", "analyze", "extract", "crawl", "anonymize"] | None
+    since: datetime | str | None
     """Submitted then or later"""
-    until: str
+    until: datetime | str | None
     """Submitted before"""
-    error: str
+    error: str | None
     """Text in what is told of the failure"""
-    name: str
+    name: str | None
     """Part of the name, in any case"""
-    q: str
+    q: str | None
     """Words, phrases in quotes, `prefix*` and `fuzzy~1` in any field"""
 
 
 class JobsResultsQuery(TypedDict, total=False):
-    consistency: Literal["linearizable", "stale"]
+    consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
-    limit: int
+    limit: int | None
     """Most items on the page; 50 if absent"""
-    order: Literal["asc", "desc"]
+    order: Literal["asc", "desc"] | None
     """By age: `asc`, the default, begins with the oldest"""
-    cursor: str
+    cursor: str | None
     """`next_cursor` of the page before"""
-    risk_from: int
-    status: Literal["done", "failed"]
-    reason: str
-    quarantine: Literal["true", "false"]
+    risk_from: int | None
+    status: Literal["done", "failed"] | None
+    reason: str | None
+    quarantine: Literal["true", "false"] | None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1331,13 +1403,13 @@ class Limits:
 
 
 class ListQuery(TypedDict, total=False):
-    consistency: Literal["linearizable", "stale"]
+    consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
-    limit: int
+    limit: int | None
     """Most items on the page; 50 if absent"""
-    order: Literal["asc", "desc"]
+    order: Literal["asc", "desc"] | None
     """By age: `asc`, the default, begins with the oldest"""
-    cursor: str
+    cursor: str | None
     """`next_cursor` of the page before"""
 
 
@@ -1352,6 +1424,13 @@ class List_IndexStatus:
     object: str
     """Always `list`."""
 
+    def __iter__(self) -> Iterator[IndexStatus]:
+        return iter(self.data)
+
+    async def __aiter__(self) -> AsyncIterator[IndexStatus]:
+        for item in self.data:
+            yield item
+
 
 @dataclass(frozen=True, kw_only=True)
 class List_PassageHit:
@@ -1363,6 +1442,13 @@ class List_PassageHit:
     next_cursor: str | None = None
     object: str
     """Always `list`."""
+
+    def __iter__(self) -> Iterator[PassageHit]:
+        return iter(self.data)
+
+    async def __aiter__(self) -> AsyncIterator[PassageHit]:
+        for item in self.data:
+            yield item
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1557,14 +1643,14 @@ class MyKey:
 class NewDocument(TypedDict):
     content: str
     id: str
-    label: NotRequired[str]
+    label: NotRequired[str | None]
     """Its class or answer in a data set, for the report of the job"""
-    unread: NotRequired[Sequence[UnreadPart]]
+    unread: NotRequired[Sequence[UnreadPart] | None]
     """The parts of its file that the caller left out; its result repeats them"""
 
 
 class NewFeedback(TypedDict):
-    comment: NotRequired[str]
+    comment: NotRequired[str | None]
     rating: Literal["up", "down"]
 
 
@@ -1659,7 +1745,7 @@ class Occurrence:
 
 
 class OperationsReadyzQuery(TypedDict, total=False):
-    verbose: bool
+    verbose: bool | None
     """List each check, and how the node is"""
 
 
@@ -1685,15 +1771,15 @@ class NewOperatorKey(OperatorKey):
 
 
 class OutboxListQuery(TypedDict, total=False):
-    consistency: Literal["linearizable", "stale"]
+    consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
-    status: Literal["pending", "dead"]
+    status: Literal["pending", "dead"] | None
     """`pending`, the default, or `dead` for dead letters"""
-    limit: int
+    limit: int | None
     """Most items on the page; 50 if absent"""
-    order: Literal["asc", "desc"]
+    order: Literal["asc", "desc"] | None
     """By age: `asc`, the default, begins with the oldest"""
-    cursor: str
+    cursor: str | None
     """`next_cursor` of the page before"""
 
 
@@ -1914,12 +2000,22 @@ class DocumentResult(Provenance):
 
 
 class PutDataset(TypedDict, total=False):
-    description: str
-    expires_at: str
+    description: str | None
+    expires_at: datetime | str | None
     """When the entry is deleted"""
-    jobs: Sequence[str]
-    status: Literal["draft", "approved", "rejected"]
+    jobs: Sequence[str] | None
+    status: Literal["draft", "approved", "rejected"] | None
     """`draft` if absent"""
+
+
+class PutDocumentText(TypedDict, total=False):
+    author: str | None
+    """The name that exports show for the new version"""
+    comment: str | None
+    """The reason for the new version; exports show it"""
+    file_id: str | None
+    """An uploaded file, instead of `text`"""
+    text: str | None
 
 
 class PutPlan(TypedDict, total=False):
@@ -1927,13 +2023,13 @@ class PutPlan(TypedDict, total=False):
     """Cents per calendar month"""
     burst: int | None
     """Requests of the tenant at once"""
-    cached_price_micros: int
+    cached_price_micros: int | None
     """Price of a document whose result was cached; at most the unit price, which is the default"""
     concurrency: int | None
     """Requests that run at the same time"""
     default_model: str | None
     """Model of jobs that name none; `null` is the built-in one"""
-    features: Sequence[str]
+    features: Sequence[str] | None
     key_burst: int | None
     """Requests of one API key at once"""
     key_rate: int | None
@@ -1963,7 +2059,7 @@ class PutPlan(TypedDict, total=False):
     shadow: Sequence[Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget", "stored_bytes"]] | None
     """Limits that count requests and never refuse them"""
     trial_days: int | None
-    unit_price_micros: int
+    unit_price_micros: int | None
     """Price of a document in millionths of a US dollar"""
     weight: int | None
     """Share of inference time, relative to other tenants"""
@@ -1974,12 +2070,12 @@ class PutUser(TypedDict):
 
 
 class QuarantineListQuery(TypedDict, total=False):
-    review: Literal["pending", "released", "confirmed"]
-    limit: int
+    review: Literal["pending", "released", "confirmed"] | None
+    limit: int | None
     """Most items on the page; 50 if absent"""
-    order: Literal["asc", "desc"]
+    order: Literal["asc", "desc"] | None
     """By age: `asc`, the default, begins with the oldest"""
-    cursor: str
+    cursor: str | None
     """`next_cursor` of the page before"""
 
 
@@ -1999,16 +2095,27 @@ class QuarantinedDocument:
 
 
 class Question(TypedDict):
-    collection: NotRequired[str]
-    conversation_id: NotRequired[str]
+    collection: NotRequired[str | None]
+    conversation_id: NotRequired[str | None]
     """A name of your choice. Questions with the same one share their context. Needs `jobs:write`"""
-    filter: NotRequired[Any]
+    filter: NotRequired[Mapping[str, Any] | None]
     """An object of at most 16 KiB"""
-    k: NotRequired[int]
+    k: NotRequired[int | None]
     """Passages that are read; 8 if absent"""
     question: str
-    stream: NotRequired[bool]
+    stream: NotRequired[bool | None]
     """Answer with server-sent events"""
+
+
+class QuestionFields(TypedDict):
+    collection: NotRequired[str | None]
+    conversation_id: NotRequired[str | None]
+    """A name of your choice. Questions with the same one share their context. Needs `jobs:write`"""
+    filter: NotRequired[Mapping[str, Any] | None]
+    """An object of at most 16 KiB"""
+    k: NotRequired[int | None]
+    """Passages that are read; 8 if absent"""
+    question: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2036,7 +2143,7 @@ class Queue:
 
 
 class ReadQuery(TypedDict, total=False):
-    consistency: Literal["linearizable", "stale"]
+    consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
 
 
@@ -2082,26 +2189,34 @@ class ReasonCount:
 
 
 class RebuildIndex(TypedDict, total=False):
-    model: str
+    model: str | None
     """An encoder; `encoder` if absent"""
 
 
 class Redline(TypedDict):
+    author: NotRequired[str | None]
+    """The name that exports show for the new version"""
+    comment: NotRequired[str | None]
+    """The reason for the new version; exports show it"""
     documents: Sequence[RedlineDocument]
-    unit: NotRequired[Literal["char", "utf16"]]
+    dry_run: NotRequired[bool | None]
+    """Answer with the replacements, and store nothing"""
+    unit: NotRequired[Literal["char", "utf16"] | None]
     """The unit of offsets; `char` if absent"""
 
 
 class RedlineChange(TypedDict):
-    range: NotRequired[RedlineRange]
+    old: NotRequired[str | None]
+    """The text that the `range` must have"""
+    range: NotRequired[RedlineRange | None]
     replacement: str
-    target: NotRequired[RedlineTarget]
+    target: NotRequired[RedlineTarget | None]
 
 
 class RedlineDocument(TypedDict):
     changes: Sequence[RedlineChange]
     id: str
-    if_version: NotRequired[int]
+    if_version: NotRequired[int | None]
 
 
 class RedlineRange(TypedDict):
@@ -2113,12 +2228,18 @@ class RedlineRange(TypedDict):
 class RedlineResult:
     """The result of a redline for one document."""
 
+    change: int | None = None
+    """The index, from 0, of the first change that failed."""
     changes: list[TextRange]
-    """The places of the replacements in the new text, in the order of the request."""
+    """The places of the replacements in the new text, in the order of the request. A target with
+    `all` has one for each occurrence.
+    """
+    diff: list[Replacement] | None = None
+    """Only in a dry run: the replacements, in the order of the text."""
     id: str
     reason: str | None = None
-    """`not_found`, `target_missing`, `out_of_range`, `overlap`, `version_conflict`, `too_large` or
-    `content_lost`.
+    """`not_found`, `target_missing`, `target_ambiguous`, `out_of_range`, `old_differs`, `overlap`,
+    `version_conflict`, `too_large` or `content_lost`.
     """
     status: str
     """`changed`, `unchanged` or `refused`."""
@@ -2134,8 +2255,16 @@ class RedlineResults:
 
 
 class RedlineTarget(TypedDict):
-    occurrence: NotRequired[int]
+    all: NotRequired[bool | None]
+    """Replace every occurrence"""
+    loose: NotRequired[bool | None]
+    """Accept any white space, curly quotes and line-end hyphens"""
+    occurrence: NotRequired[int | None]
     text: str
+    unique: NotRequired[bool | None]
+    """Refuse the redline if there is a second occurrence"""
+    whole_words: NotRequired[bool | None]
+    """Neither begin nor end inside a word or a number"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2154,6 +2283,8 @@ class ReplacedEntity:
 class Replacement:
     """One change of a diff."""
 
+    old: str | None = None
+    """The text that was in the range."""
     range: TextRange
     replacement: str
 
@@ -2242,7 +2373,7 @@ class Resumed:
 
 
 class ReviewDocument(TypedDict, total=False):
-    note: str
+    note: str | None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2274,14 +2405,14 @@ class RiskBand:
 
 
 class RotateKey(TypedDict, total=False):
-    overlap_s: int
+    overlap_s: int | None
     """Seconds for which the old key still works"""
 
 
 class RotateWebhook(TypedDict, total=False):
-    overlap_s: int
+    overlap_s: int | None
     """Seconds for which the old secret signs too; a day if absent"""
-    secret: str
+    secret: str | None
     """`whsec_` and 16 to 64 bytes in base64; random if absent"""
 
 
@@ -2309,7 +2440,7 @@ class ScanAnswer:
 
 class ScanDocument(TypedDict):
     content: str
-    id: NotRequired[str]
+    id: NotRequired[str | None]
     """`doc_N` by default, with N from 0"""
     metadata: NotRequired[Any]
     """For the caller's own use; it has no effect"""
@@ -2319,24 +2450,24 @@ class ScanDocuments(TypedDict):
     dataset: NotRequired[Any]
     """For the caller's own use; it has no effect"""
     docs: Sequence[ScanDocument]
-    options: NotRequired[ScanOptions]
-    page: NotRequired[int]
-    page_size: NotRequired[int]
+    options: NotRequired[ScanOptions | None]
+    page: NotRequired[int | None]
+    page_size: NotRequired[int | None]
 
 
 class ScanFiles(TypedDict):
-    callback_url: NotRequired[str]
+    callback_url: NotRequired[str | None]
     """Gets a signed message when the job ends"""
     file_ids: Sequence[str]
     """Ids of uploaded files"""
     job_id: str
     """As `POST /v1/uploads` gave it"""
-    priority: NotRequired[Literal["low", "normal", "high", "urgent"]]
+    priority: NotRequired[Literal["low", "normal", "high", "urgent"] | None]
 
 
 class ScanOptions(TypedDict, total=False):
-    depth: Depth
-    source: ScanSource
+    depth: Depth | None
+    source: ScanSource | None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2357,35 +2488,35 @@ class ScheduleRun:
 
 
 class ScheduledJob(TypedDict):
-    callback_url: NotRequired[str]
+    callback_url: NotRequired[str | None]
     """Gets a signed message when the job ends"""
-    deadline_s: NotRequired[int]
+    deadline_s: NotRequired[int | None]
     """Seconds after which the job is neither run nor billed"""
-    documents: NotRequired[Sequence[NewDocument]]
+    documents: NotRequired[Sequence[NewDocument] | None]
     """Required without `inputs`"""
-    inputs: NotRequired[Sequence[str]]
+    inputs: NotRequired[Sequence[str] | None]
     """Ids of uploaded files"""
-    model: NotRequired[str]
-    name: NotRequired[str]
-    options: NotRequired[JobOptions]
-    priority: NotRequired[Literal["low", "normal", "high", "urgent"]]
-    run_at: NotRequired[str]
+    model: NotRequired[str | None]
+    name: NotRequired[str | None]
+    options: NotRequired[JobOptions | None]
+    priority: NotRequired[Literal["low", "normal", "high", "urgent"] | None]
+    run_at: NotRequired[datetime | str | None]
     """Earliest start, within a year"""
     type: Literal["scan", "embed", "analyze", "extract", "crawl", "anonymize"]
-    unique_key: NotRequired[str]
+    unique_key: NotRequired[str | None]
     """While a job with this key is unfinished, a submission gets 409 with its `job_id`"""
 
 
 class SearchPassages(TypedDict):
-    collection: NotRequired[str]
-    filter: NotRequired[Any]
+    collection: NotRequired[str | None]
+    filter: NotRequired[Mapping[str, Any] | None]
     """An object of at most 16 KiB"""
-    limit: NotRequired[int]
+    limit: NotRequired[int | None]
     """10 if absent"""
-    mode: NotRequired[Literal["hybrid", "text", "vector"]]
+    mode: NotRequired[Literal["hybrid", "text", "vector"] | None]
     """`hybrid` if absent"""
     query: str
-    rerank: NotRequired[bool]
+    rerank: NotRequired[bool | None]
     """Order the hits with the reranker; `limit` is then at most 50"""
 
 
@@ -2395,7 +2526,7 @@ class SetModelAlias(TypedDict):
 
 
 class SetTenantPlan(TypedDict):
-    overrides: NotRequired[LimitOverrides]
+    overrides: NotRequired[LimitOverrides | None]
     """Limits that differ from those of the plan; `null` is unlimited"""
     plan: str
 
@@ -2445,7 +2576,7 @@ class ShardDigest:
 
 
 class ShardsGetDigestQuery(TypedDict, total=False):
-    at: int
+    at: int | None
     """The index of a marker; without it, the replica as it is"""
 
 
@@ -2494,60 +2625,65 @@ class StoredDocument:
     """Length of the text in Unicode scalar values."""
     collection: str | None = None
     created_at: str
+    external_id: str | None = None
+    """The client's own name for the document, unique in its collection."""
+    file: DocumentFile | None = None
     id: str
     metadata: Any
     note: str | None = None
-    """The guesses with which its file was read. Only in the response that creates it."""
+    """The guesses with which its file was read. Only in the response to the request with the file.
+    """
     sha256: str
     """Of the text in UTF-8."""
     text: str | None = None
     """Only with `text=true`."""
     title: str | None = None
     unread: list[Unread] | None = None
-    """The parts of its file that were left out. Only in the response that creates it."""
+    """The parts of its file that were left out. Only in the response to the request with the file.
+    """
     updated_at: str
     version: int
     """Counts from 1. It is the entity tag."""
 
 
 class SubmitCrawl(TypedDict):
-    callback_url: NotRequired[str]
-    concurrency: NotRequired[int]
+    callback_url: NotRequired[str | None]
+    concurrency: NotRequired[int | None]
     """Most pages at a time; 2 if absent"""
-    exclude: NotRequired[Sequence[str]]
+    exclude: NotRequired[Sequence[str] | None]
     """Beginnings of paths; `*` is any text, and a last `$` is the end"""
-    format: NotRequired[Literal["markdown", "text", "nodes"]]
+    format: NotRequired[Literal["markdown", "text", "nodes"] | None]
     """`markdown` if absent"""
-    include: NotRequired[Sequence[str]]
+    include: NotRequired[Sequence[str] | None]
     """Beginnings of paths; `*` is any text, and a last `$` is the end"""
-    max_depth: NotRequired[int]
+    max_depth: NotRequired[int | None]
     """2 if absent"""
-    max_pages: NotRequired[int]
+    max_pages: NotRequired[int | None]
     """20 if absent"""
-    name: NotRequired[str]
-    sitemap_url: NotRequired[str]
-    sitemaps: NotRequired[bool]
+    name: NotRequired[str | None]
+    sitemap_url: NotRequired[str | None]
+    sitemaps: NotRequired[bool | None]
     """Also fetch the pages that the sitemaps of the site list"""
     url: str
 
 
 class SubmitJob(TypedDict):
-    callback_url: NotRequired[str]
+    callback_url: NotRequired[str | None]
     """Gets a signed message when the job ends"""
-    deadline_s: NotRequired[int]
+    deadline_s: NotRequired[int | None]
     """Seconds after which the job is neither run nor billed"""
-    documents: NotRequired[Sequence[NewDocument]]
+    documents: NotRequired[Sequence[NewDocument] | None]
     """Required without `inputs`"""
-    inputs: NotRequired[Sequence[str]]
+    inputs: NotRequired[Sequence[str] | None]
     """Ids of uploaded files"""
-    model: NotRequired[str]
-    name: NotRequired[str]
-    options: NotRequired[JobOptions]
-    priority: NotRequired[Literal["low", "normal", "high", "urgent"]]
-    run_at: NotRequired[str]
+    model: NotRequired[str | None]
+    name: NotRequired[str | None]
+    options: NotRequired[JobOptions | None]
+    priority: NotRequired[Literal["low", "normal", "high", "urgent"] | None]
+    run_at: NotRequired[datetime | str | None]
     """Earliest start, within a year"""
     type: Literal["scan", "embed", "analyze", "extract", "crawl", "anonymize"]
-    unique_key: NotRequired[str]
+    unique_key: NotRequired[str | None]
     """While a job with this key is unfinished, a submission gets 409 with its `job_id`"""
 
 
@@ -2664,22 +2800,22 @@ class TenantQueue:
 
 
 class TenantsListQuery(TypedDict, total=False):
-    consistency: Literal["linearizable", "stale"]
+    consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
-    limit: int
+    limit: int | None
     """Most items on the page; 50 if absent"""
-    order: Literal["asc", "desc"]
+    order: Literal["asc", "desc"] | None
     """By age: `asc`, the default, begins with the oldest"""
-    cursor: str
+    cursor: str | None
     """`next_cursor` of the page before"""
-    query: str
+    query: str | None
     """Text in the name, the domain or the id"""
-    status: Literal["trial", "active", "suspended", "expired"]
-    plan: str
+    status: Literal["trial", "active", "suspended", "expired"] | None
+    plan: str | None
     """Tenants on this plan"""
-    sort: Literal["created_at", "name", "plan", "status", "documents", "queue"]
+    sort: Literal["created_at", "name", "plan", "status", "documents", "queue"] | None
     """`documents` are those of this month"""
-    include: str
+    include: str | None
     """`usage`, `queue`, or both with a comma"""
 
 
@@ -2755,16 +2891,16 @@ class UnreadPart(TypedDict):
 
 
 class UpdateDocument(TypedDict, total=False):
-    metadata: Any
+    metadata: Mapping[str, Any] | None
     """An object of at most 16 KiB"""
-    title: str
+    title: str | None
 
 
 class UpdateTenant(TypedDict, total=False):
     domain: str | None
     model: str | None
     """Model of jobs that name none; `null` is that of the plan"""
-    name: str
+    name: str | None
     region: str | None
     time_zone: str | None
 
@@ -2823,20 +2959,27 @@ class UsageDays:
     month: str
     """The month, such as `2026-11`."""
 
+    def __iter__(self) -> Iterator[Day]:
+        return iter(self.data)
+
+    async def __aiter__(self) -> AsyncIterator[Day]:
+        for item in self.data:
+            yield item
+
 
 class UsageDaysQuery(TypedDict, total=False):
-    consistency: Literal["linearizable", "stale"]
+    consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
-    month: str
+    month: str | None
     """Like 2026-11; by default the current one"""
-    by: Literal["key", "route"]
+    by: Literal["key", "route"] | None
     """Divides each day"""
 
 
 class UsageGetQuery(TypedDict, total=False):
-    consistency: Literal["linearizable", "stale"]
+    consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
-    period: Literal["current_month", "last_month", "ytd"]
+    period: Literal["current_month", "last_month", "ytd"] | None
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,8 +1,10 @@
 /** The connection to a cluster: calls, when to repeat them, lists and streams. */
 
 import { ApiError, errorOf, NetworkError, SkepError } from './errors.js';
-import { eventsOf, linesOf, Silence, textOf } from './streams.js';
+import { checkedKey, redacted } from './secrets.js';
+import { type Bytes, bytesOf, eventsOf, linesOf, Silence, textOf } from './streams.js';
 import type { Job } from './types.js';
+import { jsonOf, parametersOf } from './values.js';
 
 // Absent in browsers.
 declare const process: { env: Record<string, string | undefined> } | undefined;
@@ -12,7 +14,7 @@ const PAUSE_MIN_MS = 50;
 const PAUSE_MAX_MS = 1000;
 
 /** Shortest limit for the silence in a stream. Nodes send a comment every 10 s. */
-const STREAM_TIMEOUT_MS = 30_000;
+export const STREAM_TIMEOUT_MS = 30_000;
 
 export interface ClientOptions {
   /** API key. Default: `SKEP_KEY` from the environment. */
@@ -46,23 +48,22 @@ export interface Call {
   method: string;
   path: string;
   query?: object | undefined;
-  /** Sent as JSON, except for a `Blob`, which is a tar file. */
+  /** Sent as JSON, except for a `Blob`, which has the type `media`. */
   body?: unknown;
+  media?: string;
+  /** The signed URL of an upload. It gets only these headers, and never the key. */
+  signed?: { bucket: string | undefined; headers: Record<string, string> };
   /** A write without an `Idempotency-Key`, because a repetition does no harm. */
   unkeyed?: boolean;
   accept?: string;
   options?: CallOptions | undefined;
 }
 
-/** A part of a list. `next_cursor` leads to the next part; the last one has none. */
-export interface Page<T> {
-  data: T[];
-  next_cursor?: string | null;
-}
-
 interface Answer {
   status: number;
+  /** The body, of which only one form can be read. */
   text: AsyncGenerator<string>;
+  bytes: AsyncGenerator<Uint8Array>;
 }
 
 /** Sends calls to one node of a cluster, and to another if that does not answer. */
@@ -79,8 +80,7 @@ export class Client {
     this.#nodes = nodes.map((url) =>
       (url.includes('://') ? url : `http://${url}`).replace(/\/$/, ''),
     );
-    const key = options.key ?? env['SKEP_KEY'];
-    this.#options = key ? { ...options, key } : options;
+    this.#options = { ...options, key: checkedKey(options.key ?? env['SKEP_KEY']) };
   }
 
   /** Sends a call and reads the response as JSON. */
@@ -93,6 +93,26 @@ export class Client {
     return this.#send(call, ({ text }) => joined(text));
   }
 
+  /** Sends a call and reads the response as bytes. */
+  bytes(call: Call): Promise<Bytes> {
+    return this.receive(call, async (parts) => {
+      const all: Uint8Array[] = [];
+      for await (const part of parts) all.push(part);
+      const whole = new Uint8Array(all.reduce((length, part) => length + part.length, 0));
+      let start = 0;
+      for (const part of all) {
+        whole.set(part, start);
+        start += part.length;
+      }
+      return whole;
+    });
+  }
+
+  /** Sends a call and gives the response to `read` as it arrives; after a lost connection, again. */
+  receive<T>(call: Call, read: (parts: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T> {
+    return this.#send(call, ({ bytes }) => read(bytes));
+  }
+
   /** Sends a call and yields the lines of the response as they arrive. */
   async *lines(call: Call): AsyncGenerator<string, void> {
     yield* linesOf(await this.#send(call, ({ text }) => text));
@@ -100,8 +120,7 @@ export class Client {
 
   /** Yields the data of a stream of events. After a lost connection, it goes on at another node. */
   async *events<T>(call: Call): AsyncGenerator<T, void> {
-    const silenceMs = call.options?.timeoutMs ?? this.#options.timeoutMs ?? 0;
-    const options = { ...call.options, timeoutMs: Math.max(silenceMs, STREAM_TIMEOUT_MS) };
+    const options = this.patient(call.options, STREAM_TIMEOUT_MS);
     const next = { ...call, accept: 'text/event-stream', options };
     for (;;) {
       const { status, text } = await this.#send(next, (answer) => answer);
@@ -120,6 +139,12 @@ export class Client {
     }
   }
 
+  /** The options with a limit for the silence of at least `timeoutMs`. */
+  patient(options: CallOptions | undefined, timeoutMs: number): CallOptions {
+    const silenceMs = options?.timeoutMs ?? this.#options.timeoutMs ?? 0;
+    return { ...options, timeoutMs: Math.max(silenceMs, timeoutMs) };
+  }
+
   /** Sends a call until it succeeds or another try cannot help. All tries together have one effect. */
   async #send<T>(call: Call, read: (answer: Answer) => T | Promise<T>): Promise<T> {
     const options = { ...this.#options, ...call.options };
@@ -127,8 +152,9 @@ export class Client {
     const deadline = Date.now() + (options.retryForMs ?? 15_000);
     for (let pause = PAUSE_MIN_MS; ; pause = Math.min(pause * 2, PAUSE_MAX_MS)) {
       const index = this.#preferred % this.#nodes.length;
+      const node = call.signed?.bucket ?? this.#nodes[index] ?? '';
       try {
-        return await read(await open(this.#nodes[index] ?? '', request, options));
+        return await read(await open(node, request, options));
       } catch (error) {
         const wait = waitAfter(error, pause * (0.5 + Math.random() / 2), this.#nodes.length);
         if (wait === undefined || Date.now() + wait > deadline) throw error;
@@ -156,22 +182,28 @@ async function open(
   request: RequestInit & { target: string },
   options: ClientOptions & CallOptions,
 ): Promise<Answer> {
-  const silence = new Silence(node, options.timeoutMs ?? 30_000, options.signal);
+  const silence = new Silence(node, options.timeoutMs ?? 30_000, options.signal, options.key);
   const url = node + request.target;
   const response = await silence.guard(
     (options.fetch ?? fetch)(url, { ...request, signal: silence.signal }),
   );
-  const text = textOf(response, silence);
-  if (!response.ok) throw errorOf(response, await joined(text));
-  return { status: response.status, text };
+  const bytes = bytesOf(response, silence);
+  const text = textOf(bytes);
+  if (response.ok) return { status: response.status, text, bytes };
+  const { status, headers } = response;
+  const statusText = redacted(response.statusText, options.key);
+  throw errorOf({ status, statusText, headers }, redacted(await joined(text), options.key));
 }
 
 function requestOf(
   call: Call,
   options: ClientOptions & CallOptions,
 ): RequestInit & { target: string } {
-  const given = Object.entries(call.query ?? {}).filter(([, value]) => value !== undefined);
-  const query = new URLSearchParams(given.map(([name, value]) => [name, String(value)]));
+  if (call.signed) {
+    // To follow a redirect, `fetch` would keep a copy of the whole body in memory.
+    const { method, path: target, signed } = call;
+    return { target, method, headers: signed.headers, body: call.body as Blob, redirect: 'error' };
+  }
   const isKeyed = call.method !== 'GET' && !call.unkeyed;
   const isJson = call.body !== undefined && !(call.body instanceof Blob);
   const headers = {
@@ -181,13 +213,13 @@ function requestOf(
     'Idempotency-Key': options.idempotencyKey ?? (isKeyed ? newKey() : undefined),
     'If-Match': options.ifMatch && `"${options.ifMatch}"`,
     'Last-Event-ID': options.lastEventId?.toString(),
-    'Content-Type': isJson ? 'application/json' : call.body ? 'application/x-tar' : undefined,
+    'Content-Type': isJson ? 'application/json' : call.media,
   };
   return {
-    target: call.path + (given.length > 0 ? `?${query}` : ''),
+    target: call.path + parametersOf(call.query ?? {}),
     method: call.method,
     headers: Object.entries(headers).filter((each): each is [string, string] => !!each[1]),
-    body: isJson ? JSON.stringify(call.body) : ((call.body as Blob | undefined) ?? null),
+    body: isJson ? jsonOf(call.body) : ((call.body as Blob | undefined) ?? null),
   };
 }
 
@@ -246,29 +278,6 @@ export class JobHelpers extends Resource {
       });
       if (['completed', 'failed', 'cancelled'].includes(job.status)) return job;
       await sleep(pause, options?.signal);
-    }
-  }
-}
-
-/** A list that is read page by page while you iterate over its items. */
-export class Pages<T> implements AsyncIterable<T> {
-  constructor(
-    private readonly client: Client,
-    private readonly call: Call,
-  ) {}
-
-  async *[Symbol.asyncIterator](): AsyncGenerator<T, void> {
-    for await (const page of this.pages()) yield* page.data;
-  }
-
-  /** Yields the pages instead of their items. */
-  async *pages(): AsyncGenerator<Page<T>, void> {
-    let query = this.call.query;
-    for (;;) {
-      const page = await this.client.json<Page<T>>({ ...this.call, query });
-      yield page;
-      if (!page.next_cursor) return;
-      query = { ...query, cursor: page.next_cursor };
     }
   }
 }

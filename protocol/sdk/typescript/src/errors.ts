@@ -26,7 +26,7 @@ export class ApiError extends SkepError {
   readonly retryAfterMs: number | undefined;
 
   constructor(readonly problem: Problem) {
-    super(`${problem.detail} (${problem.status} ${problem.code})`);
+    super(messageOf(problem));
     this.status = problem.status;
     this.code = problem.code;
     this.requestId = problem.request_id;
@@ -73,13 +73,27 @@ const KINDS: Record<number, typeof ApiError> = {
 };
 
 /** The error for a response. A proxy may have sent it, without a problem document. */
-export function errorOf(response: Response, text: string): ApiError {
+export function errorOf(
+  response: Pick<Response, 'status' | 'statusText' | 'headers'>,
+  text: string,
+): ApiError {
   const { status, statusText, headers } = response;
   const seconds = Number(headers.get('Retry-After') ?? NaN);
   const sent = seconds >= 0 ? { retry_after_ms: seconds * 1000 } : {};
   const problem = { code: '', detail: statusText, ...sent, ...documentOf(text), status } as Problem;
   const other = status >= 500 ? ServerError : InvalidRequestError;
   return new (KINDS[status] ?? other)(problem);
+}
+
+function messageOf({ detail, errors, status, code }: Problem): string {
+  // A proxy may send `errors` in a form of its own.
+  const mistakes = Array.isArray(errors) ? errors.filter((each) => each?.detail) : [];
+  const fields = mistakes
+    // The detail of a problem with one mistake already has it.
+    .filter((each) => `${each.pointer}: ${each.detail}` !== detail)
+    .map((each) => `${each.pointer ?? ''} ${each.detail}`.trim())
+    .join('; ');
+  return `${detail}${fields && `: ${fields}`} (${status} ${code})`;
 }
 
 function documentOf(text: string): object {

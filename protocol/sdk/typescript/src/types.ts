@@ -16,15 +16,15 @@ export interface Alias {
 
 export interface AnalysesListQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
-  consistency?: 'linearizable' | 'stale';
+  consistency?: 'linearizable' | 'stale' | null | undefined;
   /** Only analyses with this verdict */
-  verdict?: 'normal' | 'anomaly' | 'threat' | 'learning';
+  verdict?: 'normal' | 'anomaly' | 'threat' | 'learning' | null | undefined;
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** By age: `asc`, the default, begins with the oldest */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
+  cursor?: string | null | undefined;
 }
 
 /** The analysis of one measurement or event. */
@@ -146,46 +146,46 @@ export interface Assessment {
 
 export interface AuditClusterListQuery {
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** By age: `asc`, the default, begins with the oldest */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
+  cursor?: string | null | undefined;
   /** Calls with this key */
-  key?: number;
+  key?: number | null | undefined;
   /** The beginning of the path */
-  path?: string;
+  path?: string | null | undefined;
   /** A status like 404, or a class like 4xx */
-  status?: string;
+  status?: string | null | undefined;
   /** Written then or later */
-  since?: string;
+  since?: Date | string | null | undefined;
   /** Written before */
-  until?: string;
+  until?: Date | string | null | undefined;
   /** Words, phrases in quotes, `prefix*` and `fuzzy~1` in any field */
-  q?: string;
+  q?: string | null | undefined;
 }
 
 export interface AuditListQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
-  consistency?: 'linearizable' | 'stale';
+  consistency?: 'linearizable' | 'stale' | null | undefined;
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** By age: `asc`, the default, begins with the oldest */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
+  cursor?: string | null | undefined;
   /** Calls with this key */
-  key?: number;
+  key?: number | null | undefined;
   /** The beginning of the path */
-  path?: string;
+  path?: string | null | undefined;
   /** A status like 404, or a class like 4xx */
-  status?: string;
+  status?: string | null | undefined;
   /** Written then or later */
-  since?: string;
+  since?: Date | string | null | undefined;
   /** Written before */
-  until?: string;
+  until?: Date | string | null | undefined;
   /** Words, phrases in quotes, `prefix*` and `fuzzy~1` in any field */
-  q?: string;
+  q?: string | null | undefined;
 }
 
 /** An audit record: an API call and its result. */
@@ -285,6 +285,32 @@ export interface Baseline {
   mean: number;
   name: string;
   samples: number;
+}
+
+export interface BatchDocument {
+  /** The name that exports show for the new version */
+  author?: string;
+  collection?: string;
+  /** The reason for the new version; exports show it */
+  comment?: string;
+  /** Your own name for it. If the collection has it, the call makes the next version */
+  external_id?: string;
+  /** An object of at most 16 KiB */
+  metadata?: Record<string, any>;
+  text: string;
+  title?: string;
+}
+
+/** The result of a batch for one document. */
+export interface BatchResult {
+  id: string;
+  status: WriteStatus;
+  version: number;
+}
+
+/** The results of a batch, in the order of the request. */
+export interface BatchResults {
+  documents: BatchResult[];
 }
 
 /** Response of `POST /admin/v1/backups`. */
@@ -426,15 +452,15 @@ export interface ClusterEvent {
 
 export interface ClusterEventsQuery {
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** By age: `asc`, the default, begins with the oldest */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
+  cursor?: string | null | undefined;
   /** Kinds of events, separated by commas */
-  kind?: string;
+  kind?: string | null | undefined;
   /** Happened then or later */
-  since?: string;
+  since?: Date | string | null | undefined;
 }
 
 /** A block of the content, as plain text. */
@@ -477,11 +503,17 @@ export interface CreateAnalysis {
 }
 
 export interface CreateDocument {
+  /** The name that exports show for the new version */
+  author?: string;
   collection?: string;
+  /** The reason for the new version; exports show it */
+  comment?: string;
+  /** Your own name for it. If the collection has it, the call makes the next version */
+  external_id?: string;
   /** An uploaded file, instead of `text` */
   file_id?: string;
   /** An object of at most 16 KiB */
-  metadata?: unknown;
+  metadata?: Record<string, any>;
   text?: string;
   title?: string;
 }
@@ -492,7 +524,7 @@ export interface CreateJoinToken {
 }
 
 export interface CreateKey {
-  expires_at?: string;
+  expires_at?: Date | string;
   name: string;
   overrides?: KeyLimitOverrides;
   /** Rights of the key; without them it has those of the caller */
@@ -510,7 +542,7 @@ export interface CreateModel {
 }
 
 export interface CreateOperatorKey {
-  expires_at?: string;
+  expires_at?: Date | string;
   name: string;
   rights: ('monitor' | 'read' | 'tenants' | 'cluster' | 'all')[];
 }
@@ -578,15 +610,15 @@ export interface Dataset extends Versioned {
 
 export interface DatasetsListQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
-  consistency?: 'linearizable' | 'stale';
+  consistency?: 'linearizable' | 'stale' | null | undefined;
   /** Only data sets with this status */
-  status?: 'draft' | 'approved' | 'rejected';
+  status?: 'draft' | 'approved' | 'rejected' | null | undefined;
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** By name: `asc`, the default, or `desc` */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
+  cursor?: string | null | undefined;
 }
 
 /** Usage of one day, or of one key or kind of request on this day. */
@@ -637,9 +669,22 @@ export interface DiskReport {
   reserve_bytes: number;
 }
 
+export interface DocumentBatch {
+  documents: BatchDocument[];
+}
+
 /** The redline that turns one version into another. */
 export interface DocumentDiff {
   changes: Replacement[];
+}
+
+/** A file that is kept with its document. */
+export interface DocumentFile {
+  bytes: number;
+  name?: string | null;
+  sha256: string;
+  /** The version that was read from it. */
+  version: number;
 }
 
 /** Result of one document. */
@@ -691,75 +736,93 @@ export interface DocumentText {
 export interface DocumentVersion {
   /** The masked API key, the user or the operator. */
   author: string;
+  /** The `author` that the request has stated. skep does not verify it. */
+  author_name?: string | null;
+  comment?: string | null;
   created_at: string;
   version: number;
 }
 
 export interface DocumentsDiffQuery {
   /** The version before `to` if absent */
-  from?: number;
+  from?: number | null | undefined;
   /** The current version if absent */
-  to?: number;
+  to?: number | null | undefined;
   /** The unit of offsets; `char` if absent */
-  unit?: 'char' | 'utf16';
+  unit?: 'char' | 'utf16' | null | undefined;
+}
+
+export interface DocumentsExportQuery {
+  /** `docx` if absent. `original` is the kept file of version `to` */
+  format?: 'docx' | 'html' | 'original' | null | undefined;
+  /** The oldest kept version if absent */
+  from?: number | null | undefined;
+  /** The current version if absent */
+  to?: number | null | undefined;
 }
 
 export interface DocumentsGetQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
-  consistency?: 'linearizable' | 'stale';
+  consistency?: 'linearizable' | 'stale' | null | undefined;
   /** With the text */
-  text?: boolean;
+  text?: boolean | null | undefined;
   /** An earlier version of the text. Title and metadata are the current ones */
-  version?: number;
+  version?: number | null | undefined;
 }
 
 export interface DocumentsListQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
-  consistency?: 'linearizable' | 'stale';
+  consistency?: 'linearizable' | 'stale' | null | undefined;
   /** Only documents of this collection */
-  collection?: string;
+  collection?: string | null | undefined;
   /** Part of the title, in any case */
-  title?: string;
+  title?: string | null | undefined;
+  /** Only the document with it, in `collection` or outside of any */
+  external_id?: string | null | undefined;
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** By age: `asc`, the default, begins with the oldest */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
+  cursor?: string | null | undefined;
 }
 
 export interface DocumentsSearchOneQuery {
+  /** With `boolean`, `q` may have `OR` and `-word` */
+  syntax?: 'plain' | 'boolean' | null | undefined;
   /** Words, phrases in quotes, `prefix*` and `fuzzy~1`; all must occur */
   q: string;
   /** Only documents of this collection */
-  collection?: string;
+  collection?: string | null | undefined;
   /** Characters of context on each side; 50 if absent */
-  buffer?: number;
+  buffer?: number | null | undefined;
   /** The unit of offsets; `char` if absent */
-  unit?: 'char' | 'utf16';
+  unit?: 'char' | 'utf16' | null | undefined;
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** Only `asc`: the best document first, and its hits from the beginning */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
+  cursor?: string | null | undefined;
 }
 
 export interface DocumentsSearchQuery {
+  /** With `boolean`, `q` may have `OR` and `-word` */
+  syntax?: 'plain' | 'boolean' | null | undefined;
   /** Words, phrases in quotes, `prefix*` and `fuzzy~1`; all must occur */
   q: string;
   /** Only documents of this collection */
-  collection?: string;
+  collection?: string | null | undefined;
   /** Characters of context on each side; 50 if absent */
-  buffer?: number;
+  buffer?: number | null | undefined;
   /** The unit of offsets; `char` if absent */
-  unit?: 'char' | 'utf16';
+  unit?: 'char' | 'utf16' | null | undefined;
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** Only `asc`: the best document first, and its hits from the beginning */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
+  cursor?: string | null | undefined;
 }
 
 export type EntityType =
@@ -871,15 +934,15 @@ export interface Feedback extends Versioned {
 
 export interface FeedbackListQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
-  consistency?: 'linearizable' | 'stale';
+  consistency?: 'linearizable' | 'stale' | null | undefined;
   /** Only feedback with this rating */
-  rating?: 'up' | 'down';
+  rating?: 'up' | 'down' | null | undefined;
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** By the time of the answer: `asc`, the default, or `desc` */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
+  cursor?: string | null | undefined;
 }
 
 /** Response of `POST /v1/scan/async`. */
@@ -1066,41 +1129,41 @@ export type JobStatus = 'queued' | 'running' | 'paused' | 'completed' | 'failed'
 
 export interface JobsListQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
-  consistency?: 'linearizable' | 'stale';
+  consistency?: 'linearizable' | 'stale' | null | undefined;
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** By age: `asc`, the default, begins with the oldest */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
-  status?: ('queued' | 'running' | 'paused' | 'completed' | 'failed' | 'cancelled')[];
-  priority?: 'low' | 'normal' | 'high' | 'urgent';
-  type?: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl' | 'anonymize';
+  cursor?: string | null | undefined;
+  status?: ('queued' | 'running' | 'paused' | 'completed' | 'failed' | 'cancelled')[] | null | undefined;
+  priority?: 'low' | 'normal' | 'high' | 'urgent' | null | undefined;
+  type?: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl' | 'anonymize' | null | undefined;
   /** Submitted then or later */
-  since?: string;
+  since?: Date | string | null | undefined;
   /** Submitted before */
-  until?: string;
+  until?: Date | string | null | undefined;
   /** Text in what is told of the failure */
-  error?: string;
+  error?: string | null | undefined;
   /** Part of the name, in any case */
-  name?: string;
+  name?: string | null | undefined;
   /** Words, phrases in quotes, `prefix*` and `fuzzy~1` in any field */
-  q?: string;
+  q?: string | null | undefined;
 }
 
 export interface JobsResultsQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
-  consistency?: 'linearizable' | 'stale';
+  consistency?: 'linearizable' | 'stale' | null | undefined;
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** By age: `asc`, the default, begins with the oldest */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
-  risk_from?: number;
-  status?: 'done' | 'failed';
-  reason?: string;
-  quarantine?: 'true' | 'false';
+  cursor?: string | null | undefined;
+  risk_from?: number | null | undefined;
+  status?: 'done' | 'failed' | null | undefined;
+  reason?: string | null | undefined;
+  quarantine?: 'true' | 'false' | null | undefined;
 }
 
 /** Response of `POST /admin/v1/join-tokens`. */
@@ -1282,13 +1345,13 @@ export interface Limits {
 
 export interface ListQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
-  consistency?: 'linearizable' | 'stale';
+  consistency?: 'linearizable' | 'stale' | null | undefined;
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** By age: `asc`, the default, begins with the oldest */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
+  cursor?: string | null | undefined;
 }
 
 /** A page of a list. */
@@ -1602,7 +1665,7 @@ export interface Occurrence {
 
 export interface OperationsReadyzQuery {
   /** List each check, and how the node is */
-  verbose?: boolean;
+  verbose?: boolean | null | undefined;
 }
 
 /** An operator key in a list. */
@@ -1619,15 +1682,15 @@ export interface OperatorKey {
 
 export interface OutboxListQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
-  consistency?: 'linearizable' | 'stale';
+  consistency?: 'linearizable' | 'stale' | null | undefined;
   /** `pending`, the default, or `dead` for dead letters */
-  status?: 'pending' | 'dead';
+  status?: 'pending' | 'dead' | null | undefined;
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** By age: `asc`, the default, begins with the oldest */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
+  cursor?: string | null | undefined;
 }
 
 /** A message that has not been delivered. */
@@ -1674,7 +1737,7 @@ export interface PageSource {
 export interface PassageHit {
   document_id: string;
   end: number;
-  metadata: unknown;
+  metadata: any;
   /** Whether a scan finds an attack in the passage. Personal data does not count. */
   quarantined?: boolean;
   /** Orders the hits of one search; at most 1. With `rerank`, it comes from the reranker. */
@@ -1813,10 +1876,20 @@ export interface Provenance {
 export interface PutDataset {
   description?: string;
   /** When the entry is deleted */
-  expires_at?: string;
+  expires_at?: Date | string;
   jobs?: string[];
   /** `draft` if absent */
   status?: 'draft' | 'approved' | 'rejected';
+}
+
+export interface PutDocumentText {
+  /** The name that exports show for the new version */
+  author?: string;
+  /** The reason for the new version; exports show it */
+  comment?: string;
+  /** An uploaded file, instead of `text` */
+  file_id?: string;
+  text?: string;
 }
 
 export interface PutPlan {
@@ -1871,13 +1944,13 @@ export interface PutUser {
 }
 
 export interface QuarantineListQuery {
-  review?: 'pending' | 'released' | 'confirmed';
+  review?: 'pending' | 'released' | 'confirmed' | null | undefined;
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** By age: `asc`, the default, begins with the oldest */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
+  cursor?: string | null | undefined;
 }
 
 /** A quarantined document of a job, and the decision about it. */
@@ -1898,12 +1971,23 @@ export interface Question {
   /** A name of your choice. Questions with the same one share their context. Needs `jobs:write` */
   conversation_id?: string;
   /** An object of at most 16 KiB */
-  filter?: unknown;
+  filter?: Record<string, any>;
   /** Passages that are read; 8 if absent */
   k?: number;
   question: string;
   /** Answer with server-sent events */
   stream?: boolean;
+}
+
+export interface QuestionFields {
+  collection?: string;
+  /** A name of your choice. Questions with the same one share their context. Needs `jobs:write` */
+  conversation_id?: string;
+  /** An object of at most 16 KiB */
+  filter?: Record<string, any>;
+  /** Passages that are read; 8 if absent */
+  k?: number;
+  question: string;
 }
 
 /** Response of `GET /v1/queue`. */
@@ -1934,7 +2018,7 @@ export type Rating = 'up' | 'down';
 
 export interface ReadQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
-  consistency?: 'linearizable' | 'stale';
+  consistency?: 'linearizable' | 'stale' | null | undefined;
 }
 
 /**
@@ -1989,12 +2073,20 @@ export interface Recurrence extends Versioned {
 }
 
 export interface Redline {
+  /** The name that exports show for the new version */
+  author?: string;
+  /** The reason for the new version; exports show it */
+  comment?: string;
   documents: RedlineDocument[];
+  /** Answer with the replacements, and store nothing */
+  dry_run?: boolean;
   /** The unit of offsets; `char` if absent */
   unit?: 'char' | 'utf16';
 }
 
 export interface RedlineChange {
+  /** The text that the `range` must have */
+  old?: string;
   range?: RedlineRange;
   replacement: string;
   target?: RedlineTarget;
@@ -2013,12 +2105,19 @@ export interface RedlineRange {
 
 /** The result of a redline for one document. */
 export interface RedlineResult {
-  /** The places of the replacements in the new text, in the order of the request. */
+  /** The index, from 0, of the first change that failed. */
+  change?: number | null;
+  /**
+   * The places of the replacements in the new text, in the order of the request. A target with
+   * `all` has one for each occurrence.
+   */
   changes: TextRange[];
+  /** Only in a dry run: the replacements, in the order of the text. */
+  diff?: Replacement[] | null;
   id: string;
   /**
-   * `not_found`, `target_missing`, `out_of_range`, `overlap`, `version_conflict`, `too_large` or
-   * `content_lost`.
+   * `not_found`, `target_missing`, `target_ambiguous`, `out_of_range`, `old_differs`, `overlap`,
+   * `version_conflict`, `too_large` or `content_lost`.
    */
   reason?: string | null;
   /** `changed`, `unchanged` or `refused`. */
@@ -2033,8 +2132,16 @@ export interface RedlineResults {
 }
 
 export interface RedlineTarget {
+  /** Replace every occurrence */
+  all?: boolean;
+  /** Accept any white space, curly quotes and line-end hyphens */
+  loose?: boolean;
   occurrence?: number;
   text: string;
+  /** Refuse the redline if there is a second occurrence */
+  unique?: boolean;
+  /** Neither begin nor end inside a word or a number */
+  whole_words?: boolean;
 }
 
 /** A piece of personal data or a secret that was replaced. */
@@ -2049,6 +2156,8 @@ export interface ReplacedEntity {
 
 /** One change of a diff. */
 export interface Replacement {
+  /** The text that was in the range. */
+  old?: string;
   range: TextRange;
   replacement: string;
 }
@@ -2272,7 +2381,7 @@ export interface ScheduledJob {
   options?: JobOptions;
   priority?: 'low' | 'normal' | 'high' | 'urgent';
   /** Earliest start, within a year */
-  run_at?: string;
+  run_at?: Date | string;
   type: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl' | 'anonymize';
   /** While a job with this key is unfinished, a submission gets 409 with its `job_id` */
   unique_key?: string;
@@ -2290,7 +2399,7 @@ export type Scope =
 export interface SearchPassages {
   collection?: string;
   /** An object of at most 16 KiB */
-  filter?: unknown;
+  filter?: Record<string, any>;
   /** 10 if absent */
   limit?: number;
   /** `hybrid` if absent */
@@ -2357,7 +2466,7 @@ export interface ShardDigest {
 
 export interface ShardsGetDigestQuery {
   /** The index of a marker; without it, the replica as it is */
-  at?: number;
+  at?: number | null | undefined;
 }
 
 /** Strength of each detector, 0 to 1. */
@@ -2397,16 +2506,23 @@ export interface StoredDocument {
   characters: number;
   collection?: string | null;
   created_at: string;
+  /** The client's own name for the document, unique in its collection. */
+  external_id?: string | null;
+  file?: DocumentFile | null;
   id: string;
-  metadata: unknown;
-  /** The guesses with which its file was read. Only in the response that creates it. */
+  metadata: any;
+  /**
+   * The guesses with which its file was read. Only in the response to the request with the file.
+   */
   note?: string | null;
   /** Of the text in UTF-8. */
   sha256: string;
   /** Only with `text=true`. */
   text?: string | null;
   title?: string | null;
-  /** The parts of its file that were left out. Only in the response that creates it. */
+  /**
+   * The parts of its file that were left out. Only in the response to the request with the file.
+   */
   unread?: Unread[] | null;
   updated_at: string;
   /** Counts from 1. It is the entity tag. */
@@ -2448,7 +2564,7 @@ export interface SubmitJob {
   options?: JobOptions;
   priority?: 'low' | 'normal' | 'high' | 'urgent';
   /** Earliest start, within a year */
-  run_at?: string;
+  run_at?: Date | string;
   type: 'scan' | 'embed' | 'analyze' | 'extract' | 'crawl' | 'anonymize';
   /** While a job with this key is unfinished, a submission gets 409 with its `job_id` */
   unique_key?: string;
@@ -2539,22 +2655,22 @@ export type TenantStatus = 'trial' | 'active' | 'suspended' | 'expired';
 
 export interface TenantsListQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
-  consistency?: 'linearizable' | 'stale';
+  consistency?: 'linearizable' | 'stale' | null | undefined;
   /** Most items on the page; 50 if absent */
-  limit?: number;
+  limit?: number | null | undefined;
   /** By age: `asc`, the default, begins with the oldest */
-  order?: 'asc' | 'desc';
+  order?: 'asc' | 'desc' | null | undefined;
   /** `next_cursor` of the page before */
-  cursor?: string;
+  cursor?: string | null | undefined;
   /** Text in the name, the domain or the id */
-  query?: string;
-  status?: 'trial' | 'active' | 'suspended' | 'expired';
+  query?: string | null | undefined;
+  status?: 'trial' | 'active' | 'suspended' | 'expired' | null | undefined;
   /** Tenants on this plan */
-  plan?: string;
+  plan?: string | null | undefined;
   /** `documents` are those of this month */
-  sort?: 'created_at' | 'name' | 'plan' | 'status' | 'documents' | 'queue';
+  sort?: 'created_at' | 'name' | 'plan' | 'status' | 'documents' | 'queue' | null | undefined;
   /** `usage`, `queue`, or both with a comma */
-  include?: string;
+  include?: string | null | undefined;
 }
 
 /** A part of a text: `start` is included, `end` is not. */
@@ -2619,7 +2735,7 @@ export interface UnreadPart {
 
 export interface UpdateDocument {
   /** An object of at most 16 KiB */
-  metadata?: unknown;
+  metadata?: Record<string, any>;
   title?: string;
 }
 
@@ -2695,17 +2811,17 @@ export interface UsageDays {
 
 export interface UsageDaysQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
-  consistency?: 'linearizable' | 'stale';
+  consistency?: 'linearizable' | 'stale' | null | undefined;
   /** Like 2026-11; by default the current one */
-  month?: string;
+  month?: string | null | undefined;
   /** Divides each day */
-  by?: 'key' | 'route';
+  by?: 'key' | 'route' | null | undefined;
 }
 
 export interface UsageGetQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
-  consistency?: 'linearizable' | 'stale';
-  period?: 'current_month' | 'last_month' | 'ytd';
+  consistency?: 'linearizable' | 'stale' | null | undefined;
+  period?: 'current_month' | 'last_month' | 'ytd' | null | undefined;
 }
 
 /** A person who works for a tenant. */
@@ -2863,3 +2979,6 @@ export interface WireRange {
   max: number;
   min: number;
 }
+
+/** The effect of a request on a document. */
+export type WriteStatus = 'created' | 'changed' | 'unchanged';
