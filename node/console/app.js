@@ -35,8 +35,14 @@ const PAGES = {
   quickstart: { title: 'Quick start', group: 'tenant', scope: 'scan' },
   playground: { title: 'Playground', group: 'tenant', scope: 'scan' },
   jobs: { title: 'Jobs', group: 'tenant', scope: 'jobs:read' },
+  quarantine: { title: 'Quarantine', group: 'tenant', scope: 'jobs:read' },
   documents: { title: 'Documents', group: 'tenant', scope: 'jobs:read' },
   search: { title: 'Search', group: 'tenant', scope: 'jobs:read' },
+  extraction: { title: 'Extraction', group: 'tenant', scope: 'scan' },
+  analyses: { title: 'Analyses', group: 'tenant', scope: 'jobs:read' },
+  schedules: { title: 'Schedules', group: 'tenant', scope: 'jobs:read' },
+  watches: { title: 'Watches', group: 'tenant', scope: 'jobs:read' },
+  webhooks: { title: 'Webhooks', group: 'tenant', scope: 'jobs:read' },
   usage: { title: 'Usage and limits', group: 'tenant', scope: 'usage:read' },
   keys: { title: 'Keys', group: 'tenant', scope: 'keys:read' },
 };
@@ -52,6 +58,8 @@ const CHORDS = {
   a: 'audit',
   b: 'backups',
 };
+/** Pages that begin a block of the rail. */
+const BLOCKS = ['documents', 'analyses', 'usage'];
 /** Pages that show the cluster map as it changes. */
 const WATCHING = ['cluster', 'jobs'];
 
@@ -192,8 +200,9 @@ function Rail({ name }) {
   const { operator, tenant } = session.value;
   const links = (group) =>
     pagesOf(group).map(
-      ([key, { title }]) => html`<a href=${`#/${key}`} aria-current=${key === name ? 'page' : undefined}>${title}</a>`,
+      ([key, { title }]) => html`<a href=${`#/${key}`} class=${BLOCKS.includes(key) ? 'apart' : undefined} aria-current=${key === name ? 'page' : undefined}>${title}</a>`,
     );
+  useEffect(() => void document.querySelector('.rail [aria-current]')?.scrollIntoView({ block: 'nearest' }), [name]);
   const toggle = () => document.body.classList.toggle('menu');
   return html`<header class="rail">
     <a class="brand" href=${`#/${home()}`} aria-label="skep, to the first page"><${Logo} />skep</a>

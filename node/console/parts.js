@@ -205,7 +205,7 @@ export const Pending = () => html`<div aria-busy="true" role="status"><span clas
 /** What went wrong, whether it was applied, and what to do. */
 export const Wrong = ({ problem, again }) => html`<div class="wrong" role="alert">
   ${problem.title && problem.title !== problem.message && html`<h2>${problem.title}</h2>`}<p>${problem.message}</p>
-  ${problem.errors?.length > 0 && html`<ul>${problem.errors.map(({ pointer, detail }) => html`<li>
+  ${problem.errors?.some(({ detail }) => !problem.message.includes(detail)) && html`<ul>${problem.errors.map(({ pointer, detail }) => html`<li>
     <span class="id">${pointer}</span> ${detail}</li>`)}</ul>`}
   ${
     problem.code &&
@@ -233,7 +233,12 @@ export function open(title, content, kind = '') {
   const box = document.createElement('dialog');
   box.className = kind;
   box.setAttribute('aria-label', title);
+  // A dialog belongs to the address at which it was opened.
+  const { hash } = location;
+  const leave = () => location.hash !== hash && box.close();
+  addEventListener('hashchange', leave);
   box.addEventListener('close', () => {
+    removeEventListener('hashchange', leave);
     render(null, box);
     box.remove();
   });

@@ -1,6 +1,6 @@
 // A cluster of three real processes for the tests of the console, and a browser to look at it.
 import { execFileSync, spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -45,12 +45,14 @@ async function freePorts(count) {
 }
 
 /** Starts `skep dev`. Gives the contents of dev.json, the link that signs in, and ways to call, kill and start nodes. */
-export async function start() {
+export async function start(settings = {}) {
   const data = mkdtempSync(join(tmpdir(), 'skep-console-'));
+  const backups = join(data, 'backups');
+  mkdirSync(backups);
   const port = await freePorts(2 * NODES);
   const args = ['dev', '--nodes', NODES, '--data', data, '--http-port', port, '--peer-port', port + NODES].map(String);
   const dev = spawn(binary, args, {
-    env: { ...process.env, SKEP_ENGINE_DELAY_MS: String(DELAY_MS), SKEP_OUTPUT: 'table' },
+    env: { ...process.env, SKEP_ENGINE_DELAY_MS: String(DELAY_MS), SKEP_OUTPUT: 'table', SKEP_BACKUP_LOCATION: backups, ...settings },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   let said = '';

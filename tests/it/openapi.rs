@@ -143,7 +143,7 @@ async fn the_console_calls_only_listed_routes() {
             );
             let html = page.text();
             let mut quoted = html.split('"');
-            let file = quoted.find(|part| part.ends_with("/api.js")).context("no api.js")?;
+            let file = quoted.find(|part| part.ends_with("/routes.js")).context("no routes.js")?;
             let script = Request::get(&format!("/console/{file}")).send(&url).await?;
             same(file, script.status, 200)?;
             let kept = script.header("cache-control").unwrap_or_default();

@@ -103,10 +103,10 @@ export default function Audit() {
     <${Loaded} data=${page}>${({ data, has_more: hasMore }) => {
       const first = data.at(-1)?.seq ?? Infinity;
       const found = [...data, ...mine.records.filter(({ seq }) => seq < first)].filter(matches);
-      return html`<div class="wide"><table class="list"><thead><tr><th>Time</th><th>Call</th><th>Answer</th>
+      return html`<div class="wide"><table class="list steady"><thead><tr><th>Time</th><th>Call</th><th>Answer</th>
         <th>Caller</th><th>From</th><th class="num">Record</th></tr></thead>
         <tbody>${found.map(
-          (one) => html`<tr key=${one.seq}><td>${when(one.time)}</td><td class="id wrap">${one.method} ${one.path}</td>
+          (one) => html`<tr key=${one.seq}><td>${when(one.time)}</td><td class="id wrap most">${one.method} ${one.path}</td>
             <td data-label="Answer" class=${one.status > 399 ? 'bad' : ''}>${one.status} ${one.code}${one.count > 1 && `, ${n(one.count)} times`}</td>
           <td data-label="Caller" class="id">${one.actor}</td><td data-label="From">${one.address}</td>
             <td data-label="Record" class="num">

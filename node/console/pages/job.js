@@ -1,5 +1,6 @@
 // One job: its progress while it runs, also past the loss of its owner, and its results while they come.
 import { call, failovers, follow, history, isDown, map, may, request } from '../api.js';
+import { useFileNames } from '../lists.js';
 import {
   Choice,
   Copy,
@@ -310,6 +311,7 @@ function useResults(job) {
 
 function Results({ job }) {
   const records = useResults(job);
+  const nameOf = useFileNames();
   const [kind, setKind] = useState('all');
   const [words, setWords] = useState('');
   const [bin, setBin] = useState(null);
@@ -324,7 +326,7 @@ function Results({ job }) {
         (one) =>
           (kind === 'all' || (kind === 'failed' ? isFailed(one) : one.quarantine)) &&
           (!words ||
-            `${one.doc_id} ${(one.reasons ?? []).join(' ')} ${one.error ?? ''}`
+            `${one.doc_id} ${nameOf(one.doc_id) ?? ''} ${(one.reasons ?? []).join(' ')} ${one.error ?? ''}`
               .toLowerCase()
               .includes(words.toLowerCase())),
       ),
@@ -375,7 +377,7 @@ function Results({ job }) {
     <div class="wide"><table class="results"><thead><tr><th class="num">Risk</th><th>Document</th>
       <th>Worst finding</th><th><span class="sr">How it was made</span></th></tr></thead>
       <tbody>${sorted.slice(at * PAGE, (at + 1) * PAGE).map((one) => html`<tr key=${one.doc_id}>
-        <${Row} one=${one} /></tr>`)}
+        <${Row} one=${one} job=${job} name=${nameOf(one.doc_id)} /></tr>`)}
         ${sorted.length === 0 && html`<tr>
           <td colspan="4">No document matches. <button type="button" class="link" onClick=${all}>Show all</button></td></tr>`}</tbody></table></div>
     <div class="row pages">
@@ -385,13 +387,13 @@ function Results({ job }) {
       <button type="button" class="button" disabled=${(at + 1) * PAGE >= sorted.length} onClick=${() => setPage(at + 1)}>Next</button></div></section>`;
 }
 
-function Row({ one }) {
+function Row({ one, job, name }) {
   const top = worst(one);
   const made = [one.unread?.length > 0 && `${some(one.unread.length, 'part')} not read`, one.attempt > 1 && `attempt ${one.attempt}`, one.cached && 'from the cache'].filter(Boolean).join(', ');
   return html`<td class=${`num ${one.quarantine ? 'bad' : ''}`}>${one.risk === undefined ? '–' : html`<b>${one.risk}</b>`}</td>
-    <td><button type="button" class="link id" onClick=${() => showResult(one)}>${one.doc_id}</button></td>
+    <td>${name && html`${name}<br />`}<button type="button" class="link id" onClick=${() => showResult(one)}>${one.doc_id}</button></td>
     <td>${one.status === 'failed' ? html`<span class="bad">${one.error}</span>` : top ? html`${means(top.reason)} <q class="quiet">${top.text.slice(0, 160)}</q>` : (labels(one) ?? html`<span class="quiet">Nothing found</span>`)}</td>
-    <td class="quiet">${made}</td>`;
+    <td class="quiet">${one.quarantine && html`<a href=${`#/quarantine/${job.id}/${encodeURIComponent(one.doc_id)}`}>Review</a> `}${made}</td>`;
 }
 const unreadOf = ({ unread = [] }) => unread.map(({ part, reason }) => `${part}: ${reason}`).join('; ');
 const labels = ({ labels: all }) =>

@@ -19,8 +19,8 @@ import {
   useData,
   when,
 } from '../parts.js';
+import { send } from '../upload.js';
 import { useState } from '../vendor.js';
-import { send } from './documents.js';
 import Job from './job.js';
 
 const LOOKS = { queued: 'wait', running: 'busy', paused: 'wait', completed: 'on', failed: 'off', cancelled: 'wait' };
@@ -110,40 +110,25 @@ const Backlog = ({ queue }) =>
     ? `${some(queue.documents_waiting, 'document')} waiting, ${some(queue.tasks_running, 'task')} running.${queue.wait_p95_ms === null ? '' : ` Tasks waited ${span(queue.wait_p50_ms)}, at most ${span(queue.wait_p95_ms)} for 95 of 100.`}`
     : 'No documents wait.';
 
-/** The content of a job. Files other than plain text go to the server's reader, which accounts for all their parts. */
+/** The content of a job. Every file goes to the server's reader, since neither its name nor its bytes tell its format here. */
 async function contentOf(form) {
   const files = form.getAll('files').filter(({ size }) => size > 0);
-  if (form.get('text').trim()) files.push(new File([form.get('text')], 'text'));
-  if (!files.length) throw new Error('Choose a file or write a text.');
-  const texts = await Promise.all(files.map(plainText));
-  if (!texts.includes(null)) return { documents: documentsOf(texts, form.get('each') === 'line') };
+  const text = form.get('text');
+  const byLine = form.get('each') === 'line';
+  if (!files.length && !text.trim()) throw new Error('Choose a file or write a text.');
+  if (!files.length) return { documents: byLine ? linesOf(text) : [{ id: 'text', content: text }] };
+  if (byLine) throw new Error('Only a written text is split into lines. Of a table or JSON Lines, each row is a document anyway.');
+  if (text.trim()) files.push(new File([text], 'text'));
   const inputs = [];
   for (const file of files) inputs.push(await send(file));
   return { inputs };
 }
 
-/** The name and the text of a file in UTF-8 that has no format, or else null. */
-async function plainText(file) {
-  if (!/(^text|\.(txt|text|md|log))$/iu.test(file.name)) return null;
-  const text = await file.text();
-  return /[\0\uFFFD]/u.test(text) ? null : [file.name, text];
-}
-
-/** Each text is one document, or each line. */
-function documentsOf(texts, byLine) {
-  const documents = texts.flatMap(([name, text]) => {
-    if (!byLine) return [{ id: name, content: text }];
-    const lines = text.split(/\r?\n/u).map((line, i) => ({ id: `${name}#${i + 1}`, content: line }));
-    return lines.filter(({ content }) => content.trim());
-  });
-  const seen = new Map();
-  // Two files may have one name; the API wants each id once.
-  return documents.map(({ id, content }) => {
-    const times = (seen.get(id) ?? 0) + 1;
-    seen.set(id, times);
-    return { id: times > 1 ? `${id} (${times})` : id, content };
-  });
-}
+const linesOf = (text) =>
+  text
+    .split(/\r?\n/u)
+    .map((content, i) => ({ id: `text#${i + 1}`, content }))
+    .filter(({ content }) => content.trim());
 
 /** Different each time, so that the result cache does not have them. */
 const samples = () => {
@@ -171,7 +156,7 @@ function submit() {
     <${Field} label="Name (may be empty)" name="name" maxlength="200" />
     <div class="fields"><${Select} name="each" label="A document is" options=${[
       ['file', 'a file or the whole text'],
-      ['line', 'a line'],
+      ['line', 'a line of the text'],
     ]} />
       <${Select} name="priority" label="Priority" value="normal" options=${['low', 'normal', 'high', 'urgent']} /></div>`,
     {

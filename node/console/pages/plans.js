@@ -1,6 +1,6 @@
 // Plans side by side: limits, prices and features, and the way to change one with all its tenants.
 import { call } from '../api.js';
-import { Field, Head, Loaded, Ticks, ask, html, n, some, tell, useData } from '../parts.js';
+import { Field, Head, Loaded, Ticks, ask, bytes, html, n, soft, some, tell, useData } from '../parts.js';
 
 /** Limits of a plan or of one tenant; null is unlimited. */
 export const LIMITS = {
@@ -37,7 +37,7 @@ export const shown = (value) =>
 const price = (micros) => `$${(micros / 1e6).toFixed(6).replace(/0{1,4}$/u, '')}`;
 const other = (name, value) => {
   if (name.endsWith('_micros')) return price(value);
-  if (Array.isArray(value)) return value.join(', ') || html`<span class="quiet">none</span>`;
+  if (Array.isArray(value)) return value.length > 0 ? soft(value.join(', ')) : html`<span class="quiet">none</span>`;
   return value ?? html`<span class="quiet">${name === 'models' ? 'all' : 'none'}</span>`;
 };
 
@@ -51,7 +51,7 @@ export default function Plans() {
       <tr><th>Limit</th>${all.map((plan) => html`<th class="num"><b>${plan.name}</b></th>`)}</tr></thead>
       <tbody><tr><th scope="row">Tenants</th>${all.map((plan) => html`<td class="num">${tenants.value ? n(on(plan)) : '…'}</td>`)}</tr>
         ${Object.entries(LIMITS).map(([name, label]) => html`<tr>
-          <th scope="row">${label}</th>${all.map((plan) => html`<td class="num">${shown(plan[name])}</td>`)}</tr>`)}
+          <th scope="row">${label}</th>${all.map((plan) => html`<td class="num">${name.endsWith('_bytes') && plan[name] ? html`<span title=${n(plan[name])}>${bytes(plan[name])}</span>` : shown(plan[name])}</td>`)}</tr>`)}
         ${Object.entries(OTHERS).map(([name, label]) => html`<tr>
           <th scope="row">${label}</th>${all.map((plan) => html`<td class="num">${other(name, plan[name])}</td>`)}</tr>`)}
         <tr><th scope="row"><span class="sr">Actions</span></th>${all.map((plan) => html`<td class="num">

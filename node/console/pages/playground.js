@@ -1,8 +1,9 @@
 // The playground: a text, its findings where they stand, and the call that finds them.
 import { call, curl, inUnits, pause, request, session } from '../api.js';
+import { Unread } from '../lists.js';
 import { Bar, Choice, Copy, Head, Select, Wrong, html, means, n, soft, tell } from '../parts.js';
+import { send } from '../upload.js';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from '../vendor.js';
-import { send } from './documents.js';
 import { hasEnded } from './job.js';
 
 const CHARACTERS_MAX = 20_000;
@@ -144,8 +145,7 @@ export default function Playground() {
       <${Choice} label="Sample" options=${Object.entries(SAMPLES).map(([key, [name]]) => [key, name])} value=${sample} pick=${choose} /><//>
     ${problem && html`<${Wrong} problem=${problem} />`}
     <${Verdict} found=${current} isEmpty=${!text.trim()} text=${text} findings=${groups.length} />
-    ${unread.length > 0 && html`<div class="wrong" role="alert"><h2>These parts were not read</h2>
-      <ul>${unread.map(({ part, reason }) => html`<li>${part}: ${reason}</li>`)}</ul></div>`}
+    <${Unread} parts=${unread} />
     <div class="bench">
       <${Paper} text=${text} groups=${groups} isWhole=${groups.some(({ spans }) => spans.some(isPassage))} write=${write} drop=${drop} scan=${() => scan(text)} />
       <aside class="side">
@@ -200,10 +200,10 @@ function Verdict({ found, isEmpty, text, findings }) {
 }
 
 /** A verdict of the model is about a passage, not about a place in it. */
-const isPassage = ({ reason }) => reason.startsWith('model.') || reason.endsWith('.unexamined');
+export const isPassage = ({ reason }) => reason.startsWith('model.') || reason.endsWith('.unexamined');
 
 /** Findings as notes: one for each reason, with all its places; reasons of one place share a note. */
-function grouped(spans) {
+export function grouped(spans) {
   const groups = [];
   for (const span of [...spans].sort((a, b) => isPassage(b) - isPassage(a))) {
     const known = groups.find(
@@ -224,7 +224,7 @@ function grouped(spans) {
 }
 
 /** The text in pieces: overlapping findings cut each other, and each piece has the heaviest of its marks. */
-function pieces(text, groups, chosen) {
+export function pieces(text, groups, chosen) {
   const spans = groups.flatMap((group, of) =>
     group.spans.filter((span) => !isPassage(span)).map((span) => ({ ...span, of })),
   );

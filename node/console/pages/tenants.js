@@ -133,7 +133,7 @@ function List() {
       <div class="find">
         <input type="search" class="field" placeholder="Name, domain or id" aria-label="Find a tenant" value=${words} onInput=${(event) => setWords(event.target.value)} /></div>
       ${chosen.length > 0 && html`<b>${chosen.length} chosen</b>
-        <button type="button" class="button grave" onClick=${() => suspend(chosen, done)}>Suspend</button>
+        <button type="button" data-needs="tenants" class="button grave" onClick=${() => suspend(chosen, done)}>Suspend</button>
         <button type="button" class="button" onClick=${() => setChosen([])}>Choose none</button>`}</div>
     <${Loaded} data=${tenants}>${() =>
       found.length === 0 && isAll
@@ -141,7 +141,6 @@ function List() {
           <p>A tenant has its own keys, limits and bill, and sees nothing of the others.</p>
           <${Command} text="skep tenant create acme --plan starter" /><//>`
         : html`
-          <button type="button" data-needs="tenants" class="button grave" onClick=${() => suspend(picked, done)}>Suspend</button>
       <div class="wide"><table class="list"><thead><tr><th>
         <span class="sr">Choose</span></th>${heading('name', 'Tenant')}${heading('plan', 'Plan')}${heading('status', 'Status')}${heading('used', 'Documents this month')}<th class="num">Shard</th>${heading('created_at', 'Created')}</tr></thead>
         <tbody>${found.map(

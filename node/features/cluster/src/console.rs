@@ -9,10 +9,10 @@ use std::sync::LazyLock;
 
 use axum::extract::Path;
 use axum::http::header::{
-    ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE,
-    LOCATION, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT, ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY,
+    CONTENT_TYPE, LOCATION, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
 };
-use axum::http::{HeaderMap, HeaderName, StatusCode};
+use axum::http::{HeaderMap, HeaderName, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing;
 use bytes::Bytes;
@@ -47,16 +47,25 @@ static FILES: &[(&str, &[u8])] = files![
     "api.js",
     "app.js",
     "console.css",
+    "documents/answer.js",
+    "documents/blocks.js",
+    "documents/documents.css",
+    "documents/redline.js",
+    "documents/text.js",
     "fonts/barlow-400.woff2",
     "fonts/barlow-600.woff2",
     "fonts/mono-400.woff2",
     "hash.js",
     "icon.svg",
     "licences.txt",
+    "lists.js",
+    "pages/analyses.js",
     "pages/audit.js",
     "pages/backups.js",
     "pages/cluster.js",
+    "pages/document.js",
     "pages/documents.js",
+    "pages/extraction.js",
     "pages/job.js",
     "pages/jobs.js",
     "pages/keys.js",
@@ -64,13 +73,19 @@ static FILES: &[(&str, &[u8])] = files![
     "pages/operators.js",
     "pages/plans.js",
     "pages/playground.js",
+    "pages/quarantine.js",
     "pages/quickstart.js",
+    "pages/schedules.js",
     "pages/search.js",
     "pages/signin.js",
     "pages/tenants.js",
     "pages/usage.js",
+    "pages/watches.js",
+    "pages/webhooks.js",
     "parts.js",
     "problems.js",
+    "routes.js",
+    "upload.js",
     "vendor.js",
 ];
 
@@ -144,13 +159,17 @@ fn compressed(plain: &[u8]) -> Option<Bytes> {
     encoder.finish().ok().map(Bytes::from)
 }
 
-/// Whether `Accept-Encoding` names gzip, and not with a weight of 0.
 fn takes_gzip(headers: &HeaderMap) -> bool {
-    let accepted = headers.get_all(ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
+    accepts(headers, ACCEPT_ENCODING, "gzip")
+}
+
+/// Whether a header such as `Accept` names `wanted`, and not with a weight of 0.
+fn accepts(headers: &HeaderMap, header: HeaderName, wanted: &str) -> bool {
+    let accepted = headers.get_all(header).iter().filter_map(|value| value.to_str().ok());
     accepted.flat_map(|value| value.split(',')).any(|one| {
         let (name, weight) = one.split_once(';').unwrap_or((one, ""));
         let weight = weight.trim().strip_prefix("q=").and_then(|q| q.parse::<f32>().ok());
-        name.trim().eq_ignore_ascii_case("gzip") && weight.is_none_or(|weight| weight > 0.0)
+        name.trim().eq_ignore_ascii_case(wanted) && weight.is_none_or(|weight| weight > 0.0)
     })
 }
 
@@ -161,9 +180,21 @@ pub fn routes<S: Clone + Send + Sync + 'static>(is_on: bool) -> OpenApiRouter<S>
     }
     OpenApiRouter::new()
         .routes(routes!(page))
-        // Relative, so that it holds behind a proxy with a prefix.
-        .route("/console", routing::get(async || (StatusCode::SEE_OTHER, [(LOCATION, "console/")])))
+        .route("/", routing::any(root))
+        .route("/console", routing::get(async || to_the_page()))
         .route("/console/{digest}/{*path}", routing::get(file))
+}
+
+/// Leads a browser to the console. For other clients and methods the root stays an unknown path.
+async fn root(method: Method, headers: HeaderMap) -> Result<Response, Problem> {
+    let is_read = method == Method::GET || method == Method::HEAD;
+    let is_browser = is_read && accepts(&headers, ACCEPT, "text/html");
+    is_browser.then(to_the_page).ok_or_else(Problem::not_found)
+}
+
+/// The location is relative, so that it holds behind a proxy with a prefix.
+fn to_the_page() -> Response {
+    (StatusCode::SEE_OTHER, [(LOCATION, "console/")]).into_response()
 }
 
 /// The web console
@@ -194,7 +225,7 @@ mod tests {
 
     const BYTES_MAX: usize = 400 << 10;
     /// Files that an operator's first page loads. It is the largest first page.
-    const FIRST: [&str; 11] = [
+    const FIRST: [&str; 12] = [
         "api.js",
         "app.js",
         "console.css",
@@ -205,6 +236,7 @@ mod tests {
         "pages/cluster.js",
         "parts.js",
         "problems.js",
+        "routes.js",
         "vendor.js",
     ];
     const FIRST_BYTES_MAX: usize = 120 << 10;
@@ -265,6 +297,12 @@ mod tests {
             let path = rest.split('"').next().unwrap();
             assert!(CONSOLE.files.contains_key(path), "{path}");
         }
+    }
+
+    #[test]
+    fn a_console_that_is_switched_off_has_no_route() {
+        let has_routes = |is_on| routes::<()>(is_on).split_for_parts().0.has_routes();
+        assert!(has_routes(true) && !has_routes(false));
     }
 
     #[test]
