@@ -1,10 +1,15 @@
 //! Documents, redlines and versions. Each write has an Idempotency-Key of its own, so retries are safe.
 
+mod rules;
+mod writes;
+
 pub use api::documents::*;
 use api::records::DeletedRecord;
 pub use protocol::documents::Unit;
+pub use rules::{Choice, RedlineOptions, RuledChange, RuledPlace, RuledRedline, Target};
 use serde::Serialize;
 use serde_json::{Value, json};
+pub use writes::{Content, DocumentFilter, DocumentWrite, Remark};
 
 use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};
 
@@ -87,8 +92,8 @@ impl Client {
         title: Option<&str>,
         cursor: Option<&str>,
     ) -> Reply<List<StoredDocument>> {
-        let call = Call::get(DOCUMENTS).query("collection", collection).query("title", title);
-        self.json(call.query("cursor", cursor)).await
+        let filter = DocumentFilter { collection, title, ..DocumentFilter::default() };
+        self.filter_documents(filter, cursor).await
     }
 
     /// A document with its current text, or with that of a version.

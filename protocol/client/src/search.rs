@@ -41,6 +41,18 @@ impl Client {
         self.json(call.query("collection", collection).query("cursor", cursor)).await
     }
 
+    /// Like [`Self::find_words`], for a query that may also have `OR` and `-word`.
+    pub async fn find_words_boolean(
+        &self,
+        query: &str,
+        collection: Option<&str>,
+        cursor: Option<&str>,
+    ) -> Result<Answer<List<Occurrence>>, ClientError> {
+        let call = Call::get("/v1/documents/search").query("q", Some(query));
+        let call = call.query("syntax", Some("boolean")).query("collection", collection);
+        self.json(call.query("cursor", cursor)).await
+    }
+
     /// Like [`Self::find_words`], within one document.
     pub async fn find_words_in(
         &self,
