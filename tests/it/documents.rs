@@ -15,6 +15,8 @@ use tests::{Cluster, Options};
 use crate::stage::{account, call, eventually, on_three_nodes, same, text};
 
 mod batches;
+mod commands;
+mod export;
 mod rules;
 
 const MIXED: &str = "\u{FEFF}😀 cafe\u{301}\r\nשלום aaaa end";

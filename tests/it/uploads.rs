@@ -19,7 +19,7 @@ use crate::stage::{
 mod commands;
 mod reading;
 #[path = "../../actors/formats/tests/formats/samples.rs"]
-mod samples;
+pub(crate) mod samples;
 mod whole;
 
 const GOOD: &str = "The delivery of week 7 was on time.";

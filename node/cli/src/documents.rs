@@ -1,33 +1,36 @@
 //! `skep documents`: import, read, change and delete a tenant's documents.
 
-use std::io::Write as _;
+mod calls;
+mod diff;
+mod export;
+mod import;
+mod put;
+mod replace;
 
-use client::documents::{NewDocument, Redline, Replacement, StoredDocument};
-use client::{Client, all_pages};
-use formats::title_of;
-use futures::future::join_all;
-use protocol::documents::TEXT_CHARS_MAX;
-use serde_json::json;
+use std::io::{IsTerminal as _, Write as _};
+
+use client::all_pages;
+use client::documents::Remark;
 
 use crate::Context;
-use crate::failure::{Exit, Failure};
-use crate::input::{Files, Read};
-use crate::output::Output;
+use crate::failure::Failure;
 
-const IMPORTS_AT_ONCE: usize = 4;
+/// The fields of a document in a table.
+const FIELDS: &[&str] = &["id", "version", "characters", "collection", "title"];
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Store the texts of files; their names become the titles
-    Import {
-        #[command(flatten)]
-        files: Files,
+    /// Store the texts of files; a file that was imported before gets a new version if it differs
+    Import(import::Import),
+    /// All documents
+    List {
         #[command(flatten)]
         within: Within,
+        /// Only documents whose title contains this, in any case
+        #[arg(long, env = "SKEP_TITLE", value_name = "TEXT")]
+        title: Option<String>,
     },
-    /// All documents
-    List(Within),
-    /// Print the text of a document exactly
+    /// Print the text of a document exactly; a terminal gets no control characters
     Text {
         /// The document
         id: String,
@@ -35,18 +38,10 @@ pub enum Command {
         #[arg(value_name = "VERSION")]
         number: Option<u64>,
     },
-    /// Replace one occurrence of a text
-    Replace {
-        /// The document
-        id: String,
-        /// The text to replace
-        target: String,
-        /// The new text
-        replacement: String,
-        /// The number of the occurrence
-        #[arg(long, env = "SKEP_OCCURRENCE", default_value_t = 1)]
-        occurrence: usize,
-    },
+    /// Replace one occurrence of a text, or all
+    Replace(replace::Replace),
+    /// Make a file the next version of a document
+    Put(put::Put),
     /// The versions of a document
     Versions {
         /// The document
@@ -73,9 +68,14 @@ pub enum Command {
     Search {
         /// All of these must occur in a document
         query: String,
+        /// Take `OR` as a choice between words, and `-word` as a word that a document must lack
+        #[arg(long, env = "SKEP_BOOLEAN")]
+        boolean: bool,
         #[command(flatten)]
         within: Within,
     },
+    /// Save the changes between two versions as tracked changes for Word, or as a page
+    Export(export::Arguments),
     /// Delete a document with all its versions
     Delete {
         /// The document
@@ -90,53 +90,67 @@ pub struct Within {
     pub(super) collection: Option<String>,
 }
 
+#[derive(Debug, Clone, clap::Args)]
+struct Remarks {
+    /// The reason for the new version; exports show it
+    #[arg(long, env = "SKEP_COMMENT", value_name = "TEXT")]
+    comment: Option<String>,
+    /// The name that exports show for the new version
+    #[arg(long, env = "SKEP_AUTHOR", value_name = "NAME")]
+    author: Option<String>,
+}
+
+impl From<Remarks> for Remark {
+    fn from(Remarks { comment, author }: Remarks) -> Self {
+        Self { comment, author }
+    }
+}
+
 pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     let output = context.output;
     match command {
-        Command::Import { files, within } => import(&client, &files, within, output).await?,
-        Command::List(Within { collection }) => {
-            print(
-                all_pages(async |cursor| client.documents(collection.as_deref(), cursor).await)
-                    .await?,
-                output,
-            )?;
+        Command::Import(import) => Box::pin(import::run(import, &client, output)).await?,
+        Command::List { within, title } => {
+            let all = all_pages(async |cursor| {
+                client.find_documents(within.collection.as_deref(), title.as_deref(), cursor).await
+            })
+            .await?;
+            output.items(&all, FIELDS)?;
         }
         Command::Text { id, number } => {
             let text = client.document(&id, number).await?.body.text.unwrap_or_default();
-            std::io::stdout().write_all(text.as_bytes())?;
+            let mut stdout = std::io::stdout();
+            let text =
+                if stdout.is_terminal() { printable(&text.replace("\r\n", "\n")) } else { text };
+            stdout.write_all(text.as_bytes())?;
         }
-        Command::Replace { id, target, replacement, occurrence } => {
-            let results = client
-                .redline(&[Redline::replace(&id, &target, occurrence, &replacement)])
-                .await?
-                .body
-                .documents;
-            if let Some(reason) = results.iter().find_map(|result| result.reason.as_ref()) {
-                return Err(Failure::new(Exit::NotFound, format!("nothing was changed: {reason}")));
-            }
-            output.items(&results, &["id", "status", "version"])?;
-        }
+        Command::Replace(replace) => Box::pin(replace::run(replace, &client, output)).await?,
+        Command::Put(put) => Box::pin(put::run(put, &client, output)).await?,
         Command::Versions { id } => {
             let all = all_pages(async |cursor| client.document_versions(&id, cursor).await).await?;
-            output.items(&all, &["version", "author", "created_at"])?;
+            output.items(&all, &["version", "author", "created_at", "author_name", "comment"])?;
         }
         Command::Diff { id, from, to } => {
-            let changes = client.document_diff(&id, from, to).await?.body.changes;
-            let flat = |it: &Replacement| json!({"start": it.range.start, "end": it.range.end, "text": it.replacement});
-            output
-                .items(&changes.iter().map(flat).collect::<Vec<_>>(), &["start", "end", "text"])?;
+            Box::pin(diff::run(&client, &id, from, to, output)).await?
         }
         Command::Restore { id, number } => {
-            print(vec![client.restore_document(&id, number).await?.body], output)?
+            output.items(&[client.restore_document(&id, number).await?.body], FIELDS)?;
         }
-        Command::Search { query, within } => {
+        Command::Search { query, boolean, within } => {
+            let collection = within.collection.as_deref();
             let all = all_pages(async |cursor| {
-                client.find_words(&query, within.collection.as_deref(), cursor).await
+                if boolean {
+                    client.find_words_boolean(&query, collection, cursor).await
+                } else {
+                    client.find_words(&query, collection, cursor).await
+                }
             })
-            .await?;
+            .await
+            .map_err(|error| calls::needing("boolean search", error))?;
             output.items(&all, &["document_id", "start", "context"])?;
         }
+        Command::Export(arguments) => export::run(&client, arguments, output).await?,
         Command::Delete { id } => {
             client.delete_document(&id, None).await?;
             output.note("the document is deleted");
@@ -145,52 +159,12 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Prints the stored documents also after a failure, so that the user knows where to go on.
-async fn import(
-    client: &Client,
-    files: &Files,
-    within: Within,
-    output: Output,
-) -> Result<(), Failure> {
-    let mut all = Vec::new();
-    let mut accounts = Vec::new();
-    for Read { document: read, unread, .. } in files.read(output)? {
-        accounts.push(unread);
-        if read.content.chars().count() > TEXT_CHARS_MAX {
-            return Err(Failure::failed(format!(
-                "{} has more than {TEXT_CHARS_MAX} characters; nothing was stored",
-                read.id
-            )));
-        }
-        all.push(NewDocument {
-            title: Some(title_of(&read.id)),
-            collection: within.collection.clone(),
-            ..NewDocument::of(read.content)
-        });
-    }
-    let bar = output.bar(all.len() as u64, "documents");
-    let mut stored = Vec::new();
-    let mut failure = None;
-    let mut accounts = accounts.into_iter();
-    for some in all.chunks(IMPORTS_AT_ONCE) {
-        for created in join_all(some.iter().map(|new| client.create_document(new))).await {
-            let unread = accounts.next();
-            match created {
-                Ok(created) => stored.push(StoredDocument { unread, ..created.body }),
-                Err(error) => failure = Some(error),
-            }
-        }
-        bar.set_position(stored.len() as u64);
-        if failure.is_some() {
-            break;
-        }
-    }
-    bar.finish_and_clear();
-    output.note(&format!("{} of {} documents are stored", stored.len(), all.len()));
-    print(stored, output)?;
-    failure.map_or(Ok(()), |error| Err(error.into()))
-}
-
-fn print(documents: Vec<StoredDocument>, output: Output) -> std::io::Result<()> {
-    output.items(&documents, &["id", "version", "characters", "collection", "title"])
+/// A text for a terminal. Apart from tabs and line feeds, it has no control characters, and none that reverse the order
+/// of the signs after them.
+fn printable(text: &str) -> String {
+    let is_command = |sign: char| {
+        sign.is_control() && !matches!(sign, '\n' | '\t')
+            || matches!(sign, '\u{202A}'..='\u{202E}' | '\u{2066}'..='\u{2069}')
+    };
+    text.replace(is_command, "\u{FFFD}")
 }

@@ -49,7 +49,7 @@ pub struct Paths {
 
 /// The documents of a command.
 #[derive(Debug, clap::Args)]
-pub struct Files {
+pub(super) struct Files {
     #[command(flatten)]
     pub(super) paths: Paths,
     /// Take every input as one JSON document per line: {"id", "content"}, for jobs also "label"
@@ -87,7 +87,26 @@ pub(super) struct Read {
     pub(super) label: Option<String>,
     pub(super) unread: Vec<Unread>,
     pub(super) origins: Vec<Origin>,
+    /// Its number among the rows of its file; `None` for a whole file.
+    pub(super) row: Option<u64>,
+    /// Whether its id is a field of its row, and not its place.
+    pub(super) has_own_id: bool,
+    /// The file and the line or row.
+    place: String,
 }
+
+/// How much of a file was read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Coverage {
+    Whole,
+    /// The file was read to its end, and has no text.
+    Empty,
+    /// The file, a row or a part was left out.
+    Partial,
+}
+
+/// Receives each document of a file.
+type Each<'a> = &'a mut dyn FnMut(Read) -> Result<(), Failure>;
 
 /// Reads the text of a file, or of stdin for `-`. Prints its encoding on stderr unless it is UTF-8.
 pub(super) fn text(path: &Path, bytes_max: u64, output: Output) -> Result<String, TextError> {
@@ -159,10 +178,14 @@ fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 impl Files {
-    /// Reads the text that a reader of the files sees.
-    pub(super) fn read(&self, output: Output) -> Result<Vec<Read>, Failure> {
-        let options = Options { all_columns: true, ..Options::default() };
-        Ok(self.accepted(self.read_with(&options, output)?)?.documents)
+    /// A reader of the text that a person sees in the files, for a command that cannot hold all of it in memory.
+    pub(super) fn reader(&self, output: Output) -> Reader<'_> {
+        self.reader_with(Options { all_columns: true, ..Options::default() }, output)
+    }
+
+    /// Whether the name of a file and the flags leave its characters as they are, if they are plain UTF-8.
+    pub(super) fn is_plain_text(&self, path: &Path) -> bool {
+        self.encoding.is_none() && self.format_of(path) == Some(Format::Text)
     }
 
     /// Reads the documents of a job. Their ids must differ.
@@ -191,41 +214,40 @@ impl Files {
         self.accepted(self.read_to_anonymize(output)?)?.distinct()
     }
 
-    /// With `--strict`, a command stores and submits nothing of an input that was read in part.
     fn accepted(&self, found: Found) -> Result<Found, Failure> {
-        found.report.check(self.strict).map_err(|failure| failure.with_hint("nothing was sent"))?;
-        Ok(found)
+        self.check_strict(&found.report).map(|()| found)
+    }
+
+    /// With `--strict`, a command stores and submits nothing of an input that was read in part.
+    fn check_strict(&self, report: &Report) -> Result<(), Failure> {
+        report.check(self.strict).map_err(|failure| failure.with_hint("nothing was sent"))
     }
 
     fn read_with(&self, options: &Options, output: Output) -> Result<Found, Failure> {
-        let mut parser = Parser::default();
-        let mut found = Found::default();
+        let mut reader = self.reader_with(options.clone(), output);
+        let mut documents = Vec::new();
         for path in self.paths.expand()? {
-            let format = self.read_as.or_else(|| self.ndjson.then_some(Format::JsonLines));
-            let format = format.or_else(|| Format::of_name(&path.to_string_lossy()));
-            let options = Options {
-                // Only a column says that a file of unknown format has rows.
-                format: format.or_else(|| self.column.is_empty().then_some(Format::Text)),
-                encoding: self.encoding.map(|encoding| encoding.name().to_owned()),
-                columns: self.column.clone(),
-                ..options.clone()
-            };
-            found.read(&mut parser, &path, options, output)?;
+            reader.read(&path, &mut |read| {
+                documents.push(read);
+                Ok(())
+            })?;
         }
-        let mut mistakes = std::mem::take(&mut found.mistakes);
-        if self.skip_unreadable {
-            found.report.add(mistakes.len());
-            mistakes.drain(..).for_each(|mistake| output.note(&format!("left out: {mistake}")));
-        }
-        // The other documents are not sent either: a file without a verdict looks clean.
-        if !mistakes.is_empty() {
-            let exit = if found.has_unread_file { Exit::NotText } else { Exit::Failed };
-            return Err(Failure::new(exit, listed(mistakes)).with_hint(HINT));
-        }
-        if found.documents.is_empty() {
-            return Err(Failure::new(Exit::Usage, "the input has no text"));
-        }
-        Ok(found)
+        let report = reader.checked(documents.len())?;
+        Ok(Found { documents, report })
+    }
+
+    fn reader_with(&self, options: Options, output: Output) -> Reader<'_> {
+        let encoding = self.encoding.map(|encoding| encoding.name().to_owned());
+        let options = Options { encoding, columns: self.column.clone(), ..options };
+        let tally = Tally::default();
+        Reader { files: self, options, output, parser: Parser::default(), tally }
+    }
+
+    fn format_of(&self, path: &Path) -> Option<Format> {
+        let format = self.read_as.or_else(|| self.ndjson.then_some(Format::JsonLines));
+        let format = format.or_else(|| Format::of_name(&path.to_string_lossy()));
+        // Only a column says that a file of unknown format has rows.
+        format.or_else(|| self.column.is_empty().then_some(Format::Text))
     }
 }
 
@@ -235,14 +257,9 @@ fn listed(mut mistakes: Vec<String>) -> String {
     mistakes.join("; ")
 }
 
-/// The documents and the input errors that were collected so far.
-#[derive(Default)]
+/// The documents of all files, and the parts that were left out.
 pub(super) struct Found {
     pub(super) documents: Vec<Read>,
-    /// The file and the line or row of each document.
-    places: Vec<String>,
-    mistakes: Vec<String>,
-    has_unread_file: bool,
     pub(super) report: Report,
 }
 
@@ -251,8 +268,7 @@ impl Found {
     fn distinct(self) -> Result<Vec<Read>, Failure> {
         let mut first_places = BTreeMap::new();
         let mut mistakes = Vec::new();
-        for (read, place) in self.documents.iter().zip(&self.places) {
-            let Document { id, content, .. } = &read.document;
+        for Read { document: Document { id, content, .. }, place, .. } in &self.documents {
             // The windows of a long text have its length in their ids.
             let length = (windows::units(content) > 1).then(|| content.trim_end().chars().count());
             if let Some(first) = first_places.get(&(id, length)) {
@@ -267,39 +283,93 @@ impl Found {
         }
         Ok(self.documents)
     }
+}
 
-    fn read(
-        &mut self,
-        parser: &mut Parser,
-        path: &Path,
-        options: Options,
-        output: Output,
-    ) -> Result<(), Failure> {
+/// Reads one file after the other. Its caller must send nothing before [`Self::finish`].
+pub(super) struct Reader<'a> {
+    files: &'a Files,
+    options: Options,
+    output: Output,
+    parser: Parser,
+    tally: Tally,
+}
+
+/// The input errors and the unread parts so far.
+#[derive(Default)]
+struct Tally {
+    mistakes: Vec<String>,
+    has_unread_file: bool,
+    report: Report,
+}
+
+impl Reader<'_> {
+    pub(super) fn read(&mut self, path: &Path, each: Each<'_>) -> Result<Coverage, Failure> {
+        let output = self.output;
+        let tally = &mut self.tally;
+        let options = Options { format: self.files.format_of(path), ..self.options.clone() };
         // A path such as /dev/stdin means another file in the parser's process.
         let real = path.canonicalize().ok().filter(|real| real.is_file() && path != Path::new("-"));
         let piped = if real.is_some() { Vec::new() } else { bytes(path)? };
         let source = real.as_deref().map_or(Source::Bytes(&piped), Source::Path);
-        self.report.next_file();
-        let outcome = parser.call(Request::Documents(options), source, &mut |item| {
+        tally.report.next_file();
+        let mut is_whole = true;
+        let mut taken = Ok(());
+        let outcome = self.parser.call(Request::Documents(options), source, &mut |item| {
             match item {
                 Item::Note(note) => output.note(&format!("{}: {note}", name(path))),
-                Item::Document(document) => self.add(path, document, output),
+                Item::Document(document) => {
+                    is_whole &= document.error.is_none() && document.unread.is_empty();
+                    taken = tally.add(path, document, output).map_or(Ok(()), &mut *each);
+                }
             }
-            ControlFlow::Continue(())
+            if taken.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
-        match outcome {
-            Ok(()) => {}
-            Err(error @ ReadError::Empty) => output.note(&format!("{}: {error}", name(path))),
+        taken?;
+        let coverage = match outcome {
+            Ok(()) => Coverage::Whole,
+            Err(error @ ReadError::Empty) => {
+                output.note(&format!("{}: {error}", name(path)));
+                Coverage::Empty
+            }
             Err(ReadError::Unavailable(cause)) => return Err(failure(path, cause)),
             Err(error) => {
-                self.has_unread_file = true;
-                self.mistakes.push(format!("{}: {error}", name(path)));
+                tally.has_unread_file = true;
+                tally.mistakes.push(format!("{}: {error}", name(path)));
+                Coverage::Partial
             }
-        }
-        Ok(())
+        };
+        Ok(if is_whole { coverage } else { Coverage::Partial })
     }
 
-    fn add(&mut self, path: &Path, document: formats::Document, output: Output) {
+    /// Fails if the command must not send the input, which has this number of documents.
+    pub(super) fn finish(self, documents: usize) -> Result<(), Failure> {
+        let files = self.files;
+        files.check_strict(&self.checked(documents)?)
+    }
+
+    fn checked(self, documents: usize) -> Result<Report, Failure> {
+        let Tally { mut mistakes, has_unread_file, mut report } = self.tally;
+        if self.files.skip_unreadable {
+            report.add(mistakes.len());
+            mistakes
+                .drain(..)
+                .for_each(|mistake| self.output.note(&format!("left out: {mistake}")));
+        }
+        // The other documents are not sent either: a file without a verdict looks clean.
+        if !mistakes.is_empty() {
+            let exit = if has_unread_file { Exit::NotText } else { Exit::Failed };
+            return Err(Failure::new(exit, listed(mistakes)).with_hint(HINT));
+        }
+        if documents == 0 {
+            return Err(Failure::new(Exit::Usage, "the input has no text"));
+        }
+        Ok(report)
+    }
+}
+
+impl Tally {
+    /// `None` for a row with an error.
+    fn add(&mut self, path: &Path, document: formats::Document, output: Output) -> Option<Read> {
         let formats::Document { row, line, id, label, text, error, unread, origins, .. } = document;
         let place = match (line, row) {
             (Some(line), _) => format!("{}:{line}", path.display()),
@@ -307,16 +377,18 @@ impl Found {
             (None, None) => name(path).to_string(),
         };
         if let Some(error) = error {
-            return self.mistakes.push(format!("{place}: {error}"));
+            self.mistakes.push(format!("{place}: {error}"));
+            return None;
         }
         let unread =
             unread.into_iter().map(|formats::Unread { part, reason }| Unread { part, reason });
         let unread: Vec<_> = unread.collect();
         self.report.print(&place, &unread, output);
-        self.places.push(place.clone());
         let room = if windows::units(&text) > 1 { WINDOW_CHARACTERS } else { 0 };
-        let id =
-            short_id(id.filter(|id| !id.is_empty()).unwrap_or(place), ID_CHARACTERS_MAX - room);
-        self.documents.push(Read { document: Document::new(id, text), label, unread, origins });
+        let id = id.filter(|id| !id.is_empty());
+        let has_own_id = id.is_some();
+        let id = short_id(id.unwrap_or_else(|| place.clone()), ID_CHARACTERS_MAX - room);
+        let document = Document::new(id, text);
+        Some(Read { document, label, unread, origins, row, has_own_id, place })
     }
 }

@@ -1,0 +1,241 @@
+//! Reads the files of an import and compares them with the collection. The texts that differ wait in a temporary file,
+//! so that memory holds one of them at a time although nothing is sent before all are read.
+
+use std::collections::{HashMap, HashSet};
+use std::fs::File;
+use std::io::{self, Read as _, Seek as _, Write as _};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use client::Unread;
+use client::documents::StoredDocument;
+use formats::title_of;
+use protocol::Digest;
+use protocol::documents::TEXT_CHARS_MAX;
+use serde::Serialize;
+
+use super::known::Known;
+use super::names::with_row;
+use crate::failure::Failure;
+use crate::input::{self, Coverage, Files, Read};
+use crate::output::Output;
+
+/// A node keeps no larger DOCX, so only its text is sent.
+const DOCX_BYTES_MAX: u64 = (32 << 20) - 1024;
+
+/// A file of the input, and its external id.
+#[derive(Debug)]
+pub(super) struct Source {
+    pub(super) path: PathBuf,
+    pub(super) id: Option<String>,
+}
+
+/// The effect of an import on a document.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Status {
+    Created,
+    Changed,
+    Unchanged,
+    /// Changed or unchanged. A key that may not read cannot tell which.
+    Existing,
+    Deleted,
+}
+
+/// A document of the input.
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub(super) external_id: Option<String>,
+    /// `None` leaves the title of an existing document, which a user may have changed.
+    pub(super) title: Option<String>,
+    pub(super) sha256: String,
+    pub(super) unread: Vec<Unread>,
+    /// The expected effect, and after sending the real one.
+    pub(super) status: Status,
+    /// The content that has still to be sent.
+    pub(super) pending: Option<Pending>,
+    pub(super) id: Option<String>,
+    pub(super) version: Option<u64>,
+    /// The document at `version`. A batch does not return it.
+    pub(super) document: Option<StoredDocument>,
+}
+
+/// The place of a text in the spool.
+#[derive(Debug, Clone)]
+pub(super) struct Pending {
+    offset: u64,
+    pub(super) bytes: usize,
+    /// The file to upload in place of the text.
+    pub(super) docx: Option<PathBuf>,
+}
+
+/// A temporary file without a name, made for the first text.
+#[derive(Debug, Default)]
+pub(super) struct Spool {
+    file: Option<File>,
+    bytes: u64,
+}
+
+/// The documents of the input, in its order.
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    pub(super) entries: Vec<Entry>,
+    pub(super) spool: Spool,
+    /// How much was read of each file, by its external id.
+    pub(super) coverage: HashMap<String, Coverage>,
+    /// The documents of the collection that the input does not name.
+    pub(super) others: Known,
+}
+
+impl Plan {
+    pub(super) fn read(
+        files: &Files,
+        sources: &[Source],
+        known: Known,
+        output: Output,
+    ) -> Result<Self, Failure> {
+        let mut plan = Self { others: known, ..Self::default() };
+        let mut reader = files.reader(output);
+        let mut seen = HashSet::new();
+        let bar = output.bar(sources.len() as u64, "reading");
+        let bar = bar.with_finish(indicatif::ProgressFinish::AndClear);
+        for source in bar.wrap_iter(sources.iter()) {
+            if source.id.as_ref().is_some_and(|id| !seen.insert(id)) {
+                continue;
+            }
+            let coverage = if files.is_plain_text(&source.path) && plan.take_same_bytes(source) {
+                Coverage::Whole
+            } else {
+                reader.read(&source.path, &mut |read| plan.add(source, read))?
+            };
+            plan.coverage.extend(source.id.clone().map(|id| (id, coverage)));
+        }
+        reader.finish(plan.entries.len())?;
+        Ok(plan)
+    }
+
+    /// Takes a file whose bytes are the stored text. That is several times as fast as a call of the parser process.
+    fn take_same_bytes(&mut self, source: &Source) -> bool {
+        let stored = &mut self.others.by_external_id;
+        let Some(id) = &source.id else { return false };
+        if !stored.get(id).is_some_and(|document| has_text_of(&source.path, document)) {
+            return false;
+        }
+        self.entries.extend(stored.remove(id).map(|it| Entry::of(it, Status::Unchanged)));
+        true
+    }
+
+    fn add(&mut self, source: &Source, read: Read) -> Result<(), Failure> {
+        let Read { document: read, row, has_own_id, unread, .. } = read;
+        if read.content.chars().count() > TEXT_CHARS_MAX {
+            return Err(Failure::failed(format!(
+                "{} has more than {TEXT_CHARS_MAX} characters; nothing was stored",
+                read.id
+            )));
+        }
+        let external_id = source.id.as_ref().map(|id| with_row(id, row));
+        let stored = external_id.as_ref().and_then(|id| self.others.by_external_id.remove(id));
+        let title = (stored.is_none() || has_own_id).then(|| title_of(&read.id));
+        let sha256 = Digest::of(&read.content).to_string();
+        let is_file = row.is_none() && source.id.is_some();
+        let docx = if is_file { docx_sha256(&source.path) } else { Ok(None) };
+        let docx = docx.map_err(|error| input::failure(&source.path, error))?;
+        let status = match &stored {
+            None => Status::Created,
+            Some(stored) => {
+                let kept = stored.file.as_ref().map(|file| &file.sha256);
+                let is_same = stored.sha256 == sha256
+                    && (title.is_none() || title == stored.title)
+                    && (docx.is_none() || docx.as_ref() == kept);
+                if is_same { Status::Unchanged } else { Status::Changed }
+            }
+        };
+        let mut pending = None;
+        if status != Status::Unchanged {
+            let offset = self.spool.push(&read.content).map_err(spool_failure)?;
+            let docx = docx.map(|_| source.path.clone());
+            pending = Some(Pending { offset, bytes: read.content.len(), docx });
+        }
+        self.entries.push(Entry {
+            external_id,
+            title,
+            sha256,
+            unread,
+            status,
+            pending,
+            id: stored.as_ref().map(|stored| stored.id.clone()),
+            version: stored.as_ref().map(|stored| stored.version),
+            document: stored,
+        });
+        Ok(())
+    }
+}
+
+impl Entry {
+    /// A stored document for which nothing is sent.
+    pub(super) fn of(document: StoredDocument, status: Status) -> Self {
+        Self {
+            external_id: document.external_id.clone(),
+            title: None,
+            sha256: document.sha256.clone(),
+            unread: Vec::new(),
+            status,
+            pending: None,
+            id: Some(document.id.clone()),
+            version: Some(document.version),
+            document: Some(document),
+        }
+    }
+}
+
+impl Spool {
+    /// Appends a text, and returns its offset.
+    fn push(&mut self, text: &str) -> io::Result<u64> {
+        let file = self.file.take().map_or_else(tempfile::tempfile, Ok)?;
+        self.file.insert(file).write_all(text.as_bytes())?;
+        let offset = self.bytes;
+        self.bytes += text.len() as u64;
+        Ok(offset)
+    }
+
+    pub(super) fn text(&self, pending: &Pending) -> Result<String, Failure> {
+        let mut bytes = vec![0; pending.bytes];
+        if let Some(file) = &self.file {
+            file.read_exact_at(&mut bytes, pending.offset).map_err(spool_failure)?;
+        }
+        String::from_utf8(bytes).map_err(spool_failure)
+    }
+}
+
+fn spool_failure(error: impl std::fmt::Display) -> Failure {
+    Failure::failed(format!("the temporary file for the texts: {error}"))
+        .with_hint("name a folder with enough room in TMPDIR")
+}
+
+/// A file that cannot be read counts as different, so that the parser reports the cause.
+fn has_text_of(path: &Path, document: &StoredDocument) -> bool {
+    let read = || {
+        let file = File::open(path).ok()?;
+        let size = file.metadata().ok()?.len();
+        // A character has one to four bytes.
+        (document.characters.max(1)..=4 * document.characters).contains(&size).then_some(())?;
+        let mut bytes = Vec::with_capacity(size as usize + 1);
+        file.take(size + 1).read_to_end(&mut bytes).ok()?;
+        Some(bytes)
+    };
+    read().is_some_and(|bytes| Digest::of(bytes).to_string() == document.sha256)
+}
+
+/// The hash of a file, if it is a DOCX that a node keeps.
+fn docx_sha256(path: &Path) -> io::Result<Option<String>> {
+    let mut file = File::open(path)?;
+    let mut bytes = Vec::new();
+    (&file).take(2).read_to_end(&mut bytes)?;
+    if bytes != b"PK" || file.metadata()?.len() > DOCX_BYTES_MAX {
+        return Ok(None);
+    }
+    bytes.clear();
+    file.rewind()?;
+    file.take(DOCX_BYTES_MAX).read_to_end(&mut bytes)?;
+    Ok(formats::is_docx(io::Cursor::new(&bytes)).then(|| Digest::of(&bytes).to_string()))
+}

@@ -1,0 +1,138 @@
+//! `--prune`: the documents whose files or rows are gone. Invariant: in doubt, a document stays.
+
+use std::collections::HashSet;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use futures::future::join_all;
+
+use super::known::Remote;
+use super::names::{Names, file_of_row};
+use super::plan::{Entry, Plan, Status};
+use crate::documents::calls::patiently;
+use crate::failure::Failure;
+use crate::input::Coverage;
+
+const DELETIONS_AT_ONCE: usize = 8;
+
+/// Takes the documents to delete out of the others of a plan. `roots` are the resolved paths of the command.
+pub(super) fn gone(plan: &mut Plan, names: &Names, roots: &[PathBuf]) -> Vec<Entry> {
+    let roots: HashSet<&Path> = roots.iter().map(PathBuf::as_path).collect();
+    let is_gone = |id: &str| {
+        let file_of_row = file_of_row(id);
+        let file_id = file_of_row.unwrap_or(id);
+        match plan.coverage.get(file_id) {
+            Some(Coverage::Whole) => true,
+            // A table may have lost its last row, but a letter without text may be a scan of the same letter.
+            Some(Coverage::Empty) => file_of_row.is_some(),
+            Some(Coverage::Partial) => false,
+            None => names.place_of(file_id).is_some_and(|place| is_missing(&place, &roots)),
+        }
+    };
+    let gone = plan.others.by_external_id.extract_if(.., |id, _| is_gone(id));
+    gone.map(|(_, document)| Entry::of(document, Status::Deleted)).collect()
+}
+
+/// Whether a file was below one of the roots and no longer exists. The walk through a folder leaves out hidden names and
+/// links, so only the file system can tell. The target of a broken link may be a disk that is not mounted.
+fn is_missing(place: &Path, roots: &HashSet<&Path>) -> bool {
+    if !place.ancestors().skip(1).any(|folder| roots.contains(folder)) {
+        return false;
+    }
+    for path in place.ancestors() {
+        match path.symlink_metadata() {
+            Ok(found) if path == place => return found.is_dir(),
+            Ok(_) => return path.exists(),
+            Err(error)
+                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {}
+            Err(_) => return false,
+        }
+    }
+    false
+}
+
+/// Deletes documents and adds them to `done`. One that has changed since the list was read stays.
+pub(super) async fn delete(
+    remote: Remote<'_>,
+    gone: Vec<Entry>,
+    done: &mut Vec<Entry>,
+) -> Result<(), Failure> {
+    let Remote { client, output, .. } = remote;
+    let bar = output.bar(gone.len() as u64, "deleting");
+    let bar = bar.with_finish(indicatif::ProgressFinish::AndClear);
+    let delete = async |entry: Entry| {
+        let id = entry.id.as_deref().unwrap_or_default();
+        match patiently(output, || client.delete_document(id, entry.version)).await {
+            Err(error) if error.status() == Some(412) => {
+                output.note(&format!("{id} is not deleted, because it changed during the import"));
+                Ok(None)
+            }
+            Err(error) if error.status() != Some(404) => Err(error),
+            Ok(_) | Err(_) => Ok(Some(entry)),
+        }
+    };
+    let mut left = gone.into_iter();
+    let mut failure = None;
+    while left.len() > 0 && failure.is_none() {
+        for deleted in join_all(left.by_ref().take(DELETIONS_AT_ONCE).map(&delete)).await {
+            bar.inc(1);
+            match deleted {
+                Ok(entry) => done.extend(entry),
+                Err(error) => failure = Some(error),
+            }
+        }
+    }
+    failure.map_or(Ok(()), |error| Err(error.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Of documents with these external ids, those that an import of `docs` deletes.
+    fn pruned(ids: &[&str], coverage: &[(&str, Coverage)]) -> Vec<String> {
+        let folder = tempfile::tempdir().unwrap();
+        let top = folder.path().canonicalize().unwrap();
+        std::fs::create_dir_all(top.join("docs/folder")).unwrap();
+        std::fs::write(top.join("docs/.hidden"), "text").unwrap();
+        std::os::unix::fs::symlink("nowhere", top.join("docs/broken")).unwrap();
+        let mut plan = Plan::default();
+        plan.coverage.extend(coverage.iter().map(|(id, coverage)| ((*id).to_owned(), *coverage)));
+        for id in ids {
+            let document = json!({"id": "doc", "version": 1, "characters": 1, "sha256": "", "metadata": {},
+                "created_at": "", "updated_at": "", "external_id": id});
+            plan.others
+                .by_external_id
+                .insert((*id).to_owned(), serde_json::from_value(document).unwrap());
+        }
+        let names = Names::new(top.clone(), None).unwrap();
+        let gone = gone(&mut plan, &names, &[top.join("docs")]);
+        gone.into_iter().filter_map(|entry| entry.external_id).collect()
+    }
+
+    #[test]
+    fn missing_files_are_pruned_with_their_rows() {
+        let ids = ["docs/a.csv#2", "docs/a.txt", r"docs/caf\xE9", "docs/folder", "docs/old/b.txt"];
+        assert_eq!(pruned(&ids, &[]), ids);
+    }
+
+    #[test]
+    fn documents_outside_the_paths_stay() {
+        let ids = ["a.txt", "docs", "docs2/a.txt", "docs/../a.txt", "/docs/a.txt", "customer#7"];
+        assert_eq!(pruned(&ids, &[]), [""; 0]);
+    }
+
+    #[test]
+    fn files_that_the_walk_leaves_out_stay() {
+        let ids = ["docs/.hidden", "docs/.hidden#1", "docs/broken", "docs/broken/a.txt"];
+        assert_eq!(pruned(&ids, &[]), [""; 0]);
+    }
+
+    #[test]
+    fn rows_are_pruned_only_from_files_that_were_read_to_the_end() {
+        let coverage = [("a", Coverage::Whole), ("b", Coverage::Partial), ("c", Coverage::Empty)];
+        assert_eq!(pruned(&["a#3", "b", "b#3", "c", "c#1"], &coverage), ["a#3", "c#1"]);
+    }
+}
