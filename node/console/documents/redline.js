@@ -1,0 +1,103 @@
+// The form that redlines a document. A dry run shows the changes in the text before they can be stored.
+import { call } from '../api.js';
+import { Field, Select, Wrong, html, some } from '../parts.js';
+import { useLayoutEffect, useRef, useState } from '../vendor.js';
+
+/** @import { Change } from './blocks.js' */
+
+const AUTHOR = 'skep.author';
+const PLACES = [['unique', 'The only occurrence'], ['all', 'Every occurrence'], ['numbered', 'One occurrence, by number']];
+/** @type {Record<string, string>} */
+const REFUSALS = {
+  target_missing: 'The document lacks this text, has it less often, or has it only inside a word. “Plain” shows its exact characters.',
+  target_ambiguous: 'This text occurs more than once. Add words to it, or choose the occurrences.',
+  overlap: 'It overlaps another change.',
+  version_conflict: 'The document has got a newer version, which is shown now. Preview the changes again.',
+  too_large: 'The text or the number of changes would be too large.',
+  not_found: 'The document was deleted.',
+};
+
+/** The fields that describe a new version. */
+export const Remark = () => html`<${Field} label="Comment" name="comment" maxlength="2000" />
+  <${Field} label="Author" name="author" maxlength="200" defaultValue=${sessionStorage.getItem(AUTHOR) ?? ''} />`;
+
+/** Reads the fields of `Remark`; the tab remembers the author. @param {FormData} form */
+export function remarkOf(form) {
+  const author = String(form.get('author')).trim();
+  sessionStorage.setItem(AUTHOR, author);
+  return { author: author || undefined, comment: form.get('comment') || undefined };
+}
+
+/** @param {FormData} form @param {number} key */
+function changeOf(form, key) {
+  const value = (/** @type {string} */ name) => form.get(`${name}-${key}`);
+  const where = String(value('where'));
+  const choice = where === 'numbered' ? { occurrence: Number(value('occurrence')) } : { [where]: true };
+  const target = { text: value('text'), ...choice, whole_words: Boolean(value('words')), loose: Boolean(value('loose')) };
+  return { target, replacement: value('new') };
+}
+
+/** @param {{ id: number, legend: string | false, text: string, remove: () => void }} props */
+function ChangeFields({ id, legend, text, remove }) {
+  const [where, setWhere] = useState('unique');
+  const first = useRef();
+  useLayoutEffect(() => first.current.focus(), []);
+  return html`<fieldset>${legend && html`<legend>${legend} <button type="button" class="link" onClick=${remove}>Remove</button></legend>`}
+    <label><span>Text to replace</span><textarea class="field" name="text-${id}" rows="2" dir="auto" required defaultValue=${text} ref=${first} /></label>
+    <label><span>New text</span><textarea class="field" name="new-${id}" rows="2" dir="auto" /></label>
+    <${Select} label="Where" name="where-${id}" options=${PLACES} onChange=${(/** @type {{ target: HTMLSelectElement }} */ event) => setWhere(event.target.value)} />
+    ${where === 'numbered' && html`<${Field} label="Number of the occurrence" name="occurrence-${id}" type="number" min="1" defaultValue="1" required />`}
+    <div class="row"><label class="row"><input type="checkbox" name="words-${id}" defaultChecked />Whole words</label>
+      <label class="row"><input type="checkbox" name="loose-${id}" defaultChecked />Any spacing or quotes</label></div></fieldset>`;
+}
+
+/**
+ * @param {{ id: string, version: number, selected: string, preview?: Change[], setPreview: (changes?: Change[]) => void,
+ *   reload: () => void, stored: (version: number) => void, close: () => void }} props
+ */
+export function Redline({ id, version, selected, preview, setPreview, reload, stored, close }) {
+  /** @type {[number[], (keys: number[]) => void]} */
+  const [keys, setKeys] = useState([0]);
+  const [problem, setProblem] = useState(null);
+  const [isBusy, setBusy] = useState(false);
+  const edits = useRef(0);
+  const edit = (/** @type {number[]} */ next) => {
+    edits.current += 1;
+    setKeys(next);
+    setPreview();
+  };
+  const submit = async (/** @type {SubmitEvent & { target: HTMLFormElement }} */ event) => {
+    event.preventDefault();
+    if (isBusy) return;
+    const form = new FormData(event.target);
+    const documents = [{ id, if_version: version, changes: keys.map((key) => changeOf(form, key)) }];
+    const editsBefore = edits.current;
+    setBusy(true);
+    setProblem(null);
+    try {
+      const body = { documents, ...remarkOf(form), unit: 'utf16', dry_run: !preview };
+      const [result] = (await call('redline', { body })).documents;
+      if (result.reason) {
+        const title = keys.length > 1 && result.change !== undefined ? `Change ${result.change + 1} was refused` : 'Nothing was changed';
+        setProblem({ title, message: REFUSALS[result.reason] ?? result.reason.replaceAll('_', ' ') });
+        setPreview();
+        if (result.reason === 'version_conflict') reload();
+      } else if (result.status === 'unchanged') setProblem({ message: 'These changes leave the text as it is.' });
+      else if (preview) stored(result.version);
+      else if (editsBefore === edits.current) setPreview(result.diff);
+    } catch (error) {
+      setProblem(error);
+    }
+    setBusy(false);
+  };
+  return html`<form class="redline" aria-label="Redline" onSubmit=${submit}><h2>Redline</h2>
+    <div onInput=${() => edit(keys)}>${keys.map(
+      (key, i) => html`<${ChangeFields} key=${key} id=${key} legend=${keys.length > 1 && `Change ${i + 1}`} text=${key ? '' : selected}
+        remove=${() => edit(keys.filter((other) => other !== key))} />`,
+    )}</div>
+    <button type="button" class="link" onClick=${() => edit([...keys, Math.max(...keys) + 1])}>Add a change</button>
+    <${Remark} />
+    <div class="actions">${problem && html`<${Wrong} problem=${problem} />`}
+    <div class="row"><button class="button main">${preview ? `Store ${some(preview.length, 'change')}` : 'Preview'}</button>
+      <button type="button" class="button" onClick=${close}>Cancel</button></div></div></form>`;
+}

@@ -1,0 +1,14 @@
+// Sends a file to the node, whose reader later takes the text out of it.
+import { ROOT, call } from './api.js';
+
+/** Uploads a file and gives its id. @param {File} file @returns {Promise<string>} */
+export async function send(file) {
+  const { upload_urls: urls } = await call('createUpload', { body: { file_count: 1, file_names: [file.name] } });
+  const [{ upload_url: url, headers, file_id: id }] = urls;
+  // The page may connect only to its own node.
+  const own = /\/(signed\/files\/.*)/u.exec(url);
+  if (!own) throw new Error('uploads go to an S3 bucket here; use the command line');
+  const answer = await fetch(new URL(own[1], ROOT), { method: 'PUT', headers, body: file });
+  if (!answer.ok) throw new Error((await answer.json()).detail);
+  return id;
+}
