@@ -184,7 +184,7 @@ function Downloads({ stored: { id, file }, versions, view: { from, to }, show })
       const { body: response, headers } = await request('exportDocument', { path: { id }, query, raw: true });
       const name = decodeURIComponent(String(headers.get('content-disposition')).split("filename*=UTF-8''")[1]);
       download(name, await response.blob(), undefined);
-      const isLost = file && file.version <= from && /plain|partial/u.test(headers.get('skep-formatting') ?? '');
+      const isLost = file && file.version <= from && headers.get('skep-formatting') === 'plain';
       setNote(headers.get('skep-note') ?? (isLost && 'formatting of the original is lost'));
       tell(`${name} is downloaded`);
     });
