@@ -17,6 +17,7 @@ mod growth;
 mod history;
 mod http;
 mod idle;
+mod import;
 mod limits;
 mod load;
 mod models;
@@ -85,6 +86,8 @@ enum Command {
     Poisoning(poisoning::Plan),
     /// Memory of nodes while 1 GiB of files is uploaded, read and scanned
     Uploads(uploads::Plan),
+    /// A folder of files through `skep documents import`: at first, and after a few changes
+    Import(import::Plan),
     /// Time and memory of nodes that scan a Parquet file and a .jsonl.zst of 50 MiB of text each
     Packed(uploads::packed::Plan),
     #[command(flatten)]
@@ -149,6 +152,7 @@ async fn run(command: Command) -> Result<()> {
             tokio::task::spawn_blocking(move || poisoning::run(&plan)).await?
         }
         Command::Uploads(plan) => uploads::run(&plan).await,
+        Command::Import(plan) => import::run(&plan).await,
         Command::Packed(plan) => uploads::packed::run(&plan).await,
         Command::Retrieval(command) => Box::pin(retrieval::run(command)).await,
         Command::Weights(plan) => retrieval::weights::run(&plan),
