@@ -4,14 +4,16 @@ mod body;
 mod notes;
 mod numbering;
 mod styles;
+pub(crate) mod trace;
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::io::{Read, Seek};
 
 use self::body::Body;
 use self::notes::Notes;
 use self::numbering::Numbering;
 use self::styles::Styles;
+use self::trace::{Kind, Trace};
 use crate::archive::Archive;
 use crate::error::ReadError;
 use crate::ooxml::{self, Link, Objects};
@@ -41,12 +43,22 @@ pub(crate) fn read(
     archive: &mut Archive<impl Read + Seek>,
     sink: &mut Sink<'_>,
 ) -> Result<(), ReadError> {
+    read_traced(archive, sink, &mut Trace::default())
+}
+
+/// Reads a file, and records the origin of its text.
+pub(crate) fn read_traced(
+    archive: &mut Archive<impl Read + Seek>,
+    sink: &mut Sink<'_>,
+    trace: &mut Trace,
+) -> Result<(), ReadError> {
     let mut package = Package::new(archive, sink);
     let entry = main_entry(&mut package);
     let document = package.archive.tree(&entry)?;
     package.claim(&entry);
     let links = ooxml::links(&mut package, &entry);
-    let mut reader = Reader { package, body: Body::default(), links };
+    let body = Body { trace: std::mem::take(trace), ..Body::default() };
+    let mut reader = Reader { package, body, links };
     reader.read_definitions(&document);
     let lines = reader.lines(&entry, &document, sink, |body| body.lines(document.top()));
     reader.package.content.show("body", lines);
@@ -55,6 +67,7 @@ pub(crate) fn read(
     reader.read_margins("header", sink);
     reader.read_margins("footer", sink);
     reader.package.content.hide(flow::UNMARKED, flow::trimmed(&reader.body.unmarked));
+    *trace = reader.body.trace;
     reader.body.review.report(sink)?;
     reader.package.finish(sink)
 }
@@ -116,13 +129,16 @@ impl<R: Read + Seek> Reader<'_, R> {
 
     /// Reads the headers or the footers. Sections often repeat them, so each text is shown once.
     fn read_margins(&mut self, kind: &str, sink: &Sink<'_>) {
-        let mut seen = HashSet::new();
+        let mut seen = HashMap::new();
         for entry in self.entries(kind) {
             let Some(tree) = self.package.open(&entry) else { continue };
             let lines = self.lines(&entry, &tree, sink, |body| body.lines(tree.top()));
-            if seen.insert(lines.clone()) {
-                self.package.content.show(kind, lines);
+            if let Some(earlier) = seen.get(&lines) {
+                self.body.trace.repeat(*earlier);
+                continue;
             }
+            seen.insert(lines.clone(), self.body.trace.parts.len() - 1);
+            self.package.content.show(kind, lines);
         }
     }
 
@@ -136,7 +152,10 @@ impl<R: Read + Seek> Reader<'_, R> {
     ) -> String {
         self.body.objects = Objects::read(&mut self.package, entry, sink);
         let mut lines = read(&mut self.body);
-        lines.push_str(&std::mem::take(&mut self.body.objects).close(&mut self.package));
+        let inserted = std::mem::take(&mut self.body.objects).close(&mut self.package);
+        lines.push_str(&inserted);
+        self.body.trace.push(Kind::Fixed, tree.top(), &inserted);
+        self.body.trace.end_part(entry);
         count_marks(tree.top(), &mut self.body.review);
         self.package.close(HIDDEN, tree);
         flow::trimmed(&lines)

@@ -40,8 +40,12 @@ pub fn read(
     options: &Options,
     each: &mut dyn FnMut(Item) -> io::Result<()>,
 ) -> Result<(), ReadError> {
-    let nested = |bytes: &[u8], sink: &mut Sink<'_>| any(&mut io::Cursor::new(bytes), sink);
     any(&mut file, &mut Sink::new(options, nested, each))
+}
+
+/// Reads a file inside of another one.
+pub(crate) fn nested(bytes: &[u8], sink: &mut Sink<'_>) -> Result<(), ReadError> {
+    any(&mut io::Cursor::new(bytes), sink)
 }
 
 fn any(mut file: &mut dyn Source, sink: &mut Sink<'_>) -> Result<(), ReadError> {

@@ -101,6 +101,12 @@ fn push_struck(text: &str, lines: &mut String) {
     lines.extend([before, "~~", text.trim(), "~~", &text[text.trim_end().len()..]]);
 }
 
+/// Whether `shown` is the raised or the lowered form of `plain`.
+pub(crate) fn is_shifted(plain: char, shown: char) -> bool {
+    let forms = PLAIN.chars().zip(RAISED.chars()).chain(PLAIN.chars().zip(LOWERED.chars()));
+    forms.into_iter().any(|form| form == (plain, shown))
+}
+
 fn written(position: Position, text: String) -> String {
     let forms = if position == Position::Raised { RAISED } else { LOWERED };
     let shift = |next: char| match PLAIN.chars().position(|plain| plain == next) {

@@ -6,6 +6,7 @@ mod content;
 mod docx;
 mod epub;
 mod error;
+pub mod export;
 mod file;
 mod flow;
 mod frame;

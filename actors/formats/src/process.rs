@@ -27,6 +27,9 @@ const REUSED_BYTES_MAX: u64 = 128 << 20;
 const WALL_FACTOR: u64 = 3;
 /// CPU time for a page of any size, because a client waits for it.
 const PAGE_CPU_S: u64 = 8;
+/// Limits of an export. Its work depends on the texts as much as on the file.
+const EXPORT_CPU_S: u64 = 20;
+const EXPORT_MEMORY_MIB: u64 = 1024;
 /// A file earns a second of CPU time with so much text, so that a data set is read however well it is packed.
 const TEXT_BYTES_PER_CPU_S: u64 = 8 << 20;
 /// Text earns time up to this multiple of the file's size, so that a small hostile file earns little.
@@ -40,6 +43,8 @@ pub enum Request {
     Documents(Options),
     /// Ends with a [`Page`](crate::page::Page).
     Page { media_type: String, options: crate::page::Options },
+    /// Ends with an [`Exported`](crate::export::Exported). The file is the original, or empty.
+    Export(crate::export::Export),
 }
 
 /// The content of a file.
@@ -117,6 +122,10 @@ impl Parser {
         let mut limits = Limits::of(bytes);
         if matches!(request, Request::Page { .. }) {
             limits.cpu_s = PAGE_CPU_S;
+        }
+        if matches!(request, Request::Export(_)) {
+            limits.cpu_s = EXPORT_CPU_S;
+            limits.memory_mib = EXPORT_MEMORY_MIB;
         }
         let mut call = Call { request, path, limits };
         self.process.take_if(|process| !matches!(process.child.try_wait(), Ok(None)));

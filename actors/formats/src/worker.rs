@@ -52,6 +52,7 @@ fn answer(call: Call, bytes: Vec<u8>, out: &mut Out) -> io::Result<()> {
         Request::Page { media_type, options } => {
             finish(out, crate::page::extract(&bytes, &media_type, &options))
         }
+        Request::Export(export) => finish(out, crate::export::docx(&bytes, export)),
         Request::Documents(options) => {
             let outcome = match call.path.map(File::open) {
                 Some(Ok(file)) => documents(&mut BufReader::new(file), &options, call.limits, out),

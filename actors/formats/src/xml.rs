@@ -110,6 +110,20 @@ impl Tree {
         Element { tree: self, index: 0 }
     }
 
+    /// The element with this [`Element::index`].
+    pub(crate) fn element(&self, index: usize) -> Element<'_> {
+        Element { tree: self, index }
+    }
+
+    /// The index of the parent of each node.
+    pub(crate) fn parents(&self) -> Vec<u32> {
+        let mut parents = vec![0; self.nodes.len()];
+        for parent in self.top().descendants() {
+            parent.children().for_each(|child| parents[child.index] = parent.index as u32);
+        }
+        parents
+    }
+
     /// The comments, processing instructions and DTD.
     pub(crate) fn remarks(&self) -> impl Iterator<Item = &str> {
         self.nodes.iter().filter(|node| node.kind == Kind::Remark).map(|node| self.source(node))
@@ -117,6 +131,26 @@ impl Tree {
 
     fn source(&self, node: &Node) -> &str {
         self.xml.get(node.start as usize..node.end as usize).unwrap_or_default()
+    }
+
+    /// The position after a node. Nodes do not store it, because only an export needs it.
+    fn end_of(&self, index: usize) -> usize {
+        let node = &self.nodes[index];
+        let end = node.end as usize;
+        let closed = |from: usize| {
+            let rest = self.xml.as_bytes().get(from..).unwrap_or_default();
+            memchr::memchr(b'>', rest).map_or(self.xml.len(), |at| from + at + 1)
+        };
+        match node.kind {
+            Kind::Text => end,
+            Kind::Element if self.xml.as_bytes().get(end) == Some(&b'>') => {
+                let within = |child: usize| (child < node.after as usize).then_some(child);
+                let next = |child: &usize| within(self.nodes[*child].after as usize);
+                let last = std::iter::successors(within(index + 1), next).last();
+                closed(last.map_or(end + 1, |last| self.end_of(last)))
+            }
+            Kind::Element | Kind::CData | Kind::Remark => closed(end),
+        }
     }
 
     fn child(&self, index: usize) -> Option<Child<'_>> {
@@ -231,8 +265,26 @@ impl<'a> Element<'a> {
         texts.map(move |node| Text { tree, node })
     }
 
-    fn tag(self) -> &'a str {
+    /// The name and the attributes, as the source has them.
+    pub(crate) fn tag(self) -> &'a str {
         self.tree.source(&self.tree.nodes[self.index])
+    }
+
+    /// The number of the element in its tree, in the order of the source.
+    pub(crate) fn index(self) -> usize {
+        self.index
+    }
+
+    /// Whether a sorted list has the index of the element or of a descendant.
+    pub(crate) fn has_any(self, indexes: &[usize]) -> bool {
+        let first = indexes.get(indexes.partition_point(|index| *index < self.index));
+        first.is_some_and(|index| *index < self.tree.nodes[self.index].after as usize)
+    }
+
+    /// The element as the source has it, with its tags.
+    pub(crate) fn source(self) -> &'a str {
+        let start = (self.tree.nodes[self.index].start as usize).saturating_sub(1);
+        self.tree.xml.get(start..self.tree.end_of(self.index)).unwrap_or_default()
     }
 }
 

@@ -1,9 +1,12 @@
 //! The paragraphs and tables of a DOCX. Only visible text is taken from the tree; the scan gets the rest from there.
 
+use std::ops::Range;
+
 use super::notes::{Note, Notes};
 use super::numbering::Numbering;
 use super::styles::{Look, Styles, is_on, value};
-use crate::flow::{self, Flow};
+use super::trace::{Kind, Token, Trace};
+use crate::flow::{self, Flow, Position};
 use crate::ooxml::{Objects, chosen, math};
 use crate::package::Review;
 use crate::symbols::Symbols;
@@ -23,6 +26,7 @@ pub(super) struct Body {
     pub(super) review: Review,
     /// The paragraphs that have struck text, without its marks.
     pub(super) unmarked: String,
+    pub(super) trace: Trace,
 }
 
 /// A paragraph while its runs are read.
@@ -30,6 +34,18 @@ pub(super) struct Body {
 struct Paragraph {
     flow: Flow,
     has_hidden_runs: bool,
+    /// The position of its first token in the trace.
+    start: Option<usize>,
+    /// The tokens of [`Flow::after`].
+    after: Vec<Token>,
+}
+
+/// The cells of a row while it is read.
+#[derive(Default)]
+struct Cells {
+    texts: Vec<String>,
+    /// The positions of the tokens of each cell in the trace.
+    tokens: Vec<Range<usize>>,
 }
 
 impl Body {
@@ -41,6 +57,7 @@ impl Body {
     }
 
     pub(super) fn note(&mut self, note: Note<'_>) -> String {
+        self.trace.mark(self.trace.position(), Kind::NoteMark, note.element, &note.mark);
         let lines = self.lines(note.element);
         format!("{}\n", format!("{} {}", note.mark, lines.trim()).trim())
     }
@@ -53,22 +70,37 @@ impl Body {
                 continue;
             }
             if element.children().next().is_some() {
-                self.unmarked.extend(paragraph.flush(lines));
+                self.flush(&mut paragraph, lines);
             }
             match element.name() {
                 "del" | "moveFrom" => {}
                 "tr" => self.push_row(element, lines),
-                "oMath" => lines.extend([&math::linear(element), "\n"]),
+                "oMath" => {
+                    let line = math::linear(element) + "\n";
+                    self.trace.push(Kind::Fixed, element, &line);
+                    lines.push_str(&line);
+                }
                 "AlternateContent" => {
                     chosen(element).into_iter().for_each(|branch| self.push_blocks(branch, lines))
                 }
                 _ => {
+                    let start = lines.len();
                     self.objects.place(element, lines);
+                    self.trace.push(Kind::Fixed, element, &lines[start..]);
                     self.push_blocks(element, lines);
                 }
             }
         }
-        self.unmarked.extend(paragraph.flush(lines));
+        self.flush(&mut paragraph, lines);
+    }
+
+    /// Ends a paragraph that waits for a continuation.
+    fn flush(&mut self, paragraph: &mut Paragraph, lines: &mut String) {
+        let Paragraph { flow, after, .. } = std::mem::take(paragraph);
+        if !flow.is_blank() || !flow.after.is_empty() {
+            self.unmarked.extend(flow.end("", lines));
+            self.trace.tokens.extend(after);
+        }
     }
 
     fn push_row(&mut self, row: Element<'_>, lines: &mut String) {
@@ -77,21 +109,35 @@ impl Body {
             return;
         }
         let skipped = properties.and_then(|found| found.child("gridBefore")?.number("val"));
-        let mut cells = vec![String::new(); skipped.unwrap_or(0).min(COLUMNS_MAX)];
+        let start = self.trace.position();
+        let mut cells = Cells::default();
+        self.skip_cells(row, skipped.unwrap_or(0).min(COLUMNS_MAX), &mut cells);
         self.push_cells(row, &mut cells);
-        flow::push_row(&cells, lines);
+        flow::push_row(&cells.texts, lines);
+        if cells.texts.len() > 1 {
+            cells.tokens.into_iter().for_each(|cell| self.trace.flatten(cell));
+        }
+        self.trace.end_row(start, row, &cells.texts);
+    }
+
+    fn skip_cells(&mut self, parent: Element<'_>, count: usize, cells: &mut Cells) {
+        cells.texts.resize(cells.texts.len() + count, String::new());
+        (0..count).for_each(|_| self.trace.push(Kind::CellEnd, parent, "\t"));
     }
 
     /// Collects the cells of a row, also those inside of content controls.
-    fn push_cells(&mut self, parent: Element<'_>, cells: &mut Vec<String>) {
+    fn push_cells(&mut self, parent: Element<'_>, cells: &mut Cells) {
         let mut covered = 0;
         for element in parent.children() {
             if element.name() != "tc" {
                 self.push_cells(element, cells);
                 continue;
             }
-            cells.resize(cells.len() + covered, String::new());
-            cells.push(self.lines(element));
+            self.skip_cells(parent, covered, cells);
+            let start = self.trace.position();
+            cells.texts.push(self.lines(element));
+            cells.tokens.push(start..self.trace.position());
+            self.trace.push(Kind::CellEnd, element, "\t");
             let span =
                 element.child("tcPr").and_then(|found| found.child("gridSpan")?.number("val"));
             covered = span.unwrap_or(1).clamp(1, COLUMNS_MAX) - 1;
@@ -112,68 +158,77 @@ impl Body {
         let is_continued = end.is_some_and(is_deleted)
             || self.styles.of_run(end).over(look).is_hidden == Some(true);
         let label = if is_continued { None } else { self.numbering.next(look, style.as_deref()) };
+        let start = *paragraph.start.get_or_insert(self.trace.position());
         self.push_runs(element, look, paragraph);
         if std::mem::take(&mut paragraph.has_hidden_runs) {
             // Other programs read hidden words in their sentence, so the scan gets the paragraph as a whole.
             element.put_back();
         }
         if !is_continued {
-            self.unmarked
-                .extend(std::mem::take(paragraph).flow.end(&label.unwrap_or_default(), lines));
+            let Paragraph { flow, after, .. } = std::mem::take(paragraph);
+            let label = label.unwrap_or_default();
+            self.unmarked.extend(flow.end(&label, lines));
+            self.trace.mark(start, Kind::Label, element, &label);
+            self.trace.push(Kind::ParagraphEnd, element, "\n");
+            self.trace.tokens.extend(after);
         }
     }
 
     fn push_runs(&mut self, parent: Element<'_>, look: Look, paragraph: &mut Paragraph) {
-        let position = look.position.unwrap_or_default();
-        let is_struck = look.is_struck == Some(true) || look.is_struck_twice == Some(true);
         for element in parent.children() {
-            let flow = &mut paragraph.flow;
             match element.name() {
                 "pPr" | "rPr" | "sdtPr" | "del" | "moveFrom" | "rt" => {}
                 "r" => match self.styles.of_run(element.child("rPr")).over(look) {
                     Look { is_hidden: Some(true), .. } => paragraph.has_hidden_runs = true,
                     look => self.push_runs(element, look, paragraph),
                 },
-                "t" => match look.symbols() {
-                    // The letters behind the symbols stay in the tree, since other programs read them as letters.
-                    Some(symbols) => {
-                        flow.push_at(position, is_struck, &symbols.decode(&element.text()))
-                    }
-                    None => flow.push_at(position, is_struck, &element.take()),
-                },
-                "tab" | "ptab" => flow.push("\t"),
-                "br" | "cr" => flow.push("\n"),
-                "noBreakHyphen" => flow.push_at(position, is_struck, "-"),
-                // Word writes an emoji as `symEx`, and as text only in the fallback.
-                "sym" | "symEx" => {
-                    flow.push_at(position, is_struck, &symbol(element).unwrap_or_default())
-                }
-                "checkBox" => flow.push(check_box(element)),
-                "ddList" => flow.push(&selection(element).unwrap_or_default()),
-                "footnoteReference" => flow.push(&self.footnotes.refer(element)),
-                "endnoteReference" => flow.push(&self.endnotes.refer(element)),
-                "oMath" => flow.push(&math::linear(element)),
-                "oMathPara" => {
-                    let formulas = element.children().filter(|child| child.name() == "oMath");
-                    flow.push(&formulas.map(math::linear).collect::<Vec<_>>().join("\n"));
-                }
                 "drawing" | "pict" | "object" | "txbxContent" => {
-                    self.push_blocks(element, &mut flow.after)
+                    let start = self.trace.position();
+                    self.push_blocks(element, &mut paragraph.flow.after);
+                    paragraph.after.extend(self.trace.tokens.drain(start..));
                 }
                 "AlternateContent" => chosen(element)
                     .into_iter()
                     .for_each(|branch| self.push_runs(branch, look, paragraph)),
+                _ if self.push_text(element, look, &mut paragraph.flow).is_some() => {}
                 _ => self.push_runs(element, look, paragraph),
             }
         }
     }
-}
 
-impl Paragraph {
-    /// Ends a paragraph that waits for a continuation, as [`Flow::end`] does.
-    fn flush(&mut self, lines: &mut String) -> Option<String> {
-        let Self { flow, .. } = std::mem::take(self);
-        if flow.is_blank() && flow.after.is_empty() { None } else { flow.end("", lines) }
+    /// Reads an element that stands for text. `None` for any other.
+    fn push_text(&mut self, element: Element<'_>, look: Look, flow: &mut Flow) -> Option<()> {
+        let position = look.position.unwrap_or_default();
+        let is_struck = look.is_struck == Some(true) || look.is_struck_twice == Some(true);
+        let (kind, text) = match element.name() {
+            "t" => match look.symbols() {
+                // The letters behind the symbols stay in the tree, since other programs read them as letters.
+                Some(symbols) => (Kind::Whole, symbols.decode(&element.text())),
+                None if is_struck || position != Position::Normal => (Kind::Styled, element.take()),
+                None => (Kind::Text, element.take()),
+            },
+            "tab" | "ptab" => (Kind::Whole, "\t".to_owned()),
+            "br" | "cr" => (Kind::Whole, "\n".to_owned()),
+            "noBreakHyphen" => (Kind::Whole, "-".to_owned()),
+            // Word writes an emoji as `symEx`, and as text only in the fallback.
+            "sym" | "symEx" => (Kind::Whole, symbol(element).unwrap_or_default()),
+            "checkBox" => (Kind::Fixed, check_box(element).to_owned()),
+            "ddList" => (Kind::Fixed, selection(element).unwrap_or_default()),
+            "footnoteReference" => (Kind::Reference, self.footnotes.refer(element)),
+            "endnoteReference" => (Kind::Reference, self.endnotes.refer(element)),
+            "oMath" => (Kind::Formula, math::linear(element)),
+            "oMathPara" => {
+                let formulas = element.children().filter(|child| child.name() == "oMath");
+                (Kind::Formula, formulas.map(math::linear).collect::<Vec<_>>().join("\n"))
+            }
+            _ => return None,
+        };
+        match element.name() {
+            "t" | "noBreakHyphen" | "sym" | "symEx" => flow.push_at(position, is_struck, &text),
+            _ => flow.push(&text),
+        }
+        self.trace.push(kind, element, &text);
+        Some(())
     }
 }
 

@@ -3,6 +3,7 @@
 mod attacks;
 mod docx;
 mod epub;
+mod export;
 mod files;
 mod odf;
 mod pptx;

@@ -1,0 +1,112 @@
+//! Accepts or rejects the tracked changes of an export, as Word does. Those of its original stay open.
+
+use super::markup::{DECLARATION, Own};
+use super::pack::{Draft, FORMAT};
+use super::redline::Side;
+use crate::error::ReadError;
+use crate::xml::{Element, Tree};
+
+struct Resolver {
+    /// The name of the marks whose content goes away.
+    dropped: &'static str,
+    /// The sorted indexes of the marks of the export.
+    marks: Vec<usize>,
+}
+
+/// The file with only one side of the changes.
+pub(super) fn file(draft: &Draft<'_>, side: Side, own: Own) -> Result<Vec<u8>, ReadError> {
+    let mut resolved = Draft { original: draft.original, ..Draft::default() };
+    for (name, xml) in &draft.entries {
+        let tree = Tree::parse(xml.clone(), FORMAT)?;
+        let is_own = |element: &Element<'_>| {
+            matches!(element.name(), "ins" | "del")
+                && element.number("id").is_some_and(|id| own.has(id))
+        };
+        let marks = tree.top().descendants().filter(is_own).map(Element::index).collect();
+        let resolver = Resolver { dropped: if side == Side::Old { "ins" } else { "del" }, marks };
+        let mut xml = DECLARATION.to_owned();
+        resolver.push_children(tree.top(), &mut xml);
+        resolved.entries.insert(name.clone(), xml);
+    }
+    resolved.pack()
+}
+
+impl Resolver {
+    fn push_children(&self, parent: Element<'_>, xml: &mut String) {
+        // The content of paragraphs whose end has gone. It joins the next paragraph.
+        let mut carried: Option<String> = None;
+        let mut ends_with_paragraph = false;
+        for child in parent.children() {
+            if child.name() == "p" && (carried.is_some() || self.loses_end(child)) {
+                let content = carried.get_or_insert_default();
+                child
+                    .children()
+                    .filter(|it| it.name() != "pPr")
+                    .for_each(|it| self.push(it, content));
+                if !self.loses_end(child) {
+                    xml.extend(["<", child.tag(), ">"]);
+                    child.child("pPr").into_iter().for_each(|it| self.push(it, xml));
+                    xml.extend([&carried.take().unwrap_or_default(), "</w:p>"]);
+                    ends_with_paragraph = true;
+                }
+                continue;
+            }
+            if child.name() == "p" || child.children().next().is_some() {
+                flush(carried.take(), ends_with_paragraph, xml);
+                ends_with_paragraph = child.name() == "p";
+            }
+            self.push(child, xml);
+        }
+        flush(carried, ends_with_paragraph, xml);
+    }
+
+    fn push(&self, element: Element<'_>, xml: &mut String) {
+        if !element.has_any(&self.marks) {
+            return xml.push_str(element.source());
+        }
+        if self.is_dropped(element) || self.is_dropped_row(element) {
+            return;
+        }
+        if self.is_own(element) {
+            let mut content = String::new();
+            self.push_children(element, &mut content);
+            let content = content.replace("<w:delText", "<w:t").replace("</w:delText", "</w:t");
+            return xml.push_str(&content);
+        }
+        let is_gone = |child: Element<'_>| {
+            matches!(child.name(), "tblPr" | "tblGrid") || self.is_dropped_row(child)
+        };
+        if element.name() != "tbl" || !element.children().all(is_gone) {
+            xml.extend(["<", element.tag(), ">"]);
+            self.push_children(element, xml);
+            xml.extend(["</", element.full_name(), ">"]);
+        }
+    }
+
+    fn is_own(&self, element: Element<'_>) -> bool {
+        self.marks.binary_search(&element.index()).is_ok()
+    }
+
+    fn is_dropped(&self, element: Element<'_>) -> bool {
+        element.name() == self.dropped && self.is_own(element)
+    }
+
+    fn is_dropped_row(&self, row: Element<'_>) -> bool {
+        row.name() == "tr" && self.has_dropped(row.child("trPr"))
+    }
+
+    fn loses_end(&self, paragraph: Element<'_>) -> bool {
+        self.has_dropped(paragraph.child("pPr").and_then(|found| found.child("rPr")))
+    }
+
+    fn has_dropped(&self, properties: Option<Element<'_>>) -> bool {
+        properties.is_some_and(|found| found.children().any(|mark| self.is_dropped(mark)))
+    }
+}
+
+/// Ends content that no paragraph follows. An empty paragraph stays where cells and tables need one.
+fn flush(carried: Option<String>, is_after_paragraph: bool, xml: &mut String) {
+    if let Some(content) = carried.filter(|content| !content.is_empty() || !is_after_paragraph) {
+        xml.extend(["<w:p>", &content, "</w:p>"]);
+    }
+}
