@@ -4,6 +4,7 @@
 mod large;
 mod peers;
 mod public;
+mod redlines;
 
 use std::path::PathBuf;
 
@@ -17,6 +18,8 @@ static MEMORY: MiMalloc = MiMalloc;
 enum Command {
     /// Compare the words of a folder of files with those of pdftotext and soffice
     Public(public::Plan),
+    /// Export random redlines of the DOCX files in a folder, and check them
+    Redlines(redlines::Plan),
     /// Read a Parquet file and a .jsonl.zst that unpack to many MiB, and print the memory
     Large {
         #[arg(long, default_value_t = 1024)]
@@ -32,6 +35,7 @@ enum Command {
 fn main() -> anyhow::Result<()> {
     match Command::parse() {
         Command::Public(plan) => public::run(&plan),
+        Command::Redlines(plan) => redlines::run(&plan),
         Command::Large { mib, keep } => large::run(mib, keep),
         Command::ParserWorker => Ok(formats::worker::run()?),
     }
