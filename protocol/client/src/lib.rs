@@ -19,6 +19,7 @@ pub mod cluster;
 pub mod datasets;
 pub mod documents;
 pub mod events;
+pub mod export;
 pub mod extract;
 pub mod jobs;
 pub mod keys;

@@ -147,11 +147,17 @@ async fn fill(cluster: &Cluster, site: &Site) -> Result<Ids> {
     Ok(ids)
 }
 
-/// Stores a document with metadata and versions, and returns its id.
+/// Stores a document with metadata, a kept file and versions, and returns its id.
 async fn fill_documents(cluster: &Cluster) -> Result<String> {
     let lease = "The rent is due monthly. The notice period is a year. ".repeat(40);
-    let new = json!({"title": "Lease", "text": lease, "metadata": {"note": "long ".repeat(400)}});
+    let client = cluster.clients()?;
+    let docx = crate::uploads::samples::docx(&format!("<w:r><w:t>{lease}</w:t></w:r>"));
+    let upload = crate::uploads::upload(&client, &[("lease.docx", docx)]).await?;
+    let file_id = &upload.upload_urls[0].file_id;
+    let new = json!({"title": "Lease", "external_id": "lease.txt", "file_id": file_id,
+        "metadata": {"note": "long ".repeat(400)}});
     let id = text(&send(cluster, "POST /v1/documents", new).await?, "id")?;
+    client.delete_file(file_id).await?;
     let replaced = json!({"text": lease.replace("a year", "a month")});
     send(cluster, &format!("PUT /v1/documents/{id}/text"), replaced).await?;
     // Its result is so long that it is kept in a blob.

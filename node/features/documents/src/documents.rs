@@ -27,6 +27,7 @@ use web::query::{Consistency, FromQuery, NoQuery, Parameters, Query, Read, Segme
 
 mod batch;
 mod diff;
+mod export;
 mod fields;
 pub mod history;
 mod list;
@@ -56,6 +57,7 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
         .routes(routes!(get, patch, delete));
     own.routes(routes!(put_text))
         .merge(history::routes())
+        .merge(export::routes())
         .merge(redline::routes())
         .merge(batch::routes())
 }

@@ -11,17 +11,11 @@ use similar::{Algorithm, DiffTag, capture_diff_slices_deadline};
 const TIME_LIMIT: Duration = Duration::from_secs(1);
 
 /// Bytes of the old text, and the bytes of the new text that replace them.
-type Hunk = [Range<usize>; 2];
+pub(super) type Hunk = [Range<usize>; 2];
 
 /// Neighbouring changes are joined if there are more than `changes_max`.
 pub(super) fn diff(old: &str, new: &str, unit: Unit, changes_max: usize) -> Vec<Replacement> {
-    let texts = [old, new];
-    let deadline = Instant::now() + TIME_LIMIT;
-    let lines = refine(texts, [0..old.len(), 0..new.len()], |before, _| before == '\n', deadline);
-    let is_word_end =
-        |before: char, after: char| !before.is_alphanumeric() || !after.is_alphanumeric();
-    let hunks: Vec<Hunk> =
-        lines.into_iter().flat_map(|lines| refine(texts, lines, is_word_end, deadline)).collect();
+    let hunks = hunks(old, new, Instant::now() + TIME_LIMIT);
     let mut changes = Vec::new();
     let mut byte = 0;
     let mut end = 0;
@@ -36,6 +30,15 @@ pub(super) fn diff(old: &str, new: &str, unit: Unit, changes_max: usize) -> Vec<
         changes.push(Replacement { range, old, replacement: new[to].to_owned() });
     }
     changes
+}
+
+/// The words in which two texts differ.
+pub(super) fn hunks(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
+    let texts = [old, new];
+    let lines = refine(texts, [0..old.len(), 0..new.len()], |before, _| before == '\n', deadline);
+    let is_word_end =
+        |before: char, after: char| !before.is_alphanumeric() || !after.is_alphanumeric();
+    lines.into_iter().flat_map(|lines| refine(texts, lines, is_word_end, deadline)).collect()
 }
 
 /// The parts of a hunk that differ, in pieces that end where `is_cut` says.

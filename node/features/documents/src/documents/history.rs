@@ -32,8 +32,8 @@ use super::write::Request;
 use super::{NUMBER_MAX, Named, content_of, store};
 use crate::documents::store::{required_version, stored_document, values};
 
-/// Diffs that a node computes at a time. One of long texts takes a second and many times their memory.
-static DIFFS: LazyLock<Pool> = LazyLock::new(|| Pool::new("diffs", 2, 1));
+/// Diffs and exports that a node computes at a time. One of long texts takes a second and many times their memory.
+pub(super) static DIFFS: LazyLock<Pool> = LazyLock::new(|| Pool::new("diffs", 2, 1));
 
 /// The text of a version.
 #[derive(Debug)]

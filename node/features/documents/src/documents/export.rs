@@ -1,0 +1,202 @@
+//! `/v1/documents/{id}/export`: the changes between two versions for Word or a browser, or the original file.
+
+use actors::parsers;
+use actors::shares::compute;
+use axum::Extension;
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use formats::export::{self, Export, Exported, Redline};
+use formats::process::Request;
+use formats::{Options, ReadError};
+use jobs::uploads::whole_text;
+use protocol::TenantId;
+use protocol::admission::Demand;
+use protocol::documents::{Document, File};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ};
+use web::error::Problem;
+use web::memory::{self, READ_WAIT};
+use web::openapi::{Binary, ProblemResponse};
+use web::query::{Consistency, FromQuery, Parameters, Query};
+use web::records::internal;
+
+use super::history::DIFFS;
+use super::{NUMBER_MAX, Named, content_of, stored_document};
+
+mod clauses;
+mod compose;
+mod download;
+mod versions;
+
+use download::{Download, Kind};
+use versions::History;
+
+/// The work of one version, counted as so many bytes of text.
+const STEP_BYTES: usize = 1 << 10;
+
+/// Query of an export.
+#[derive(Debug)]
+struct Wanted {
+    format: Format,
+    from: Option<u64>,
+    to: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Format {
+    Docx,
+    Html,
+    Original,
+}
+
+impl FromQuery for Wanted {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let formats =
+            [("docx", Format::Docx), ("html", Format::Html), ("original", Format::Original)];
+        let format = parameters.one_of("format", &formats).unwrap_or(Format::Docx);
+        let [from, to] = ["from", "to"].map(|name| parameters.integer(name, 1..=NUMBER_MAX));
+        parameters.about("format", "`docx` if absent. `original` is the kept file of version `to`");
+        parameters.about("from", "The oldest kept version if absent");
+        parameters.about("to", "The current version if absent");
+        Some(Self { format, from, to })
+    }
+}
+
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(get))
+}
+
+/// A document with its changes between two versions as tracked changes
+#[utoipa::path(get, path = "/v1/documents/{id}/export", tag = "documents", operation_id = "documents_export",
+    params(("id" = String, Path, description = "The document"), Query<Wanted>),
+    responses((status = 200, description = "The file",
+            content((inline(Binary) = "application/vnd.openxmlformats-officedocument.wordprocessingml.document"),
+                (String = "text/html")),
+            headers(("Content-Disposition" = String, description = "The name of the file"),
+                ("Skep-Formatting" = String, description = "Of `docx`: `kept`, `partial` or `plain`"),
+                ("Skep-Note" = String, description = "How the file differs from an exact redline, if it does"))),
+        (status = 404, response = ProblemResponse), (status = 422, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    Query(wanted): Query<Wanted>,
+) -> Result<Response, Problem> {
+    let tenant = caller.tenant;
+    let (document, served) =
+        stored_document(&app, tenant, path?.0.0, Consistency::Linearizable).await?;
+    let to = wanted.to.unwrap_or(document.version);
+    if wanted.from.max(wanted.to) > Some(document.version) {
+        let detail = format!("the newest version is {}", document.version);
+        return Err(Problem::not_found().detail(detail));
+    }
+    if wanted.from > Some(to) {
+        return Err(Problem::malformed("from must not be later than to"));
+    }
+    let download = match wanted.format {
+        Format::Original => original(&app, tenant, &document, to).await?,
+        Format::Docx | Format::Html => Box::pin(tracked(&app, tenant, &document, wanted)).await?,
+    };
+    Ok((Extension(served), download).into_response())
+}
+
+async fn original(
+    app: &App,
+    tenant: TenantId,
+    document: &Document,
+    version: u64,
+) -> Result<Download, Problem> {
+    let Some(kept) = document.file_of(version) else {
+        return Err(Problem::not_found().detail("the document was not made from a DOCX file"));
+    };
+    let _memory = memory::for_read(tenant, kept.file.blob.bytes as usize).await?;
+    let bytes = content(app, tenant, document, &kept.file).await?;
+    let name = kept.file.name.clone().unwrap_or_else(|| title(document));
+    Ok(Download { kind: Kind::Original, name, bytes, notes: Vec::new() })
+}
+
+async fn tracked(
+    app: &App,
+    tenant: TenantId,
+    document: &Document,
+    Wanted { format, from, to }: Wanted,
+) -> Result<Download, Problem> {
+    // The turn bounds the memory of the texts, the edits and the file.
+    let turn = DIFFS.take(tenant, 1, READ_WAIT).await?;
+    let to = to.unwrap_or(document.version);
+    let history = Box::pin(History::read(app, tenant, document, from, to)).await?;
+    let from = history.from;
+    let bytes = history.old.len() + history.new.len() + history.steps.len() * STEP_BYTES;
+    let title = title(document);
+    let name = download::name(&title, from, to);
+    if format == Format::Html {
+        let write = move || {
+            let composed = compose::redline(&history);
+            (export::page(&title, &composed.redline), composed.note, turn)
+        };
+        let (page, note, _) = compute(bytes, write).await.map_err(internal)?;
+        return Ok(Download {
+            kind: Kind::Page,
+            name,
+            bytes: page.into(),
+            notes: Vec::from_iter(note),
+        });
+    }
+    let grant = app.grant(tenant, Demand::default()).await?;
+    let mut file = Bytes::new();
+    let mut file_text = None;
+    if let Some(kept) = document.file_of(from) {
+        file = content(app, tenant, document, &kept.file).await?;
+        // The file is read again, because its version may be gone and the reader may have changed.
+        let items =
+            parsers::read(grant, parsers::Content::Memory(file.clone()), Options::default());
+        file_text = Some(whole_text(items, "").await?.0);
+    }
+    let compare = move || {
+        let untracked = file_text.and_then(|text| compose::difference(&text, &history.old));
+        (untracked, compose::redline(&history), turn)
+    };
+    let (untracked, composed, _turn) =
+        compute(bytes + file.len(), compare).await.map_err(internal)?;
+    let write = |untracked, redline: Redline, file| {
+        parsers::call::<Exported>(grant, Request::Export(Export { untracked, redline }), file)
+    };
+    let mut notes = Vec::from_iter(composed.note);
+    let has_file = !file.is_empty();
+    let exported = match write(untracked, composed.redline.clone(), file).await {
+        Err(ReadError::Time(_) | ReadError::Memory(_) | ReadError::Crashed(_)) if has_file => {
+            notes.push(
+                "the formatting is lost: the original exceeds the limits of an export".into(),
+            );
+            write(None, composed.redline, Bytes::new()).await
+        }
+        outcome => outcome,
+    };
+    let Exported { bytes, formatting, notes: more } = exported.map_err(|error| refused(&error))?;
+    notes.extend(more);
+    Ok(Download { kind: Kind::Tracked(formatting), name, bytes: bytes.into(), notes })
+}
+
+async fn content(
+    app: &App,
+    tenant: TenantId,
+    document: &Document,
+    file: &File,
+) -> Result<Bytes, Problem> {
+    content_of(document.id, app.system.blobs.of(tenant).get(file.blob).await)
+}
+
+fn title(document: &Document) -> String {
+    document.title.clone().filter(|it| !it.trim().is_empty()).unwrap_or_else(|| "document".into())
+}
+
+fn refused(error: &ReadError) -> Problem {
+    let problem = jobs::uploads::unreadable("", error);
+    if matches!(error, ReadError::ShareUsed(_) | ReadError::Unavailable(_)) {
+        return problem;
+    }
+    problem.detail(format!("no DOCX can be made of these versions, so ask for html: {error}"))
+}
