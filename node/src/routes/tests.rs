@@ -8,6 +8,7 @@ use serde_json::Value;
 use web::docs;
 
 mod bodies;
+mod media;
 
 // The program of the package openapi-spec-validator from PyPI, if it is not in PATH.
 const VALIDATOR: &str = "SKEP_OPENAPI_VALIDATOR";

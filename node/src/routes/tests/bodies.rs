@@ -128,6 +128,28 @@ impl Schemas {
         long.into_iter().chain(short).chain(of_items).collect()
     }
 
+    /// Values that a schema allows, with a value of each kind in each place that has no type.
+    fn untyped(&self, schema: &Value) -> Vec<Value> {
+        let schema = self.target(schema);
+        match kind(schema) {
+            "" => vec![json!(3), json!("a"), json!(true), json!([]), json!({})],
+            "array" => self.untyped(&schema["items"]).iter().map(|item| json!([item])).collect(),
+            "object" => {
+                let mut values = Vec::new();
+                for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+                    let of_field = self.untyped(field).into_iter();
+                    values.extend(of_field.map(|value| self.least_with(schema, name, value)));
+                }
+                if schema["additionalProperties"].is_object() {
+                    let of_any = self.untyped(&schema["additionalProperties"]).into_iter();
+                    values.extend(of_any.map(|value| self.least_with(schema, "a", value)));
+                }
+                values
+            }
+            _ => Vec::new(),
+        }
+    }
+
     /// The smallest object, once with each other field.
     fn each_field(&self, schema: &Value) -> Vec<Value> {
         let fields = schema["properties"].as_object().unwrap().iter();
@@ -189,4 +211,23 @@ fn request_bodies_are_accepted_and_refused_as_the_document_says() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(readers.len() >= 40, "{} request types", readers.len());
     assert!(bodies >= 15 && refused > 200, "{bodies} bodies, {refused} refused");
+}
+
+/// A field that must be an object, or of any other kind, has to say so in its schema.
+#[test]
+fn a_field_without_a_type_takes_every_kind_of_value() {
+    let (document, readers) = readers::collect(document);
+    let schemas = Schemas(document);
+    let mut tried = 0;
+    let mut wrong = Vec::new();
+    for (name, &reader) in &readers {
+        let Some(schema) = schemas.0["components"]["schemas"].get(name) else { continue };
+        for body in schemas.untyped(schema) {
+            tried += 1;
+            let found = mistakes(reader, &body);
+            wrong.extend(found.iter().map(|at| format!("{name}: {body} is refused at {at}")));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(tried > 0, "no field is without a type");
 }
