@@ -349,11 +349,6 @@ class ClusterApi(Resource):
         call = Call("POST", "/admin/v1/keys", body=given(body), key=idempotency_key or new_key())
         return self._client.json(NewOperatorKey, call)
 
-    def operator_keys_get(self, id: int, /) -> OperatorKey:
-        """One operator key."""
-        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
-        return self._client.json(OperatorKey, call)
-
     def operator_keys_revoke(
         self,
         id: int,
@@ -364,6 +359,11 @@ class ClusterApi(Resource):
         """Revoke an operator key; the last one that has all rights and does not expire stays."""
         call = Call("DELETE", f"/admin/v1/keys/{segment(id)}", key=idempotency_key or new_key())
         return self._client.json(KeyDeleted, call)
+
+    def operator_keys_get(self, id: int, /) -> OperatorKey:
+        """One operator key."""
+        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
+        return self._client.json(OperatorKey, call)
 
     def nodes_drain(self, id: str, /, *, idempotency_key: str | None = None) -> NodeChange:
         """Drain a node: move leadership and new work away from it; its replicas stay."""
@@ -460,11 +460,6 @@ class ClusterApi(Resource):
 
 
 class ConversationsApi(Resource):
-    def get(self, name: str, /) -> Pages[ConversationTurn]:
-        """The last ten turns of a conversation."""
-        call = Call("GET", f"/v1/conversations/{segment(name)}")
-        return Pages(self._client, ConversationTurn, call)
-
     def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
         """Delete a conversation."""
         call = Call(
@@ -474,12 +469,34 @@ class ConversationsApi(Resource):
         )
         return self._client.json(DeletedRecord, call)
 
+    def get(self, name: str, /) -> Pages[ConversationTurn]:
+        """The last ten turns of a conversation."""
+        call = Call("GET", f"/v1/conversations/{segment(name)}")
+        return Pages(self._client, ConversationTurn, call)
+
 
 class DatasetsApi(Resource):
     def list(self, **query: Unpack[DatasetsListQuery]) -> Pages[Dataset]:
         """Data sets of the tenant, by name."""
         call = Call("GET", "/v1/datasets", query=query)
         return Pages(self._client, Dataset, call)
+
+    def delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a data set; its jobs stay."""
+        call = Call(
+            "DELETE",
+            f"/v1/datasets/{segment(name)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(DeletedRecord, call)
 
     def get(self, name: str, /, **query: Unpack[ReadQuery]) -> Dataset:
         """One data set."""
@@ -504,23 +521,6 @@ class DatasetsApi(Resource):
             if_match=if_match,
         )
         return self._client.json(Dataset, call)
-
-    def delete(
-        self,
-        name: str,
-        /,
-        *,
-        idempotency_key: str | None = None,
-        if_match: int | None = None,
-    ) -> DeletedRecord:
-        """Delete a data set; its jobs stay."""
-        call = Call(
-            "DELETE",
-            f"/v1/datasets/{segment(name)}",
-            key=idempotency_key or new_key(),
-            if_match=if_match,
-        )
-        return self._client.json(DeletedRecord, call)
 
 
 class DocumentsApi(Resource):
@@ -574,11 +574,6 @@ class DocumentsApi(Resource):
         call = Call("GET", "/v1/documents/search", query=query)
         return Pages(self._client, Occurrence, call)
 
-    def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
-        """One document."""
-        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
-        return self._client.json(StoredDocument, call)
-
     def delete(
         self,
         id: str,
@@ -595,6 +590,11 @@ class DocumentsApi(Resource):
             if_match=if_match,
         )
         return self._client.json(DeletedRecord, call)
+
+    def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
+        """One document."""
+        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
+        return self._client.json(StoredDocument, call)
 
     def update(
         self,
@@ -721,6 +721,15 @@ class FeedbackApi(Resource):
         call = Call("GET", "/v1/answers/feedback", query=query)
         return Pages(self._client, Feedback, call)
 
+    def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete the feedback on an answer."""
+        call = Call(
+            "DELETE",
+            f"/v1/answers/{segment(id)}/feedback",
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(DeletedRecord, call)
+
     def create(
         self,
         id: str,
@@ -737,15 +746,6 @@ class FeedbackApi(Resource):
             key=idempotency_key or new_key(),
         )
         return self._client.json(Feedback, call)
-
-    def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete the feedback on an answer."""
-        call = Call(
-            "DELETE",
-            f"/v1/answers/{segment(id)}/feedback",
-            key=idempotency_key or new_key(),
-        )
-        return self._client.json(DeletedRecord, call)
 
 
 class IndexesApi(Resource):
@@ -791,15 +791,15 @@ class JobsApi(JobHelpers):
         call = Call("POST", "/v1/jobs", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Submitted, call)
 
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Job:
-        """One job."""
-        call = Call("GET", f"/v1/jobs/{segment(id)}", query=query)
-        return self._client.json(Job, call)
-
     def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
         """Delete a job that has ended, with its documents and results."""
         call = Call("DELETE", f"/v1/jobs/{segment(id)}", key=idempotency_key or new_key())
         return self._client.json(DeletedRecord, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Job:
+        """One job."""
+        call = Call("GET", f"/v1/jobs/{segment(id)}", query=query)
+        return self._client.json(Job, call)
 
     def cancel(self, id: str, /, *, idempotency_key: str | None = None) -> Job:
         """Cancel a job; documents without a result are not billed."""
@@ -893,15 +893,15 @@ class KeysApi(Resource):
         call = Call("GET", "/v1/keys/usage", query=query)
         return self._client.json(KeyUsage, call)
 
-    def get(self, id: int, /, **query: Unpack[ReadQuery]) -> Key:
-        """One key."""
-        call = Call("GET", f"/v1/keys/{segment(id)}", query=query)
-        return self._client.json(Key, call)
-
     def revoke(self, id: int, /, *, idempotency_key: str | None = None) -> KeyDeleted:
         """Revoke a key."""
         call = Call("DELETE", f"/v1/keys/{segment(id)}", key=idempotency_key or new_key())
         return self._client.json(KeyDeleted, call)
+
+    def get(self, id: int, /, **query: Unpack[ReadQuery]) -> Key:
+        """One key."""
+        call = Call("GET", f"/v1/keys/{segment(id)}", query=query)
+        return self._client.json(Key, call)
 
     def rotate(
         self,
@@ -1300,11 +1300,6 @@ class SchedulesApi(Resource):
         call = Call("POST", "/v1/schedules", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Schedule, call)
 
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
-        """One schedule."""
-        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
-        return self._client.json(Schedule, call)
-
     def delete(
         self,
         id: str,
@@ -1321,6 +1316,11 @@ class SchedulesApi(Resource):
             if_match=if_match,
         )
         return self._client.json(DeletedRecord, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
+        """One schedule."""
+        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
+        return self._client.json(Schedule, call)
 
     def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Schedule:
         """Pause a schedule."""
@@ -1365,11 +1365,6 @@ class SourcesApi(Resource):
         call = Call("GET", "/v1/sources", query=query)
         return Pages(self._client, AnalysisSource, call)
 
-    def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
-        """The baselines of a source."""
-        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
-        return self._client.json(AnalysisSource, call)
-
     def delete(
         self,
         name: str,
@@ -1386,6 +1381,11 @@ class SourcesApi(Resource):
             if_match=if_match,
         )
         return self._client.json(DeletedRecord, call)
+
+    def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
+        """The baselines of a source."""
+        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
+        return self._client.json(AnalysisSource, call)
 
 
 class TenantsApi(Resource):
@@ -1404,11 +1404,6 @@ class TenantsApi(Resource):
         call = Call("POST", "/v1/tenants", body=given(body), key=idempotency_key or new_key())
         return self._client.json(NewTenant, call)
 
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
-        """One tenant."""
-        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
-        return self._client.json(Tenant, call)
-
     def delete(
         self,
         id: str,
@@ -1425,6 +1420,11 @@ class TenantsApi(Resource):
             if_match=if_match,
         )
         return self._client.json(TenantDeleted, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
+        """One tenant."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
+        return self._client.json(Tenant, call)
 
     def update(
         self,
@@ -1520,11 +1520,6 @@ class UploadsApi(UploadHelpers):
         call = Call("POST", "/v1/uploads", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Upload, call)
 
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
-        """One file."""
-        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
-        return self._client.json(UploadedFile, call)
-
     def delete(
         self,
         id: str,
@@ -1541,6 +1536,11 @@ class UploadsApi(UploadHelpers):
             if_match=if_match,
         )
         return self._client.json(DeletedRecord, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
+        """One file."""
+        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
+        return self._client.json(UploadedFile, call)
 
     def complete(self, id: str, /, *, idempotency_key: str | None = None) -> UploadedFile:
         """Complete a file, so that its content no longer changes."""
@@ -1566,6 +1566,11 @@ class UsersApi(Resource):
         call = Call("GET", "/v1/users", query=query)
         return Pages(self._client, User, call)
 
+    def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a user; the tokens end at once."""
+        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
+        return self._client.json(DeletedRecord, call)
+
     def put(
         self,
         name: str,
@@ -1584,11 +1589,6 @@ class UsersApi(Resource):
             if_match=if_match,
         )
         return self._client.json(User, call)
-
-    def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete a user; the tokens end at once."""
-        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
-        return self._client.json(DeletedRecord, call)
 
     def create_token(
         self,
@@ -1624,11 +1624,6 @@ class WatchesApi(Resource):
         call = Call("POST", "/v1/watches", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Watch, call)
 
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
-        """One watch."""
-        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
-        return self._client.json(Watch, call)
-
     def delete(
         self,
         id: str,
@@ -1645,6 +1640,11 @@ class WatchesApi(Resource):
             if_match=if_match,
         )
         return self._client.json(DeletedRecord, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
+        """One watch."""
+        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
+        return self._client.json(Watch, call)
 
     def events(self, id: str, /, **query: Unpack[ListQuery]) -> Pages[WatchEvent]:
         """The last 100 events of a watch."""
@@ -1693,11 +1693,6 @@ class WebhooksApi(Resource):
         )
         return self._client.json(WebhookDelivery, call)
 
-    def get(self, id: str | int, /, **query: Unpack[ReadQuery]) -> Webhook:
-        """One webhook."""
-        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
-        return self._client.json(Webhook, call)
-
     def delete(
         self,
         id: str | int,
@@ -1714,6 +1709,11 @@ class WebhooksApi(Resource):
             if_match=if_match,
         )
         return self._client.json(DeletedWebhook, call)
+
+    def get(self, id: str | int, /, **query: Unpack[ReadQuery]) -> Webhook:
+        """One webhook."""
+        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
+        return self._client.json(Webhook, call)
 
     def deliveries(
         self,

@@ -294,14 +294,14 @@ export class ClusterApi extends Resource {
     return this.client.json({ method: 'POST', path: '/admin/v1/keys', body, options });
   }
 
-  /** One operator key. */
-  operatorKeysGet(id: number, options?: CallOptions): Promise<OperatorKey> {
-    return this.client.json({ method: 'GET', path: path`/admin/v1/keys/${id}`, options });
-  }
-
   /** Revoke an operator key; the last one that has all rights and does not expire stays. */
   operatorKeysRevoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
     return this.client.json({ method: 'DELETE', path: path`/admin/v1/keys/${id}`, options });
+  }
+
+  /** One operator key. */
+  operatorKeysGet(id: number, options?: CallOptions): Promise<OperatorKey> {
+    return this.client.json({ method: 'GET', path: path`/admin/v1/keys/${id}`, options });
   }
 
   /** Drain a node: move leadership and new work away from it; its replicas stay. */
@@ -370,14 +370,14 @@ export class ClusterApi extends Resource {
 }
 
 export class ConversationsApi extends Resource {
-  /** The last ten turns of a conversation. */
-  get(name: string, options?: CallOptions): List<ConversationTurn> {
-    return new List(this.client, { method: 'GET', path: path`/v1/conversations/${name}`, options });
-  }
-
   /** Delete a conversation. */
   delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/conversations/${name}`, options });
+  }
+
+  /** The last ten turns of a conversation. */
+  get(name: string, options?: CallOptions): List<ConversationTurn> {
+    return new List(this.client, { method: 'GET', path: path`/v1/conversations/${name}`, options });
   }
 }
 
@@ -385,6 +385,11 @@ export class DatasetsApi extends Resource {
   /** Data sets of the tenant, by name. */
   list(query: DatasetsListQuery = {}, options?: CallOptions): List<Dataset> {
     return new List(this.client, { method: 'GET', path: '/v1/datasets', query, options });
+  }
+
+  /** Delete a data set; its jobs stay. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/datasets/${name}`, options });
   }
 
   /** One data set. */
@@ -395,11 +400,6 @@ export class DatasetsApi extends Resource {
   /** Create or replace a data set. */
   put(name: string, body: PutDataset = {}, options?: CallOptions): Promise<Dataset> {
     return this.client.json({ method: 'PUT', path: path`/v1/datasets/${name}`, body, options });
-  }
-
-  /** Delete a data set; its jobs stay. */
-  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/datasets/${name}`, options });
   }
 }
 
@@ -429,14 +429,14 @@ export class DocumentsApi extends Resource {
     return new List(this.client, { method: 'GET', path: '/v1/documents/search', query, options });
   }
 
-  /** One document. */
-  get(id: string, query: DocumentsGetQuery = {}, options?: CallOptions): Promise<StoredDocument> {
-    return this.client.json({ method: 'GET', path: path`/v1/documents/${id}`, query, options });
-  }
-
   /** Delete a document with all its versions. */
   delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/documents/${id}`, options });
+  }
+
+  /** One document. */
+  get(id: string, query: DocumentsGetQuery = {}, options?: CallOptions): Promise<StoredDocument> {
+    return this.client.json({ method: 'GET', path: path`/v1/documents/${id}`, query, options });
   }
 
   /** Replace the title or the metadata of a document. */
@@ -537,6 +537,11 @@ export class FeedbackApi extends Resource {
     return new List(this.client, { method: 'GET', path: '/v1/answers/feedback', query, options });
   }
 
+  /** Delete the feedback on an answer. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/answers/${id}/feedback`, options });
+  }
+
   /** Rate an answer, or replace its rating. */
   create(id: string, body: NewFeedback, options?: CallOptions): Promise<Feedback> {
     return this.client.json({
@@ -545,11 +550,6 @@ export class FeedbackApi extends Resource {
       body,
       options,
     });
-  }
-
-  /** Delete the feedback on an answer. */
-  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/answers/${id}/feedback`, options });
   }
 }
 
@@ -581,14 +581,14 @@ export class JobsApi extends JobHelpers {
     return this.client.json({ method: 'POST', path: '/v1/jobs', body, options });
   }
 
-  /** One job. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Job> {
-    return this.client.json({ method: 'GET', path: path`/v1/jobs/${id}`, query, options });
-  }
-
   /** Delete a job that has ended, with its documents and results. */
   delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/jobs/${id}`, options });
+  }
+
+  /** One job. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Job> {
+    return this.client.json({ method: 'GET', path: path`/v1/jobs/${id}`, query, options });
   }
 
   /** Cancel a job; documents without a result are not billed. */
@@ -693,14 +693,14 @@ export class KeysApi extends Resource {
     return this.client.json({ method: 'GET', path: '/v1/keys/usage', query, options });
   }
 
-  /** One key. */
-  get(id: number, query: ReadQuery = {}, options?: CallOptions): Promise<Key> {
-    return this.client.json({ method: 'GET', path: path`/v1/keys/${id}`, query, options });
-  }
-
   /** Revoke a key. */
   revoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
     return this.client.json({ method: 'DELETE', path: path`/v1/keys/${id}`, options });
+  }
+
+  /** One key. */
+  get(id: number, query: ReadQuery = {}, options?: CallOptions): Promise<Key> {
+    return this.client.json({ method: 'GET', path: path`/v1/keys/${id}`, query, options });
   }
 
   /** Replace a key by a new one. */
@@ -977,14 +977,14 @@ export class SchedulesApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/schedules', body, options });
   }
 
-  /** One schedule. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Schedule> {
-    return this.client.json({ method: 'GET', path: path`/v1/schedules/${id}`, query, options });
-  }
-
   /** Delete a schedule and its runs. */
   delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/schedules/${id}`, options });
+  }
+
+  /** One schedule. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Schedule> {
+    return this.client.json({ method: 'GET', path: path`/v1/schedules/${id}`, query, options });
   }
 
   /** Pause a schedule. */
@@ -1026,14 +1026,14 @@ export class SourcesApi extends Resource {
     return new List(this.client, { method: 'GET', path: '/v1/sources', query, options });
   }
 
-  /** The baselines of a source. */
-  get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<AnalysisSource> {
-    return this.client.json({ method: 'GET', path: path`/v1/sources/${name}`, query, options });
-  }
-
   /** Delete the baselines of a source, so that it learns anew. */
   delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/sources/${name}`, options });
+  }
+
+  /** The baselines of a source. */
+  get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<AnalysisSource> {
+    return this.client.json({ method: 'GET', path: path`/v1/sources/${name}`, query, options });
   }
 }
 
@@ -1048,14 +1048,14 @@ export class TenantsApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/tenants', body, options });
   }
 
-  /** One tenant. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Tenant> {
-    return this.client.json({ method: 'GET', path: path`/v1/tenants/${id}`, query, options });
-  }
-
   /** Delete a tenant with its keys and jobs. */
   delete(id: string, options?: CallOptions): Promise<TenantDeleted> {
     return this.client.json({ method: 'DELETE', path: path`/v1/tenants/${id}`, options });
+  }
+
+  /** One tenant. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Tenant> {
+    return this.client.json({ method: 'GET', path: path`/v1/tenants/${id}`, query, options });
   }
 
   /** Change a tenant. */
@@ -1100,14 +1100,14 @@ export class UploadsApi extends UploadHelpers {
     return this.client.json({ method: 'POST', path: '/v1/uploads', body, options });
   }
 
-  /** One file. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<UploadedFile> {
-    return this.client.json({ method: 'GET', path: path`/v1/uploads/${id}`, query, options });
-  }
-
   /** Delete a file; jobs and documents keep their texts. */
   delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/uploads/${id}`, options });
+  }
+
+  /** One file. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<UploadedFile> {
+    return this.client.json({ method: 'GET', path: path`/v1/uploads/${id}`, query, options });
   }
 
   /** Complete a file, so that its content no longer changes. */
@@ -1134,14 +1134,14 @@ export class UsersApi extends Resource {
     return new List(this.client, { method: 'GET', path: '/v1/users', query, options });
   }
 
-  /** Create a user or change the role. */
-  put(name: string, body: PutUser, options?: CallOptions): Promise<User> {
-    return this.client.json({ method: 'PUT', path: path`/v1/users/${name}`, body, options });
-  }
-
   /** Delete a user; the tokens end at once. */
   delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/users/${name}`, options });
+  }
+
+  /** Create a user or change the role. */
+  put(name: string, body: PutUser, options?: CallOptions): Promise<User> {
+    return this.client.json({ method: 'PUT', path: path`/v1/users/${name}`, body, options });
   }
 
   /** Issue an access token; its requests count against the limits of the calling API key. */
@@ -1170,14 +1170,14 @@ export class WatchesApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/watches', body, options });
   }
 
-  /** One watch. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Watch> {
-    return this.client.json({ method: 'GET', path: path`/v1/watches/${id}`, query, options });
-  }
-
   /** Delete a watch and its events. */
   delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/watches/${id}`, options });
+  }
+
+  /** One watch. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Watch> {
+    return this.client.json({ method: 'GET', path: path`/v1/watches/${id}`, query, options });
   }
 
   /** The last 100 events of a watch. */
@@ -1221,14 +1221,14 @@ export class WebhooksApi extends Resource {
     });
   }
 
-  /** One webhook. */
-  get(id: string | number, query: ReadQuery = {}, options?: CallOptions): Promise<Webhook> {
-    return this.client.json({ method: 'GET', path: path`/v1/webhooks/${id}`, query, options });
-  }
-
   /** Delete a webhook; its pending deliveries are dropped. */
   delete(id: string | number, options?: CallOptions): Promise<DeletedWebhook> {
     return this.client.json({ method: 'DELETE', path: path`/v1/webhooks/${id}`, options });
+  }
+
+  /** One webhook. */
+  get(id: string | number, query: ReadQuery = {}, options?: CallOptions): Promise<Webhook> {
+    return this.client.json({ method: 'GET', path: path`/v1/webhooks/${id}`, query, options });
   }
 
   /** Deliveries of a webhook, in the order of their events. */
