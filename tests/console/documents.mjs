@@ -62,10 +62,10 @@ test('a Word file is redlined, and comes back with tracked changes', () =>
     await tab.getByRole('link', { name: 'lease.docx' }).click();
     await preview(tab, '30 days', 'three months');
     await tab.getByLabel('Comment').fill('Too short.');
-    await tab.getByLabel('Author').fill('Ada');
+    await tab.getByLabel('Author').fill('Buyer');
     await tab.locator('ins').waitFor();
     await press(tab, 'Store 1 change');
-    await tab.getByRole('listitem').filter({ hasText: /Version 2.*Ada.*Too short\./u }).waitFor();
+    await tab.getByRole('listitem').filter({ hasText: /Version 2.*Buyer.*Too short\./u }).waitFor();
     await tab.locator('ins').waitFor();
     const shown = await textsOf(tab, 'h2, del, ins, th');
     assert.deepEqual(shown, ['Lease of Elm Court', '1. Notice', '30 days', 'three months', 'Item', 'Amount']);

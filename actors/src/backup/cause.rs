@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_directory_is_told_without_the_words_of_the_library() {
+    fn a_missing_directory_is_reported_without_the_words_of_the_library() {
         let dir = tempfile::tempdir().unwrap();
         let error = LocalFileSystem::new_with_prefix(dir.path().join("absent")).unwrap_err();
         assert_eq!(plain(&error), "no such file or directory");

@@ -175,6 +175,7 @@ impl Route {
             "/v1/mbom" | "/v1/extract" | "/v1/anonymize" => 16 << 20,
             "/v1/documents" | "/v1/documents/{id}/text" => 64 << 20,
             "/redline/documents" | "/redline/documents/{id}/append" => 64 << 20,
+            "/v1/documents/batch" => 24 << 20,
             path if path.contains("/redline") || path == "/anno/v1/semantic/index" => 24 << 20,
             _ => 1 << 20,
         }

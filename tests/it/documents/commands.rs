@@ -233,11 +233,11 @@ async fn a_file_of_the_other_side_is_a_version_with_its_author_and_its_diff() {
         desk.write("theirs.docx", letter("", "Pay in 45 days."))?;
         desk.write("scan.gif", b"GIF89a\x01\0\x01\0\0\0\0")?;
         desk.shell().says(&[(&*format!("documents put {id} scan.gif"), 8, "scan.gif: ")]).await?;
-        let put = format!("documents put {id} theirs.docx --author Ada --comment Longer");
+        let put = format!("documents put {id} theirs.docx --author Buyer --comment Longer");
         same("file", &desk.one(&put).await?["file"]["name"], &json!("theirs.docx"))?;
         let versions = desk.shell().json(&format!("documents versions {id}")).await?;
         let remarks = json!([versions[1]["author_name"], versions[1]["comment"]]);
-        same("remarks", remarks, json!(["Ada", "Longer"]))?;
+        same("remarks", remarks, json!(["Buyer", "Longer"]))?;
         let diff = desk.shell().json(&format!("documents diff {id}")).await?;
         let change = json!({"start": 7, "end": 9, "text": "45", "old": "30", "before": "Pay in ", "after": " days."});
         same("diff", diff.first(), Some(&change))?;

@@ -56,7 +56,7 @@ fn changes(file: &[u8]) -> Result<Vec<String>> {
 async fn changed_text(cluster: &Cluster, tenant: &Tenant<'_>) -> Result<String> {
     let new = json!({"title": "Öl/Gas", "text": "Pay <b> in 30 days."});
     let id = text(&tenant.post("/v1/documents", new).await?.ok(201)?, "id")?;
-    let next = json!({"text": "Pay <b> in 60 days.", "author": "Ann", "comment": "More time"});
+    let next = json!({"text": "Pay <b> in 60 days.", "author": "Buyer", "comment": "More time"});
     let target = format!("/v1/documents/{id}/text");
     call(cluster, 0, &tenant.key, "PUT", &target, Some(&next)).await?.ok(200)?;
     Ok(format!("/v1/documents/{id}/export"))
@@ -75,10 +75,10 @@ async fn a_contract_comes_back_with_the_changes_of_both_sides_after_its_uploads_
         let stored = tenant.post("/v1/documents", json!({"file_id": first})).await?.ok(201)?;
         let id = text(&stored, "id")?;
         let change = json!({"target": {"text": "30"}, "replacement": "45"});
-        let redline = json!({"documents": [{"id": id, "changes": [change]}], "author": "Ann",
+        let redline = json!({"documents": [{"id": id, "changes": [change]}], "author": "Buyer",
             "comment": "More time"});
         tenant.post("/v1/documents/redline", redline).await?.ok(200)?;
-        let next = json!({"file_id": second, "author": "Bob"});
+        let next = json!({"file_id": second, "author": "Seller"});
         let target = format!("/v1/documents/{id}/text");
         call(cluster, 0, &tenant.key, "PUT", &target, Some(&next)).await?.ok(200)?;
         client.delete_file(first).await?;
@@ -94,11 +94,11 @@ async fn a_contract_comes_back_with_the_changes_of_both_sides_after_its_uploads_
         };
         let (formatting, all) = export("--format docx").await?;
         same("the formatting", formatting, json!("kept"))?;
-        let wanted = "del Ann 30|ins Ann 45|ins Bob Tax is extra.|ins Bob no ";
+        let wanted = "del Buyer 30|ins Buyer 45|ins Seller Tax is extra.|ins Seller no ";
         same("all changes", &*changes(&all)?.join("|"), wanted)?;
         ensure!(entry(&all, "word/comments.xml")?.contains("More time"), "the comment is missing");
         let (_, last) = export("--from 2").await?;
-        same("Bob's changes", changes(&last)?, changes(&all)?.split_off(2))?;
+        same("Seller's changes", changes(&last)?, changes(&all)?.split_off(2))?;
         ensure!(entry(&last, "word/document.xml")?.contains(">45<"), "version 2 is not applied");
         ensure!(export("--format original --to 2").await?.1 == ours, "the original differs");
         Ok(())
@@ -113,7 +113,7 @@ async fn a_text_becomes_a_plain_file_or_a_page_that_runs_nothing() {
         let target = changed_text(cluster, &tenant).await?;
         let file = call(cluster, 1, &tenant.key, "GET", &target, None).await?;
         same("the formatting", file.header("skep-formatting"), Some("plain"))?;
-        same("the changes", &*changes(&file.body)?.join("|"), "del Ann 30|ins Ann 60")?;
+        same("the changes", &*changes(&file.body)?.join("|"), "del Buyer 30|ins Buyer 60")?;
         let name =
             "attachment; filename=\"_l_Gas-v1-v2.docx\"; filename*=UTF-8''%C3%96l_Gas-v1-v2.docx";
         same("the name", file.header("content-disposition"), Some(name))?;
@@ -123,7 +123,8 @@ async fn a_text_becomes_a_plain_file_or_a_page_that_runs_nothing() {
         let policy = page.header("content-security-policy").unwrap_or_default();
         ensure!(policy.starts_with("default-src 'none'"), "{policy}");
         same("sniffing", page.header("x-content-type-options"), Some("nosniff"))?;
-        for piece in ["Pay &lt;b&gt; in <del ", ">30</del>", ">60</ins>", "<b>Ann</b>", "More time"]
+        for piece in
+            ["Pay &lt;b&gt; in <del ", ">30</del>", ">60</ins>", "<b>Buyer</b>", "More time"]
         {
             ensure!(page.text().contains(piece), "{piece} is missing in {}", page.text());
         }

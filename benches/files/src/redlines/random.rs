@@ -45,7 +45,7 @@ pub(super) fn change(old: &str, random: &mut StdRng) -> Changed {
         date: "2026-01-31T12:00:00Z".to_owned(),
         comment: comment.map(str::to_owned),
     };
-    let revisions = vec![revision("Ann", Some("As agreed.")), revision("Bob", None)];
+    let revisions = vec![revision("Buyer", Some("As agreed.")), revision("Seller", None)];
     Changed { redline: Redline::new(pieces, revisions), new, touched }
 }
 

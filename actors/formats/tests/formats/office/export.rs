@@ -32,7 +32,7 @@ fn redline(marked: &str, comment: Option<&str>) -> Redline {
         rest = after;
     }
     pieces.push((rest, Fate::Kept));
-    let author = "Ann <\"A\">".to_owned();
+    let author = "Buyer <\"A\">".to_owned();
     let date = "2026-01-31T12:00:00Z".to_owned();
     Redline::new(pieces, vec![Revision { author, date, comment: comment.map(str::to_owned) }])
 }
@@ -251,7 +251,7 @@ fn a_comment_covers_its_change_and_joins_those_of_the_original() {
     let bytes = export::docx(&docx(&paragraph("a b c"), &others), export).expect("a file").bytes;
     assert_eq!(shown(&bytes, BODY), "a «[-b-]{+x+}» c¶");
     assert_eq!(shown(&bytes, "word/remarks.xml"), "Old¶Too¶long¶");
-    assert!(entry(&bytes, "word/remarks.xml").contains(r#"w:id="4" w:author="Ann &lt;&quot;A"#));
+    assert!(entry(&bytes, "word/remarks.xml").contains(r#"w:id="4" w:author="Buyer &lt;&quot;A"#));
 }
 
 #[test]
@@ -281,7 +281,7 @@ fn a_page_has_the_text_of_users_only_as_text() {
     let page = export::page("<i>", &redline("<p> [-a-]{+<script>+}", Some("</li>")));
     let wanted = [
         "<h1>&lt;i&gt;</h1>",
-        "&lt;p&gt; <del datetime=\"2026-01-31T12:00:00Z\" title=\"Ann &lt;&quot;A&quot;&gt;, 2026",
+        "&lt;p&gt; <del datetime=\"2026-01-31T12:00:00Z\" title=\"Buyer &lt;&quot;A&quot;&gt;, 2026",
         ">&lt;script&gt;</ins>",
         ">&lt;/li&gt;</p>",
     ];
