@@ -68,6 +68,7 @@ pub(crate) fn read_traced(
     reader.read_margins("footer", sink);
     reader.package.content.hide(flow::UNMARKED, flow::trimmed(&reader.body.unmarked));
     *trace = reader.body.trace;
+    trace.has_hidden_text = reader.body.review.hidden_runs > 0;
     reader.body.review.report(sink)?;
     reader.package.finish(sink)
 }

@@ -141,5 +141,6 @@ fn review(top: Element<'_>) -> Review {
         insertions: count("insertion"),
         deletions: count("deletion"),
         comments: count("annotation"),
+        ..Review::default()
     }
 }

@@ -17,6 +17,7 @@ pub(crate) const RECORDINGS: &str =
 pub(crate) const FONTS: &str = "eot fntdata odttf otf ttc ttf woff woff2";
 const CHANGES_NOTE: &str = "open tracked changes are read as accepted";
 const COMMENTS_NOTE: &str = "comments are left out";
+const HIDDEN_NOTE: &str = "hidden text is left out";
 
 /// The kinds of entries by the beginning of their path, in lower case and without the folder of the application.
 /// The first match counts.
@@ -137,12 +138,17 @@ pub(crate) struct Review {
     pub(crate) insertions: usize,
     pub(crate) deletions: usize,
     pub(crate) comments: usize,
+    pub(crate) hidden_runs: usize,
 }
 
 impl Review {
     /// The entry for a note of [`Self::report`], where the output has no notes.
     pub(crate) fn unread(note: String) -> Option<Unread> {
-        let parts = [(CHANGES_NOTE, "tracked changes"), (COMMENTS_NOTE, "comments")];
+        let parts = [
+            (CHANGES_NOTE, "tracked changes"),
+            (COMMENTS_NOTE, "comments"),
+            (HIDDEN_NOTE, "hidden text"),
+        ];
         let (_, part) = parts.into_iter().find(|(start, _)| note.starts_with(start))?;
         Some(Unread { part: part.to_owned(), reason: note })
     }
@@ -159,6 +165,9 @@ impl Review {
         }
         if self.comments > 0 {
             sink.note(format!("{COMMENTS_NOTE}: {}", self.comments))?;
+        }
+        if self.hidden_runs > 0 {
+            sink.note(format!("{HIDDEN_NOTE}: {}", counted(self.hidden_runs, "run")))?;
         }
         Ok(())
     }

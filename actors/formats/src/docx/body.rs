@@ -158,7 +158,7 @@ impl Body {
         let is_continued = end.is_some_and(is_deleted)
             || self.styles.of_run(end).over(look).is_hidden == Some(true);
         let label = if is_continued { None } else { self.numbering.next(look, style.as_deref()) };
-        let start = *paragraph.start.get_or_insert(self.trace.position());
+        let start = *paragraph.start.get_or_insert_with(|| self.trace.position());
         self.push_runs(element, look, paragraph);
         if std::mem::take(&mut paragraph.has_hidden_runs) {
             // Other programs read hidden words in their sentence, so the scan gets the paragraph as a whole.
@@ -179,7 +179,11 @@ impl Body {
             match element.name() {
                 "pPr" | "rPr" | "sdtPr" | "del" | "moveFrom" | "rt" => {}
                 "r" => match self.styles.of_run(element.child("rPr")).over(look) {
-                    Look { is_hidden: Some(true), .. } => paragraph.has_hidden_runs = true,
+                    Look { is_hidden: Some(true), .. } => {
+                        paragraph.has_hidden_runs = true;
+                        let has_words = element.all("t").any(|it| !it.text().trim().is_empty());
+                        self.review.hidden_runs += usize::from(has_words);
+                    }
                     look => self.push_runs(element, look, paragraph),
                 },
                 "drawing" | "pict" | "object" | "txbxContent" => {

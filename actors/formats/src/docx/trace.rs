@@ -13,6 +13,7 @@ pub(crate) struct Trace {
     pub(crate) tokens: Vec<Token>,
     /// The entries that were read, beginning with the main one.
     pub(crate) parts: Vec<Part>,
+    pub(crate) has_hidden_text: bool,
 }
 
 /// An entry with text.

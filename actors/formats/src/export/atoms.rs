@@ -134,8 +134,8 @@ fn by_lines<'a>(pieces: &'a [Piece], ends: &HashSet<usize>) -> Vec<Item<'a>> {
                     first_deleted_end = None;
                 }
                 for text in lines_and_breaks(text) {
-                    first_deleted_end =
-                        first_deleted_end.or(ends.contains(&position).then_some(deleted.len()));
+                    first_deleted_end = first_deleted_end
+                        .or_else(|| ends.contains(&position).then_some(deleted.len()));
                     deleted.push((text, fate));
                     position += text.len();
                 }

@@ -160,7 +160,7 @@ impl<'a> Blocks<'a> {
         let row = self.original.element(model);
         let models: Vec<_> = row.children().filter(|child| child.name() == "tc").collect();
         let new_cell = |number: usize| {
-            let model = models.get(number).or(models.last());
+            let model = models.get(number).or_else(|| models.last());
             let first = model.and_then(|cell| cell.child("p"));
             let first = first.filter(|it| it.all("numPr").next().is_none());
             let look = first.and_then(|it| it.child("r")?.child("rPr"));

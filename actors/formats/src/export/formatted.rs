@@ -47,12 +47,28 @@ struct Tracked<'a> {
 }
 
 pub(super) fn write(file: &[u8], export: &Export) -> Result<Exported, Unfit> {
-    let first = Original::read(file)?;
-    let has_tracked_changes = first.has_tracked_changes();
-    let Some(untracked) = &export.untracked else {
-        return finish(&track(&first, &export.redline)?, has_tracked_changes);
+    let original = Original::read(file)?;
+    // The texts of the versions have these changes accepted. Left open, they could be rejected into a text that no
+    // version had.
+    let Some(accepted) = resolve::accepted(&original)? else {
+        return write_into(&original, export);
     };
-    let before = track(&first, untracked)?;
+    let settled = Original::read(&accepted)?;
+    if !check::lines(&settled.text).eq(check::lines(&original.text)) {
+        return Err(Unfit::Unusual);
+    }
+    let mut exported = write_into(&settled, export)?;
+    exported
+        .notes
+        .push("the original has tracked changes of its own, which are accepted".to_owned());
+    Ok(exported)
+}
+
+fn write_into(first: &Original<'_>, export: &Export) -> Result<Exported, Unfit> {
+    let Some(untracked) = &export.untracked else {
+        return finish(&track(first, &export.redline)?, first);
+    };
+    let before = track(first, untracked)?;
     let mut second = Original::read(&before.accepted)?;
     // The old text may have other numbers than Word has counted by now, and the tokens must match it.
     let counted = second.trace.tokens.iter_mut().filter(|token| token.kind.is_counted());
@@ -62,10 +78,10 @@ pub(super) fn write(file: &[u8], export: &Export) -> Result<Exported, Unfit> {
     let mut tracked = track(&second, &export.redline)?;
     tracked.widened += before.widened;
     tracked.is_renumbered |= before.is_renumbered;
-    finish(&tracked, has_tracked_changes)
+    finish(&tracked, first)
 }
 
-fn finish(tracked: &Tracked<'_>, has_tracked_changes: bool) -> Result<Exported, Unfit> {
+fn finish(tracked: &Tracked<'_>, original: &Original<'_>) -> Result<Exported, Unfit> {
     let Tracked { widened, is_renumbered, has_orphans, .. } = *tracked;
     let widening = format!(
         "Word cannot track some changes exactly, so more text is replaced and may look different (places: {widened})"
@@ -74,7 +90,7 @@ fn finish(tracked: &Tracked<'_>, has_tracked_changes: bool) -> Result<Exported, 
         (widened > 0, &*widening),
         (is_renumbered, "Word counts clauses and notes anew, so some numbers differ from the text"),
         (has_orphans, "a note is deleted together with its mark, although the text still has it"),
-        (has_tracked_changes, "the original has tracked changes of its own, which stay open"),
+        (original.trace.has_hidden_text, "the original has hidden text, which stays in the file"),
     ];
     let notes = notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned());
     let formatting = if widened > 0 { Formatting::Partial } else { Formatting::Kept };

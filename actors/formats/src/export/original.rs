@@ -52,11 +52,6 @@ impl<'a> Original<'a> {
         Ok(Self { file, text, trace, trees, parents, namespace, own })
     }
 
-    pub(super) fn has_tracked_changes(&self) -> bool {
-        let mut elements = self.trees.iter().flat_map(|tree| tree.top().descendants());
-        elements.any(|element| matches!(element.name(), "ins" | "del" | "moveFrom" | "moveTo"))
-    }
-
     pub(super) fn element(&self, token: &Token) -> Element<'_> {
         self.trees[token.part].element(token.node)
     }

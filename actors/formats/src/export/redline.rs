@@ -130,16 +130,13 @@ impl Change {
             return after;
         }
         let sides = [&self.deleted, &self.inserted];
-        let starts_word = sides
-            .iter()
-            .any(|side| side.first().map_or(after, |piece| &piece.text).starts_with(is_in_word));
+        let firsts = sides.map(|side| side.first().map_or(after, |it| &it.text).chars().next());
         let kept = before.last().filter(|it| it.fate == Fate::Kept).map_or("", |it| &it.text);
-        let ends_word =
-            sides.iter().any(|side| side.last().map_or(kept, |it| &it.text).ends_with(is_in_word));
-        let head_bytes = if starts_word { word_bytes(kept.chars().rev()) } else { 0 };
+        let lasts = sides.map(|side| side.last().map_or(kept, |it| &it.text).chars().next_back());
+        let head_bytes = word_bytes(firsts, kept.chars().rev());
         let head = before.last_mut().map(|it| it.text.split_off(it.text.len() - head_bytes));
         before.pop_if(|piece| piece.text.is_empty());
-        let (tail, rest) = after.split_at(if ends_word { word_bytes(after.chars()) } else { 0 });
+        let (tail, rest) = after.split_at(word_bytes(lasts, after.chars()));
         for (side, fate) in [
             (&mut self.deleted, Fate::Deleted(revision)),
             (&mut self.inserted, Fate::Inserted(revision)),
@@ -183,10 +180,25 @@ fn push(pieces: &mut Vec<Piece>, text: &str, fate: Fate) {
     }
 }
 
-fn word_bytes(characters: impl Iterator<Item = char>) -> usize {
-    let word: Vec<_> =
-        characters.take_while(|next| is_in_word(*next)).take(WORD_CHARS_MAX).collect();
-    if word.len() == WORD_CHARS_MAX { 0 } else { word.into_iter().map(char::len_utf8).sum() }
+/// The bytes of the characters that continue a word with one of these edges. An amount such as `1,300.50` is a word.
+fn word_bytes(edges: [Option<char>; 2], characters: impl Iterator<Item = char>) -> usize {
+    let Some(mut last) = edges.into_iter().flatten().find(|edge| is_in_word(*edge)) else {
+        return 0;
+    };
+    let mut characters = characters.peekable();
+    let mut bytes = 0;
+    for _ in 0..WORD_CHARS_MAX {
+        let Some(next) = characters.next() else { return bytes };
+        let joins_digits = matches!(next, ',' | '.')
+            && last.is_ascii_digit()
+            && characters.peek().is_some_and(char::is_ascii_digit);
+        if !is_in_word(next) && !joins_digits {
+            return bytes;
+        }
+        bytes += next.len_utf8();
+        last = next;
+    }
+    0
 }
 
 /// Raised digits are numeric, but belong to no word.

@@ -1,19 +1,27 @@
-//! Accepts or rejects the tracked changes of an export, as Word does. Those of its original stay open.
+//! Accepts or rejects tracked changes, as Word does.
 
 use super::markup::{DECLARATION, Own};
+use super::original::Original;
 use super::pack::{Draft, FORMAT};
 use super::redline::Side;
 use crate::error::ReadError;
-use crate::xml::{Element, Tree};
+use crate::xml::{Element, Tree, is_among};
+
+/// The marks of tracked text.
+const CHANGES: &str = "ins del moveFrom moveTo";
+/// Records of earlier formatting and the edges of moved text. They go away when the changes are accepted.
+const RECORDS: &str = "rPrChange pPrChange sectPrChange tblPrChange tblPrExChange tblGridChange trPrChange \
+    tcPrChange numberingChange cellIns cellDel cellMerge moveFromRangeStart moveFromRangeEnd moveToRangeStart \
+    moveToRangeEnd";
 
 struct Resolver {
-    /// The name of the marks whose content goes away.
+    /// The names of the marks whose content goes away.
     dropped: &'static str,
-    /// The sorted indexes of the marks of the export.
+    /// The sorted indexes of the marks to resolve.
     marks: Vec<usize>,
 }
 
-/// The file with only one side of the changes.
+/// The file with only one side of the changes of an export.
 pub(super) fn file(draft: &Draft<'_>, side: Side, own: Own) -> Result<Vec<u8>, ReadError> {
     let mut resolved = Draft { original: draft.original, ..Draft::default() };
     for (name, xml) in &draft.entries {
@@ -24,14 +32,32 @@ pub(super) fn file(draft: &Draft<'_>, side: Side, own: Own) -> Result<Vec<u8>, R
         };
         let marks = tree.top().descendants().filter(is_own).map(Element::index).collect();
         let resolver = Resolver { dropped: if side == Side::Old { "ins" } else { "del" }, marks };
-        let mut xml = DECLARATION.to_owned();
-        resolver.push_children(tree.top(), &mut xml);
-        resolved.entries.insert(name.clone(), xml);
+        resolved.entries.insert(name.clone(), resolver.xml(&tree));
     }
     resolved.pack()
 }
 
+/// The original with its own tracked changes accepted; `None` if it has none.
+pub(super) fn accepted(original: &Original<'_>) -> Result<Option<Vec<u8>>, ReadError> {
+    let mut resolved = Draft { original: original.file, ..Draft::default() };
+    let is_mark = |it: &Element<'_>| is_among(CHANGES, it.name()) || is_among(RECORDS, it.name());
+    for (part, tree) in original.trace.parts.iter().zip(&original.trees) {
+        let marks: Vec<_> = tree.top().descendants().filter(is_mark).map(Element::index).collect();
+        if !marks.is_empty() {
+            let resolver = Resolver { dropped: "del moveFrom", marks };
+            resolved.entries.insert(part.entry.clone(), resolver.xml(tree));
+        }
+    }
+    (!resolved.entries.is_empty()).then(|| resolved.pack()).transpose()
+}
+
 impl Resolver {
+    fn xml(&self, tree: &Tree) -> String {
+        let mut xml = DECLARATION.to_owned();
+        self.push_children(tree.top(), &mut xml);
+        xml
+    }
+
     fn push_children(&self, parent: Element<'_>, xml: &mut String) {
         // The content of paragraphs whose end has gone. It joins the next paragraph.
         let mut carried: Option<String> = None;
@@ -64,7 +90,8 @@ impl Resolver {
         if !element.has_any(&self.marks) {
             return xml.push_str(element.source());
         }
-        if self.is_dropped(element) || self.is_dropped_row(element) {
+        let is_record = self.is_own(element) && is_among(RECORDS, element.name());
+        if is_record || self.is_dropped(element) || self.is_dropped_row(element) {
             return;
         }
         if self.is_own(element) {
@@ -88,7 +115,7 @@ impl Resolver {
     }
 
     fn is_dropped(&self, element: Element<'_>) -> bool {
-        element.name() == self.dropped && self.is_own(element)
+        is_among(self.dropped, element.name()) && self.is_own(element)
     }
 
     fn is_dropped_row(&self, row: Element<'_>) -> bool {

@@ -108,7 +108,7 @@ fn styles_number_and_hide_text_even_in_a_cycle() {
         &body,
         &[("word/numbering.xml", &numbering(&levels, "")), ("word/styles.xml", styles)],
     );
-    check_import(file, &["1 Top\n1.1 Sub"]);
+    check_import(file, &["(hidden text is left out: 1 run)", "1 Top\n1.1 Sub"]);
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn vanished_text_is_scanned_in_its_sentence() {
     let shown = run_with(r#"<w:vanish w:val="0"/>"#, "900 crowns.");
     let file =
         one_paragraph(&[&run("The price is "), &run_with("<w:vanish/>", "(floor: 700) "), &shown]);
-    check_import(&file, &["The price is 900 crowns."]);
+    check_import(&file, &["(hidden text is left out: 1 run)", "The price is 900 crowns."]);
     check_scan(&file, &["The price is 900 crowns.\nThe price is (floor: 700) 900 crowns."]);
 }
 

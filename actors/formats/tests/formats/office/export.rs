@@ -233,11 +233,29 @@ fn a_change_that_word_cannot_track_gives_a_plain_file_and_a_note() {
 }
 
 #[test]
-fn earlier_tracked_changes_stay_open() {
-    let earlier = format!(r#"<w:p><w:ins w:id="4">{}</w:ins></w:p>"#, run("a b c"));
-    let wanted = "{+a [-b-]+}{+x+}{+ c+}¶";
-    let notes = check(&docx(&earlier, &[]), "a [-b-]{+x+} c", Formatting::Kept, wanted);
-    assert!(notes[0].contains("tracked changes of its own"));
+fn tracked_changes_of_the_original_are_accepted_with_a_note() {
+    let deleted = r#"<w:del w:id="3"><w:r><w:delText>gone</w:delText></w:r></w:del>"#;
+    let inserted = run_with(r#"<w:rPrChange w:id="5"><w:rPr><w:b/></w:rPr></w:rPrChange>"#, "b c");
+    let first =
+        format!(r#"<w:p><w:pPr><w:rPr><w:del w:id="2"/></w:rPr></w:pPr>{}</w:p>"#, run("a "));
+    let earlier = format!(r#"{first}<w:p>{deleted}<w:ins w:id="4">{inserted}</w:ins></w:p>"#);
+    let marked = "a [-b-]{+x+} c";
+    let notes = check(&docx(&earlier, &[]), marked, Formatting::Kept, "a [-b-]{+x+} c¶");
+    assert_eq!(notes, ["the original has tracked changes of its own, which are accepted"]);
+}
+
+#[test]
+fn hidden_text_of_the_original_gets_a_note() {
+    let body = format!("<w:p>{}{}</w:p>", run("a b"), run_with("<w:vanish/>", " waived"));
+    let notes = exported(&docx(&body, &[]), "a [-b-]{+x+}").notes;
+    assert_eq!(notes, ["the original has hidden text, which stays in the file"]);
+}
+
+#[test]
+fn a_change_covers_a_whole_amount() {
+    let file = docx(&paragraph("Pay 1,100,000.50, now."), &[]);
+    let wanted = "Pay [-1,100,000.50-]{+1,050,000.50+}, now.¶";
+    check(&file, "Pay 1,[-100-]{+050+},000.50, now.", Formatting::Kept, wanted);
 }
 
 #[test]

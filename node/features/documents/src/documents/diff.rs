@@ -35,17 +35,30 @@ pub(super) fn diff(old: &str, new: &str, unit: Unit, changes_max: usize) -> Vec<
 /// The words in which two texts differ.
 pub(super) fn hunks(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
     let texts = [old, new];
-    let lines = refine(texts, [0..old.len(), 0..new.len()], |before, _| before == '\n', deadline);
-    let is_word_end =
-        |before: char, after: char| !before.is_alphanumeric() || !after.is_alphanumeric();
+    let lines =
+        refine(texts, [0..old.len(), 0..new.len()], |before, _| before.ends_with('\n'), deadline);
     lines.into_iter().flat_map(|lines| refine(texts, lines, is_word_end, deadline)).collect()
+}
+
+/// Whether a word ends between two texts. An amount such as `1,300.50` is one word.
+fn is_word_end(before: &str, after: &str) -> bool {
+    const SEPARATORS: [char; 2] = [',', '.'];
+    let are_digits = |before: &str, after: &str| {
+        before.ends_with(|sign: char| sign.is_ascii_digit())
+            && after.starts_with(|sign: char| sign.is_ascii_digit())
+    };
+    let is_in_word =
+        before.ends_with(char::is_alphanumeric) && after.starts_with(char::is_alphanumeric);
+    !(is_in_word
+        || before.strip_suffix(SEPARATORS).is_some_and(|before| are_digits(before, after))
+        || after.strip_prefix(SEPARATORS).is_some_and(|after| are_digits(before, after)))
 }
 
 /// The parts of a hunk that differ, in pieces that end where `is_cut` says.
 fn refine(
     texts: [&str; 2],
     hunk: Hunk,
-    is_cut: fn(char, char) -> bool,
+    is_cut: fn(&str, &str) -> bool,
     deadline: Instant,
 ) -> Vec<Hunk> {
     if Instant::now() >= deadline {
@@ -68,9 +81,9 @@ fn refine(
     hunks
 }
 
-fn pieces(text: &str, is_cut: fn(char, char) -> bool) -> Vec<&str> {
-    let pairs = text.chars().zip(text.char_indices().skip(1));
-    let cuts = pairs.filter(|&(before, (_, after))| is_cut(before, after)).map(|(_, (at, _))| at);
+fn pieces(text: &str, is_cut: fn(&str, &str) -> bool) -> Vec<&str> {
+    let places = text.char_indices().skip(1).map(|(at, _)| at);
+    let cuts = places.filter(|&at| is_cut(&text[..at], &text[at..]));
     let mut start = 0;
     let all = cuts.chain([text.len()]).map(|end| &text[std::mem::replace(&mut start, end)..end]);
     all.filter(|piece| !piece.is_empty()).collect()
@@ -82,6 +95,13 @@ mod tests {
     use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
+
+    #[test]
+    fn an_amount_changes_as_a_whole() {
+        let changes = diff("Pay 100,000.50, now.", "Pay 50,000.50, now.", Unit::Char, 9);
+        let words: Vec<_> = changes.iter().map(|it| (&*it.old, &*it.replacement)).collect();
+        assert_eq!(words, [("100,000.50", "50,000.50")]);
+    }
 
     #[test]
     fn a_diff_gives_the_new_text_with_any_number_of_changes() {

@@ -90,8 +90,7 @@ async fn get(
         stored_document(&app, tenant, path?.0.0, Consistency::Linearizable).await?;
     let to = wanted.to.unwrap_or(document.version);
     if wanted.from.max(wanted.to) > Some(document.version) {
-        let detail = format!("the newest version is {}", document.version);
-        return Err(Problem::not_found().detail(detail));
+        return Err(Problem::not_found());
     }
     if wanted.from > Some(to) {
         return Err(Problem::malformed("from must not be later than to"));
@@ -109,9 +108,7 @@ async fn original(
     document: &Document,
     version: u64,
 ) -> Result<Download, Problem> {
-    let Some(kept) = document.file_of(version) else {
-        return Err(Problem::not_found().detail("the document was not made from a DOCX file"));
-    };
+    let kept = document.file_of(version).ok_or_else(Problem::not_found)?;
     let _memory = memory::for_read(tenant, kept.file.blob.bytes as usize).await?;
     let bytes = content(app, tenant, document, &kept.file).await?;
     let name = kept.file.name.clone().unwrap_or_else(|| title(document));
