@@ -13,6 +13,7 @@ export const ROUTES = {
   restoreDocument: 'POST /v1/documents/{id}/restore',
   redline: 'POST /v1/documents/redline',
   createUpload: 'POST /v1/uploads',
+  deleteUpload: 'DELETE /v1/uploads/{id}',
   findWords: 'GET /v1/documents/search',
   findPassages: 'POST /v1/search',
   answer: 'POST /v1/answers',

@@ -26,6 +26,11 @@ test('a contract has a title, numbered headings, clauses and a table', () => {
   assert.deepEqual(kinds(lines), ['heading 1', 'heading 2', 'item 1', 'item 2', 'row', 'row']);
 });
 
+test('a sentence that ends in the mark of a note or in a quote is no heading', () => {
+  const firsts = ['It is between Acme and Beta.[1]', 'It is due.[1][2]', 'It is due.²', 'Acme is the “Buyer.”', 'Lease[1]', 'Lease (draft)'];
+  assert.deepEqual(firsts.map((first) => kinds([first, 'Rent is due.'])[0]), ['text', 'text', 'text', 'text', 'heading 1', 'heading 1']);
+});
+
 test('the short items of a list are no headings', () => {
   assert.deepEqual(kinds(['Bring:', '1. Water', '2. Sun cream', 'That is all.']), ['text', 'item', 'item', 'text']);
 });

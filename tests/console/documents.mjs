@@ -77,6 +77,9 @@ test('a Word file is redlined, and comes back with tracked changes', () =>
     await upload(tab, 'Upload a version', tracked);
     await tab.getByText('open tracked changes are read as accepted: 1 insertion, 1 deletion').waitFor();
     await tab.getByRole('listitem').getByText('The notice period is three months.').waitFor();
+    const { data: versions } = await cluster.call('GET', `/v1/documents/${/doc_\w+/u.exec(tab.url())[0]}/versions`);
+    assert.deepEqual(versions.map((version) => version.author_name).filter(Boolean), ['Buyer']);
+    assert.deepEqual((await cluster.call('GET', '/v1/uploads')).data, []);
     await press(tab, 'Version 2');
     await tab.locator('ins').waitFor();
     await tab.evaluate(axe());

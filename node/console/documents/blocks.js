@@ -18,6 +18,8 @@ const NUMBER_UNITS_MAX = 24;
 const HEADING_UNITS_MAX = 80;
 /** A line of this length that stops in the middle of a sentence was wrapped by its writer. */
 const WRAPPED_UNITS_MIN = 45;
+/** Marks of notes, quotes and brackets may follow the end of a sentence. */
+const AFTER_STOP = /(?: ?\[\^?\w{1,4}\]|[\p{No}\p{Pe}\p{Pf}"'*†])+$/u;
 const FENCE = /^ {0,3}(?:```|~~~)/u;
 const BULLETS = '•◦▪';
 const LABEL = /^( {0,12})([•◦▪‣●○■–*+-]|\p{Nd}{1,3}(?:\.\p{Nd}{1,3}){1,6}\.?|\p{Nd}{1,3}[.)]|\(?(?:[a-z]{1,2}|[ivx]{3,8})\)|\(\d{1,3}\)|\[\d{1,3}\])[ \t]+(?=\S)/u;
@@ -166,7 +168,7 @@ function continues(text, last, next, isMarkdown) {
 function findHeadings(text, all) {
   const blocks = all.filter(({ kind }) => kind !== 'blank');
   const isShort = blocks.map(({ kind, start, body, end }) => {
-    const words = kind !== 'row' && end - body <= HEADING_UNITS_MAX ? text.slice(body, end).trim() : '';
+    const words = kind !== 'row' && end - body <= HEADING_UNITS_MAX ? text.slice(body, end).trim().replace(AFTER_STOP, '') : '';
     // After the title, a line with a colon is more often a caption or a field of a form.
     return /^[\p{Lu}\p{Lo}§].*[^.,:;!?…。؟]$/u.test(words) && (start === 0 || !words.includes(':'));
   });

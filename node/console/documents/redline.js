@@ -17,16 +17,12 @@ const REFUSALS = {
   not_found: 'The document was deleted.',
 };
 
-/** The fields that describe a new version. */
-export const Remark = () => html`<${Field} label="Comment" name="comment" maxlength="2000" />
-  <${Field} label="Author" name="author" maxlength="200" defaultValue=${sessionStorage.getItem(AUTHOR) ?? ''} />`;
+/** The fields that describe a new version. @param {{ author?: string | null }} props */
+export const Remark = ({ author }) => html`<${Field} label="Comment" name="comment" maxlength="2000" />
+  <${Field} label="Author" name="author" maxlength="200" defaultValue=${author ?? ''} />`;
 
-/** Reads the fields of `Remark`; the tab remembers the author. @param {FormData} form */
-export function remarkOf(form) {
-  const author = String(form.get('author')).trim();
-  sessionStorage.setItem(AUTHOR, author);
-  return { author: author || undefined, comment: form.get('comment') || undefined };
-}
+/** Reads the fields of `Remark`. @param {FormData} form */
+export const remarkOf = (form) => ({ author: String(form.get('author')).trim() || undefined, comment: form.get('comment') || undefined });
 
 /** @param {FormData} form @param {number} key */
 function changeOf(form, key) {
@@ -76,6 +72,7 @@ export function Redline({ id, version, selected, preview, setPreview, reload, st
     setProblem(null);
     try {
       const body = { documents, ...remarkOf(form), unit: 'utf16', dry_run: !preview };
+      sessionStorage.setItem(AUTHOR, body.author ?? '');
       const [result] = (await call('redline', { body })).documents;
       if (result.reason) {
         const title = keys.length > 1 && result.change !== undefined ? `Change ${result.change + 1} was refused` : 'Nothing was changed';
@@ -96,7 +93,7 @@ export function Redline({ id, version, selected, preview, setPreview, reload, st
         remove=${() => edit(keys.filter((other) => other !== key))} />`,
     )}</div>
     <button type="button" class="link" onClick=${() => edit([...keys, Math.max(...keys) + 1])}>Add a change</button>
-    <${Remark} />
+    <${Remark} author=${sessionStorage.getItem(AUTHOR)} />
     <div class="actions">${problem && html`<${Wrong} problem=${problem} />`}
     <div class="row"><button class="button main">${preview ? `Store ${some(preview.length, 'change')}` : 'Preview'}</button>
       <button type="button" class="button" onClick=${close}>Cancel</button></div></div></form>`;

@@ -5,7 +5,7 @@ import { looksLikeMarkdown, merge, readable, unitAt } from '../documents/blocks.
 import { Redline, Remark, remarkOf } from '../documents/redline.js';
 import { Text } from '../documents/text.js';
 import { Field, Head, Loaded, Select, ask, attempt, bytes, download, html, some, tell, useData, when } from '../parts.js';
-import { send } from '../upload.js';
+import { withUpload } from '../upload.js';
 import { useEffect, useMemo, useRef, useState } from '../vendor.js';
 
 /** @import { Change, Span } from '../documents/blocks.js' */
@@ -90,7 +90,8 @@ function Page({ stored, versions, reload }) {
       <${Field} label="File" name="file" type="file" required /><${Remark} />`, {
       act: 'Upload',
       done: async (/** @type {FormData} */ form) => {
-        const next = await write('putDocumentText', { file_id: await send(/** @type {File} */ (form.get('file'))), ...remarkOf(form) });
+        const file = /** @type {File} */ (form.get('file'));
+        const next = await withUpload(file, (fileId) => write('putDocumentText', { file_id: fileId, ...remarkOf(form) }));
         setNotes(notesOf(next));
         await showNew(next.version);
       },

@@ -1,7 +1,7 @@
 // The documents of a tenant: their list, and the upload of files. `#/documents/ID` is one document.
 import { Problem, call, may } from '../api.js';
 import { Blank, Field, Head, Loaded, ask, html, n, some, tell, useData, useSettled, when } from '../parts.js';
-import { send } from '../upload.js';
+import { withUpload } from '../upload.js';
 import { useState } from '../vendor.js';
 import Document, { notesOf } from './document.js';
 
@@ -61,7 +61,7 @@ const upload = (chosen, uploaded) =>
         for (const [i, file] of files.entries()) {
           tell(`Reading file ${i + 1} of ${files.length}`);
           try {
-            const stored = await call('createDocument', { body: { file_id: await send(file), collection } });
+            const stored = await withUpload(file, (id) => call('createDocument', { body: { file_id: id, collection } }));
             notes.push(...notesOf(stored).map((text) => ({ name: file.name, text })));
             count += 1;
           } catch (error) {

@@ -2,7 +2,7 @@
 import { call, may } from '../api.js';
 import { Unread } from '../lists.js';
 import { Bar, Choice, Copy, Facts, Field, Head, Pending, Select, Wrong, html, n } from '../parts.js';
-import { send } from '../upload.js';
+import { withUpload } from '../upload.js';
 import { useState } from '../vendor.js';
 
 /** @import { Row } from '../lists.js' */
@@ -20,8 +20,9 @@ export default function Extraction() {
     const form = new FormData(event.target);
     setOutcome({ busy: true });
     try {
-      const input = from === 'file' ? { file_id: await send(/** @type {File} */ (form.get(from))) } : { [from]: form.get(from) };
-      setOutcome({ found: await call('extract', { body: { ...input, format: form.get('format') } }) });
+      const read = (/** @type {Row} */ input) => call('extract', { body: { ...input, format: form.get('format') } });
+      const given = form.get(from);
+      setOutcome({ found: await (given instanceof File ? withUpload(given, (id) => read({ file_id: id })) : read({ [from]: given })) });
     } catch (error) {
       setOutcome({ problem: error });
     }
