@@ -24,6 +24,8 @@ const INPUT_BYTES_MAX: u64 = 1 << 30;
 pub(super) const ID_CHARACTERS_MAX: usize = 200;
 /// Room in the id of a long text for the position of a window.
 const WINDOW_CHARACTERS: usize = 30;
+/// A lock file of Word has 162 bytes, and one of Excel or PowerPoint has 165.
+const LOCK_BYTES_MAX: u64 = 165;
 const MISTAKES_SHOWN: usize = 20;
 const HINT: &str = "nothing was sent: correct this, or leave it out with --skip-unreadable";
 
@@ -42,7 +44,7 @@ pub struct Paths {
     /// Text, HTML, PDF, office files, books or mail, `-` for stdin; in JSON, CSV, Parquet and sheets each row is a document
     #[arg(required = true, value_name = "FILE")]
     pub(super) files: Vec<PathBuf>,
-    /// Take all files in and below a folder, except names that begin with a dot and links to folders
+    /// Take all files in and below a folder, except names that begin with a dot, lock files of Office and links to folders
     #[arg(short, long, env = "SKEP_RECURSIVE")]
     recursive: bool,
 }
@@ -169,12 +171,21 @@ fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
     for entry in folder.read_dir()? {
         let entry = entry?;
         let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
-        if !is_hidden && (entry.file_type()?.is_dir() || entry.path().is_file()) {
-            paths.push(entry.path());
+        let path = entry.path();
+        if !is_hidden && (entry.file_type()?.is_dir() || (path.is_file() && !is_lock(&path))) {
+            paths.push(path);
         }
     }
     paths.sort();
     Ok(paths)
+}
+
+/// Whether Office has made this file beside an open document. The name alone would hide a text from a scan.
+fn is_lock(path: &Path) -> bool {
+    let is_binary = |bytes: Vec<u8>| bytes.contains(&0) && Encoding::for_bom(&bytes).is_none();
+    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"~$"))
+        && path.metadata().is_ok_and(|file| file.len() <= LOCK_BYTES_MAX)
+        && std::fs::read(path).is_ok_and(is_binary)
 }
 
 impl Files {

@@ -81,12 +81,12 @@ fn letter(properties: &str, words: &str) -> Vec<u8> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_changed_file_is_the_next_version_and_the_only_answer() {
     on_shared_nodes(async |cluster| {
-        let files = [("docs/hours.txt", "The shop closes at five.\n"), ("docs/z.md", "No dogs.")];
+        let files = [("docs/hours.txt", "The shop closes at five.\n"), ("docs/~$z.md", "No dogs.")];
         let desk = Desk::new(cluster, json!({}), &files).await?;
-        desk.prints(IMPORT, &["docs/hours.txt created 1", "docs/z.md created 1"]).await?;
+        desk.prints(IMPORT, &["docs/hours.txt created 1", "docs/~$z.md created 1"]).await?;
         desk.write("docs/hours.txt", "The shop closes at seven.\n")?;
-        let again = "documents import -r ./docs/ docs/z.md";
-        desk.prints(again, &["docs/hours.txt changed 2", "docs/z.md unchanged 1"]).await?;
+        let again = "documents import -r ./docs/ docs/~$z.md";
+        desk.prints(again, &["docs/hours.txt changed 2", "docs/~$z.md unchanged 1"]).await?;
         let question = "When does the shop close?".to_owned();
         let question = client::search::Question { question, ..Default::default() };
         let answer = json!(desk.client()?.ask(&question).await?.body)["answer"].to_string();
@@ -165,6 +165,7 @@ async fn a_docx_is_kept_and_new_formatting_is_a_new_version() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster, json!({}), &[]).await?;
         desk.write("docs/a.docx", letter("", "Pay now."))?;
+        desk.write("docs/~$a.docx", [b"\x03Ann".as_slice(), &[0; 158]].concat())?;
         desk.prints(IMPORT, &["docs/a.docx created 1"]).await?;
         desk.prints(&format!("{IMPORT} --dry-run"), &[]).await?;
         let bold = letter("<w:b/>", "Pay now.");
@@ -183,6 +184,9 @@ async fn a_docx_that_the_plan_cannot_upload_is_stored_as_its_text() {
         let desk = Desk::new(cluster, json!({"max_bytes": 50}), &[]).await?;
         desk.write("docs/a.docx", letter("", "Pay now."))?;
         desk.shell().says(&[(IMPORT, 0, "the file is not kept, only its text")]).await?;
+        desk.write("docs/a.docx", letter("", &"Pay now. ".repeat(20)))?;
+        let refused = desk.shell().json(IMPORT).await.err().context("a long text is stored")?;
+        same("the note", refused.to_string().contains("only its text"), false)?;
         desk.prints("documents list", &["docs/a.docx null 1"]).await
     })
     .await;
@@ -219,6 +223,23 @@ async fn replace_explains_its_refusals_and_warns_of_doubtful_matches() {
             (&*replace("30 60 --all --whole-words"), 0, "replaced 2 occurrences"),
             (&*replace("30 90"), 0, "warning: the match is a part of \"130\""),
             (&*format!("documents text {id}"), 0, "Pay 190 or 60 or 60 to the Buyer’s bank."),
+        ];
+        desk.shell().says(&rows).await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn export_explains_its_refusals() {
+    on_shared_nodes(async |cluster| {
+        let desk = Desk::new(cluster, json!({}), &[]).await?;
+        let id = desk.document("Pay now.").await?;
+        let export = |rest: &str| format!("documents export {id} --out {rest}");
+        let rows = [
+            (&*export("a.pdf"), 2, "cannot be a .pdf file"),
+            (&*export("a.bin --format docx"), 0, "a.bin"),
+            (&*export("a.docx --format original"), 4, "no DOCX file is kept for version 1"),
+            (&*export("a.docx --to 2"), 4, "the newest version is 1"),
         ];
         desk.shell().says(&rows).await
     })

@@ -181,7 +181,8 @@ fn quorums(view: &ClusterView) -> Vec<Problem> {
             lost.push(&*shard.id);
         } else if live < all && live == all / 2 + 1 {
             bare.push(&*shard.id);
-        } else if all == 2 {
+        } else if all == 2 && shard.replicas.len() == 2 {
+            // A group with a learner has its third node, and the warning about its voters.
             pairs.push(&*shard.id);
         }
     }

@@ -3,11 +3,11 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use client::Client;
 use client::export::{Export, ExportFormat};
+use client::{Client, ClientError};
 use serde_json::json;
 
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::output::Output;
 
 #[derive(Debug, clap::Args)]
@@ -17,7 +17,7 @@ pub struct Arguments {
     /// The file to write; - for standard output
     #[arg(long, env = "SKEP_OUT", value_name = "FILE")]
     out: PathBuf,
-    /// The kind of file [default: html if FILE ends with .html, else docx]
+    /// The kind of file [default: by the extension of FILE, and docx without one]
     #[arg(
         long = "format",
         id = "export_format",
@@ -48,13 +48,16 @@ pub(super) async fn run(
     Arguments { id, out, format, from, to }: Arguments,
     output: Output,
 ) -> Result<(), Failure> {
-    let is_page = out.extension().is_some_and(|it| it.eq_ignore_ascii_case("html") || it == "htm");
-    let format = match format.unwrap_or(if is_page { Format::Html } else { Format::Docx }) {
+    let format = match format.map_or_else(|| format_of(&out), Ok)? {
         Format::Docx => ExportFormat::Docx,
         Format::Html => ExportFormat::Html,
         Format::Original => ExportFormat::Original,
     };
-    let file = client.export_document(&id, Export { format, from, to }).await?.body;
+    let export = Export { format, from, to };
+    let file = match client.export_document(&id, export).await {
+        Ok(file) => file.body,
+        Err(error) => return Err(Box::pin(failure(client, &id, export, error)).await),
+    };
     if let Some(note) = &file.note {
         output.note(&format!("note: {note}"));
     }
@@ -67,4 +70,33 @@ pub(super) async fn run(
     let saved = json!({"file": name, "bytes": file.content.len(), "formatting": file.formatting,
         "note": file.note});
     Ok(output.items(&[saved], &["file", "bytes", "formatting"])?)
+}
+
+fn format_of(out: &Path) -> Result<Format, Failure> {
+    let extension = out.extension().unwrap_or_default().to_string_lossy().to_lowercase();
+    match extension.as_str() {
+        "" | "docx" => Ok(Format::Docx),
+        "html" | "htm" => Ok(Format::Html),
+        _ => Err(Failure::new(Exit::Usage, format!("an export cannot be a .{extension} file"))
+            .with_hint("end the name with .docx or .html, or give --format")),
+    }
+}
+
+/// Every 404 of a node has the same body, so the command finds the reason in the document.
+async fn failure(client: &Client, id: &str, export: Export, error: ClientError) -> Failure {
+    if error.code() != Some("not_found") {
+        return error.into();
+    }
+    let Ok(document) = client.document_head(id).await else { return error.into() };
+    let newest = document.version;
+    let why = if export.from.max(export.to) > Some(newest) {
+        format!("the newest version is {newest}")
+    } else if export.format == ExportFormat::Original {
+        format!("no DOCX file is kept for version {}", export.to.unwrap_or(newest))
+    } else if export.from.or(export.to).is_some() {
+        "this version is no longer kept".to_owned()
+    } else {
+        return error.into();
+    };
+    Failure::new(Exit::NotFound, why)
 }

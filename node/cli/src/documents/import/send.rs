@@ -117,10 +117,7 @@ impl Sender<'_> {
         let Some(pending) = &entry.pending else { return Ok(()) };
         let stored = match Box::pin(self.file(entry, pending)).await? {
             Some(stored) => stored,
-            None => {
-                let content = Content::Text(self.spool.text(pending)?);
-                self.write(entry, content).await.map_err(|error| needing(FEATURE, error))?
-            }
+            None => Box::pin(self.text(entry, pending)).await?,
         };
         entry.status = match entry.version {
             _ if stored.meta.status == 201 => Status::Created,
@@ -136,7 +133,7 @@ impl Sender<'_> {
         Ok(())
     }
 
-    /// Stores a DOCX. `None` for other files, and if the key or the plan allows its text but not its upload.
+    /// Stores a DOCX, or its text if the key or the plan refuses the upload. `None` for other files.
     async fn file(
         &self,
         entry: &Entry,
@@ -148,13 +145,23 @@ impl Sender<'_> {
         match with_upload(client, output, path, input::bytes(path)?.into(), store).await {
             Ok(stored) => Ok(Some(stored)),
             Err(error) if matches!(error.status(), Some(402 | 403 | 413)) => {
+                let stored = Box::pin(self.text(entry, pending)).await?;
                 let note =
                     format!("{}: the file is not kept, only its text: {error}", path.display());
                 self.bar.suspend(|| output.note(&printable(&note)));
-                Ok(None)
+                Ok(Some(stored))
             }
             Err(error) => Err(needing(FEATURE, error)),
         }
+    }
+
+    async fn text(
+        &self,
+        entry: &Entry,
+        pending: &Pending,
+    ) -> Result<Answer<StoredDocument>, Failure> {
+        let content = Content::Text(self.spool.text(pending)?);
+        self.write(entry, content).await.map_err(|error| needing(FEATURE, error))
     }
 
     async fn write(
