@@ -92,7 +92,7 @@ impl Document {
     /// The file that has the formatting of a version: the newest one up to it, or else the first one.
     #[must_use]
     pub fn file_of(&self, version: u64) -> Option<&KeptFile> {
-        self.files.iter().rfind(|kept| kept.version <= version).or(self.files.first())
+        self.files.iter().rfind(|kept| kept.version <= version).or_else(|| self.files.first())
     }
 }
 

@@ -176,14 +176,14 @@ fn locate(text: &str, changes: &[(Place, String)], unit: Unit) -> Vec<Located> {
     let of_place = |(place, _): &(Place, String)| match place {
         Place::Range(Range { start, end }) | Place::Known(Range { start, end }, _) => {
             let bytes = offsets[start].zip(offsets[end]).filter(|_| start <= end);
-            let (start, end) = bytes.ok_or(Unfit::new("out_of_range"))?;
+            let (start, end) = bytes.ok_or_else(|| Unfit::new("out_of_range"))?;
             if matches!(place, Place::Known(_, old) if text[start..end] != *old) {
                 return Err(Unfit::new("old_differs"));
             }
-            Ok(Vec::from([start..end]))
+            Ok(std::iter::once(start..end).collect())
         }
         Place::Target(_) => Ok(Vec::new()),
-        Place::End => Ok(Vec::from([text.len()..text.len()])),
+        Place::End => Ok(std::iter::once(text.len()..text.len()).collect()),
     };
     let mut located: Vec<Located> = changes.iter().map(of_place).collect();
     let mut room = REPLACEMENTS_MAX;
@@ -223,7 +223,7 @@ fn choose(
             0 => Err(Unfit::new("target_missing")),
             2 if target.rules.choice == Choice::Unique => Err(Unfit::new("target_ambiguous")),
             count => {
-                *room = room.checked_sub(count).ok_or(Unfit::new("too_large"))?;
+                *room = room.checked_sub(count).ok_or_else(|| Unfit::new("too_large"))?;
                 Ok(found)
             }
         }

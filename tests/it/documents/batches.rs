@@ -99,6 +99,9 @@ async fn a_batch_with_a_mistake_stores_nothing() {
             ensure!(problem.contains(&format!("/documents/1/{field}")), "{problem}");
         }
         let many = json!({"documents": vec![json!({"text": "a"}); 1_001]});
+        let conditional = Request::post(BATCH).bearer(&tenant.key).header("If-Match", "\"7\"");
+        let conditional = conditional.json(json!({"documents": [hours("a")]}).to_string());
+        same("a condition", conditional.send(&cluster.url(0)).await?.status, 400)?;
         same("too many", tenant.post(BATCH, many).await?.status, 413)?;
         same("stored", tenant.get(ONE).await?["data"].clone(), json!([]))
     })

@@ -33,7 +33,9 @@ async fn a_dry_run_shows_what_the_rules_of_a_target_choose_and_stores_nothing() 
             (json!({"text": "30 days", "whole_words": true, "loose": true}), json!([19])),
             (json!({"text": "termination", "loose": true}), json!([32])),
         ] {
-            let result = tenant.redline(&id, &[target.clone()], json!({"dry_run": true})).await?;
+            let result = tenant
+                .redline(&id, std::slice::from_ref(&target), json!({"dry_run": true}))
+                .await?;
             same(&target.to_string(), each(&each(&result["diff"], "range"), "start"), starts)?;
             same(
                 "the result",

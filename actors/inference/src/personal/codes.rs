@@ -20,7 +20,8 @@ impl Decoded {
         let mut offsets = vec![0];
         let mut at = 0;
         while let Some(next) = original[at..].chars().next() {
-            let read = code(&original[at..]).unwrap_or(Code { sign: next, bytes: next.len_utf8() });
+            let read = code(&original[at..])
+                .unwrap_or_else(|| Code { sign: next, bytes: next.len_utf8() });
             text.push(read.sign);
             at += read.bytes;
             offsets.push(at);

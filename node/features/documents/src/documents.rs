@@ -6,7 +6,7 @@ use api::documents::StoredDocument;
 use api::records::DeletedRecord;
 use axum::Extension;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use protocol::documents::{Change, Unit, Update};
 use protocol::id::DocumentId;
@@ -36,7 +36,7 @@ mod store;
 mod write;
 
 pub(crate) use fields::collection;
-use fields::{Content, Patch, PutText};
+use fields::{Content, Patch, PutText, check_unconditional};
 pub use fields::{Create, NewText, check_title, metadata, new_id, text};
 pub use list::all;
 pub use store::{change_documents, required_version, stored_document};
@@ -71,9 +71,11 @@ async fn create(
     State(app): State<App>,
     caller: Caller<JOBS_WRITE>,
     _: NoQuery,
+    headers: HeaderMap,
     idempotency: Idempotency,
     body: Json<Create>,
 ) -> Result<Response, Problem> {
+    check_unconditional(&headers, [&body.value.document])?;
     store_new(&app, &caller, &idempotency, body).await
 }
 

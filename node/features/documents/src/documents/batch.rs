@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api::documents::BatchResults;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use protocol::documents::{BATCH_DOCUMENTS_MAX, Change, NewDocument, Origin};
 use utoipa_axum::router::OpenApiRouter;
@@ -16,7 +16,7 @@ use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::query::NoQuery;
 
-use super::fields::{labelled, remark, text};
+use super::fields::{check_unconditional, labelled, remark, text};
 use super::store::change_documents;
 
 pub(super) fn routes() -> OpenApiRouter<App> {
@@ -54,11 +54,13 @@ async fn batch(
     State(app): State<App>,
     caller: Caller<JOBS_WRITE>,
     _: NoQuery,
+    headers: HeaderMap,
     idempotency: Idempotency,
     body: Json<Batch>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
     let Batch(documents) = body.value;
+    check_unconditional(&headers, &documents)?;
     caller.check_size(documents.len(), body.digests.bytes)?;
     let mut seen = BTreeSet::new();
     let is_repeated = |new: &NewDocument| new.external_record().is_some_and(|id| !seen.insert(id));

@@ -1,6 +1,8 @@
 //! The fields of a document in request bodies.
 
 use actors::admission::Grant;
+use axum::http::HeaderMap;
+use axum::http::header::{IF_MATCH, IF_NONE_MATCH};
 use formats::{TITLE_CHARS_MAX, title_of};
 use jobs::uploads::{Account, FileText, file_text};
 use protocol::documents::{
@@ -34,7 +36,7 @@ request_schemas!(
 #[derive(Debug)]
 pub struct Create {
     /// Its text is empty.
-    document: NewDocument,
+    pub(super) document: NewDocument,
     pub(super) content: PutText,
 }
 
@@ -72,6 +74,19 @@ pub(super) fn labelled(object: &mut Object<'_, '_>) -> Option<NewDocument> {
     let collection = collection(object);
     let empty = NewDocument::new(new_id(), String::new());
     Some(NewDocument { title, collection, metadata, external_id, ..empty })
+}
+
+/// Refuses a precondition on a write by external id, so that no client relies on one that is ignored.
+pub(super) fn check_unconditional<'a>(
+    headers: &HeaderMap,
+    documents: impl IntoIterator<Item = &'a NewDocument>,
+) -> Result<(), Problem> {
+    let has_condition = headers.contains_key(IF_MATCH) || headers.contains_key(IF_NONE_MATCH);
+    if has_condition && documents.into_iter().any(|new| new.external_id.is_some()) {
+        let detail = "a write by external_id takes no If-Match or If-None-Match: use PUT /v1/documents/ID/text";
+        return Err(Problem::malformed(detail));
+    }
+    Ok(())
 }
 
 /// The content of a version: a text or an uploaded file.
