@@ -95,9 +95,10 @@ impl Listing {
         if let Some(external_id) = &self.external_id {
             return self.look_up(app, tenant, external_id, consistency).await;
         }
-        let limit = if self.title.is_some() { PAGE_LIMIT_MAX } else { self.page.limit };
         let mut found = Found { documents: Vec::new(), last: after, served: None };
         for _ in 0..PAGES_SCANNED_MAX {
+            let missing = self.page.limit - found.documents.len();
+            let limit = if self.title.is_some() { PAGE_LIMIT_MAX } else { missing };
             let after = found.last.map(Document::record);
             let mut query = store::query::<Document>(after, limit, self.page.order);
             query.index = self.collection.clone().map(Document::in_collection);
