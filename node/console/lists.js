@@ -103,13 +103,21 @@ export function pageOf(kind) {
     if (status === 'paused') return act('Resume', () => write(route('resume'), { path: { id } }, `The ${noun} goes on`), look);
     return status === 'active' && act('Pause', () => write(route('pause'), { path: { id } }, `The ${noun} is paused`), look);
   };
+  // The list replaces the page before the deletion is sent, because a reload of that page would then get 404.
+  const deleted = signal('');
   /** @param {Row} one */
   const remove = (one) => ask(`Delete this ${noun}?`, html`<p><b>${name(one)}</b> is deleted with its history. This cannot be undone.</p>`, {
     act: `Delete the ${noun}`,
     grave: true,
     command: `skep ${noun} delete ${one.id}`,
     done: async () => {
-      await call(route('delete'), { path: { id: one.id } });
+      deleted.value = one.id;
+      try {
+        await write(route('delete'), { path: { id: one.id } });
+      } catch (error) {
+        deleted.value = '';
+        throw error;
+      }
       location.hash = `#/${all}`;
     },
   });
@@ -130,7 +138,7 @@ export function pageOf(kind) {
       <${Loaded} data=${data}>${() => html`<${Facts} rows=${[...columns.map(([label, cell]) => [label, cell(one)]), ...kind.facts(one)]} />
         <section class="part"><h2>${kind.history(one).title}</h2><${List} path=${{ id }} ...${kind.history(one)} /></section>`}<//>`;
   };
-  return (/** @type {{ rest: string[] }} */ { rest: [id] }) => id
+  return (/** @type {{ rest: string[] }} */ { rest: [id] }) => id && id !== deleted.value
     ? html`<${One} id=${id} />`
     : html`<${Head} title=${title} text=${text}>${act(`New ${noun}`, create, 'button main')}<//><${List} route=${all} columns=${listed} blank=${blank} />`;
 }
