@@ -24,7 +24,7 @@ const INPUT_BYTES_MAX: u64 = 1 << 30;
 pub(super) const ID_CHARACTERS_MAX: usize = 200;
 /// Room in the id of a long text for the position of a window.
 const WINDOW_CHARACTERS: usize = 30;
-/// A lock file of Word has 162 bytes, and one of Excel or PowerPoint has 165.
+/// A lock file of Word has 162 bytes, and one of Excel or `PowerPoint` has 165.
 const LOCK_BYTES_MAX: u64 = 165;
 const MISTAKES_SHOWN: usize = 20;
 const HINT: &str = "nothing was sent: correct this, or leave it out with --skip-unreadable";
