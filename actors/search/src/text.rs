@@ -212,30 +212,55 @@ impl TextIndex {
     ) -> Result<Option<Vec<(Key, f32)>>, Error> {
         let mut found = None;
         for choice in query.choices() {
-            let mut any = Vec::new();
-            for phrase in choice {
-                let Some(scores) = self.find_phrase(phrase, is_late)? else { return Ok(None) };
-                any.extend(scores);
-            }
-            any.sort_by_key(|&(unit, _)| unit);
-            any.dedup_by(|next, first| {
-                let is_same = next.0 == first.0;
-                first.1 += if is_same { next.1 } else { 0.0 };
-                is_same
-            });
+            let Some(any) = self.find_any(choice, is_late)? else { return Ok(None) };
             found = Some(in_both(found, any));
         }
         let mut found = found.unwrap_or_default();
         // Only the text shows whether it has a longer phrase.
         for phrase in query.excluded().filter(|phrase| phrase.patterns.len() == 1) {
-            let Some(having) = self.find_phrase(phrase, is_late)? else { return Ok(None) };
+            let Some(having) = self.with_words(phrase, is_late)? else { return Ok(None) };
             found.retain(|(unit, _)| having.binary_search_by_key(unit, |&(unit, _)| unit).is_err());
         }
         Ok(Some(found.into_iter().map(|(unit, score)| (unit.key, score)).collect()))
     }
 
-    /// The texts that may have a phrase, sorted.
-    fn find_phrase(
+    /// The texts that may have one of some phrases, sorted. A score counts the words in any order, because it must not
+    /// depend on whether the store knows their positions yet.
+    fn find_any(
+        &self,
+        phrases: &[Phrase],
+        is_late: IsLate<'_>,
+    ) -> Result<Option<Vec<(Passage, f32)>>, Error> {
+        let mut all = Vec::new();
+        let mut possible = Vec::new();
+        for phrase in phrases {
+            let Some(mut found) = self.with_words(phrase, is_late)? else { return Ok(None) };
+            all.extend_from_slice(&found);
+            for words in phrase.patterns.split(|part| part.word().is_none()) {
+                if is_late() {
+                    return Ok(None);
+                }
+                if words.len() > 1 {
+                    let keys = self.store.phrase(&self.tenant, words)?;
+                    found.retain(|(unit, _)| {
+                        keys.contains(&unit.key) || self.recent.contains_key(&unit.key)
+                    });
+                }
+            }
+            if phrases.len() == 1 {
+                return Ok(Some(found));
+            }
+            possible.extend(found.into_iter().map(|(unit, _)| unit));
+        }
+        possible.sort_unstable();
+        all.retain(|(unit, _)| possible.binary_search(unit).is_ok());
+        all.sort_by_key(|&(unit, _)| unit);
+        let of_units = all.chunk_by(|one, other| one.0 == other.0);
+        Ok(Some(of_units.map(|same| (same[0].0, same.iter().map(|it| it.1).sum())).collect()))
+    }
+
+    /// The texts that have all words of a phrase, sorted.
+    fn with_words(
         &self,
         phrase: &Phrase,
         is_late: IsLate<'_>,
@@ -247,19 +272,7 @@ impl TextIndex {
             }
             found = Some(in_both(found, self.scores(Level::Text, pattern)?.1));
         }
-        let mut found = found.unwrap_or_default();
-        for words in phrase.patterns.split(|part| part.word().is_none()) {
-            if is_late() {
-                return Ok(None);
-            }
-            if words.len() > 1 {
-                let keys = self.store.phrase(&self.tenant, words)?;
-                found.retain(|(unit, _)| {
-                    keys.contains(&unit.key) || self.recent.contains_key(&unit.key)
-                });
-            }
-        }
-        Ok(Some(found))
+        Ok(Some(found.unwrap_or_default()))
     }
 
     /// The sets of [`Analysed::of_terms`] that have all of one or more terms.
