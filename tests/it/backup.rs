@@ -22,7 +22,7 @@ mod damage;
 mod everything;
 mod gaps;
 mod hold;
-mod site;
+pub(crate) mod site;
 mod skep;
 
 use skep::restore;

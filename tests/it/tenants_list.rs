@@ -24,7 +24,7 @@ impl Listed {
         let mut tenants = Vec::new();
         for (number, name) in NAMES.into_iter().enumerate() {
             let plan = if number % 2 == 0 { "starter" } else { "professional" };
-            let more = json!({"plan": plan, "domain": "phonetic.example"});
+            let more = json!({"plan": plan, "domain": format!("{number}.phonetic.example")});
             tenants.push(account(&cluster, name, more).await?);
             scan(&cluster, &tenants[number], number).await?;
         }

@@ -45,6 +45,10 @@ pub struct Set {
     /// Features, separated by commas; `none` for none
     #[arg(long, env = "SKEP_FEATURES", value_name = "FEATURE", value_delimiter = ',')]
     features: Option<Vec<String>>,
+    /// Features that are closed, separated by commas: jobs, documents, answers, extract, analyses, webhooks,
+    /// pipelines; or `none`
+    #[arg(long, env = "SKEP_DISABLED_FEATURES", value_name = "FEATURE", value_delimiter = ',')]
+    disabled_features: Option<Vec<String>>,
     /// Length of the trial in days, after which a tenant is refused; or `unlimited`
     #[arg(long, env = "SKEP_TRIAL_DAYS", value_name = "N")]
     trial_days: Option<LimitValue>,
@@ -116,6 +120,7 @@ impl Set {
             ("unit_price_micros", self.unit_price_micros.map(Value::from)),
             ("cached_price_micros", self.cached_price_micros.map(Value::from)),
             ("features", self.features.map(|features| words(&features))),
+            ("disabled_features", self.disabled_features.map(|features| words(&features))),
             ("trial_days", self.trial_days.map(Value::from)),
             ("models", self.models.map(|models| named(&models))),
             ("default_model", self.default_model.map(word)),
@@ -178,9 +183,8 @@ fn print(plan: &PlanDetails, output: Output) -> Result<(), Failure> {
     Ok(output.table(&["FIELD", "VALUE"], fields(plan))?)
 }
 
-fn fields(
-    PlanDetails { plan, retention_days, max_stored_bytes, .. }: &PlanDetails,
-) -> Vec<Vec<String>> {
+fn fields(details: &PlanDetails) -> Vec<Vec<String>> {
+    let PlanDetails { plan, retention_days, max_stored_bytes, .. } = details;
     let limits = &plan.limits;
     let listed = |words: &[String]| {
         if words.is_empty() { "none".to_owned() } else { words.join(",") }
@@ -192,6 +196,8 @@ fn fields(
         ("burst", shown(limits.burst)),
         ("key_rate", shown(limits.key_rate)),
         ("key_burst", shown(limits.key_burst)),
+        ("user_rate", shown(details.user_rate)),
+        ("user_burst", shown(details.user_burst)),
         ("per_minute", shown(limits.per_minute)),
         ("per_day", shown(limits.per_day)),
         ("per_month", shown(limits.per_month)),
@@ -208,6 +214,7 @@ fn fields(
         ("unit price", dollars(plan.unit_price_micros)),
         ("cached price", dollars(plan.cached_price_micros)),
         ("features", listed(&plan.features)),
+        ("disabled_features", listed(&details.disabled_features)),
         ("trial_days", shown(plan.trial_days.map(u64::from))),
         ("models", plan.models.as_deref().map_or_else(|| "all".to_owned(), listed)),
         ("default_model", plan.default_model.clone().unwrap_or_else(|| BUILT_IN.to_owned())),

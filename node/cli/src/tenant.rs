@@ -1,13 +1,19 @@
 //! `skep tenant`: the tenants of the cluster, for operators.
 
-use client::Client;
-use client::tenants::{ListedTenant, NewTenant, SetPlan, Tenant, TenantFilter, unlimited};
+use client::tenants::{
+    ListedTenant, NewTenant, NewTenantDetails, Overrides, SetPlan, Tenant, TenantDetails,
+    TenantFilter, unlimited,
+};
+use client::{Call, Client};
 use serde_json::{Map, Value};
 
 use crate::Context;
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
-use crate::terms::{LimitFlags, word};
+use crate::terms::{LimitFlags, word, words};
+
+mod config;
+mod flag;
 
 const PAGE: u32 = 1_000;
 const HEADER: [&str; 5] = ["TENANT", "NAME", "PLAN", "STATUS", "CREATED"];
@@ -32,6 +38,12 @@ pub enum Command {
         /// Lift every limit of the plan
         #[arg(long, env = "SKEP_UNLIMITED")]
         unlimited: bool,
+        /// A host name that no other tenant has; it leads to the single sign-on
+        #[arg(long, env = "SKEP_DOMAIN")]
+        domain: Option<String>,
+        /// Addresses or ranges from which its keys and sessions work, separated by commas [default: all]
+        #[arg(long, env = "SKEP_TENANT_IP_ALLOW", value_name = "RANGE", value_delimiter = ',')]
+        ip_allow: Vec<String>,
     },
     /// List tenants, by default all and the oldest first
     List(List),
@@ -54,6 +66,12 @@ pub enum Command {
     },
     /// Change the plan of a tenant
     Plan(Box<Plan>),
+    /// Read, replace and restore the configuration of a tenant
+    #[command(subcommand)]
+    Config(config::Command),
+    /// Manage the flags of a tenant
+    #[command(subcommand)]
+    Flag(flag::Command),
     /// Delete a tenant with its keys and jobs, permanently
     Delete {
         /// The tenant's id
@@ -91,7 +109,7 @@ pub struct Update {
     /// A name for people; need not be unique
     #[arg(long, env = "SKEP_NAME")]
     name: Option<String>,
-    /// Its domain, or `none`
+    /// A host name that no other tenant has, or `none`
     #[arg(long, env = "SKEP_DOMAIN")]
     domain: Option<String>,
     /// Time zone in which its days and months begin, such as Europe/Berlin, or `none` for UTC
@@ -103,6 +121,9 @@ pub struct Update {
     /// Model of its jobs that name none; `none` for that of the plan
     #[arg(long, env = "SKEP_TENANT_MODEL", value_name = "NAME")]
     model: Option<String>,
+    /// Addresses or ranges from which its keys and sessions work, separated by commas; `none` allows all
+    #[arg(long, env = "SKEP_TENANT_IP_ALLOW", value_name = "RANGE", value_delimiter = ',')]
+    ip_allow: Option<Vec<String>>,
 }
 
 impl Update {
@@ -114,6 +135,7 @@ impl Update {
             ("time_zone", self.time_zone.map(word)),
             ("region", self.region.map(word)),
             ("model", self.model.map(word)),
+            ("ip_allow", self.ip_allow.map(|ranges| words(&ranges))),
         ];
         let given = fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
         given.collect()
@@ -146,13 +168,21 @@ impl Plan {
 pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     match command {
-        Command::Create { name, plan, unlimited: lift } => {
-            let tenant = NewTenant { name, plan, overrides: lift.then(unlimited) };
-            let created = client.create_tenant(&tenant, &client::new_idempotency_key()).await?.body;
+        Command::Create { name, plan, unlimited, domain, ip_allow } => {
+            let overrides =
+                if unlimited { Some(lifted(&client, plan.as_deref()).await) } else { None };
+            let mut new = NewTenantDetails::default();
+            new.tenant = NewTenant { name, plan, overrides };
+            new.domain = domain;
+            new.ip_allow = ip_allow;
+            let idempotency = client::new_idempotency_key();
+            let created = client.create_tenant_with_details(&new, &idempotency).await?.body;
             print_new(&created, context.output)
         }
         Command::List(args) => list(args, &client, context.output).await,
-        Command::Get { id } => print(&[client.tenant(&id).await?.body], context.output),
+        Command::Get { id } => {
+            print_details(&client.tenant_details(&id).await?.body, context.output)
+        }
         Command::Update(update) => {
             let id = update.id.clone();
             let changes = update.given();
@@ -160,8 +190,8 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
                 return Err(Failure::new(Exit::Usage, "no change of the tenant is given")
                     .with_hint("set fields with flags, such as --name"));
             }
-            let tenant = client.change_tenant(&id, &Value::Object(changes)).await?.body;
-            print(&[tenant], context.output)
+            let call = Call::patch("/v1/tenants").segment(id).json(&changes)?;
+            print_details(&client.json(call).await?.body, context.output)
         }
         Command::Suspend { id } => {
             let tenant = client.suspend_tenant(&id, &client::new_idempotency_key()).await?.body;
@@ -178,12 +208,25 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
                 client.put_tenant_plan(&id, &plan, &client::new_idempotency_key()).await?.body;
             print(&[tenant], context.output)
         }
+        Command::Config(command) => config::run(command, &client, context.output).await,
+        Command::Flag(command) => flag::run(command, &client, context.output).await,
         Command::Delete { id } => {
             client.delete_tenant(&id).await?;
             context.output.note(&format!("tenant {id} is gone on every node"));
             Ok(())
         }
     }
+}
+
+/// Overrides that lift every limit of a plan.
+async fn lifted(client: &Client, plan: Option<&str>) -> Overrides {
+    let mut overrides = unlimited();
+    // Nodes of earlier releases refuse the limits of users, so these are left out for a plan that has none.
+    let plan = client.plan_details(plan.unwrap_or("trial")).await;
+    if !plan.is_ok_and(|plan| plan.body.user_rate.or(plan.body.user_burst).is_none()) {
+        overrides.extend(["user_rate", "user_burst"].map(|name| (name.to_owned(), None)));
+    }
+    overrides
 }
 
 async fn list(args: List, client: &Client, output: Output) -> Result<(), Failure> {
@@ -226,10 +269,22 @@ fn row(tenant: &Tenant) -> Vec<String> {
     vec![id.clone(), name.clone(), plan.clone(), status.clone(), created]
 }
 
-fn print_new(tenant: &Tenant, output: Output) -> Result<(), Failure> {
+fn print_details(details: &TenantDetails, output: Output) -> Result<(), Failure> {
     if output.is_json() {
-        return Ok(output.json(tenant)?);
+        return Ok(output.json(details)?);
     }
+    output.table(&HEADER, vec![row(&details.tenant)])?;
+    if !details.ip_allow.is_empty() {
+        output.note(&format!("its keys and sessions work from {}", details.ip_allow.join(", ")));
+    }
+    Ok(())
+}
+
+fn print_new(details: &TenantDetails, output: Output) -> Result<(), Failure> {
+    if output.is_json() {
+        return Ok(output.json(details)?);
+    }
+    let tenant = &details.tenant;
     let key = tenant.api_key.as_deref().unwrap_or("-");
     let rows = vec![vec![tenant.id.clone(), tenant.plan.clone(), key.to_owned()]];
     output.table(&["TENANT", "PLAN", "API KEY (shown once)"], rows)?;
@@ -285,5 +340,6 @@ mod tests {
         assert_eq!(given(&[]), json!({}));
         let some = given(&["--name", "none", "--domain", "none", "--model", "mood"]);
         assert_eq!(some, json!({"name": "none", "domain": null, "model": "mood"}));
+        assert_eq!(given(&["--ip-allow", "none"]), json!({"ip_allow": []}));
     }
 }

@@ -47,6 +47,12 @@ pub(super) struct LimitFlags {
     /// Requests that one key can send in a burst
     #[arg(long, env = "SKEP_KEY_BURST", value_name = "N")]
     key_burst: Option<LimitValue>,
+    /// Requests per second of all sessions of one user
+    #[arg(long, env = "SKEP_USER_RATE", value_name = "N")]
+    user_rate: Option<LimitValue>,
+    /// Requests that the sessions of one user can send in a burst
+    #[arg(long, env = "SKEP_USER_BURST", value_name = "N")]
+    user_burst: Option<LimitValue>,
     /// Requests per minute
     #[arg(long, env = "SKEP_PER_MINUTE", value_name = "N")]
     per_minute: Option<LimitValue>,
@@ -96,6 +102,8 @@ impl LimitFlags {
             ("burst", self.burst),
             ("key_rate", self.key_rate),
             ("key_burst", self.key_burst),
+            ("user_rate", self.user_rate),
+            ("user_burst", self.user_burst),
             ("per_minute", self.per_minute),
             ("per_day", self.per_day),
             ("per_month", self.per_month),

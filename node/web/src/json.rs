@@ -198,11 +198,11 @@ fn parse<T: FromShape>(
         hasher.finish().0
     });
     let findings = ValidationErrors::default();
-    let value = shape::read(tree, &findings);
+    let value = shape::read::<T>(tree, &findings);
     findings.conclude()?;
     // A reader that returns `None` normally records an error, which was returned above. This is the fallback.
     let value = value.ok_or_else(|| Problem::new(Code::Validation))?;
-    Ok((value, BodyDigests { parsed, ..digests }))
+    Ok((value.with_body(text)?, BodyDigests { parsed, ..digests }))
 }
 
 /// The `Content-Type` of a request.

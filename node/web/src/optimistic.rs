@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use actors::key_cache::SlotGuard;
 use api::records::{Resource, Versioned};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -78,22 +79,56 @@ impl App {
         T: Serialize + DeserializeOwned,
         F: Future<Output = Result<(Transaction, T), Problem>>,
     {
+        let charge = |transaction: &mut Transaction| {
+            let mut held = None;
+            if let (Admission::Free, Cost::Units(units)) = (&transaction.admission, cost) {
+                (transaction.admission, held) =
+                    self.admission_of(caller, &transaction.writes, units)?;
+            }
+            Ok(held)
+        };
+        self.commit_charged(caller.tenant, write, status, charge, decide).await
+    }
+
+    /// Like [`Self::commit_decision`], for an operator who names the tenant in the path. The status is 200.
+    pub async fn commit_for_operator<T, F>(
+        &self,
+        tenant: TenantId,
+        write: &IdempotentWrite,
+        decide: impl Fn() -> F,
+    ) -> Result<(CommittedWrite, T), Problem>
+    where
+        T: Serialize + DeserializeOwned,
+        F: Future<Output = Result<(Transaction, T), Problem>>,
+    {
+        self.commit_charged(tenant, write, StatusCode::OK, |_| Ok(None), decide).await
+    }
+
+    /// `charge` sets the admission of each attempt, and gives the concurrency slot that the attempt holds.
+    async fn commit_charged<T, F>(
+        &self,
+        tenant: TenantId,
+        write: &IdempotentWrite,
+        status: StatusCode,
+        charge: impl Fn(&mut Transaction) -> Result<Option<SlotGuard>, Problem>,
+        decide: impl Fn() -> F,
+    ) -> Result<(CommittedWrite, T), Problem>
+    where
+        T: Serialize + DeserializeOwned,
+        F: Future<Output = Result<(Transaction, T), Problem>>,
+    {
         self.check_protocol(ProtocolRange::WORKLOADS)?;
         for attempt in 1..=ATTEMPTS_MAX {
             let (mut transaction, value) = match decide().await {
                 Ok(decided) => decided,
                 Err(problem) => {
-                    return Box::pin(self.first_decision(problem, caller.tenant, write)).await;
+                    return Box::pin(self.first_decision(problem, tenant, write)).await;
                 }
             };
-            let mut _held = None;
-            if let (Admission::Free, Cost::Units(units)) = (&transaction.admission, cost) {
-                (transaction.admission, _held) =
-                    self.admission_of(caller, &transaction.writes, units)?;
-            }
+            let _held = charge(&mut transaction)?;
             let mut json = serde_json::to_string(&value).map_err(internal)?;
-            let command = Command::Transact(caller.tenant, Box::new(transaction));
-            let proposed = self.propose(caller.tenant, command, write, Some(&json), status).await?;
+            let command = Command::Transact(tenant, Box::new(transaction));
+            let proposed = self.propose(tenant, command, write, Some(&json), status).await?;
             if proposed.is_changed() {
                 tokio::time::sleep(Duration::from_millis(rand::random_range(0..=4 * attempt)))
                     .await;

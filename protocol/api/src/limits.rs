@@ -25,7 +25,7 @@ pub struct Checked {
 pub struct Limit {
     #[schema(value_type = LimitName)]
     pub policy: String,
-    /// `tenant` or `key`.
+    /// `tenant`, `key` or `user`.
     #[schema(value_type = Scope)]
     pub scope: String,
     /// The limit: requests per second for a rate, cents for a budget, the maximum per window for the others.
@@ -53,8 +53,12 @@ pub struct Limit {
 pub fn policy_field(states: &[LimitState]) -> String {
     let policy = |state: &LimitState| {
         let (name, unit) = (state.policy.name(), unit_parameter(Some(state.policy)));
-        // Partition key: the word `key`, as a byte sequence.
-        let scope = if state.scope == Scope::Key { ";pk=:a2V5:" } else { "" };
+        // Partition key: the word `key` or `user`, as a byte sequence.
+        let scope = match state.scope {
+            Scope::Tenant => "",
+            Scope::Key => ";pk=:a2V5:",
+            Scope::User => ";pk=:dXNlcg==:",
+        };
         match (state.burst, state.window_s) {
             (Some(burst), _) => {
                 format!("\"{name}\";q={}{unit};w=1;burst={burst}{scope}", state.limit)

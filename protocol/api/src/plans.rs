@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::tenants::Limits;
+use crate::words::Feature;
 
 /// A plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -16,6 +17,10 @@ pub struct Plan {
     /// Price of a unit that the result cache answers.
     pub cached_price_micros: u64,
     pub features: Vec<String>,
+    /// The features that are closed to its tenants, but for reading and deleting.
+    #[serde(default)]
+    #[schema(value_type = Vec<Feature>)]
+    pub disabled_features: Vec<String>,
     /// Length of the trial in days; afterwards, requests of the tenant are rejected.
     pub trial_days: Option<u32>,
     /// Models that its tenants may choose besides the built-in one; `null` is all models.

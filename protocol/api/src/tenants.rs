@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::usage::Usage;
+use crate::words::Feature;
 
 /// Effective limits; `null` is unlimited. Rates are per second.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -15,6 +16,11 @@ pub struct Limits {
     pub burst: Option<u64>,
     pub key_rate: Option<u64>,
     pub key_burst: Option<u64>,
+    /// Shared by all sessions of one user.
+    #[serde(default)]
+    pub user_rate: Option<u64>,
+    #[serde(default)]
+    pub user_burst: Option<u64>,
     pub per_minute: Option<u64>,
     pub per_day: Option<u64>,
     pub per_month: Option<u64>,
@@ -52,6 +58,13 @@ pub struct Tenant {
     #[schema(value_type = Status)]
     pub status: String,
     pub limits: Limits,
+    /// The features that its plan closes, unless a flag of the tenant opens them.
+    #[serde(default)]
+    #[schema(value_type = Vec<Feature>)]
+    pub disabled_features: Vec<String>,
+    /// The addresses and ranges from which its API keys and sessions work; an empty list allows all.
+    #[serde(default)]
+    pub ip_allow: Vec<String>,
     #[serde(default)]
     pub time_zone: Option<String>,
     /// Model of requests that name none; `null` is that of the plan.
@@ -115,7 +128,7 @@ pub struct Deleted {
 pub struct LimitState {
     #[schema(value_type = Policy)]
     pub policy: String,
-    /// `tenant` or `key`.
+    /// `tenant`, `key` or `user`.
     #[schema(value_type = limits::Scope)]
     pub scope: String,
     /// `null` is unlimited.
@@ -133,9 +146,20 @@ pub struct Me {
     pub scopes: Vec<String>,
     pub plan: String,
     pub limits: Vec<LimitState>,
+    /// The user, if the credential is an access token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<MyUser>,
 }
 
-/// The API key of the request.
+/// The user of the request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct MyUser {
+    pub name: String,
+    pub email: Option<String>,
+    pub role: String,
+}
+
+/// The API key of the request. A session has the id 0.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MyKey {
     pub key_id: u32,

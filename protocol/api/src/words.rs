@@ -1,7 +1,7 @@
 //! Fields of responses that hold one of a few words, for the API document. The fields themselves are texts, so that
 //! our client also reads the words of newer servers.
 
-use protocol::{limits, models, words};
+use protocol::{features, limits, models, words};
 
 /// State of a backup.
 pub(super) enum BackupState {}
@@ -25,6 +25,8 @@ pub(super) enum Decider {}
 pub(super) enum PoisoningKind {}
 /// Where the texts of a scan come from.
 pub(super) enum Source {}
+/// A part of the API that a plan can close.
+pub(super) enum Feature {}
 
 words! {
     LimitName, "LimitName": {
@@ -39,5 +41,6 @@ words! {
     Decider, "Decider": ["model", "rules"];
     PoisoningKind, "PoisoningKind": ["backdoor", "flipped_labels", "flood"];
     Source, "ScanSource": models::Source::ALL.map(models::Source::name);
+    Feature, "Feature": features::Feature::ALL.map(features::Feature::name);
     Severity, "Severity": ["low", "medium", "high", "critical"];
 }

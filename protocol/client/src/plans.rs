@@ -67,6 +67,15 @@ pub struct PlanDetails {
     pub retention_days: Option<u64>,
     /// Bytes that a tenant may store.
     pub max_stored_bytes: Option<u64>,
+    /// Requests per second of all sessions of one user. The fields from here on are written only if they are set,
+    /// because nodes of earlier releases refuse them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user_rate: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user_burst: Option<u64>,
+    /// The features that are closed to its tenants.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disabled_features: Vec<String>,
 }
 
 const PLANS: &str = "/v1/plans";

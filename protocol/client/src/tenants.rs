@@ -31,7 +31,7 @@ pub const LIMITS: [&str; 14] = [
     "weight",
 ];
 
-/// Overrides that make every limit unlimited.
+/// Overrides that lift every limit that a built-in plan has.
 pub fn unlimited() -> Overrides {
     LIMITS.into_iter().chain(["max_stored_bytes"]).map(|name| (name.to_owned(), None)).collect()
 }
@@ -67,6 +67,20 @@ pub struct Tenant {
     pub version: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_key: Option<String>,
+}
+
+/// A tenant with the fields that [`Tenant`] lacks.
+#[derive(Debug, Clone, Deserialize, Serialize)]
+#[non_exhaustive]
+pub struct TenantDetails {
+    #[serde(flatten)]
+    pub tenant: Tenant,
+    /// The addresses and ranges from which its API keys and sessions work; an empty list allows all.
+    #[serde(default)]
+    pub ip_allow: Vec<String>,
+    /// The features that its plan closes, unless a flag of the tenant opens them.
+    #[serde(default)]
+    pub disabled_features: Vec<String>,
 }
 
 /// Filter and order of a tenant list. A missing field is no condition.
@@ -106,6 +120,18 @@ pub struct NewTenant {
     pub plan: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub overrides: Option<Overrides>,
+}
+
+/// A new tenant with the fields that [`NewTenant`] lacks.
+#[derive(Debug, Clone, Default, Serialize)]
+#[non_exhaustive]
+pub struct NewTenantDetails {
+    #[serde(flatten)]
+    pub tenant: NewTenant,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub domain: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ip_allow: Vec<String>,
 }
 
 /// The new plan of a tenant.
@@ -149,6 +175,15 @@ impl Client {
         self.json(Call::post(TENANTS).json(tenant)?.idempotency_key(idempotency_key)).await
     }
 
+    /// Like [`Self::create_tenant`], with a domain or a list of addresses.
+    pub async fn create_tenant_with_details(
+        &self,
+        tenant: &NewTenantDetails,
+        idempotency_key: &str,
+    ) -> Result<Answer<TenantDetails>, ClientError> {
+        self.json(Call::post(TENANTS).json(tenant)?.idempotency_key(idempotency_key)).await
+    }
+
     pub async fn tenants(
         &self,
         limit: Option<u32>,
@@ -178,6 +213,10 @@ impl Client {
     }
 
     pub async fn tenant(&self, id: &str) -> Result<Answer<Tenant>, ClientError> {
+        self.json(Call::get(TENANTS).segment(id)).await
+    }
+
+    pub async fn tenant_details(&self, id: &str) -> Result<Answer<TenantDetails>, ClientError> {
         self.json(Call::get(TENANTS).segment(id)).await
     }
 

@@ -10,14 +10,14 @@ use axum::response::Html;
 use tokio::net::TcpListener;
 
 /// Answers every path with a page that changes each time.
-pub(super) struct Site {
+pub(crate) struct Site {
     pub(super) address: String,
     is_failing: AtomicBool,
     paths: Mutex<Vec<String>>,
 }
 
 impl Site {
-    pub(super) async fn start() -> Result<Arc<Self>> {
+    pub(crate) async fn start() -> Result<Arc<Self>> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?.to_string();
         let site = Arc::new(Self { address, is_failing: false.into(), paths: Mutex::default() });
@@ -26,12 +26,12 @@ impl Site {
         Ok(site)
     }
 
-    pub(super) fn url(&self, path: &str) -> String {
+    pub(crate) fn url(&self, path: &str) -> String {
         format!("http://{}{path}", self.address)
     }
 
     /// The setting that lets nodes reach it.
-    pub(super) fn allowed(&self) -> String {
+    pub(crate) fn allowed(&self) -> String {
         format!("fetch.allow={}", self.address)
     }
 
@@ -40,7 +40,7 @@ impl Site {
     }
 
     /// Number of requests whose path began like this.
-    pub(super) fn requests(&self, start: &str) -> usize {
+    pub(crate) fn requests(&self, start: &str) -> usize {
         self.paths.lock().expect("no panic").iter().filter(|path| path.starts_with(start)).count()
     }
 }

@@ -4,12 +4,15 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use protocol::Name;
+use protocol::addresses::Addresses;
+use protocol::features::Feature;
 use protocol::limits::{Policies, Policy};
 use protocol::plans::{
     BuiltInPlan, FEATURES_MAX, Limits, Override, Overrides, PLAN_MODELS_MAX, Plan, WEIGHT_MAX,
 };
 use protocol::tenants::Change;
-use web::json::fields::zone;
+use web::domains;
+use web::json::fields::{ip_allow, zone};
 use web::json::{FromShape, Item, Object, request_schemas};
 
 /// Largest value of a limit; a larger one is a mistake. A limit of 0 works like a suspension.
@@ -29,6 +32,7 @@ pub(super) struct Create {
     pub(super) domain: Option<Name>,
     pub(super) time_zone: Option<Name>,
     pub(super) region: Option<Name>,
+    pub(super) ip_allow: Option<Addresses>,
 }
 
 request_schemas!(Create = "CreateTenant");
@@ -38,13 +42,19 @@ impl FromShape for Create {
         let name = object.required("name", |name| name.parsed(Name::parse));
         let plan = object.optional("plan", |plan| plan.parsed(Name::parse));
         let overrides = object.optional("overrides", limit_overrides);
-        let domain = object.optional("domain", |domain| domain.parsed(Name::parse));
+        let domain = object.optional("domain", domain);
         let time_zone = object.optional("time_zone", zone);
         let region = object.optional("region", |region| region.parsed(Name::parse));
+        let ip_allow = object.optional("ip_allow", ip_allow);
         let plan = plan.unwrap_or_else(|| BuiltInPlan::Trial.plan().name);
         let overrides = overrides.unwrap_or_default();
-        Some(Self { name: name?, plan, overrides, domain, time_zone, region })
+        Some(Self { name: name?, plan, overrides, domain, time_zone, region, ip_allow })
     }
+}
+
+fn domain(item: Item<'_, '_>) -> Option<Name> {
+    let about = "A host name that no other tenant has; it leads to the single sign-on";
+    item.about(about).example("example.com").parsed(domains::parse)
 }
 
 fn limit_overrides(item: Item<'_, '_>) -> Option<Overrides> {
@@ -76,6 +86,8 @@ fn meaning(limit: &str) -> &'static str {
         "burst" => "Requests of the tenant at once",
         "key_rate" => "Requests of one API key per second",
         "key_burst" => "Requests of one API key at once",
+        "user_rate" => "Requests of all sessions of one user per second",
+        "user_burst" => "Requests of all sessions of one user at once",
         "per_minute" => "Requests per minute",
         "per_day" => "Requests per calendar day in the tenant's time zone",
         "per_month" => "Documents per calendar month in the tenant's time zone",
@@ -99,6 +111,8 @@ fn overrides(object: &mut Object<'_, '_>) -> Option<Overrides> {
         burst: limit("burst"),
         key_rate: limit("key_rate"),
         key_burst: limit("key_burst"),
+        user_rate: limit("user_rate"),
+        user_burst: limit("user_burst"),
         per_minute: limit("per_minute"),
         per_day: limit("per_day"),
         per_month: limit("per_month"),
@@ -135,6 +149,8 @@ pub(super) struct Update {
     pub(super) time_zone: Change<Option<Name>>,
     pub(super) region: Change<Option<Name>>,
     pub(super) model: Change<Option<Name>>,
+    /// `None` keeps the list.
+    pub(super) ip_allow: Option<Addresses>,
 }
 
 request_schemas!(Update = "UpdateTenant");
@@ -142,7 +158,7 @@ request_schemas!(Update = "UpdateTenant");
 impl FromShape for Update {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let name = object.optional("name", |name| name.parsed(Name::parse));
-        let domain = object.nullable("domain", |domain| domain.parsed(Name::parse));
+        let domain = object.nullable("domain", domain);
         let time_zone = object.nullable("time_zone", zone);
         let region = object.nullable("region", |region| region.parsed(Name::parse));
         let model = object.nullable("model", |model| {
@@ -150,6 +166,7 @@ impl FromShape for Update {
                 .about("Model of jobs that name none; `null` is that of the plan")
                 .parsed(Name::parse)
         });
+        let ip_allow = object.nullable("ip_allow", ip_allow).map(Option::unwrap_or_default);
         let change = |set: Option<Option<Name>>| set.map_or(Change::Keep, Change::Set);
         Some(Self {
             name: name.map_or(Change::Keep, Change::Set),
@@ -157,6 +174,7 @@ impl FromShape for Update {
             time_zone: change(time_zone),
             region: change(region),
             model: change(model),
+            ip_allow,
         })
     }
 }
@@ -246,9 +264,16 @@ impl FromShape for PutPlan {
                 .about("Model of jobs that name none; `null` is the built-in one")
                 .parsed(Name::parse)
         });
-        let nothing = Plan { limits: Limits::default(), ..BuiltInPlan::Enterprise.plan() };
+        let disabled = object.optional("disabled_features", |features| {
+            let words = Feature::ALL.map(|feature| (feature.name(), feature));
+            let features = features.about("Features that are closed, but for reading and deleting");
+            features.list(0..=words.len(), |feature| feature.one_of(&words))
+        });
+        let disabled_features = disabled.into_iter().flatten().collect();
+        let limits = Limits { disabled_features, ..Limits::default() };
+        let unlimited = Plan { limits, ..BuiltInPlan::Enterprise.plan() };
         Some(Self {
-            limits: terms.over(&nothing),
+            limits: terms.over(&unlimited),
             price_micros: price,
             // Results from the cache cost the same, unless they have their own price.
             cached_price_micros: cached.unwrap_or(price),

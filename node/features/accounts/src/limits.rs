@@ -5,7 +5,7 @@ use std::sync::Arc;
 use actors::key_cache::{Admitted, CachedKey, SpendOutcome, TightestLimit};
 use api::List;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use protocol::limits::{Command, Policies, Policy, Scope};
 use protocol::peer::{LimitState, LimitsView};
@@ -14,7 +14,7 @@ use protocol::{Reply, Time};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::{App, refused, unanswered};
-use web::auth::{self, Caller, WORK};
+use web::auth::{self, Caller, RequestHead, WORK};
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
@@ -28,6 +28,15 @@ const UNITS_MAX: u64 = 1_000_000;
 /// How often a request fetches its key again if the owner invalidates it in the meantime.
 const RETRIES_MAX: u32 = 4;
 const JOBS: &str = "/v1/jobs";
+/// The policies from which a check can spend.
+const CHECKED: [Policy; 6] = [
+    Policy::Rate,
+    Policy::KeyRate,
+    Policy::UserRate,
+    Policy::PerMinute,
+    Policy::PerDay,
+    Policy::PerMonth,
+];
 /// Routes that spend units, and whether a unit is a document.
 const SPENDING: [(&str, bool); 5] = [
     ("/v1/limits/check", false),
@@ -54,9 +63,7 @@ request_schemas!(Check = "CheckLimits");
 impl FromShape for Check {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let units = object.optional("units", |units| units.integer(1..=UNITS_MAX));
-        let words =
-            [Policy::Rate, Policy::KeyRate, Policy::PerMinute, Policy::PerDay, Policy::PerMonth];
-        let words = words.map(|policy| (policy.name(), policy));
+        let words = CHECKED.map(|policy| (policy.name(), policy));
         let policy = object.optional("policy", |policy| policy.one_of(&words));
         Some(Self { units: units.unwrap_or(1), policy })
     }
@@ -90,15 +97,18 @@ async fn check(
     State(app): State<App>,
     caller: Caller<WORK>,
     _: NoQuery,
-    headers: HeaderMap,
+    head: RequestHead,
     idempotency: Idempotency,
     body: Json<Check>,
 ) -> Result<Response, Problem> {
     let Check { units, policy } = body.value;
     let Some(key) = caller.key().cloned() else { return Err(no_key()) };
     possible(&key, units, policy)?;
+    if policy == Some(Policy::UserRate) {
+        app.check_protocol(ProtocolRange::PEOPLE)?;
+    }
     if idempotency.key().is_none() && policy.is_none() {
-        return warm(&app, key, units, &headers).await;
+        return warm(&app, key, units, &head).await;
     }
     let write = caller.idempotent_write(&idempotency, body.digests);
     let command = Command::Check { key: key.key, units, policy };
@@ -120,7 +130,7 @@ async fn warm(
     app: &App,
     mut key: Arc<CachedKey>,
     units: u64,
-    headers: &HeaderMap,
+    head: &RequestHead,
 ) -> Result<Response, Problem> {
     for _ in 0..RETRIES_MAX {
         match app.system.key_cache.spend(&key, units).await {
@@ -133,7 +143,7 @@ async fn warm(
             }
             SpendOutcome::Refused(refusal) => return Err(refused(*refusal)),
             SpendOutcome::Unanswered(error) => return Err(unanswered(&error)),
-            SpendOutcome::KeyInvalidated => key = auth::reauthenticate(app, headers).await?,
+            SpendOutcome::KeyInvalidated => key = auth::reauthenticate(app, head).await?,
         }
     }
     Err(Problem::new(Code::Overloaded))
@@ -228,7 +238,11 @@ async fn explain(
     let fetched = app.fetch(reads::limits(caller.tenant, key)).await?;
     Ok(fetched.render(|view, _| {
         let takes = |policy| match policy {
-            Policy::Rate | Policy::KeyRate | Policy::PerMinute | Policy::PerDay => {
+            Policy::Rate
+            | Policy::KeyRate
+            | Policy::UserRate
+            | Policy::PerMinute
+            | Policy::PerDay => {
                 if counts_units {
                     1
                 } else {

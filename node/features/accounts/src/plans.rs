@@ -4,6 +4,7 @@ use api::List;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use protocol::limits::Policy;
 use protocol::plans::{Limits, Plan};
 use protocol::versions::ProtocolRange;
 use protocol::{Name, Reply, nodes};
@@ -86,13 +87,7 @@ async fn put(
 ) -> Result<Response, Problem> {
     let Segments((name,)) = path?;
     let plan = Box::new(body.value.named(name));
-    let newer = [
-        plan.limits.max_running,
-        plan.limits.weight,
-        plan.limits.retention_days,
-        plan.limits.max_stored_bytes,
-    ];
-    check_limits(&app, newer.map(|limit| limit.is_some()))?;
+    check_limits(&app, &plan.limits)?;
     let now = async {
         app.sync_map().await?;
         Ok(app.map()?.plans.get(&plan.name).map(|plan| plan.version))
@@ -131,6 +126,7 @@ fn shown(plan: &Plan) -> api::plans::Plan {
         unit_price_micros: plan.price_micros,
         cached_price_micros: plan.cached_price_micros(),
         features: plan.features.iter().map(Name::to_string).collect(),
+        disabled_features: disabled_features(plan),
         trial_days: plan.trial_days,
         models: plan.models.as_ref().map(|models| models.iter().map(Name::to_string).collect()),
         default_model: plan.default_model.as_ref().map(Name::to_string),
@@ -139,17 +135,26 @@ fn shown(plan: &Plan) -> api::plans::Plan {
 }
 
 /// Refuses newer limits until every node of the cluster can read them.
-pub(crate) fn check_limits(
-    app: &App,
-    [max_running, weight, retention_days, max_stored_bytes]: [bool; 4],
-) -> Result<(), Problem> {
-    if max_stored_bytes {
-        return app.check_protocol(ProtocolRange::ADMISSION);
-    }
-    if retention_days {
-        return app.check_protocol(ProtocolRange::RECORDS);
-    }
-    if max_running || weight { app.check_protocol(ProtocolRange::JOB_LIFECYCLE) } else { Ok(()) }
+pub(crate) fn check_limits(app: &App, limits: &Limits) -> Result<(), Problem> {
+    needed_protocol(limits).map_or(Ok(()), |version| app.check_protocol(version))
+}
+
+/// The protocol version that brought the newest of the limits that are set.
+fn needed_protocol(limits: &Limits) -> Option<u16> {
+    let newest_first = [
+        (limits.user_rate.or(limits.user_burst).is_some(), ProtocolRange::PEOPLE),
+        (limits.shadow.has(Policy::UserRate), ProtocolRange::PEOPLE),
+        (!limits.disabled_features.is_empty(), ProtocolRange::PEOPLE),
+        (limits.max_stored_bytes.is_some(), ProtocolRange::ADMISSION),
+        (limits.retention_days.is_some(), ProtocolRange::RECORDS),
+        (limits.max_running.or(limits.weight).is_some(), ProtocolRange::JOB_LIFECYCLE),
+    ];
+    newest_first.into_iter().find_map(|(is_set, version)| is_set.then_some(version))
+}
+
+/// The features that a plan closes, as the API shows them.
+pub(crate) fn disabled_features(plan: &Plan) -> Vec<String> {
+    plan.limits.disabled_features.iter().map(|feature| feature.name().to_owned()).collect()
 }
 
 /// Limits as the API shows them.
@@ -162,6 +167,8 @@ pub(crate) fn limits(limits: &Limits) -> api::tenants::Limits {
         burst,
         key_rate,
         key_burst,
+        user_rate: limits.user_rate,
+        user_burst: limits.user_burst,
         per_minute,
         per_day,
         per_month,
@@ -175,5 +182,25 @@ pub(crate) fn limits(limits: &Limits) -> api::tenants::Limits {
         retention_days,
         max_stored_bytes,
         shadow: shadow.iter().map(|policy| policy.name().to_owned()).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::features::Feature;
+
+    use super::*;
+
+    #[test]
+    fn the_limits_of_people_wait_for_their_protocol_version() {
+        let earlier = Limits { max_stored_bytes: Some(1), ..Limits::default() };
+        let limits = [
+            Limits { user_rate: Some(0), ..earlier },
+            Limits { user_burst: Some(1), ..earlier },
+            Limits { shadow: [Policy::UserRate].into_iter().collect(), ..earlier },
+            Limits { disabled_features: [Feature::Jobs].into_iter().collect(), ..earlier },
+        ];
+        assert_eq!(limits.each_ref().map(needed_protocol), [Some(ProtocolRange::PEOPLE); 4]);
+        assert_eq!(needed_protocol(&earlier), Some(ProtocolRange::ADMISSION));
     }
 }

@@ -3,32 +3,36 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use protocol::addresses::Addresses;
 use protocol::audit::{Call, CallWithResponse};
-use protocol::keys::{ApiKey, KeyOverrides, NewKey, RANDOM_BYTES, Scopes};
-use protocol::plans::{Override, Overrides};
+use protocol::plans::{Limits, Override, Overrides};
 use protocol::tenants::{Change, Command, NewTenant, Status, Tenant};
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, Name, Reply, TenantId};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
-use web::app::{App, Proposed};
+use web::app::{App, CommittedWrite, Proposed};
 use web::auth::Operator;
 use web::conditions::{Conditions, tagged};
 use web::context::hashed;
 use web::error::{Code, Problem};
+use web::first_key::FirstKey;
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, Empty, Json};
 use web::openapi::ProblemResponse;
 use web::query::{NoQuery, Query, Read, Segments};
 use web::served::NotInLog;
-use web::{model_choice, reads};
-
-use crate::plans::{self, check_limits, limits};
-
-const LIST: &str = "/v1/tenants";
-mod list;
+use web::{domains, model_choice, reads};
 
 use crate::bodies::{Create, SetPlan, Update};
+use crate::plans::{self, check_limits, limits};
+
+mod config;
+mod flags;
+mod list;
+mod settings;
+
+const LIST: &str = "/v1/tenants";
 
 /// The tenant id in the request path.
 type Named = Result<Segments<(TenantId,)>, Problem>;
@@ -41,12 +45,15 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
         .routes(routes!(suspend))
         .routes(routes!(resume))
         .routes(routes!(set_plan))
+        .merge(config::routes())
+        .merge(flags::routes())
 }
 
 /// Make a tenant and its first key
 #[utoipa::path(post, path = LIST, tag = "tenants",
     operation_id = "tenants_create",
-    responses((status = 201, description = "The tenant, with its key", body = api::tenants::NewTenant)))]
+    responses((status = 201, description = "The tenant, with its key", body = api::tenants::NewTenant),
+        (status = 409, response = ProblemResponse)))]
 async fn create(
     State(app): State<App>,
     operator: Operator,
@@ -56,24 +63,19 @@ async fn create(
 ) -> Result<Response, Problem> {
     let write = operator.idempotent_write(&idempotency, body.digests);
     let tenant = new_tenant_id(&app, &write)?;
-    let api_key = ApiKey::new(tenant, rand::random::<[u8; RANDOM_BYTES]>());
-    let Create { name, plan, mut overrides, domain, time_zone, region } = body.value;
+    let FirstKey { api_key, key } = FirstKey::new(&app, tenant)?;
+    let Create { name, plan, mut overrides, domain, time_zone, region, ip_allow } = body.value;
     check_overrides(&app, &mut overrides)?;
     let plan = plans::find(&app, &plan).await?;
-    let first = Name::parse("default").map_err(|_| Problem::new(Code::Internal))?;
-    let key = NewKey {
-        name: first,
-        digest: app.digest("key", &[api_key.text().as_bytes()])?,
-        prefix: api_key.prefix(),
-        scopes: Scopes::all(),
-        overrides: KeyOverrides::default(),
-        expires_at: None,
-    };
-    let new = NewTenant { name, plan, overrides, domain, time_zone, region, key };
-    let command = protocol::Command::Tenant(tenant, Command::Create(Box::new(new)));
+    let new = NewTenant { name, plan, overrides, domain: domain.clone(), time_zone, region, key };
+    // A creation alone invalidates no key cache, and so is acknowledged sooner.
+    let ip_allow = ip_allow.filter(|list| !list.is_empty());
+    let command = with_addresses(&app, ip_allow, Command::Create(Box::new(new)))?;
+    let command = protocol::Command::Tenant(tenant, command);
     let secret = Some(api_key.text());
-    let response = app.propose(tenant, command, &write, secret, StatusCode::CREATED).await?;
-    let written = response.written()?;
+    let proposal = app.propose(tenant, command, &write, secret, StatusCode::CREATED);
+    let written =
+        Box::pin(domains::assign(&app, tenant, domain.as_ref(), &write, proposal)).await?;
     let Reply::TenantCreated(tenant, key) = written.reply.clone() else {
         return Err(Problem::new(Code::Internal));
     };
@@ -92,24 +94,45 @@ async fn create(
 }
 
 fn check_overrides(app: &App, overrides: &mut Overrides) -> Result<(), Problem> {
-    // Earlier releases accept `null`. No plan has a retention before the upgrade, so it changes nothing.
-    if overrides.retention_days == Override::Unlimited
-        && app.check_protocol(ProtocolRange::RECORDS).is_err()
-    {
-        overrides.retention_days = Override::Plan;
+    // No plan has one of these limits before its protocol version is active, so `null` changes nothing.
+    for (limit, since) in [
+        (&mut overrides.retention_days, ProtocolRange::RECORDS),
+        (&mut overrides.max_stored_bytes, ProtocolRange::ADMISSION),
+        (&mut overrides.user_rate, ProtocolRange::PEOPLE),
+        (&mut overrides.user_burst, ProtocolRange::PEOPLE),
+    ] {
+        if *limit == Override::Unlimited && app.check_protocol(since).is_err() {
+            *limit = Override::Plan;
+        }
     }
-    if overrides.max_stored_bytes == Override::Unlimited
-        && app.check_protocol(ProtocolRange::ADMISSION).is_err()
-    {
-        overrides.max_stored_bytes = Override::Plan;
+    // An override that lifts a limit is stored too, so it counts as set.
+    let set = |limit: Override| (limit != Override::Plan).then_some(0);
+    let newer = Limits {
+        max_running: set(overrides.max_running),
+        weight: set(overrides.weight),
+        retention_days: set(overrides.retention_days),
+        max_stored_bytes: set(overrides.max_stored_bytes),
+        user_rate: set(overrides.user_rate),
+        user_burst: set(overrides.user_burst),
+        shadow: overrides.shadow.unwrap_or_default(),
+        ..Limits::default()
+    };
+    check_limits(app, &newer)
+}
+
+/// Adds a new list of addresses to a command.
+fn with_addresses(
+    app: &App,
+    ip_allow: Option<Addresses>,
+    change: Command,
+) -> Result<Command, Problem> {
+    let Some(ip_allow) = ip_allow else { return Ok(change) };
+    match app.check_protocol(ProtocolRange::PEOPLE) {
+        Ok(()) => Ok(Command::WithAddresses { ip_allow, change: Box::new(change) }),
+        // No tenant has a list before the upgrade, so an empty one changes nothing.
+        Err(_) if ip_allow.is_empty() => Ok(change),
+        Err(problem) => Err(problem),
     }
-    let newer = [
-        overrides.max_running,
-        overrides.weight,
-        overrides.retention_days,
-        overrides.max_stored_bytes,
-    ];
-    check_limits(app, newer.map(|over| over != Override::Plan))
 }
 
 /// A new id. With an Idempotency-Key its random half is derived from the key, so that a repeated request reaches
@@ -150,7 +173,8 @@ async fn get(
     operation_id = "tenants_update",
     params(("id" = String, Path, description = "The tenant"),
         Conditions),
-    responses((status = 200, description = "The tenant as it is now", body = api::tenants::Tenant)))]
+    responses((status = 200, description = "The tenant as it is now", body = api::tenants::Tenant),
+        (status = 409, response = ProblemResponse)))]
 async fn update(
     State(app): State<App>,
     operator: Operator,
@@ -161,13 +185,24 @@ async fn update(
     body: Json<Update>,
 ) -> Result<Response, Problem> {
     let write = operator.idempotent_write(&idempotency, body.digests);
-    let Update { name, domain, time_zone, region, model } = body.value;
+    let Update { name, domain, time_zone, region, model, ip_allow } = body.value;
     if let Change::Set(Some(model)) = &model {
         model_choice::find(&app, model, "/model").await?;
     }
     let if_version = conditions.bind(version(&app, &path)).await?;
+    let Segments((tenant,)) = path?;
+    let new_domain = if let Change::Set(domain) = &domain { domain.clone() } else { None };
     let command = Command::Update { name, domain, time_zone, region, model, if_version };
-    change(&app, path, command, &write).await
+    let command = protocol::Command::Tenant(tenant, with_addresses(&app, ip_allow, command)?);
+    let proposal = app.propose(tenant, command, &write, None, StatusCode::OK);
+    match Box::pin(domains::assign(&app, tenant, new_domain.as_ref(), &write, proposal)).await {
+        // A missing tenant is reported before the domain of another.
+        Err(problem) if problem.code() == Code::Conflict => {
+            app.fetch(reads::tenant(tenant)).await?;
+            Err(problem)
+        }
+        written => changed(written?),
+    }
 }
 
 /// Change the plan of a tenant
@@ -242,7 +277,10 @@ async fn change(
 ) -> Result<Response, Problem> {
     let Segments((tenant,)) = path?;
     let command = protocol::Command::Tenant(tenant, command);
-    let written = app.propose(tenant, command, write, None, StatusCode::OK).await?.written()?;
+    changed(app.propose(tenant, command, write, None, StatusCode::OK).await?.written()?)
+}
+
+fn changed(written: CommittedWrite) -> Result<Response, Problem> {
     let Reply::Tenant(tenant) = written.reply.clone() else {
         return Err(Problem::new(Code::Internal));
     };
@@ -317,6 +355,8 @@ pub(crate) fn shown(tenant: &Tenant, status: Status, group: GroupId) -> api::ten
         plan: tenant.plan.name().to_owned(),
         status: status.name().to_owned(),
         limits: limits(&tenant.limits()),
+        disabled_features: plans::disabled_features(&tenant.plan),
+        ip_allow: tenant.ip_allow.texts(),
         domain: tenant.domain.as_ref().map(Name::to_string),
         time_zone: tenant.time_zone.as_ref().map(Name::to_string),
         model: tenant.model.as_ref().map(Name::to_string),

@@ -16,6 +16,7 @@ use utoipa_axum::routes;
 use web::admission::{Admitted, storing};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::closed;
 use web::conditions::Conditions;
 use web::error::Problem;
 use web::idempotency::Idempotency;
@@ -160,6 +161,7 @@ async fn trigger(
     let decide = || async {
         let found = app.find::<Stored>(caller.tenant, key.clone()).await?;
         let (mut schedule, version) = found.ok_or_else(Problem::not_found)?;
+        closed::check(caller.key(), closed::needs_of_job(&schedule.routine.profile))?;
         let (admission, run) = schedule.submit(billing, now, now);
         let run = api::schedules::ScheduleRun { ticks: 0, ..run };
         let mut transaction =

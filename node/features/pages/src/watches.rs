@@ -14,6 +14,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::closed;
 use web::conditions::Conditions;
 use web::error::Problem;
 use web::idempotency::Idempotency;
@@ -80,6 +81,7 @@ async fn create(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
     let watch = body.value;
+    closed::check(caller.key(), watch.needs())?;
     app.check_url("/url", &watch.url).await?;
     if let Some(url) = &watch.callback_url {
         app.check_url("/callback_url", url).await?;

@@ -25,6 +25,11 @@ pub trait FromShape: Sized + Send + 'static {
 
     /// Reads each field; fields that are left over are mistakes.
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self>;
+
+    /// Completes a valid request from its body, for a type that keeps a part as it was written.
+    fn with_body(self, _body: &[u8]) -> Result<Self, Problem> {
+        Ok(self)
+    }
 }
 
 /// Reads a whole body.

@@ -12,6 +12,7 @@ use protocol::{JobId, Reply, TenantId, windows};
 use web::admission::{Admitted, storing};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::closed;
 use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, Empty, Json};
@@ -134,6 +135,7 @@ pub(super) async fn retry(
     let Segments((of,)) = path?;
     app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
     let job = app.fetch(reads::job(caller.tenant, of)).await?.value;
+    closed::check(caller.key(), closed::needs_of_job(job.lifecycle.profile()))?;
     let may_be_retried =
         job.status.is_terminal() && job.counts.failed > 0 && job.lifecycle.retried_as.is_none();
     let tasks = if may_be_retried {

@@ -23,9 +23,9 @@ use web::auth::{Caller, JOBS_WRITE};
 use web::error::{Code, Problem, unstored};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::Json;
-use web::model_choice;
 use web::openapi::ProblemResponse;
 use web::query::NoQuery;
+use web::{closed, model_choice};
 
 use super::backlog::estimate_retry_after;
 use super::inputs::{Inputs, ReadFiles, Tasks};
@@ -148,6 +148,7 @@ impl Submit {
         app: &App,
         caller: &Caller<S>,
     ) -> Result<Self, Problem> {
+        closed::check(caller.key(), closed::needs_of_job(&self.profile))?;
         let tenant = caller.key().map(|key| &key.tenant);
         self.spec.model = match self.depth {
             Some(depth) => depth.model(app, tenant).await?,
@@ -183,7 +184,8 @@ impl Submit {
             |documents| task_size(app, &spec, documents).min(profile.kind.task_documents_max());
         let of_plan = caller.key().and_then(|key| key.tenant.limits().max_documents);
         let tasks = Tasks::new(app, grant, of_plan, &size);
-        let (read, files) = inputs.read_all(tasks, profile.kind).await?;
+        let viewpoint = caller.viewpoint(app).await?;
+        let (read, files) = inputs.read_all(&viewpoint, tasks, profile.kind).await?;
         let demand =
             Demand { payer: caller.payer(), units: read.units(), bytes: read.bytes(), ..demand };
         let admitted = app.grant(caller.tenant, demand).await;

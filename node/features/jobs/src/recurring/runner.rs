@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use actors::admission::may_work;
 use actors::clock::median_wall_clock;
+use protocol::features::Features;
 use protocol::records::{Admission, RecordId, Transaction, Write};
 use protocol::versions::ProtocolRange;
 use protocol::{Outcome, Refusal, TenantId, Time};
 use tokio::task::JoinSet;
 use tracing::debug;
 use web::app::{App, refused};
+use web::closed;
 use web::error::Problem;
 use web::query::Consistency;
 use web::records::internal;
@@ -139,6 +141,19 @@ impl Step<'_> {
             ) => Err(refused(refusal)),
             outcome => Ok(outcome),
         }
+    }
+
+    /// The reason why the work may not run, if it needs a closed feature. The work of an operator always may.
+    pub async fn closed<R: Routine>(
+        &self,
+        record: &Recurring<R>,
+        needed: Features,
+    ) -> Result<Option<String>, Problem> {
+        if record.key.is_none() {
+            return Ok(None);
+        }
+        let refusal = Box::pin(closed::refusal_of_work(self.app, self.tenant, needed)).await?;
+        Ok(refusal.map(|problem| problem.message().to_owned()))
     }
 
     /// The wait of a record after a refusal.

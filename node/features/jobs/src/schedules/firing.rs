@@ -10,6 +10,7 @@ use protocol::records::{Admission, Write};
 use protocol::webhooks::SCHEDULE_MISSED;
 use protocol::{JobId, Time};
 use serde::{Deserialize, Serialize};
+use web::closed::needs_of_job;
 use web::error::Problem;
 use web::records::internal;
 
@@ -75,12 +76,7 @@ impl Routine for Schedule {
         let run = if missed > 0 {
             ScheduleRun { ticks: missed as u64, ..record.run("missed", step.due, step.now) }
         } else {
-            let mut fired = record.clone();
-            fired.rest = None;
-            let (admission, run) = fired.submit(record.billing(), step.due, step.now);
-            let writes = fired.log(run)?;
-            let Err(refusal) = step.commit(&fired, admission, writes).await? else { return Ok(()) };
-            let error = reason(&refusal);
+            let Some(error) = record.fire(&step).await? else { return Ok(()) };
             let cause = Some(error.replace(char::is_numeric, ""));
             is_news |= record.routine.last_refusal != cause;
             record.routine.last_refusal = cause;
@@ -97,6 +93,18 @@ impl Routine for Schedule {
 }
 
 impl Recurring<Schedule> {
+    /// Submits the job of a tick and stores the schedule with it, or gives the reason of the refusal.
+    async fn fire(&self, step: &Step<'_>) -> Result<Option<String>, Problem> {
+        if let Some(error) = step.closed(self, needs_of_job(&self.routine.profile)).await? {
+            return Ok(Some(error));
+        }
+        let mut fired = self.clone();
+        fired.rest = None;
+        let (admission, run) = fired.submit(self.billing(), step.due, step.now);
+        let writes = fired.log(run)?;
+        Ok(step.commit(&fired, admission, writes).await?.err().as_ref().map(reason))
+    }
+
     /// The submission of a new job, and its run.
     pub(super) fn submit(
         &mut self,

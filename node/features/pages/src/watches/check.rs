@@ -11,6 +11,7 @@ use bytes::Bytes;
 use jobs::recurring::{Recurring, Rest, Routine, Step, reason};
 use protocol::Time;
 use protocol::admission::Demand;
+use protocol::features::{Feature, Features};
 use protocol::id::MessageId;
 use protocol::jobs::Blob;
 use protocol::outbox::{Event, Message};
@@ -81,6 +82,9 @@ impl Routine for Watch {
     async fn step(step: Step<'_>, mut record: Recurring<Self>) -> Result<(), Problem> {
         record.rest = None;
         if !record.routine.progress.is_admitted {
+            if let Some(error) = step.closed(&record, record.routine.needs()).await? {
+                return fail(record, &step, error).await;
+            }
             record.routine.progress.is_admitted = true;
             let admission = Admission::Request { billing: record.billing(), units: 1 };
             let Err(refusal) = step.commit(&record, admission, Vec::new()).await? else {
@@ -137,6 +141,12 @@ impl Routine for Watch {
 }
 
 impl Watch {
+    /// The features that must be open for a check.
+    pub(super) fn needs(&self) -> Features {
+        let callback = self.callback_url.as_ref().map(|_| Feature::Webhooks);
+        callback.into_iter().chain([Feature::Extract]).collect()
+    }
+
     /// The bytes by which a text is longer than the stored one.
     fn growth(&self, text: &str) -> u64 {
         (text.len() as u64).saturating_sub(self.progress.text.map_or(0, |blob| blob.bytes))
