@@ -401,6 +401,7 @@ mod tests {
             status,
             ms: 1,
             idempotent: false,
+            user_agent: String::new(),
         };
         let call = Call { request_info, code: code.to_owned(), replayed: false, count: 1 };
         CallWithResponse { call, response: Digest([1; 32]) }

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::jobs::NodeInstance;
-use protocol::keys::ApiKey;
-use protocol::peer::{Invalidation, OwnerRequest, OwnerResponse};
+use protocol::keys::{ApiKey, LIVE_PREFIX};
+use protocol::peer::{Invalidation, KeyView, LeaseId, OwnerRequest, OwnerResponse};
 use protocol::{Digest, GroupId, TenantId, codec};
 use tokio::sync::Semaphore;
 
@@ -28,6 +28,7 @@ mod cached_key;
 mod lease;
 mod quota;
 mod renewal;
+mod sessions;
 mod table;
 mod terms;
 #[cfg(test)]
@@ -37,6 +38,7 @@ mod uses;
 pub use cached_key::{Admitted, CachedKey};
 pub(crate) use lease::{NODE_LEASE, OWNER_LEASE};
 pub use quota::{SlotGuard, SpendOutcome};
+pub use sessions::{CachedSession, SessionClaims, SignedIn};
 pub use terms::{SLOT_WAIT_MS, TightestLimit};
 
 use lease::GroupLease;
@@ -51,6 +53,8 @@ const FETCHES_MAX: u32 = 8;
 const AHEAD_MAX: usize = 256;
 /// Longest wait of an owner for a confirmation; after it, the owner waits until the lease has expired.
 const INVALIDATION_TIMEOUT_MS: u32 = 400;
+const NO_CLUSTER_MAP: KeyLookupError =
+    KeyLookupError::Unanswered(OwnerError::NoLeader { group: GroupId::META });
 
 /// The key cache of a node. Clones share the same cache.
 #[derive(Clone)]
@@ -61,6 +65,8 @@ pub struct KeyCache {
 struct Inner {
     me: NodeInstance,
     table: Table,
+    /// Access tokens by their digest.
+    tokens: quick_cache::sync::Cache<Digest, Arc<CachedSession>>,
     leases: Mutex<BTreeMap<GroupId, Arc<GroupLease>>>,
     pepper: OnceLock<Pepper>,
     router: OnceLock<Router>,
@@ -88,6 +94,13 @@ pub enum KeyLookupError {
     Unanswered(OwnerError),
 }
 
+/// The answer of an owner to a look-up: the view to cache under a digest, and the rest of the answer.
+struct Found<T> {
+    digest: Digest,
+    view: KeyView,
+    more: T,
+}
+
 impl KeyCache {
     /// Creates the empty cache of a node that is starting.
     #[must_use]
@@ -95,6 +108,7 @@ impl KeyCache {
         let inner = Inner {
             me,
             table: Table::default(),
+            tokens: quick_cache::sync::Cache::new(sessions::TOKENS_MAX),
             leases: Mutex::default(),
             pepper: OnceLock::new(),
             router: OnceLock::new(),
@@ -142,7 +156,8 @@ impl KeyCache {
     }
 
     /// Admits a request of `units` locally and calls `answer` with the cached key. `None` means that this is not
-    /// possible here and now; it is no refusal. `answer` must not block.
+    /// possible here and now; it is no refusal. A key with an `ip_allow` is never admitted, because the address is not
+    /// known here. `answer` must not block.
     #[must_use]
     pub fn admit<R>(
         &self,
@@ -152,12 +167,18 @@ impl KeyCache {
     ) -> Option<R> {
         let digest = self.pepper()?.key(credential);
         let admit = |key: &Arc<CachedKey>| {
+            if key.checks_address {
+                return None;
+            }
             let admitted = key.spend(units)?;
             metrics().key_cache.hits.inc();
             metrics().key_cache.admitted_here(admitted.tightest.map(|tightest| tightest.policy));
             self.prefetch(key);
             Some(answer(key, &admitted))
         };
+        if !credential.starts_with(LIVE_PREFIX) {
+            return admit(&self.cached_session(&digest)?.key);
+        }
         self.inner.table.with(&digest, admit)?
     }
 
@@ -177,47 +198,53 @@ impl KeyCache {
 
     async fn authenticate_afar(&self, credential: &str) -> Result<Arc<CachedKey>, KeyLookupError> {
         let key = ApiKey::parse(credential).map_err(|_| KeyLookupError::Unknown)?;
-        let meta = KeyLookupError::Unanswered(OwnerError::NoLeader { group: GroupId::META });
-        let pepper = self.pepper().ok_or_else(|| meta.clone())?;
-        let digest = pepper.key(key.text());
-        let router = self.inner.router.get().ok_or_else(|| meta.clone())?;
-        let group = router.group_of(key.tenant()).ok_or(meta)?;
+        let tenant = key.tenant();
+        let digest = self.known_pepper()?.key(key.text());
+        let request =
+            |lease| OwnerRequest::LookUpKey { worker: self.inner.me, lease, tenant, digest };
+        let read = |answer| {
+            let OwnerResponse::KeyView(view) = answer else { return None };
+            Some(Found { digest, view: *view, more: () })
+        };
+        self.look_up(tenant, request, read).await.map(|(key, ())| key)
+    }
+
+    fn known_pepper(&self) -> Result<&Pepper, KeyLookupError> {
+        self.pepper().ok_or(NO_CLUSTER_MAP)
+    }
+
+    /// Fetches a key from the owner and caches it. It asks again if the key was invalidated, or its lease ended, on the
+    /// way.
+    async fn look_up<T>(
+        &self,
+        tenant: TenantId,
+        request: impl Fn(LeaseId) -> OwnerRequest,
+        read: impl Fn(OwnerResponse) -> Option<Found<T>>,
+    ) -> Result<(Arc<CachedKey>, T), KeyLookupError> {
+        let router = self.inner.router.get().ok_or(NO_CLUSTER_MAP)?;
+        let group = router.group_of(tenant).ok_or(NO_CLUSTER_MAP)?;
         for _ in 0..FETCHES_MAX {
-            if let Some(cached_key) = self.fetch(router, group, key.tenant(), digest).await? {
-                return Ok(cached_key);
+            let lease = self.lease(group);
+            let id = self.ensure_lease(&lease).await.map_err(KeyLookupError::Unanswered)?;
+            let fence = self.inner.table.fence();
+            if lease.id() != Some(id) {
+                continue;
+            }
+            let asked_us = clock::boot_us();
+            let answer = router.request(group, request(id)).await.result;
+            let answer = answer.map_err(KeyLookupError::Unanswered)?;
+            if answer == OwnerResponse::NoLease {
+                self.drop_group(&lease);
+                continue;
+            }
+            let Found { digest, view, more } = read(answer).ok_or(KeyLookupError::Unknown)?;
+            let policies = self.inner.table.share(LimitPolicies::of(&view.limits));
+            let key = Arc::new(CachedKey::new(view, policies, digest, lease, asked_us));
+            if let Some(key) = self.inner.table.insert(fence, key) {
+                return Ok((key, more));
             }
         }
         Err(KeyLookupError::Unanswered(OwnerError::Overloaded { group }))
-    }
-
-    /// Fetches a key from the owner; `None` if it was invalidated, or its lease ended, on the way.
-    async fn fetch(
-        &self,
-        router: &Router,
-        group: GroupId,
-        tenant: TenantId,
-        digest: Digest,
-    ) -> Result<Option<Arc<CachedKey>>, KeyLookupError> {
-        let lease = self.lease(group);
-        let id = self.ensure_lease(&lease).await.map_err(KeyLookupError::Unanswered)?;
-        let fence = self.inner.table.fence();
-        if lease.id() != Some(id) {
-            return Ok(None);
-        }
-        let asked_us = clock::boot_us();
-        let request = OwnerRequest::LookUpKey { worker: self.inner.me, lease: id, tenant, digest };
-        let answer =
-            router.request(group, request).await.result.map_err(KeyLookupError::Unanswered)?;
-        if let OwnerResponse::KeyView(view) = answer {
-            let policies = self.inner.table.share(LimitPolicies::of(&view.limits));
-            let key = Arc::new(CachedKey::new(*view, policies, digest, lease, asked_us));
-            return Ok(self.inner.table.insert(fence, key));
-        }
-        if answer != OwnerResponse::NoLease {
-            return Err(KeyLookupError::Unknown);
-        }
-        self.drop_group(&lease);
-        Ok(None)
     }
 
     fn lease(&self, group: GroupId) -> Arc<GroupLease> {

@@ -17,11 +17,15 @@ use crate::clock;
 use crate::metrics::metrics;
 use crate::outbound::{Outbound, RETRY_AFTER_MAX, Request, Response};
 use crate::owned_shard::OwnedShard;
+use crate::pepper::Pepper;
 
+mod mail;
 mod receiver;
 
+use mail::MailError;
+pub use mail::{Mail, Mailer};
 use receiver::Receiver;
-pub use receiver::{seal, secret, secret_text};
+pub use receiver::{seal, secret, secret_text, unseal};
 
 /// Longest time until a due message is noticed, and the pause after a failed proposal.
 const INTERVAL: Duration = Duration::from_millis(400);
@@ -37,6 +41,8 @@ const DUE_MAX: usize = 64;
 const TENANTS_MAX: usize = 256;
 /// The pause after a failed attempt begins with a second and doubles up to an hour.
 const PAUSE_MS_MAX: u64 = 3_600_000;
+/// A person waits for a mail, so its pauses stay short.
+const MAIL_PAUSE_MS_MAX: u64 = 60_000;
 /// The status with which a receiver says that it wants no more messages.
 const GONE: u16 = 410;
 
@@ -44,6 +50,7 @@ const GONE: u16 = 410;
 #[derive(Clone, Debug)]
 pub struct Outbox {
     pub outbound: Outbound,
+    pub mailer: Option<Mailer>,
     /// A message whose attempt fails this long after it was queued becomes a dead letter.
     pub dead_after: Duration,
 }
@@ -72,9 +79,13 @@ impl Outbox {
         delivery: Delivery,
     ) -> (TenantId, MessageId) {
         let id = delivery.message.id;
-        let command = match Receiver::of(owned, tenant, &delivery.message) {
-            Ok(receiver) => self.deliver(owned, tenant, &delivery, &receiver).await,
-            Err(outcome) => outcome,
+        let command = if let Event::Mail { sealed, .. } = &delivery.message.event {
+            Box::pin(self.deliver_mail(owned, tenant, &delivery, sealed)).await
+        } else {
+            match Receiver::of(owned, tenant, &delivery.message) {
+                Ok(receiver) => self.deliver(owned, tenant, &delivery, &receiver).await,
+                Err(outcome) => outcome,
+            }
         };
         // Only the proposal is repeated: a shard without a quorum must not flood the receiver.
         while let Err(error) =
@@ -120,6 +131,39 @@ impl Outbox {
         command
     }
 
+    async fn deliver_mail(
+        &self,
+        owned: &OwnedShard,
+        tenant: TenantId,
+        delivery: &Delivery,
+        sealed: &str,
+    ) -> Command {
+        let id = delivery.message.id;
+        let pepper = owned.map().map(|map| Pepper::new(&map.secrets.pepper));
+        let mail = pepper.and_then(|pepper| Mail::open(&pepper, tenant, sealed));
+        let sent = match (mail, &self.mailer) {
+            (None, _) => Err(MailError::Permanent("the mail cannot be decrypted".to_owned())),
+            (Some(mail), _) if owned.clock.now() >= mail.expires_at => {
+                Err(MailError::Permanent("the mail has expired".to_owned()))
+            }
+            (Some(_), None) => Err(MailError::Temporary("this node has no mail.url".to_owned())),
+            (Some(mail), Some(mailer)) => mailer.send(id, mail).await,
+        };
+        let (outcome, command) = match sent {
+            Ok(()) => ("delivered", Command::Delivered(id)),
+            Err(MailError::Permanent(error)) => {
+                warn!(%tenant, %id, error, "mail is a dead letter");
+                ("dead", Command::Failed { id, error, pause_ms: None })
+            }
+            Err(MailError::Temporary(error)) => {
+                let pause = pause_ms(delivery.attempts, None).min(MAIL_PAUSE_MS_MAX);
+                ("failed", Command::Failed { id, error, pause_ms: Some(pause) })
+            }
+        };
+        metrics().outbox_attempts.with_label_values(&[outcome]).inc();
+        command
+    }
+
     async fn send(
         &self,
         owned: &OwnedShard,
@@ -130,6 +174,7 @@ impl Outbox {
         let data = match &message.event {
             Event::JobEnded(job) => json!(api::jobs::Job::of(job, owned.group.id())),
             Event::Other { data, .. } => serde_json::from_str(data).unwrap_or(Value::Null),
+            Event::Mail { .. } => Value::Null,
         };
         let body = json!({"type": message.event.kind(), "timestamp": created_at.to_string(), "data": data}).to_string();
         let (id, now) = (message.id.to_string(), (clock::wall().0 / 1000).to_string());

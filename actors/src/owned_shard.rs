@@ -8,6 +8,7 @@ use protocol::idempotency::IdempotencyRecord;
 use protocol::nodes::ClusterMap;
 use protocol::owner::Owner;
 use protocol::peer::{Invalidation, OwnerRequest, OwnerResponse};
+use protocol::people::changes_rights;
 use protocol::{Command, CommandTime, KeyId, Refusal, TenantId, keys, limits, tenants, usage};
 use raft::state_machine::StateMachine;
 use raft::{Group, ProposeError};
@@ -156,6 +157,9 @@ pub(crate) fn invalidation_of(command: &Command) -> Option<Invalidation> {
         Command::Tenant(tenant, _) | Command::Key(tenant, _) => {
             Some(Invalidation { tenant: Some(*tenant) })
         }
+        Command::Transact(tenant, transaction) => {
+            changes_rights(transaction).then_some(Invalidation { tenant: Some(*tenant) })
+        }
         Command::Plan(_) => Some(Invalidation { tenant: None }),
         Command::OpenEpoch(_)
         | Command::DigestMarker
@@ -167,7 +171,6 @@ pub(crate) fn invalidation_of(command: &Command) -> Option<Invalidation> {
         | Command::ExpireLease { .. }
         | Command::ReturnQuota { .. }
         | Command::Upgrade
-        | Command::Transact(..)
         | Command::FireTimer(..)
         | Command::Outbox(..)
         | Command::KeysUsed(_) => None,

@@ -186,6 +186,7 @@ impl Mailboxes {
             | OwnerRequest::TaskHeartbeat { .. }
             | OwnerRequest::PollTasks { .. } => self.deliver_to_jobs(request),
             OwnerRequest::LookUpKey { .. }
+            | OwnerRequest::LookUpSession { .. }
             | OwnerRequest::Admit(..)
             | OwnerRequest::Propose { .. }
             | OwnerRequest::Tenant(_)

@@ -7,6 +7,7 @@ use protocol::admission::{Demand, Payer};
 use protocol::audit::RecordQuery;
 use protocol::jobs::Job;
 use protocol::keys::Key;
+use protocol::outbox::Event;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::tenants::Tenant;
 use protocol::{CommandTime, JobId, Refusal, TenantId};
@@ -40,7 +41,7 @@ impl StateQuery<'_> {
             | OwnerRequest::Record(tenant, _)
             | OwnerRequest::Outbox(tenant, _)
             | OwnerRequest::Records(tenant, _)
-                if view.tenants.get(*tenant).is_none() =>
+                if view.tenants.get(*tenant).is_none() && !tenant.is_directory() =>
             {
                 None
             }
@@ -56,7 +57,8 @@ impl StateQuery<'_> {
                 let mut page: Vec<_> = page.map(Cow::into_owned).collect();
                 for delivery in &mut page {
                     // Lists do not show the data, with which a page could be too large for a peer.
-                    if let protocol::outbox::Event::Other { data, .. } = &mut delivery.message.event
+                    if let Event::Other { data, .. } | Event::Mail { sealed: data, .. } =
+                        &mut delivery.message.event
                     {
                         data.clear();
                     }
@@ -148,6 +150,7 @@ impl StateQuery<'_> {
             }),
             OwnerRequest::Propose { .. }
             | OwnerRequest::LookUpKey { .. }
+            | OwnerRequest::LookUpSession { .. }
             | OwnerRequest::Lease { .. }
             | OwnerRequest::CloseLease { .. }
             | OwnerRequest::AcquireQuota { .. }

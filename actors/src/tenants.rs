@@ -28,6 +28,7 @@ use crate::metrics::metrics;
 use crate::owner_request::{OwnerError, send};
 
 pub(crate) mod background;
+mod callers;
 mod registrations;
 pub(crate) mod requests;
 #[cfg(test)]

@@ -202,6 +202,7 @@ fn new_key(tenant: TenantId, number: u64) -> Command {
         scopes: Scopes::all(),
         overrides: KeyOverrides::default(),
         expires_at: None,
+        ip_allow: Default::default(),
     };
     Command::Key(tenant, keys::Command::Create(new))
 }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::codec::extended;
 use crate::{Digest, KeyId, Outcome, Refusal, TenantId, Time};
 
 pub mod hash;
@@ -10,7 +11,7 @@ pub mod hash;
 pub const CALLS_MAX: usize = 64;
 
 /// What the receiving node knows about an HTTP request before it is processed. Contains no secrets.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestInfo {
     /// Request id: `req_…`.
     pub request: String,
@@ -30,7 +31,13 @@ pub struct RequestInfo {
     pub ms: u32,
     /// The request has an `Idempotency-Key`.
     pub idempotent: bool,
+    /// The header `User-Agent` in printable ASCII; empty without one.
+    pub user_agent: String,
 }
+
+extended!(RequestInfo {
+    request, actor, [key + user_agent], method, path, address, body, status, ms, idempotent
+});
 
 impl RequestInfo {
     /// Stands for a change that the cluster makes by itself.
@@ -47,6 +54,7 @@ impl RequestInfo {
             status: 200,
             ms: 0,
             idempotent: false,
+            user_agent: String::new(),
         }
     }
 }

@@ -9,7 +9,10 @@ use serde::de::DeserializeOwned;
 
 use crate::versions::FRAME as VERSION;
 
+mod extended;
 mod v1;
+
+pub(crate) use extended::{Carrier, extended};
 
 /// Longest frame that is read or written. Frames stay far below it, because documents travel as blobs.
 pub const FRAME_BYTES_MAX: usize = 8 * 1024 * 1024;

@@ -50,6 +50,21 @@ uuid_id!(
 impl TenantId {
     /// Id of the cluster itself, for data such as its own audit chain. No tenant has this id.
     pub const CLUSTER: Self = Self(0);
+    /// The ids of the directory differ from this one in their last byte. No UUID of version 7 is among them.
+    const DIRECTORY: u128 = 0xffff << 112;
+
+    /// The part of the directory that has a key. The directory holds records that belong to no tenant, such as the
+    /// tenants of a mail address. Its 256 parts are spread over the shards like tenants.
+    #[must_use]
+    pub fn directory_of(key: &Digest) -> Self {
+        Self(Self::DIRECTORY | u128::from(key.0[0]))
+    }
+
+    /// See [`Self::directory_of`].
+    #[must_use]
+    pub fn is_directory(self) -> bool {
+        self.0 & !0xff == Self::DIRECTORY
+    }
 }
 
 uuid_id!(
@@ -97,6 +112,11 @@ uuid_id!(
     /// An answer: its time, random bits and their keyed digest, as `ans_` and 22 base62 digits.
     AnswerId,
     "ans_"
+);
+uuid_id!(
+    /// A session of a user: a version 7 UUID as `ses_` and 22 base62 digits.
+    SessionId,
+    "ses_"
 );
 uuid_id!(
     /// A cluster: a random id, chosen at bootstrap, as `clu_` and 22 base62 digits.
@@ -187,6 +207,21 @@ impl fmt::Display for ReplicaId {
 pub struct KeyId(pub u32);
 
 impl KeyId {
+    const FIRST_USER: u32 = 1 << 31;
+
+    /// The id under which the limits count the sessions of a user. The version of a record belongs to no other record
+    /// of its collection, so it tells the users apart.
+    #[must_use]
+    pub fn of_user(record_version: u64) -> Self {
+        Self(Self::FIRST_USER | record_version as u32)
+    }
+
+    /// This id if it is that of an API key, and `None` if it stands for a user.
+    #[must_use]
+    pub fn of_api_key(self) -> Option<Self> {
+        (self.0 < Self::FIRST_USER).then_some(self)
+    }
+
     /// Reads a decimal without sign or leading zero.
     pub fn parse(text: &str) -> Result<Self, BadId> {
         let canonical = text.len() <= 9 && text.bytes().all(|b| b.is_ascii_digit());

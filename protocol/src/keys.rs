@@ -4,6 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::addresses::Addresses;
+use crate::codec::extended;
 use crate::id::{BadId, base62_of_bytes, bytes_of_base62};
 use crate::plans::{Limits, Override};
 use crate::{Digest, KeyId, Name, TenantId, Time};
@@ -185,7 +187,7 @@ pub fn is_admin_key(text: &str) -> bool {
 }
 
 /// The stored form of an API key.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Key {
     pub id: KeyId,
     pub name: Name,
@@ -197,7 +199,10 @@ pub struct Key {
     pub overrides: KeyOverrides,
     pub created_at: Time,
     pub expires_at: Option<Time>,
+    pub ip_allow: Addresses,
 }
+
+extended!(Key { id, name, digest, prefix, scopes, overrides, created_at, [expires_at + ip_allow] });
 
 /// Overrides of the limits of one API key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -220,6 +225,14 @@ pub struct KeyLimits {
     pub per_day: Option<u64>,
 }
 
+impl KeyLimits {
+    /// The limits that the sessions of one user share.
+    #[must_use]
+    pub fn of_user(tenant: &Limits) -> Self {
+        Self { rate: tenant.user_rate, burst: tenant.user_burst, ..Self::default() }
+    }
+}
+
 impl Key {
     /// The effective limits of this key, given those of its tenant.
     #[must_use]
@@ -234,7 +247,7 @@ impl Key {
 }
 
 /// A new API key. The node that creates it keeps the text; only its digest is replicated.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewKey {
     pub name: Name,
     pub digest: Digest,
@@ -242,7 +255,10 @@ pub struct NewKey {
     pub scopes: Scopes,
     pub overrides: KeyOverrides,
     pub expires_at: Option<Time>,
+    pub ip_allow: Addresses,
 }
+
+extended!(NewKey { name, digest, prefix, scopes, overrides, [expires_at + ip_allow] });
 
 /// Most keys in one [`crate::Command::KeysUsed`].
 pub const USED_KEYS_MAX: usize = 4_096;
@@ -261,7 +277,7 @@ pub enum Command {
     Create(NewKey),
     /// Revokes a key. Its id is not reused.
     Revoke(KeyId),
-    /// Creates a key with the name, scopes and limits of an old one, which expires after `overlap_ms`.
+    /// Creates a key with the name, scopes, limits and addresses of an old one, which expires after `overlap_ms`.
     Rotate {
         key: KeyId,
         digest: Digest,

@@ -2,12 +2,14 @@
 //!
 //! Invariant: this crate does no I/O, reads no clock and needs no async runtime.
 
+pub mod addresses;
 pub mod audit;
 pub mod codec;
 pub mod command;
 pub mod documents;
 pub mod encryption;
 pub mod events;
+pub mod features;
 pub mod hash;
 pub mod id;
 pub mod idempotency;
@@ -21,6 +23,7 @@ pub mod operators;
 pub mod outbox;
 pub mod owner;
 pub mod peer;
+pub mod people;
 pub mod plans;
 pub mod records;
 mod schemas;

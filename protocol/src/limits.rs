@@ -24,11 +24,14 @@ pub enum Policy {
     Budget,
     /// Bytes of the content that the tenant stores.
     StoredBytes,
+    /// Requests of all sessions of one user: a token bucket of `user_burst` requests, refilled with `user_rate` per
+    /// second.
+    UserRate,
 }
 
 impl Policy {
     /// Every policy.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Rate,
         Self::KeyRate,
         Self::PerMinute,
@@ -37,6 +40,7 @@ impl Policy {
         Self::Concurrency,
         Self::Budget,
         Self::StoredBytes,
+        Self::UserRate,
     ];
 
     /// The name in the API.
@@ -51,6 +55,7 @@ impl Policy {
             Self::Concurrency => "concurrency",
             Self::Budget => "budget",
             Self::StoredBytes => "stored_bytes",
+            Self::UserRate => "user_rate",
         }
     }
 
@@ -65,7 +70,7 @@ impl Policy {
     #[must_use]
     pub fn unit(self) -> Option<&'static str> {
         match self {
-            Self::Rate | Self::KeyRate | Self::PerMinute | Self::PerDay => None,
+            Self::Rate | Self::KeyRate | Self::UserRate | Self::PerMinute | Self::PerDay => None,
             Self::PerMonth => Some("documents"),
             Self::Concurrency => Some("concurrent-requests"),
             Self::Budget => Some("cents"),
@@ -81,6 +86,7 @@ impl Policy {
             Self::PerDay => Some(Span::Day),
             Self::Rate
             | Self::KeyRate
+            | Self::UserRate
             | Self::PerMonth
             | Self::Concurrency
             | Self::Budget
@@ -121,7 +127,9 @@ impl Policies {
     /// The limits on requests over time, without the one on concurrent requests.
     #[must_use]
     pub fn of_requests() -> Self {
-        [Policy::Rate, Policy::KeyRate, Policy::PerMinute, Policy::PerDay].into_iter().collect()
+        [Policy::Rate, Policy::KeyRate, Policy::UserRate, Policy::PerMinute, Policy::PerDay]
+            .into_iter()
+            .collect()
     }
 
     /// Whether the policy is in the set.
@@ -142,11 +150,12 @@ impl FromIterator<Policy> for Policies {
     }
 }
 
-/// Whether a limit applies to a tenant or to one API key.
+/// Whether a limit applies to a tenant, to one API key or to one user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Scope {
     Tenant,
     Key,
+    User,
 }
 
 impl Scope {
@@ -156,6 +165,7 @@ impl Scope {
         match self {
             Self::Tenant => "tenant",
             Self::Key => "key",
+            Self::User => "user",
         }
     }
 }

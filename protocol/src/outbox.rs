@@ -1,4 +1,4 @@
-//! The outbox: messages to URLs of tenants. A message is written in the log entry of its cause and removed after its
+//! The outbox: messages to URLs of tenants, and mail. A message is written in the log entry of its cause and removed after its
 //! delivery, so it arrives at least once. A destination, which is a tenant and a URL, gets its messages in order.
 
 use serde::{Deserialize, Serialize};
@@ -72,6 +72,8 @@ pub enum Event {
     JobEnded(Box<Job>),
     /// An event of a transaction, with its data in JSON.
     Other { kind: String, data: String },
+    /// An encrypted mail, which goes to the SMTP server and not to the URL.
+    Mail { kind: String, sealed: String },
 }
 
 impl Event {
@@ -85,7 +87,7 @@ impl Event {
     pub fn kind(&self) -> String {
         match self {
             Self::JobEnded(job) => format!("job.{}", job.status.name()),
-            Self::Other { kind, .. } => kind.clone(),
+            Self::Other { kind, .. } | Self::Mail { kind, .. } => kind.clone(),
         }
     }
 }

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::addresses::Addresses;
 use crate::audit::{self, RequestInfo};
+use crate::codec::extended;
+use crate::features::Features;
 use crate::idempotency::IdempotencyRecord;
 use crate::jobs::{
     self, Assignment, EventPage, FailureCause, Job, NodeInstance, Priority, TaskResult,
@@ -13,7 +16,8 @@ use crate::jobs::{
 use crate::keys::{Key, Scopes};
 use crate::limits::{self, Policies, Policy};
 use crate::owner::Epoch;
-use crate::records::{self, Record, RecordId};
+use crate::people::Member;
+use crate::records::{self, Record, RecordId, RecordKey};
 use crate::tenants::{Status, Tenant};
 use crate::usage::{DaysQuery, DaysReport, Period, Report};
 use crate::{
@@ -160,6 +164,13 @@ pub enum OwnerRequest {
     /// Asks whether the limits would take some work. The response is [`OwnerResponse::Admitted`], a refusal, or the
     /// stored outcome of the demand's idempotency key.
     Admit(TenantId, Box<admission::Demand>),
+    /// Like [`Self::LookUpKey`], for the session of an access token.
+    LookUpSession {
+        worker: NodeInstance,
+        lease: LeaseId,
+        tenant: TenantId,
+        session: RecordKey,
+    },
 }
 
 impl LimitsView {
@@ -233,6 +244,8 @@ pub enum OwnerResponse {
     /// The result of a search as JSON.
     Found(Vec<u8>),
     Admitted(admission::Room),
+    /// The user of a session. The view is the same for all sessions of the user.
+    SessionView(Box<KeyView>, Box<Member>),
 }
 
 /// Asks the owner of a shard to decide a [`documents::Change`] and to propose it.
@@ -348,7 +361,7 @@ const NEVER_MS: u64 = 3_600_000;
 #[must_use]
 pub fn never_fits(states: &[LimitState], documents: u64) -> Option<Refusal> {
     let takes = |policy| match policy {
-        Policy::Rate | Policy::KeyRate | Policy::PerMinute | Policy::PerDay => 1,
+        Policy::Rate | Policy::KeyRate | Policy::UserRate | Policy::PerMinute | Policy::PerDay => 1,
         Policy::PerMonth => documents,
         Policy::Concurrency | Policy::Budget | Policy::StoredBytes => 0,
     };
@@ -372,7 +385,7 @@ pub struct LeaseId {
 }
 
 /// A cached API key: its tenant, scopes and limits. Valid while the node's lease is.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyView {
     pub caller: Caller,
     pub admission: AdmissionMode,
@@ -380,6 +393,18 @@ pub struct KeyView {
     pub limits: Vec<LimitState>,
     /// Milliseconds until the trial or the key ends, and with it this entry of the key cache.
     pub ends_ms: Option<u64>,
+    pub restrictions: Restrictions,
+}
+
+extended!(KeyView { caller, admission, limits, [ends_ms + restrictions] });
+
+/// The limits on a caller besides its scopes and its quotas.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restrictions {
+    /// The list of the API key. That of the tenant holds too.
+    pub ip_allow: Addresses,
+    /// The features that the plan or a flag has closed.
+    pub closed: Features,
 }
 
 /// Which node admits the requests of a key.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::features::Features;
 use crate::limits::Policies;
 use crate::versions::ProtocolRange;
 use crate::{Name, Time};
@@ -232,6 +233,8 @@ pub struct Overrides {
     pub weight: Override,
     pub retention_days: Override,
     pub max_stored_bytes: Override,
+    pub user_rate: Override,
+    pub user_burst: Override,
     /// Limits in shadow mode; `None` is as in the plan.
     pub shadow: Option<Policies>,
 }
@@ -271,6 +274,11 @@ pub struct Limits {
     pub retention_days: Option<u64>,
     /// Bytes of all records, blobs and jobs of the tenant, in one copy.
     pub max_stored_bytes: Option<u64>,
+    /// Requests per second of all sessions of one user.
+    pub user_rate: Option<u64>,
+    pub user_burst: Option<u64>,
+    /// The features that the plan closes. A flag of the tenant overrides this.
+    pub disabled_features: Features,
     /// Limits in shadow mode: they count requests and never reject them.
     pub shadow: Policies,
 }
@@ -297,6 +305,9 @@ impl Overrides {
             weight: self.weight.over(limits.weight),
             retention_days: self.retention_days.over(limits.retention_days),
             max_stored_bytes: self.max_stored_bytes.over(limits.max_stored_bytes),
+            user_rate: self.user_rate.over(limits.user_rate),
+            user_burst: self.user_burst.over(limits.user_burst),
+            disabled_features: limits.disabled_features,
             shadow: self.shadow.unwrap_or(limits.shadow),
         }
     }

@@ -24,6 +24,9 @@ pub const RECORD_BYTES_MAX: usize = 64 << 10;
 /// A page of records ends after this many bytes, so that it fits into a message of 512 KiB with its last record.
 pub const PAGE_BYTES_MAX: usize = 384 << 10;
 
+/// Begins the names of the collections that the [directory](crate::TenantId::directory_of) takes.
+pub const DIRECTORY_PREFIX: &str = "directory_";
+
 /// A type that is stored as records. It is stored as JSON: a new field with `#[serde(default)]` needs no migration.
 pub trait Collection: Serialize + DeserializeOwned {
     /// Stored with each record, so it never changes.
@@ -140,6 +143,18 @@ pub struct Transaction {
 }
 
 impl Transaction {
+    /// Whether the directory takes the transaction: it is free, and writes only collections of the directory.
+    #[must_use]
+    pub fn fits_directory(&self) -> bool {
+        let fits = |write: &Write| match write {
+            Write::Put { id, .. } | Write::Delete(id) => {
+                id.collection.as_str().starts_with(DIRECTORY_PREFIX)
+            }
+            Write::Send(_) | Write::Publish(_) => false,
+        };
+        self.admission == Admission::Free && self.writes.iter().all(fits)
+    }
+
     /// Stores a value if its record still has the version that was read; 0 if there was none.
     pub fn replace<C: Collection>(&mut self, value: &C, read: u64) -> serde_json::Result<()> {
         self.writes.push(Write::put(value)?);

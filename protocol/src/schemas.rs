@@ -77,7 +77,7 @@ words! {
     keys::Scope, "Scope": keys::Scope::ALL.map(keys::Scope::name);
     operators::Right, "Right": operators::Right::EACH.map(operators::Right::name);
     limits::Policy, "Policy": limits::Policy::ALL.map(limits::Policy::name);
-    limits::Scope, "LimitScope": [limits::Scope::Tenant, limits::Scope::Key].map(limits::Scope::name);
+    limits::Scope, "LimitScope": [limits::Scope::Tenant, limits::Scope::Key, limits::Scope::User].map(limits::Scope::name);
     tenants::Status, "TenantStatus": {
         use tenants::Status::{Active, Expired, Suspended, Trial};
         [Trial, Active, Suspended, Expired].map(tenants::Status::name)

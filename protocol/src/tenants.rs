@@ -2,13 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::addresses::Addresses;
+use crate::codec::extended;
 use crate::keys::NewKey;
 use crate::plans::{Limits, Overrides, Plan};
 use crate::usage::Report;
 use crate::{Name, TenantId, Time};
 
 /// The stored state of a tenant.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tenant {
     pub id: TenantId,
     pub name: Name,
@@ -28,7 +30,14 @@ pub struct Tenant {
     pub trial_ends_at: Option<Time>,
     /// Number of changes, from 1; used as the `ETag`.
     pub version: u64,
+    /// The clients that may use the tenant's API keys and sessions.
+    pub ip_allow: Addresses,
 }
+
+extended!(Tenant {
+    id, name, plan, overrides, domain, time_zone, region, model, suspended, created_at, updated_at,
+    [trial_ends_at + ip_allow], version
+});
 
 /// Status of a tenant. It decides whether the tenant's API keys work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -272,6 +281,11 @@ pub enum Command {
     /// Applies `change` if the tenant has this version.
     Bound {
         version: u64,
+        change: Box<Command>,
+    },
+    /// Applies `change`, and gives the tenant this list if it succeeds.
+    WithAddresses {
+        ip_allow: Addresses,
         change: Box<Command>,
     },
 }

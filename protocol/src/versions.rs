@@ -33,7 +33,7 @@ pub struct ProtocolRange {
 
 impl ProtocolRange {
     /// Versions that this build supports.
-    pub const SUPPORTED: Self = Self { min: 1, max: 9 };
+    pub const SUPPORTED: Self = Self { min: 1, max: 10 };
     /// First version in which jobs have more options than a priority, and plans a weight.
     pub const JOB_LIFECYCLE: u16 = 2;
     /// First version in which an operator's idempotency key is valid for the whole cluster.
@@ -71,6 +71,9 @@ impl ProtocolRange {
     /// First version with external ids, batches, kept files, remarks on versions, rules for the targets of redlines,
     /// and boolean searches.
     pub const DOCUMENT_TOOLS: u16 = 9;
+    /// First version with sessions, roles of tenants, grants on documents, mail, address lists, flags, a rate for each
+    /// user, and user agents in the audit.
+    pub const PEOPLE: u16 = 10;
 
     /// Whether this version is supported.
     #[must_use]

@@ -4,11 +4,12 @@
 //! valid. So units are taken first and the clock is read afterwards: a thread that was paused in between finds them
 //! expired.
 
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use protocol::peer::{AdmissionMode, Caller, KeyView, LimitState};
+use protocol::peer::{AdmissionMode, Caller, KeyView, LimitState, Restrictions};
 use protocol::tenants::Status;
 use protocol::{Digest, NodeId, Refusal, Time};
 use tokio::sync::Notify;
@@ -30,11 +31,13 @@ pub struct CachedKey {
     pub(super) digest: Digest,
     admission: AdmissionMode,
     may_work: bool,
+    /// The key or its tenant has an `ip_allow`.
+    pub(super) checks_address: bool,
     revoked: AtomicBool,
     /// A request to the owner about the quota is under way.
     pub(super) asking: AtomicBool,
-    /// Time before the end of the quota batch at which to ask for the real end of the window; 0 for never.
-    ahead_us: AtomicU32,
+    /// Milliseconds before the end of the quota batch at which to ask for the real end of the window; 0 for never.
+    ahead_ms: AtomicU16,
     ends_us: u64,
     /// Requests that may be admitted locally.
     remaining: AtomicU64,
@@ -117,9 +120,11 @@ impl CachedKey {
             digest,
             admission: view.admission,
             may_work: matches!(view.caller.status, Status::Trial | Status::Active),
+            checks_address: !view.restrictions.ip_allow.is_empty()
+                || !view.caller.tenant.ip_allow.is_empty(),
             revoked: AtomicBool::new(false),
             asking: AtomicBool::new(false),
-            ahead_us: AtomicU32::new(0),
+            ahead_ms: AtomicU16::new(0),
             ends_us,
             remaining: AtomicU64::new(0),
             batch_ends_us: AtomicU64::new(0),
@@ -159,6 +164,17 @@ impl CachedKey {
     #[must_use]
     pub fn limits(&self) -> &[LimitState] {
         &self.view.limits
+    }
+
+    #[must_use]
+    pub fn restrictions(&self) -> &Restrictions {
+        &self.view.restrictions
+    }
+
+    /// Whether the lists of the key and of its tenant let a client in.
+    #[must_use]
+    pub fn allows(&self, address: Option<IpAddr>) -> bool {
+        self.tenant.ip_allow.allows(address) && self.restrictions().ip_allow.allows(address)
     }
 
     /// Value of the header `RateLimit-Policy` for requests that are admitted from quota batches.
@@ -285,22 +301,22 @@ impl CachedKey {
     /// much sooner. Shortly before the end the owner is asked again, unless the window is too short for that.
     fn set_window(&self, window_ms: Option<u64>, asked_us: u64, now_us: u64) {
         let Some(window_us) = window_ms.map(|ms| ms * 1000) else {
-            self.ahead_us.store(0, Ordering::Relaxed);
+            self.ahead_ms.store(0, Ordering::Relaxed);
             self.window_ends_us.store(0, Ordering::Relaxed);
             self.batch_ends_us.store(NEVER, Ordering::Release);
             return;
         };
         let ends_us = asked_us + window_us / 20 * 19;
         let ahead_us = (window_us / 4).min(LOOK_AHEAD_US);
-        let ahead_us = if window_us < SHORT_US { 0 } else { ahead_us as u32 };
-        self.ahead_us.store(ahead_us, Ordering::Relaxed);
+        let ahead_ms = if window_us < SHORT_US { 0 } else { (ahead_us / 1000) as u16 };
+        self.ahead_ms.store(ahead_ms, Ordering::Relaxed);
         self.window_ends_us.store(now_us + window_us, Ordering::Relaxed);
         self.batch_ends_us.store(ends_us, Ordering::Release);
     }
 
     /// Whether the quota batch is about to end, as of the last request.
     pub(super) fn is_ending(&self) -> bool {
-        let ahead_us = u64::from(self.ahead_us.load(Ordering::Relaxed));
+        let ahead_us = u64::from(self.ahead_ms.load(Ordering::Relaxed)) * 1000;
         let now_us = self.last_used_us.load(Ordering::Relaxed);
         ahead_us > 0 && now_us + ahead_us >= self.batch_ends_us.load(Ordering::Relaxed)
     }

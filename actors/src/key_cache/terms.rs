@@ -56,10 +56,13 @@ impl TightestLimit {
     pub(super) fn new(policy: Policy, limit: u64, remaining: u64, whole_ms: u64) -> Self {
         let reset_ms = match policy {
             // A token bucket gains one token after the other; one with a limit of zero gains none.
-            Policy::Rate | Policy::KeyRate if limit > 0 => whole_ms.min(1_000_u64.div_ceil(limit)),
+            Policy::Rate | Policy::KeyRate | Policy::UserRate if limit > 0 => {
+                whole_ms.min(1_000_u64.div_ceil(limit))
+            }
             Policy::Concurrency => SLOT_WAIT_MS,
             Policy::Rate
             | Policy::KeyRate
+            | Policy::UserRate
             | Policy::PerMinute
             | Policy::PerDay
             | Policy::PerMonth

@@ -36,6 +36,7 @@ fn view(tenant: u128, ends_ms: Option<u64>) -> KeyView {
         updated_at: Time(0),
         trial_ends_at: None,
         version: 1,
+        ip_allow: Default::default(),
     };
     let caller = Caller {
         tenant,
@@ -45,7 +46,13 @@ fn view(tenant: u128, ends_ms: Option<u64>) -> KeyView {
         key_prefix: "sk_live_…abcd".to_owned(),
         scopes: Scopes::all(),
     };
-    KeyView { caller, admission: AdmissionMode::QuotaBatches, limits: Vec::new(), ends_ms }
+    KeyView {
+        caller,
+        admission: AdmissionMode::QuotaBatches,
+        limits: Vec::new(),
+        ends_ms,
+        restrictions: Default::default(),
+    }
 }
 
 fn lease(asked_us: u64) -> Arc<GroupLease> {

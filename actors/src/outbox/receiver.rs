@@ -30,7 +30,7 @@ pub fn secret_text(key: &[u8]) -> String {
     format!("whsec_{}", BASE64.encode(key))
 }
 
-/// Encrypts the signing key of a webhook for its record.
+/// Encrypts a secret of a tenant for a record, such as the signing key of a webhook.
 #[must_use]
 pub fn seal(pepper: &Pepper, tenant: TenantId, key: &[u8]) -> Option<String> {
     let (nonce, mut sealed): ([u8; NONCE_LEN], _) = (rand::random(), key.to_vec());
@@ -121,7 +121,9 @@ fn callback_key(pepper: &Pepper, tenant: TenantId, url: &str) -> Vec<u8> {
     pepper.digest("callback", &[&tenant.0.to_be_bytes(), url.as_bytes()]).0.to_vec()
 }
 
-fn unseal(pepper: &Pepper, tenant: TenantId, sealed: &str) -> Option<Vec<u8>> {
+/// Decrypts the result of [`seal`].
+#[must_use]
+pub fn unseal(pepper: &Pepper, tenant: TenantId, sealed: &str) -> Option<Vec<u8>> {
     let mut bytes = BASE64.decode(sealed).ok()?;
     let (nonce, sealed) = bytes.split_first_chunk_mut()?;
     let nonce = Nonce::assume_unique_for_key(*nonce);

@@ -3,23 +3,15 @@
 
 use protocol::audit::RequestInfo;
 use protocol::idempotency::IdempotencyRecord;
-use protocol::keys::Key;
-use protocol::peer::{AdmissionMode, Caller, Invalidation, KeyView, OwnerRequest, OwnerResponse};
-use protocol::plans::Limits;
-use protocol::tenants::Status;
-use protocol::{Command, Digest, TenantId};
-use raft::state_machine::StateMachine;
+use protocol::peer::{Invalidation, OwnerRequest, OwnerResponse};
+use protocol::{Command, TenantId};
 
 use super::Tenants;
+use super::callers::{self, Credential};
 use crate::clock;
 use crate::leases::{NodeLease, OWNER_LEASE_US, wait_until};
 use crate::owned_shard::{OwnedShard, invalidation_of};
 use crate::owner_request::{OwnerError, OwnerResult};
-
-/// Token buckets with a smaller burst are not divided into quota batches.
-const BATCH_BURST_MIN: u64 = 32;
-/// Quotas with a smaller limit are not divided into quota batches.
-const BATCH_WINDOW_MIN: u64 = 256;
 
 pub(crate) async fn answer(
     owned: &OwnedShard,
@@ -31,7 +23,12 @@ pub(crate) async fn answer(
         return propose(owned, tenants, &command, idempotency.as_ref(), request_info).await;
     }
     if let OwnerRequest::LookUpKey { worker, lease, tenant, digest } = request {
-        return look_up_key(owned, tenants, NodeLease { worker, id: lease }, tenant, digest).await;
+        let lease = NodeLease { worker, id: lease };
+        return look_up(owned, tenants, lease, tenant, Credential::Key(digest)).await;
+    }
+    if let OwnerRequest::LookUpSession { worker, lease, tenant, session } = request {
+        let lease = NodeLease { worker, id: lease };
+        return look_up(owned, tenants, lease, tenant, Credential::Session(session)).await;
     }
     owned.read(&request).await
 }
@@ -73,69 +70,23 @@ async fn invalidate(
     Ok(())
 }
 
-/// Looks up a key for a node with a lease. A known key needs no quorum: while the lease is valid, no other owner has
-/// acknowledged a change that takes rights away. An unknown key needs one, because another owner may have created it.
-async fn look_up_key(
+/// Looks up a credential for a node with a lease. A known one needs no quorum: while the lease is valid, no other owner
+/// has acknowledged a change that takes rights away. An unknown one needs it, because another owner may have created it.
+async fn look_up(
     owned: &OwnedShard,
     tenants: &Tenants,
     lease: NodeLease,
     tenant: TenantId,
-    digest: Digest,
+    credential: Credential,
 ) -> OwnerResult {
     // Registered before the state is read, so that a later change invalidates the answer.
     if !tenants.register(lease, tenant).await? {
         return Ok(OwnerResponse::NoLease);
     }
-    let known = authenticate(owned, &owned.group.view(), tenant, digest);
-    if known != OwnerResponse::Unknown {
+    let known = callers::find(owned, &owned.group.view(), tenant, &credential);
+    if let Some(known) = known {
         return Ok(known);
     }
     let view = owned.group.read().await?;
-    Ok(authenticate(owned, &view, tenant, digest))
-}
-
-fn authenticate(
-    owned: &OwnedShard,
-    view: &StateMachine,
-    tenant: TenantId,
-    digest: Digest,
-) -> OwnerResponse {
-    let now = owned.clock.now();
-    let Some(row) = view.tenants.get(tenant) else { return OwnerResponse::Unknown };
-    let Some(key) = view.keys.find(tenant, digest, now) else { return OwnerResponse::Unknown };
-    let status = row.status(now);
-    let trial_ends = row.trial_ends_at.filter(|_| status == Status::Trial);
-    let ends = [trial_ends, key.expires_at].into_iter().flatten().min();
-    let limits = view.limits_report(tenant, Some(key.id), owned.stamp(view, tenant));
-    OwnerResponse::KeyView(Box::new(KeyView {
-        admission: admission(&row.limits(), key),
-        limits: limits.map(|limits| limits.states).unwrap_or_default(),
-        // Shard time may run 5% faster than the node's clock.
-        ends_ms: ends.map(|end| end.ms_since(now) / 20 * 19),
-        caller: Caller {
-            tenant: row.clone(),
-            status,
-            key: key.id,
-            key_name: key.name.to_string(),
-            key_prefix: key.prefix.clone(),
-            scopes: key.scopes,
-        },
-    }))
-}
-
-/// Selects how requests of a key are admitted. Small limits are not divided: the quota that one node holds would be
-/// missing on the others.
-fn admission(limits: &Limits, key: &Key) -> AdmissionMode {
-    let of_key = key.limits(limits);
-    let burst = |rate: Option<u64>, burst: Option<u64>| rate.map(|rate| burst.unwrap_or(rate));
-    let buckets = [burst(limits.rate, limits.burst), burst(of_key.rate, of_key.burst)];
-    let windows = [limits.per_minute, limits.per_day, of_key.per_minute, of_key.per_day];
-    let buckets = buckets.into_iter().flatten().min();
-    let windows = windows.into_iter().flatten().min();
-    match (buckets, windows) {
-        (None, None) => AdmissionMode::Unlimited,
-        (Some(bucket), _) if bucket < BATCH_BURST_MIN => AdmissionMode::Owner,
-        (_, Some(window)) if window < BATCH_WINDOW_MIN => AdmissionMode::Owner,
-        _ => AdmissionMode::QuotaBatches,
-    }
+    Ok(callers::find(owned, &view, tenant, &credential).unwrap_or(OwnerResponse::Unknown))
 }

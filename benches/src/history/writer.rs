@@ -125,6 +125,7 @@ fn call(row: u64) -> Call {
         status: 200,
         ms: 1,
         idempotent: false,
+        user_agent: String::new(),
     };
     Call { request_info, code: "ok".to_owned(), replayed: false, count: 1 }
 }

@@ -364,6 +364,7 @@ pub(crate) fn new_tenant(id: TenantId) -> Command {
             scopes: Scopes::all(),
             overrides: KeyOverrides::default(),
             expires_at: None,
+            ip_allow: Default::default(),
         },
     };
     Command::Tenant(id, tenants::Command::Create(Box::new(new)))

@@ -26,7 +26,7 @@ use crate::served::Served;
 mod claims;
 mod writes;
 
-pub use writes::{CommittedWrite, Proposed, ProposedChange};
+pub use writes::{CommittedWrite, Proposed, ProposedChange, denied};
 
 /// Millionths of a dollar in a cent.
 const CENT_MICROS: u64 = 10_000;
@@ -176,7 +176,12 @@ impl App {
 
     /// Keyed SHA-256 with a purpose, over parts whose boundaries count.
     pub fn digest(&self, purpose: &str, parts: &[&[u8]]) -> Result<Digest, Problem> {
-        Ok(Pepper::new(&self.map()?.secrets.pepper).digest(purpose, parts))
+        Ok(self.pepper()?.digest(purpose, parts))
+    }
+
+    /// The secret of the cluster, from which all keys of digests and ciphers are derived.
+    pub fn pepper(&self) -> Result<Pepper, Problem> {
+        Ok(Pepper::new(&self.map()?.secrets.pepper))
     }
 
     /// The key that signs cursors.

@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use protocol::audit::RequestInfo;
 use protocol::hash::Blake3;
+use protocol::people::UserId;
 use protocol::{Digest, TenantId};
 
 use crate::context::Context;
@@ -28,10 +29,11 @@ pub struct IdempotentWrite {
     request_info: RequestInfo,
 }
 
-/// Scope of an Idempotency-Key: a tenant, or all operators.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Scope of an Idempotency-Key: a tenant, one of its users, or all operators.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IdempotencyScope {
     Tenant(TenantId),
+    User(TenantId, UserId),
     /// The tenant is set if the operator names it outside of the path; it is then a part of the request.
     Operators(Option<TenantId>),
 }
@@ -68,7 +70,10 @@ impl IdempotentWrite {
     }
 
     pub(crate) fn scope(&self) -> String {
-        match self.scope {
+        match &self.scope {
+            IdempotencyScope::User(tenant, user) => {
+                format!("{tenant}/{}/{}", user.created_at.0, user.name)
+            }
             IdempotencyScope::Tenant(tenant) => tenant.to_string(),
             IdempotencyScope::Operators(_) => OPERATOR.to_owned(),
         }

@@ -55,6 +55,7 @@ fn call_of(body: Digest) -> Call {
         status: 429,
         ms: 2,
         idempotent: true,
+        user_agent: String::new(),
     };
     Call { request_info, code: "rate_limited".to_owned(), replayed: false, count: 3 }
 }
@@ -109,6 +110,7 @@ fn golden_bytes_stay() {
         scopes: Scopes::all(),
         overrides: KeyOverrides::default(),
         expires_at: None,
+        ip_allow: Default::default(),
     };
     let registration = Registration {
         incarnation: 2,

@@ -1,9 +1,12 @@
 //! Stored form of limits and overrides. Invariant: values without the fields that were added later are
 //! encoded as before these fields existed.
 
+use std::array::from_fn;
+
 use serde::{Deserialize, Serialize};
 
 use super::Override;
+use crate::features::Features;
 use crate::limits::Policies;
 
 /// An `Option` that was later extended by more fields. Without them, it is encoded like the `Option`.
@@ -17,27 +20,31 @@ enum ExtendedOption<T, L> {
     Three(Option<T>, [L; 3]),
     /// Also with `max_stored_bytes`.
     Four(Option<T>, [L; 4]),
+    /// Also with `user_rate`, `user_burst` and `disabled_features`, which a tenant cannot override.
+    Seven(Option<T>, [L; 7]),
 }
 
 impl<T, L: Copy + Default + PartialEq> ExtendedOption<T, L> {
-    fn of(value: Option<T>, more: [L; 4]) -> Self {
-        let [first, second, third, _] = more;
+    fn of(value: Option<T>, more: [L; 7]) -> Self {
+        let [first, second, third, fourth, ..] = more;
         match more.iter().rposition(|&field| field != L::default()) {
             None => value.map_or(Self::Nothing, Self::Just),
             Some(0 | 1) => Self::Two(value, [first, second]),
             Some(2) => Self::Three(value, [first, second, third]),
-            Some(_) => Self::Four(value, more),
+            Some(3) => Self::Four(value, [first, second, third, fourth]),
+            Some(_) => Self::Seven(value, more),
         }
     }
 
-    fn parts(self) -> (Option<T>, [L; 4]) {
-        let none = L::default();
+    fn parts(self) -> (Option<T>, [L; 7]) {
+        let padded = |fields: &[L]| from_fn(|index| fields.get(index).copied().unwrap_or_default());
         match self {
-            Self::Nothing => (None, [none; 4]),
-            Self::Just(value) => (Some(value), [none; 4]),
-            Self::Two(value, [first, second]) => (value, [first, second, none, none]),
-            Self::Three(value, [first, second, third]) => (value, [first, second, third, none]),
-            Self::Four(value, more) => (value, more),
+            Self::Nothing => (None, padded(&[])),
+            Self::Just(value) => (Some(value), padded(&[])),
+            Self::Two(value, more) => (value, padded(&more)),
+            Self::Three(value, more) => (value, padded(&more)),
+            Self::Four(value, more) => (value, padded(&more)),
+            Self::Seven(value, more) => (value, more),
         }
     }
 }
@@ -62,7 +69,15 @@ pub(super) struct Overrides {
 
 impl From<super::Overrides> for Overrides {
     fn from(of: super::Overrides) -> Self {
-        let more = [of.max_running, of.weight, of.retention_days, of.max_stored_bytes];
+        let more = [
+            of.max_running,
+            of.weight,
+            of.retention_days,
+            of.max_stored_bytes,
+            of.user_rate,
+            of.user_burst,
+            Override::Plan,
+        ];
         Self {
             rate: of.rate,
             burst: of.burst,
@@ -83,7 +98,9 @@ impl From<super::Overrides> for Overrides {
 
 impl From<Overrides> for super::Overrides {
     fn from(of: Overrides) -> Self {
-        let (shadow, [max_running, weight, retention_days, max_stored_bytes]) = of.shadow.parts();
+        let (shadow, more) = of.shadow.parts();
+        let [max_running, weight, retention_days, max_stored_bytes, user_rate, user_burst, _] =
+            more;
         Self {
             rate: of.rate,
             burst: of.burst,
@@ -101,6 +118,8 @@ impl From<Overrides> for super::Overrides {
             weight,
             retention_days,
             max_stored_bytes,
+            user_rate,
+            user_burst,
             shadow,
         }
     }
@@ -126,7 +145,16 @@ pub(super) struct Limits {
 
 impl From<super::Limits> for Limits {
     fn from(of: super::Limits) -> Self {
-        let more = [of.max_running, of.weight, of.retention_days, of.max_stored_bytes];
+        let disabled = Some(of.disabled_features.0).filter(|&set| set != 0);
+        let more = [
+            of.max_running,
+            of.weight,
+            of.retention_days,
+            of.max_stored_bytes,
+            of.user_rate,
+            of.user_burst,
+            disabled,
+        ];
         Self {
             rate: of.rate,
             burst: of.burst,
@@ -147,8 +175,16 @@ impl From<super::Limits> for Limits {
 
 impl From<Limits> for super::Limits {
     fn from(of: Limits) -> Self {
-        let (max_backlog, [max_running, weight, retention_days, max_stored_bytes]) =
-            of.max_backlog.parts();
+        let (max_backlog, more) = of.max_backlog.parts();
+        let [
+            max_running,
+            weight,
+            retention_days,
+            max_stored_bytes,
+            user_rate,
+            user_burst,
+            disabled,
+        ] = more;
         Self {
             rate: of.rate,
             burst: of.burst,
@@ -166,6 +202,9 @@ impl From<Limits> for super::Limits {
             weight,
             retention_days,
             max_stored_bytes,
+            user_rate,
+            user_burst,
+            disabled_features: Features(disabled.unwrap_or_default()),
             shadow: of.shadow,
         }
     }
@@ -174,6 +213,7 @@ impl From<Limits> for super::Limits {
 #[cfg(test)]
 mod tests {
     use crate::codec;
+    use crate::features::Features;
     use crate::limits::Policy;
     use crate::plans::{self, BuiltInPlan, Override};
 
@@ -195,6 +235,7 @@ mod tests {
                 max_backlog,
                 weight: Some(4),
                 retention_days: max_backlog,
+                disabled_features: Features(max_backlog.unwrap_or_default()),
                 ..limits
             };
             assert_eq!(codec::decode(&codec::encode(&limits).unwrap()), Ok(limits));

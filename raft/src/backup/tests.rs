@@ -47,6 +47,7 @@ fn state_of(group: GroupId, tenants: u64) -> (StateMachine, u64) {
             scopes: Scopes::all(),
             overrides: keys::KeyOverrides::default(),
             expires_at: None,
+            ip_allow: Default::default(),
         };
         let command = tenants::Command::Create(Box::new(tenants::NewTenant {
             name: Name::parse(&format!("tenant-{tenant}")).unwrap(),

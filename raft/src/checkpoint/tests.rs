@@ -113,6 +113,7 @@ fn key(tenant: u128, number: u8) -> NewKey {
         scopes: Scopes::all(),
         overrides: keys::KeyOverrides::default(),
         expires_at: None,
+        ip_allow: Default::default(),
     }
 }
 

@@ -313,6 +313,7 @@ mod tests {
             status: 200,
             ms: 0,
             idempotent: false,
+            user_agent: String::new(),
         };
         tables.append(TENANT, |seq| Record {
             seq,

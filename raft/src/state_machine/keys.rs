@@ -95,6 +95,7 @@ impl Tables {
             overrides: new.overrides,
             created_at: now,
             expires_at: new.expires_at,
+            ip_allow: new.ip_allow,
         };
         self.keys.insert((tenant, key.id), Box::new(key.clone()));
         Ok(key)
@@ -137,11 +138,11 @@ pub(super) fn apply(
             if old.expires_at.is_some_and(|end| now >= end) {
                 return Err(Refusal::NotFound);
             }
-            let Key { name, scopes, overrides, expires_at, .. } = old;
+            let Key { name, scopes, overrides, expires_at, ip_allow, .. } = old;
             if !within.covers(scopes) {
                 return Err(Refusal::ScopesExceeded);
             }
-            let new = NewKey { name, digest, prefix, scopes, overrides, expires_at };
+            let new = NewKey { name, digest, prefix, scopes, overrides, expires_at, ip_allow };
             let new = machine.keys.create(tenant, now, new)?;
             if overlap_ms == 0 {
                 machine.keys.revoke(tenant, key)?;

@@ -131,8 +131,8 @@ fn parties(
     let mut of = Vec::with_capacity(2);
     of.push(((tenant.id, None), AccountLimits::of_tenant(&limits)));
     if let Some(id) = key {
-        let key = machine.keys.get(tenant.id, id).ok_or(Refusal::NotFound)?;
-        of.push(((tenant.id, Some(id)), AccountLimits::of_key(&limits, key)));
+        let own = own_limits(machine, tenant.id, id, &limits).ok_or(Refusal::NotFound)?;
+        of.push(((tenant.id, Some(id)), own));
     }
     Ok(ChargedAccounts { limits, of })
 }
@@ -141,7 +141,20 @@ fn account_limits(machine: &StateMachine, (tenant, key): Row) -> Option<AccountL
     let limits = machine.tenants.get(tenant)?.limits();
     match key {
         None => Some(AccountLimits::of_tenant(&limits)),
-        Some(key) => Some(AccountLimits::of_key(&limits, machine.keys.get(tenant, key)?)),
+        Some(key) => own_limits(machine, tenant, key, &limits),
+    }
+}
+
+/// The limits of an API key or a user; `None` for a revoked key.
+fn own_limits(
+    machine: &StateMachine,
+    tenant: TenantId,
+    id: KeyId,
+    limits: &Limits,
+) -> Option<AccountLimits> {
+    match id.of_api_key() {
+        Some(id) => Some(AccountLimits::of_key(limits, machine.keys.get(tenant, id)?)),
+        None => Some(AccountLimits::of_user(limits)),
     }
 }
 

@@ -190,8 +190,10 @@ pub(super) fn transact(
     transaction: Transaction,
     effects: &mut Vec<Effect>,
 ) -> Outcome {
+    if !(tenant.is_directory() && transaction.fits_directory()) {
+        machine.tenants.get(tenant).ok_or(Refusal::NoTenant)?;
+    }
     let Transaction { checks, admission, writes } = transaction;
-    machine.tenants.get(tenant).ok_or(Refusal::NoTenant)?;
     for (id, check) in &checks {
         machine.records.check(tenant, id, *check)?;
     }

@@ -1,6 +1,7 @@
-//! Tenants of a shard. Invariant: other tables have rows only for tenants in this one, and for deleted tenants
-//! with a purge timer.
+//! Tenants of a shard. Invariant: other tables have rows only for tenants in this one, for the directory,
+//! and for deleted tenants with a purge timer.
 
+use protocol::addresses::Addresses;
 use protocol::plans::Plan;
 use protocol::records::timers::{Action, Timer, TimerId};
 use protocol::tenants::{Command, NewTenant, Status, Tenant};
@@ -97,6 +98,7 @@ fn create(machine: &mut StateMachine, now: Time, id: TenantId, new: NewTenant) -
         created_at: now,
         updated_at: now,
         version: 1,
+        ip_allow: Addresses::default(),
     };
     machine.tenants.tenants.insert(id, Box::new(tenant.clone()));
     set_timers(machine, &tenant);
@@ -120,6 +122,10 @@ pub(super) fn apply(
                 now => Err(Refusal::VersionMismatch { expected, now }),
             };
         }
+        Command::WithAddresses { ip_allow, change } => {
+            let reply = apply(machine, now, id, *change, effects)?;
+            return Ok(set_addresses(machine, reply, ip_allow));
+        }
         Command::SetPlan { plan, overrides } => {
             let plan = Box::new(machine.tenants.newest(*plan));
             Command::SetPlan { plan, overrides }
@@ -128,7 +134,9 @@ pub(super) fn apply(
     };
     let tenant = machine.tenants.tenants.get_mut(&id).ok_or(Refusal::NoTenant)?;
     match change {
-        Command::Create(_) | Command::Bound { .. } => unreachable!("handled above"),
+        Command::Create(_) | Command::Bound { .. } | Command::WithAddresses { .. } => {
+            unreachable!("handled above")
+        }
         Command::Update { name, domain, time_zone, region, model, if_version } => {
             if let Some(expected) = if_version.filter(|&expected| expected != tenant.version) {
                 return Err(Refusal::VersionMismatch { expected, now: tenant.version });
@@ -161,6 +169,15 @@ pub(super) fn apply(
     let tenant = tenant.clone();
     set_timers(machine, &tenant);
     Ok(Reply::Tenant(tenant))
+}
+
+/// Gives a list to the tenant that a command has created or changed.
+fn set_addresses(machine: &mut StateMachine, mut reply: Reply, ip_allow: Addresses) -> Reply {
+    if let Reply::Tenant(tenant) | Reply::TenantCreated(tenant, _) = &mut reply {
+        tenant.ip_allow = ip_allow;
+        machine.tenants.tenants.insert(tenant.id, tenant.clone());
+    }
+    reply
 }
 
 /// Deletes the rows of a tenant: all that are in memory, and a limited number on disk. A timer continues with the rest,

@@ -14,6 +14,7 @@ use protocol::{
 use super::*;
 
 mod days;
+mod people;
 mod records;
 
 const ACME: TenantId = TenantId(1);
@@ -126,6 +127,7 @@ fn new_key(digest: u8) -> NewKey {
         scopes: Scopes::all(),
         overrides: KeyOverrides::default(),
         expires_at: None,
+        ip_allow: Default::default(),
     }
 }
 

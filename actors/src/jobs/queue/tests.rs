@@ -52,6 +52,7 @@ impl Bench {
             scopes: Scopes::all(),
             overrides: KeyOverrides::default(),
             expires_at: None,
+            ip_allow: Default::default(),
         };
         let overrides = Overrides {
             weight: Override::Limit(weight),

@@ -1,95 +1,118 @@
-//! Users and their access tokens. A tenant signs its users in by its own means and asks for a token with an API key.
+//! Callers that are users. A user has the access token of a session, or one that an API key has issued for a tenant
+//! that signs its users in by its own means.
 //!
-//! A token is stored nowhere: it is the issuing key, the user and the expiry, encrypted with a secret of the cluster.
-//! Each request checks the key and reads the user, so a revocation or a new role holds at once.
+//! An issued token is stored nowhere: it is the issuing key, the user and the expiry, encrypted with a secret of the
+//! cluster. Each request checks the key and reads the user, so a revocation or a new role holds at once.
 
 use std::sync::Arc;
 
-use actors::key_cache::CachedKey;
+use actors::key_cache::{CachedKey, SignedIn};
 use aes_gcm_siv::aead::{Aead as _, KeyInit as _};
 use aes_gcm_siv::{Aes256GcmSiv, Nonce};
-use api::records::{Resource, Versioned};
-use api::users::UserRole;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use protocol::jobs::Blob;
 use protocol::keys::Scopes;
-use protocol::records::timers::Timer;
-use protocol::records::{Collection, IndexEntry, RecordId, RecordKey};
-use protocol::{Time, codec};
+use protocol::people::{FixedRole, Member, Role, User, UserId};
+use protocol::records::{RecordId, RecordKey};
+use protocol::{TenantId, Time, codec};
 use serde::{Deserialize, Serialize};
 
+use super::tokens;
 use crate::app::App;
 use crate::error::{Code, Problem};
+use crate::front_door::secrets::TOKEN_PREFIX;
 use crate::query::Consistency;
-
-pub(super) const TOKEN_PREFIX: &str = "sk_user_";
-
-/// A user as it is stored.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct User {
-    pub name: RecordKey,
-    pub role: UserRole,
-}
-
-impl Collection for User {
-    const NAME: &'static str = "users";
-    const IS_PERSONAL: bool = true;
-    const RECORDS_MAX: u64 = 100_000;
-
-    fn key(&self) -> RecordKey {
-        self.name.clone()
-    }
-
-    fn indexes(&self) -> Vec<IndexEntry> {
-        Vec::new()
-    }
-
-    fn blobs(&self) -> Vec<Blob> {
-        Vec::new()
-    }
-
-    fn timer(&self) -> Option<Timer> {
-        None
-    }
-}
 
 /// A user with a valid token.
 #[derive(Debug, Clone)]
-pub struct Session {
-    pub user: User,
-    /// The API key that issued the token.
-    pub issuer: Arc<CachedKey>,
-    pub expires_at: Time,
+pub enum UserToken {
+    Session(SignedIn),
+    Issued(Box<IssuedToken>),
 }
 
-impl Session {
-    pub(super) async fn of(app: &App, token: &str) -> Result<Self, Problem> {
+/// A valid token that an API key has issued.
+#[derive(Debug, Clone)]
+pub struct IssuedToken {
+    /// It has the scopes of the role as far as the issuing key has them.
+    member: Member,
+    issuer: Arc<CachedKey>,
+    expires_at: Time,
+}
+
+impl UserToken {
+    pub fn member(&self) -> &Member {
+        match self {
+            Self::Session(signed_in) => &signed_in.session.member,
+            Self::Issued(issued) => &issued.member,
+        }
+    }
+
+    /// The cached key that counts the requests: the user's own, or the API key that has issued the token.
+    pub fn key(&self) -> &Arc<CachedKey> {
+        match self {
+            Self::Session(signed_in) => &signed_in.key,
+            Self::Issued(issued) => &issued.issuer,
+        }
+    }
+
+    /// The id of the session, unless an API key has issued the token.
+    pub fn session(&self) -> Option<&RecordKey> {
+        let Self::Session(signed_in) = self else { return None };
+        Some(&signed_in.session.claims.session)
+    }
+
+    pub fn expires_at(&self) -> Time {
+        match self {
+            Self::Session(signed_in) => signed_in.session.claims.expires_at,
+            Self::Issued(issued) => issued.expires_at,
+        }
+    }
+
+    pub(super) async fn of_session(app: &App, token: &str) -> Result<Self, Problem> {
+        let key_cache = &app.system.key_cache;
+        if let Some(signed_in) = key_cache.signed_in(token) {
+            return Ok(Self::Session(signed_in));
+        }
+        let found = Box::pin(key_cache.look_up_session(token, tokens::verify(app, token)?)).await;
+        found.map(Self::Session).map_err(super::not_accepted)
+    }
+
+    pub(super) async fn of_issued(app: &App, token: &str) -> Result<Self, Problem> {
         let Token { api_key, user, user_created_at, expires_at } = Token::open(app, token)?;
         if actors::clock::wall() >= expires_at {
             return Err(Problem::unauthenticated());
         }
         let issuer = super::authenticate(app, &api_key).await?;
-        match app
-            .record(issuer.tenant.id, RecordId::of::<User>(user), Consistency::Linearizable)
-            .await
-        {
+        let tenant = issuer.tenant.id;
+        let found = app.record(tenant, RecordId::of::<User>(user), Consistency::Linearizable).await;
+        let user: User = match found {
             Ok((record, _)) if record.created_at == user_created_at => {
-                let user = record.value().map_err(|_| Problem::new(Code::Internal))?;
-                Ok(Self { user, issuer, expires_at })
+                record.value().map_err(|_| Problem::new(Code::Internal))?
             }
-            Err(problem) if problem.code() != Code::NotFound => Err(problem),
-            Ok(_) | Err(_) => Err(Problem::unauthenticated()),
-        }
-    }
-
-    /// The scopes of the role, as far as the issuing key has them.
-    pub fn scopes(&self) -> Scopes {
-        self.user.role.scopes().iter().filter(|&scope| self.issuer.scopes.has(scope)).collect()
+            Err(problem) if problem.code() != Code::NotFound => return Err(problem),
+            Ok(_) | Err(_) => return Err(Problem::unauthenticated()),
+        };
+        let of_role = role_scopes(app, tenant, &user.role).await?.unwrap_or_default();
+        let scopes = of_role.iter().filter(|&scope| issuer.scopes.has(scope)).collect();
+        let id = UserId { name: user.name, created_at: user_created_at };
+        let member = Member { id, role: user.role, email: user.email, scopes };
+        Ok(Self::Issued(Box::new(IssuedToken { member, issuer, expires_at })))
     }
 }
 
-/// The content of an access token.
+/// The scopes of a fixed role or of one that the tenant has defined; `None` if there is no such role.
+pub async fn role_scopes(
+    app: &App,
+    tenant: TenantId,
+    role: &RecordKey,
+) -> Result<Option<Scopes>, Problem> {
+    if let Some(fixed) = FixedRole::of_name(role.as_str()) {
+        return Ok(Some(fixed.scopes()));
+    }
+    Ok(app.find::<Role>(tenant, role.clone()).await?.map(|(role, _)| role.scopes))
+}
+
+/// The content of a token that an API key issues.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Token {
     pub api_key: String,
@@ -122,12 +145,4 @@ impl Token {
 
 fn cipher(app: &App) -> Result<Aes256GcmSiv, Problem> {
     Ok(Aes256GcmSiv::new(&app.digest("access token", &[])?.0.into()))
-}
-
-impl Resource for User {
-    type Shown = api::users::User;
-
-    fn show(self, versioned: Versioned) -> api::users::User {
-        api::users::User { name: self.name.to_string(), role: self.role, versioned }
-    }
 }

@@ -35,6 +35,7 @@ impl Script {
             scopes: Scopes::all(),
             overrides: KeyOverrides::default(),
             expires_at: None,
+            ip_allow: Default::default(),
         };
         let (domain, time_zone, region) = (None, None, None);
         let (plan, overrides) = (BuiltInPlan::Starter.plan(), Overrides::default());

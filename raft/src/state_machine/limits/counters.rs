@@ -42,6 +42,11 @@ impl AccountLimits {
         }
     }
 
+    pub(super) fn of_user(limits: &Limits) -> Self {
+        let Limits { user_rate: rate, user_burst: burst, .. } = *limits;
+        Self { scope: Some(Scope::User), rate, burst, ..Self::default() }
+    }
+
     /// Capacity of the bucket in thousandths of a request.
     pub(super) fn full(&self) -> u64 {
         self.burst_requests().saturating_mul(TOKEN)
@@ -61,6 +66,7 @@ impl AccountLimits {
     pub(super) fn policies(&self) -> impl Iterator<Item = (Policy, u64)> {
         let bucket = match self.scope {
             Some(Scope::Key) => Policy::KeyRate,
+            Some(Scope::User) => Policy::UserRate,
             Some(Scope::Tenant) | None => Policy::Rate,
         };
         let all = [

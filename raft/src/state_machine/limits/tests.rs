@@ -58,6 +58,7 @@ impl World {
             scopes: keys::Scopes::all(),
             overrides: keys::KeyOverrides::default(),
             expires_at: None,
+            ip_allow: Default::default(),
         };
         let (domain, region) = (None, None);
         let plan = BuiltInPlan::Enterprise.plan();

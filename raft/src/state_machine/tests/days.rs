@@ -37,6 +37,7 @@ fn refused(path: &str, status: u16, count: u32) -> Command {
         status,
         ms: 0,
         idempotent: false,
+        user_agent: String::new(),
     };
     let call = Call { request_info, code: "rate_limited".to_owned(), replayed: false, count };
     Command::Audit(ACME, audit::Command::Append(vec![call]))

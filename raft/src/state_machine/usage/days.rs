@@ -84,6 +84,7 @@ impl Days {
         }
         self.expire(now.time);
         let day = now.day() as u32;
+        let key = key.and_then(KeyId::of_api_key);
         if let Some(row) = self.rows.get_mut(&(day, tenant, key, route)) {
             return row.add(usage);
         }

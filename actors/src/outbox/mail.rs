@@ -1,0 +1,121 @@
+//! Mail in the outbox, and its delivery to the operator's SMTP server. The log has a mail only in encrypted form,
+//! because it may contain a token.
+
+use std::time::Duration;
+
+use lettre::message::header::ContentType;
+use lettre::message::{Mailbox, Message as MimeMessage};
+use lettre::transport::smtp::client::{Tls, TlsParameters};
+use lettre::{Address, AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor};
+use protocol::id::MessageId;
+use protocol::outbox::{Event, Message};
+use protocol::{TenantId, Time};
+use serde::{Deserialize, Serialize};
+use url::Url;
+
+use super::receiver::{seal, unseal};
+use crate::pepper::Pepper;
+
+/// Longest time for one mail, from connecting to the server's last reply.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A mail in plain text to one address.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Mail {
+    /// Its type in the list of the outbox, such as `mail.invitation`.
+    pub kind: String,
+    pub to: String,
+    pub subject: String,
+    pub text: String,
+    /// The mail is useless after this time, and is no longer tried.
+    pub expires_at: Time,
+}
+
+impl Mail {
+    /// Whether mail can be sent to a text.
+    #[must_use]
+    pub fn is_address(text: &str) -> bool {
+        text.parse::<Address>().is_ok()
+    }
+
+    /// The message for the outbox of a tenant. Its URL orders the mails to one address without showing it.
+    #[must_use]
+    pub fn message(&self, pepper: &Pepper, tenant: TenantId, id: MessageId) -> Option<Message> {
+        let recipient = pepper.digest("mail", &[&tenant.0.to_be_bytes(), self.to.as_bytes()]);
+        let sealed = seal(pepper, tenant, &serde_json::to_vec(self).ok()?)?;
+        let event = Event::Mail { kind: self.kind.clone(), sealed };
+        Some(Message { id, url: format!("mail:{:016x}", recipient.prefix()), event })
+    }
+
+    pub(super) fn open(pepper: &Pepper, tenant: TenantId, sealed: &str) -> Option<Self> {
+        serde_json::from_slice(&unseal(pepper, tenant, sealed)?).ok()
+    }
+}
+
+/// Why a mail was not accepted. The text has no address, because all readers of the outbox see it.
+#[derive(Debug)]
+pub(super) enum MailError {
+    Temporary(String),
+    Permanent(String),
+}
+
+/// The SMTP server of the operator.
+#[derive(Clone)]
+pub struct Mailer {
+    transport: AsyncSmtpTransport<Tokio1Executor>,
+    from: Mailbox,
+}
+
+impl std::fmt::Debug for Mailer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Mailer")
+    }
+}
+
+impl Mailer {
+    /// The mailer of the settings `mail.url` and `mail.from`. An error never quotes the URL, which may have a password.
+    pub fn new(url: &str, from: &str) -> Result<Self, &'static str> {
+        const BAD_URL: &str = "mail.url must be smtp://HOST[:PORT] or smtps://HOST[:PORT]";
+        let from = from.parse().map_err(|_| "mail.from must be a mail address")?;
+        let parsed = Url::parse(url).map_err(|_| BAD_URL)?;
+        let host = parsed.host_str().ok_or(BAD_URL)?;
+        let mut builder =
+            AsyncSmtpTransport::<Tokio1Executor>::from_url(url).map_err(|_| BAD_URL)?;
+        if parsed.scheme() == "smtp" && parsed.query().is_none() {
+            let tls = TlsParameters::new(host.to_owned()).map_err(|_| BAD_URL)?;
+            builder = builder.tls(Tls::Opportunistic(tls));
+        }
+        Ok(Self { transport: builder.build(), from })
+    }
+
+    /// Every attempt has the same `Message-ID`, by which a mail program drops a second copy.
+    pub(super) async fn send(&self, id: MessageId, mail: Mail) -> Result<(), MailError> {
+        let unwritable = || MailError::Permanent("the mail cannot be written".to_owned());
+        let message = MimeMessage::builder()
+            .from(self.from.clone())
+            .to(Mailbox::new(None, mail.to.parse().map_err(|_| unwritable())?))
+            .subject(mail.subject.replace(char::is_control, " "))
+            .message_id(Some(format!("<{id}@{}>", self.from.email.domain())))
+            .header(ContentType::TEXT_PLAIN)
+            .body(mail.text)
+            .map_err(|_| unwritable())?;
+        let Ok(sent) = tokio::time::timeout(TIMEOUT, self.transport.send(message)).await else {
+            return Err(MailError::Temporary("the mail server did not answer in time".to_owned()));
+        };
+        let Err(error) = sent else { return Ok(()) };
+        let Some(status) = error.status() else {
+            return Err(MailError::Temporary(format!("the mail server cannot be used: {error}")));
+        };
+        let reason = format!("the mail server answered {status}");
+        Err(if is_about_the_mail(status.into()) {
+            MailError::Permanent(reason)
+        } else {
+            MailError::Temporary(reason)
+        })
+    }
+}
+
+/// Whether a reply refuses this mail for good. A refused login is permanent too, but the operator can correct it.
+fn is_about_the_mail(status: u16) -> bool {
+    (550..=556).contains(&status)
+}

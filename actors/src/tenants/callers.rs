@@ -1,0 +1,133 @@
+//! Says from the state of a shard which caller an API key or a session stands for.
+
+use protocol::features::Flags;
+use protocol::keys::{KeyLimits, Scopes};
+use protocol::peer::{AdmissionMode, Caller, KeyView, OwnerResponse, Restrictions};
+use protocol::people::{FixedRole, Member, Role, Session, User, UserId};
+use protocol::plans::Limits;
+use protocol::records::{Collection, RecordId, RecordKey};
+use protocol::tenants::{Status, Tenant};
+use protocol::{Digest, KeyId, TenantId, Time};
+use raft::state_machine::StateMachine;
+
+use crate::owned_shard::OwnedShard;
+
+/// Token buckets with a smaller burst are not divided into quota batches.
+const BATCH_BURST_MIN: u64 = 32;
+/// Quotas with a smaller limit are not divided into quota batches.
+const BATCH_WINDOW_MIN: u64 = 256;
+
+/// The credential of a look-up.
+#[derive(Debug)]
+pub(super) enum Credential {
+    Key(Digest),
+    Session(RecordKey),
+}
+
+/// The answer to a look-up; `None` if the credential is not valid.
+pub(super) fn find(
+    owned: &OwnedShard,
+    view: &StateMachine,
+    tenant: TenantId,
+    credential: &Credential,
+) -> Option<OwnerResponse> {
+    let state =
+        TenantState { owned, view, tenant: view.tenants.get(tenant)?, now: owned.clock.now() };
+    match credential {
+        Credential::Key(digest) => state.of_key(*digest),
+        Credential::Session(id) => state.of_session(id),
+    }
+}
+
+struct TenantState<'a> {
+    owned: &'a OwnedShard,
+    view: &'a StateMachine,
+    tenant: &'a Tenant,
+    now: Time,
+}
+
+impl TenantState<'_> {
+    fn of_key(&self, digest: Digest) -> Option<OwnerResponse> {
+        let key = self.view.keys.find(self.tenant.id, digest, self.now)?;
+        let caller = Caller {
+            tenant: self.tenant.clone(),
+            status: self.tenant.status(self.now),
+            key: key.id,
+            key_name: key.name.to_string(),
+            key_prefix: key.prefix.clone(),
+            scopes: key.scopes,
+        };
+        let mut view = self.key_view(caller, key.limits(&self.tenant.limits()), key.expires_at);
+        view.restrictions.ip_allow = key.ip_allow.clone();
+        Some(OwnerResponse::KeyView(Box::new(view)))
+    }
+
+    fn of_session(&self, id: &RecordKey) -> Option<OwnerResponse> {
+        let session: Session = self.value(id.clone())?;
+        let record = self.view.records.get(self.tenant.id, &RecordId::of::<User>(session.user))?;
+        let user: User = record.value().ok()?;
+        if user.session_generation != session.generation {
+            return None;
+        }
+        let scopes = self.scopes_of(&user.role);
+        let caller = Caller {
+            tenant: self.tenant.clone(),
+            status: self.tenant.status(self.now),
+            key: KeyId::of_user(record.version),
+            key_name: user.name.to_string(),
+            key_prefix: format!("user:{}", user.name),
+            scopes,
+        };
+        let view = self.key_view(caller, KeyLimits::of_user(&self.tenant.limits()), None);
+        let id = UserId { name: user.name, created_at: record.created_at };
+        let member = Member { id, role: user.role, email: user.email, scopes };
+        Some(OwnerResponse::SessionView(Box::new(view), Box::new(member)))
+    }
+
+    /// A role that no longer exists gives no scope.
+    fn scopes_of(&self, role: &RecordKey) -> Scopes {
+        let defined = || self.value::<Role>(role.clone()).map(|role| role.scopes);
+        FixedRole::of_name(role.as_str())
+            .map(FixedRole::scopes)
+            .or_else(defined)
+            .unwrap_or_default()
+    }
+
+    fn key_view(&self, caller: Caller, own: KeyLimits, expires_at: Option<Time>) -> KeyView {
+        let id = self.tenant.id;
+        let limits = self.tenant.limits();
+        let trial_ends = self.tenant.trial_ends_at.filter(|_| caller.status == Status::Trial);
+        let ends = [trial_ends, expires_at].into_iter().flatten().min();
+        let report = self.view.limits_report(id, Some(caller.key), self.owned.stamp(self.view, id));
+        let flags: Flags = self.value(Flags::record().key).unwrap_or_default();
+        let closed = flags.closed(id, limits.disabled_features);
+        KeyView {
+            admission: admission(&limits, own),
+            limits: report.map(|report| report.states).unwrap_or_default(),
+            // Shard time may run 5% faster than the node's clock.
+            ends_ms: ends.map(|end| end.ms_since(self.now) / 20 * 19),
+            restrictions: Restrictions { closed, ..Restrictions::default() },
+            caller,
+        }
+    }
+
+    fn value<C: Collection>(&self, key: RecordKey) -> Option<C> {
+        self.view.records.get(self.tenant.id, &RecordId::of::<C>(key))?.value().ok()
+    }
+}
+
+/// Selects how requests of a key are admitted. Small limits are not divided: the quota that one node holds would be
+/// missing on the others.
+fn admission(limits: &Limits, of_key: KeyLimits) -> AdmissionMode {
+    let burst = |rate: Option<u64>, burst: Option<u64>| rate.map(|rate| burst.unwrap_or(rate));
+    let buckets = [burst(limits.rate, limits.burst), burst(of_key.rate, of_key.burst)];
+    let windows = [limits.per_minute, limits.per_day, of_key.per_minute, of_key.per_day];
+    let buckets = buckets.into_iter().flatten().min();
+    let windows = windows.into_iter().flatten().min();
+    match (buckets, windows) {
+        (None, None) => AdmissionMode::Unlimited,
+        (Some(bucket), _) if bucket < BATCH_BURST_MIN => AdmissionMode::Owner,
+        (_, Some(window)) if window < BATCH_WINDOW_MIN => AdmissionMode::Owner,
+        _ => AdmissionMode::QuotaBatches,
+    }
+}
