@@ -1,6 +1,6 @@
 //! `skep key`: the keys of a tenant.
 
-use client::keys::{Key, NewKey};
+use client::keys::{Key, NewKey, WithAddresses};
 
 use crate::Context;
 use crate::failure::Failure;
@@ -20,10 +20,13 @@ pub enum Command {
         /// When the key expires, such as 2027-01-31T12:00:00Z [default: never]
         #[arg(long, env = "SKEP_EXPIRES_AT", value_name = "TIME")]
         expires_at: Option<String>,
+        /// An address or range from which the key works; repeat or separate by commas [default: the caller's]
+        #[arg(long, env = "SKEP_IP_ALLOW", value_name = "RANGE", value_delimiter = ',')]
+        ip_allow: Vec<String>,
     },
     /// All keys
     List,
-    /// Replace a key by a new one with its name, scopes and limits, and show that, once
+    /// Replace a key by a new one with its name, scopes, limits and addresses, and show that, once
     Rotate {
         /// The key's number
         key_id: u64,
@@ -41,15 +44,21 @@ pub enum Command {
 pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     match command {
-        Command::Create { name, scope, expires_at } => {
+        Command::Create { name, scope, expires_at, ip_allow } => {
             let scopes = (!scope.is_empty()).then_some(scope);
-            let key = NewKey { name, scopes, expires_at };
-            let created = client.create_key(&key, &client::new_idempotency_key()).await?.body;
-            print_new(&created, context.output)
+            let key = WithAddresses { key: NewKey { name, scopes, expires_at }, ip_allow };
+            let once = client::new_idempotency_key();
+            let created = client.create_key_with_addresses(&key, &once).await?.body;
+            if context.output.is_json() {
+                return Ok(context.output.json(&created)?);
+            }
+            print_new(&created.key, context.output)
         }
         Command::List => {
-            let keys =
-                client::all_pages(async |cursor| client.keys(Some(PAGE), cursor).await).await?;
+            let keys = client::all_pages(async |cursor| {
+                client.keys_with_addresses(Some(PAGE), cursor).await
+            })
+            .await?;
             print(&keys, context.output)
         }
         Command::Rotate { key_id, overlap } => {
@@ -79,21 +88,22 @@ fn print_new(key: &Key, output: Output) -> Result<(), Failure> {
     Ok(output.table(&["KEY", "API KEY (shown once)"], rows)?)
 }
 
-fn print(keys: &[Key], output: Output) -> Result<(), Failure> {
+fn print(keys: &[WithAddresses<Key>], output: Output) -> Result<(), Failure> {
     if output.is_json() {
         return Ok(keys.iter().try_for_each(|key| output.json(key))?);
     }
-    let rows = keys.iter().map(|key| {
+    let rows = keys.iter().map(|WithAddresses { key, ip_allow }| {
         let text = |value: &Option<String>| value.clone().unwrap_or_default();
         let name = text(&key.name);
         let created = text(&key.created_at);
         let ends = text(&key.expires_at);
         let used = text(&key.last_used_at);
         let prefix = key.key_prefix.clone();
-        vec![key.key_id.to_string(), name, prefix, key.scopes.join(","), created, ends, used]
+        let scopes = key.scopes.join(",");
+        vec![key.key_id.to_string(), name, prefix, scopes, created, ends, used, ip_allow.join(",")]
     });
     Ok(output.table(
-        &["KEY", "NAME", "PREFIX", "SCOPES", "CREATED", "ENDS", "LAST USED"],
+        &["KEY", "NAME", "PREFIX", "SCOPES", "CREATED", "ENDS", "LAST USED", "ADDRESSES"],
         rows.collect(),
     )?)
 }

@@ -8,18 +8,25 @@ use std::path::Path;
 use actors::backup::{BackupLocation, S3};
 use formats::text::{self, TextError};
 use inference::EngineChoice;
+use protocol::addresses::Addresses;
 use serde::Deserialize;
 use toml::{Table, Value};
 
 pub mod certificates;
 mod earlier;
 mod environment;
+mod front_door;
+mod passwords;
+mod people;
 mod tls;
 
 pub use earlier::put_earlier_first;
 pub use environment::{
     Meaning, Variables, WITHOUT_FLAG, boolean, environment, is_service, set_lines,
 };
+pub use front_door::{Limiter, ProxyHeader};
+pub use passwords::{mask_passwords, without_passwords};
+pub use people::{Auth, Mail};
 pub use tls::{ClientAuth, PlainHttp, Tls};
 
 /// Every setting with its default and a comment.
@@ -48,6 +55,8 @@ pub struct Config {
     pub answers: Answers,
     pub fetch: Fetch,
     pub outbox: Outbox,
+    pub auth: Auth,
+    pub mail: Mail,
     #[serde(skip)]
     pub remarks: Remarks,
 }
@@ -121,6 +130,14 @@ pub struct Http {
     pub connections_max: u32,
     pub shutdown_timeout_s: u16,
     pub console: bool,
+    /// Without a slash at the end; empty if it is not set.
+    #[serde(deserialize_with = "front_door::public_url")]
+    pub public_url: String,
+    #[serde(deserialize_with = "front_door::cors_origins")]
+    pub cors_origins: Vec<String>,
+    #[serde(deserialize_with = "front_door::trusted_proxies")]
+    pub trusted_proxies: Addresses,
+    pub proxy_header: ProxyHeader,
     pub tls: Tls,
 }
 
@@ -197,6 +214,7 @@ pub struct Traces {
 #[serde(deny_unknown_fields)]
 pub struct Audit {
     pub reads_per_mille: u32,
+    pub user_agents: bool,
 }
 
 /// Format of log lines.
@@ -249,6 +267,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Config, ConfigError> {
         return Err(ConfigError::Value(wrong));
     }
     config.http.tls.check()?;
+    config.mail.parse()?;
     config.uploads.parsed_location = match config.uploads.location.as_str() {
         "" => None,
         bucket if bucket.starts_with("s3://") => {
@@ -344,7 +363,7 @@ fn merged_with_remarks(sources: &Sources<'_>) -> Result<(Table, Remarks), Config
 
 fn parse(source_name: &str, text: &str) -> Result<Table, ConfigError> {
     text.parse().map_err(|error: toml::de::Error| {
-        let cause = error.to_string().trim_end().replace('\n', " ");
+        let cause = without_passwords(&error.to_string()).trim_end().replace('\n', " ");
         ConfigError::Syntax { source_name: source_name.to_owned(), cause }
     })
 }

@@ -75,6 +75,7 @@ pub(super) async fn start_with(limits: Limits, settings: Option<&config::Tls>) -
         metrics: Arc::new(Metrics::new().unwrap()),
         status: Arc::new(Alone),
         auditor: None,
+        front_door: Arc::default(),
     };
     let tls = settings.map(|settings| Tls::start(settings, &http_state.metrics).unwrap());
     let tls = tls.flatten();

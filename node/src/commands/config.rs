@@ -22,7 +22,8 @@ pub(super) fn run(command: Command, output: Output) -> Result<(), Failure> {
     let (Command::Dump(settings) | Command::Check(settings)) = &command;
     let sources = settings.sources(&[]);
     let wrong = |error: ConfigError| Failure::new(Exit::Usage, error.to_string());
-    let table = config::merged(&sources).map_err(wrong)?;
+    let mut table = config::merged(&sources).map_err(wrong)?;
+    config::mask_passwords(&mut table);
     let config = config::load(&sources).map_err(wrong)?;
     let filter = telemetry::filter_from_environment(&config.log.filter);
     telemetry::admits_access_lines(&filter)

@@ -31,7 +31,7 @@ use web::telemetry;
 
 use super::settings::Settings;
 use crate::boot::{self, BootError, Join, StartOptions};
-use crate::{log_filter, routes};
+use crate::{front_door, log_filter, routes};
 
 /// How long a stopping node tries to write its last audit records.
 const AUDIT_DRAIN: Duration = Duration::from_secs(2);
@@ -254,8 +254,12 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
     let status = NodeStatus::new(system.clone(), transport.clone(), tls.clone());
     let reads = config.audit.reads_per_mille;
     let auditor = Auditor::start(Arc::clone(&system.host), system.router.clone(), reads);
-    let http_state =
-        HttpState { metrics: Arc::new(metrics), status: Arc::new(status), auditor: Some(auditor) };
+    let http_state = HttpState {
+        metrics: Arc::new(metrics),
+        status: Arc::new(status),
+        auditor: Some(auditor),
+        front_door: Arc::new(front_door::of(config)),
+    };
     let restart = RestartSignal::default();
     let stop = CancellationToken::new();
     let app = App::from(Parts {

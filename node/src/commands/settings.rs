@@ -1,7 +1,10 @@
 //! Flags for the settings of a node, the same for every command that uses them.
 
+use std::ffi::OsStr;
 use std::path::PathBuf;
 
+use clap::builder::TypedValueParser;
+use clap::error::ErrorKind;
 use config::Sources;
 
 /// Flags that say where settings come from.
@@ -11,7 +14,8 @@ pub(super) struct Settings {
     #[arg(long, env = "SKEP_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
     /// Any setting; the variable has one per line
-    #[arg(long, env = "SKEP_SET", value_name = "KEY=VALUE", value_parser = pairs)]
+    #[arg(long, env = "SKEP_SET", value_name = "KEY=VALUE", value_parser = PairsParser)]
+    #[arg(hide_env_values = true)]
     set: Vec<Pairs>,
 }
 
@@ -32,6 +36,27 @@ impl Settings {
             flag_variables: super::variables::of_flags(),
             flags,
         }
+    }
+}
+
+/// Reads [`Pairs`]. The error of clap's own parsers quotes the value, which may have the password of `mail.url`.
+#[derive(Clone)]
+struct PairsParser;
+
+impl TypedValueParser for PairsParser {
+    type Value = Pairs;
+
+    fn parse_ref(
+        &self,
+        command: &clap::Command,
+        _: Option<&clap::Arg>,
+        value: &OsStr,
+    ) -> Result<Pairs, clap::Error> {
+        value.to_str().ok_or("must be UTF-8").and_then(pairs).map_err(|wrong| {
+            let shown = config::without_passwords(&value.to_string_lossy());
+            let message = format!("invalid value '{shown}' for '--set <KEY=VALUE>': {wrong}");
+            command.clone().error(ErrorKind::ValueValidation, message)
+        })
     }
 }
 

@@ -1,29 +1,37 @@
 //! Authentication and authorization: extractors that a handler names first, so that the credential is checked
 //! before query, headers and body.
 
+use std::convert::Infallible;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use actors::key_cache::{CachedKey, KeyLookupError, SlotGuard};
 use axum::extract::{FromRequestParts, MatchedPath};
 use axum::http::HeaderMap;
 use axum::http::request::Parts;
+use protocol::addresses::Addresses;
 use protocol::keys::{self, Scope, is_admin_key};
 use protocol::limits::BillingContext;
 use protocol::operators::{FIRST_KEY, OperatorKey, Right};
+use protocol::people::Member;
 use protocol::tenants::Status;
 use protocol::{TenantId, peer};
 
 use crate::app::App;
 use crate::context::{CallerIdentity, Context};
 use crate::error::{Code, Problem};
+use crate::front_door::secrets::{JWT_PREFIX, TOKEN_PREFIX};
 use crate::headers::{self, Credential, X_TENANT_ID};
 use crate::idempotency::{Idempotency, IdempotencyScope, IdempotentWrite, OPERATOR};
 use crate::json::BodyDigests;
 use crate::rights;
 
+mod attempts;
+pub mod tokens;
 pub mod users;
 
-use users::{Session, TOKEN_PREFIX};
+use attempts::Attempt;
+use users::UserToken;
 
 /// The route that also answers on a node that reaches no majority, so that operators can look at a damaged cluster.
 /// Such a node may not know yet that a key was revoked.
@@ -46,7 +54,7 @@ pub const WORK: u8 = u8::MAX - 1;
 #[derive(Debug, Clone)]
 pub enum Principal {
     ApiKey(Arc<CachedKey>),
-    User(Box<Session>),
+    User(UserToken),
     Operator(Box<OperatorKey>),
 }
 
@@ -55,16 +63,22 @@ impl Principal {
     pub fn metered_key(&self) -> Option<&Arc<CachedKey>> {
         match self {
             Self::ApiKey(key) => Some(key),
-            Self::User(session) => Some(&session.issuer),
+            Self::User(token) => Some(token.key()),
             Self::Operator(_) => None,
         }
+    }
+
+    /// The user, if the credential is an access token.
+    pub fn user(&self) -> Option<&Member> {
+        let Self::User(token) = self else { return None };
+        Some(token.member())
     }
 
     /// Operators are limited by their rights instead.
     fn scopes(&self) -> keys::Scopes {
         match self {
             Self::ApiKey(key) => key.scopes,
-            Self::User(session) => session.scopes(),
+            Self::User(token) => token.member().scopes,
             Self::Operator(_) => keys::Scopes::all(),
         }
     }
@@ -73,20 +87,37 @@ impl Principal {
     fn name(&self) -> String {
         match self {
             Self::ApiKey(key) => key.key_prefix.clone(),
-            Self::User(session) => format!("user:{}", session.user.name),
+            Self::User(token) => format!("user:{}", token.member().id.name),
             Self::Operator(key) if key.id == FIRST_KEY => OPERATOR.to_owned(),
             Self::Operator(key) => format!("{OPERATOR}:{}", key.id.0),
         }
     }
 
-    async fn of(app: &App, headers: &HeaderMap, route: &str) -> Result<Self, Problem> {
-        let credential = Credential::read(headers)?;
+    /// 403 if the list of the key or of its tenant excludes the address. Operators have no list.
+    fn check_address(&self, address: Option<IpAddr>) -> Result<(), Problem> {
+        let is_allowed = self.metered_key().is_none_or(|key| key.allows(address));
+        if is_allowed { Ok(()) } else { Err(address_refused(address)) }
+    }
+
+    /// Authenticates a request under the limit on failures.
+    async fn of_request(parts: &Parts, app: &App, route: &str) -> Result<Self, Problem> {
+        let credential = &Credential::read(&parts.headers)?;
+        let source = app.http_state.front_door.limiter.source(client_address(parts));
+        let Some((context, source)) = parts.extensions.get::<Arc<Context>>().zip(source) else {
+            return Self::of(app, credential, route).await;
+        };
+        Attempt { app, context, source, credential }.run(route).await
+    }
+
+    async fn of(app: &App, credential: &Credential, route: &str) -> Result<Self, Problem> {
         let text = credential.expose();
         // The rare kinds are boxed, because every request would otherwise have a larger future.
         Ok(if is_admin_key(text) {
-            Self::Operator(Box::new(Box::pin(operator_key(app, &credential, route)).await?))
+            Self::Operator(Box::new(Box::pin(operator_key(app, credential, route)).await?))
         } else if text.starts_with(TOKEN_PREFIX) {
-            Self::User(Box::new(Box::pin(Session::of(app, text)).await?))
+            Self::User(Box::pin(UserToken::of_issued(app, text)).await?)
+        } else if text.starts_with(JWT_PREFIX) {
+            Self::User(UserToken::of_session(app, text).await?)
         } else {
             Self::ApiKey(authenticate(app, text).await?)
         })
@@ -100,11 +131,12 @@ impl Principal {
         tenant: impl Fn() -> TenantId,
     ) -> Result<Self, Problem> {
         let route = parts.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
-        let principal = Self::of(app, &parts.headers, route).await?;
+        let principal = Self::of_request(parts, app, route).await?;
         let key = principal.metered_key();
         let tenant = key.map_or_else(tenant, |key| key.tenant.id);
-        let key = key.map(|key| key.key);
+        let key = key.and_then(|key| key.key.of_api_key());
         record_caller(parts, CallerIdentity { tenant, actor: principal.name(), key });
+        principal.check_address(client_address(parts))?;
         if let Self::Operator(key) = &principal {
             let right = rights::needed(&parts.method, route);
             if !key.rights.has(right) {
@@ -134,6 +166,11 @@ impl<const S: u8> Caller<S> {
     /// See [`Principal::metered_key`].
     pub fn key(&self) -> Option<&Arc<CachedKey>> {
         self.principal.metered_key()
+    }
+
+    /// See [`Principal::user`].
+    pub fn user(&self) -> Option<&Member> {
+        self.principal.user()
     }
 
     /// Who is billed for the request, and its concurrency slot, which is held until it is dropped.
@@ -171,8 +208,8 @@ impl<const S: u8> Caller<S> {
         self.principal.scopes()
     }
 
-    /// The Idempotency-Key of the caller. A tenant's key is scoped to the tenant. An operator's is scoped to the
-    /// cluster, because the tenant's keys must not read responses to operators, which may contain secrets.
+    /// The Idempotency-Key of the caller. That of an API key is scoped to the tenant, a user's to the user and an
+    /// operator's to the cluster, because a repeated response may contain what only its first caller may read.
     pub fn idempotent_write(
         &self,
         idempotency: &Idempotency,
@@ -180,7 +217,10 @@ impl<const S: u8> Caller<S> {
     ) -> IdempotentWrite {
         let note = idempotency.request_info(body);
         let scope = match &self.principal {
-            Principal::ApiKey(_) | Principal::User(_) => IdempotencyScope::Tenant(self.tenant),
+            Principal::ApiKey(_) => IdempotencyScope::Tenant(self.tenant),
+            Principal::User(token) => {
+                IdempotencyScope::User(self.tenant, token.member().id.clone())
+            }
             Principal::Operator(_) => IdempotencyScope::Operators(Some(self.tenant)),
         };
         IdempotentWrite::new(scope, idempotency, body, note)
@@ -202,6 +242,7 @@ impl<const S: u8> FromRequestParts<App> for Caller<S> {
         if named?.is_some() {
             return Err(headers::mistake(&X_TENANT_ID, "is for operators only"));
         }
+        crate::closed::check_route(key, parts)?;
         Ok(Self { tenant: key.tenant.id, principal })
     }
 }
@@ -227,6 +268,43 @@ impl FromRequestParts<App> for Operator {
             Principal::ApiKey(_) | Principal::User(_) => Err(Problem::scope_missing("operator")),
         }
     }
+}
+
+/// The headers and the client's address, which a long request keeps to check its credential again.
+#[derive(Debug)]
+pub struct RequestHead {
+    pub headers: HeaderMap,
+    address: Option<IpAddr>,
+}
+
+impl RequestHead {
+    async fn principal(&self, app: &App) -> Result<Principal, Problem> {
+        let principal = Principal::of(app, &Credential::read(&self.headers)?, "").await?;
+        principal.check_address(self.address)?;
+        Ok(principal)
+    }
+}
+
+impl FromRequestParts<App> for RequestHead {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Infallible> {
+        Ok(Self { headers: parts.headers.clone(), address: client_address(parts) })
+    }
+}
+
+/// 403 if an `ip_allow` excludes the address of a client.
+pub fn check_address(ip_allow: &Addresses, address: Option<IpAddr>) -> Result<(), Problem> {
+    if ip_allow.allows(address) { Ok(()) } else { Err(address_refused(address)) }
+}
+
+fn address_refused(address: Option<IpAddr>) -> Problem {
+    let shown = address.map_or_else(|| "an unknown address".to_owned(), |known| known.to_string());
+    Problem::new(Code::AddressRefused).detail(format!("ip_allow does not include {shown}"))
+}
+
+pub(crate) fn client_address(parts: &Parts) -> Option<IpAddr> {
+    parts.extensions.get::<Arc<Context>>()?.client().address
 }
 
 fn record_caller(parts: &Parts, caller: CallerIdentity) {
@@ -264,23 +342,26 @@ fn operators_tenant(named: Result<Option<&str>, Problem>) -> Result<TenantId, Pr
 }
 
 async fn authenticate(app: &App, api_key: &str) -> Result<Arc<CachedKey>, Problem> {
-    let key = app.system.key_cache.authenticate(api_key).await;
-    key.map_err(|no| match no {
+    app.system.key_cache.authenticate(api_key).await.map_err(not_accepted)
+}
+
+fn not_accepted(error: KeyLookupError) -> Problem {
+    match error {
         KeyLookupError::Unknown => Problem::unauthenticated(),
         KeyLookupError::Unanswered(error) => crate::app::unanswered(&error),
-    })
+    }
 }
 
 /// Authenticates the caller again after the owner has invalidated the cached key.
-pub async fn reauthenticate(app: &App, headers: &HeaderMap) -> Result<Arc<CachedKey>, Problem> {
-    let principal = Principal::of(app, headers, "").await?;
+pub async fn reauthenticate(app: &App, head: &RequestHead) -> Result<Arc<CachedKey>, Problem> {
+    let principal = head.principal(app).await?;
     admit::<WORK>(&principal)?;
     principal.metered_key().cloned().ok_or_else(Problem::unauthenticated)
 }
 
 /// Checks that the caller of a long request still has the scope `S`, or is still an operator.
-pub async fn reauthorize<const S: u8>(app: &App, headers: &HeaderMap) -> Result<(), Problem> {
-    admit::<S>(&Principal::of(app, headers, "").await?)
+pub async fn reauthorize<const S: u8>(app: &App, head: &RequestHead) -> Result<(), Problem> {
+    admit::<S>(&head.principal(app).await?)
 }
 
 /// Checks the status of the tenant before the scope. A suspended tenant may still read its identity, usage and

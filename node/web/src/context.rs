@@ -5,8 +5,8 @@
 //! problem+json, even if the framework made it. Caches may store a response only if its handler says so.
 
 use crate::telemetry::ACCESS_TARGET;
-use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use actors::audit::Auditor;
 use actors::metrics::metrics;
 use axum::Router;
 use axum::body::{Body, HttpBody as _, to_bytes};
-use axum::extract::{ConnectInfo, MatchedPath, Request, State};
+use axum::extract::{MatchedPath, Request, State};
 use axum::http::header::{CACHE_CONTROL, CONTENT_LENGTH, VARY, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
@@ -24,12 +24,14 @@ use futures::FutureExt as _;
 use futures::future::ready;
 use futures::stream::once;
 use opentelemetry::KeyValue;
-use protocol::audit::{Call, CallWithResponse, RequestInfo, shown_path};
+use protocol::audit::{Call, CallWithResponse, RequestInfo};
 use protocol::id::base62_of_u128;
+use protocol::versions::ProtocolRange;
 use protocol::{Digest, KeyId, TenantId};
 use tracing::{Level, enabled, error, info};
 
 use crate::error::{Code, InLog, Problem};
+use crate::front_door::{Client, FrontDoor, secrets};
 use crate::headers::{self, IDEMPOTENCY_KEY, SKEP_NODE, TRACEPARENT, Trace, X_REQUEST_ID};
 use crate::metrics::Metrics;
 use crate::served::{IDEMPOTENT_REPLAYED, NotInLog, PlacementReasons, Served};
@@ -39,8 +41,8 @@ use crate::telemetry::traces::RequestSpan;
 
 /// Route label of requests that match no route; the raw path is never a label.
 const UNMATCHED: &str = "unmatched";
-/// Actor in the audit for an unknown key.
-const UNKNOWN_ACTOR: &str = "unknown";
+/// Stands in the audit for the actor of an unknown key, and for an unknown address.
+const UNKNOWN: &str = "unknown";
 const CLIENT_ID_CHARS_MAX: usize = 64;
 
 /// The parts of the node that the layer uses.
@@ -52,6 +54,16 @@ pub struct HttpState {
     pub status: Arc<dyn Status>,
     /// Writes audit records of refusals and reads; `None` without a cluster.
     pub auditor: Option<Auditor>,
+    /// Proxies, origins and the limit on failed authentications.
+    pub front_door: Arc<FrontDoor>,
+}
+
+impl HttpState {
+    /// Nodes of earlier protocol versions cannot decode an audit record with a user agent.
+    fn audits_user_agents(&self) -> bool {
+        self.front_door.audits_user_agents
+            && self.status.wire().active.is_some_and(|active| active >= ProtocolRange::PEOPLE)
+    }
 }
 
 impl std::fmt::Debug for HttpState {
@@ -70,6 +82,10 @@ pub struct Context {
     /// When the head of the request had arrived.
     pub started: Instant,
     line: Line,
+    client: Client,
+    audits_user_agent: bool,
+    /// A 401 does not count as a failed authentication.
+    is_excused: AtomicBool,
     caller: OnceLock<CallerIdentity>,
     /// SHA-256 of the body, once it is read.
     pub body: OnceLock<Digest>,
@@ -87,6 +103,31 @@ pub struct CallerIdentity {
 }
 
 impl Context {
+    fn new(request: &Request, trace: Trace, http_state: &HttpState) -> Self {
+        let client = Client::of(request, &http_state.front_door.proxies);
+        Self {
+            request_id: request_id().into(),
+            trace,
+            started: Instant::now(),
+            line: Line::of(request),
+            audits_user_agent: !client.user_agent.is_empty() && http_state.audits_user_agents(),
+            client,
+            is_excused: AtomicBool::new(false),
+            caller: OnceLock::new(),
+            body: OnceLock::new(),
+        }
+    }
+
+    /// The address and the user agent of the client, also behind trusted proxies.
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// Keeps a 401 of this request from counting against its source.
+    pub(crate) fn excuse_failure(&self) {
+        self.is_excused.store(true, Ordering::Relaxed);
+    }
+
     /// Sets the caller for the access line and the audit; the credential check calls it once.
     pub fn set_caller(&self, known: CallerIdentity) {
         // After a second credential check, the first result stays.
@@ -106,18 +147,20 @@ impl Context {
         body: Digest,
         status: StatusCode,
     ) -> RequestInfo {
-        let Line { method, path, address, idempotent } = self.line.clone();
+        let Line { method, path, idempotent } = self.line.clone();
+        let Client { address, user_agent } = &self.client;
         RequestInfo {
             request: self.request_id.to_string(),
             actor,
             key,
             method,
             path,
-            address,
+            address: address.map_or_else(|| UNKNOWN.to_owned(), |address| address.to_string()),
             body,
             status: status.as_u16(),
             ms: u32::try_from(self.started.elapsed().as_millis()).unwrap_or(u32::MAX),
             idempotent,
+            user_agent: if self.audits_user_agent { user_agent.clone() } else { String::new() },
         }
     }
 }
@@ -166,14 +209,8 @@ async fn around(
     let route = request.extensions().get::<MatchedPath>().cloned();
     let route = route.as_ref().map_or(UNMATCHED, MatchedPath::as_str);
     let (trace, span) = RequestSpan::begin(request.headers(), &method, route);
-    let context = Arc::new(Context {
-        request_id: request_id().into(),
-        trace,
-        started: Instant::now(),
-        line: Line::of(&request),
-        caller: OnceLock::new(),
-        body: OnceLock::new(),
-    });
+    let context = Arc::new(Context::new(&request, trace, &http_state));
+    let page_access = http_state.front_door.cors.access(&request);
     let path = request.uri().path().to_owned();
     let client_id = request.headers().get(X_REQUEST_ID).map(printable);
     let has_token = headers::has_bearer(request.headers());
@@ -181,8 +218,11 @@ async fn around(
 
     let active = http_state.metrics.request_began();
     // A panic is a defect, but the client still gets a problem.
-    let answer =
-        AssertUnwindSafe(RequestSpan::run(span.as_ref(), next.run(request))).catch_unwind().await;
+    let answer = if let Some(preflight) = page_access.preflight(&request) {
+        Ok(preflight)
+    } else {
+        AssertUnwindSafe(RequestSpan::run(span.as_ref(), next.run(request))).catch_unwind().await
+    };
     drop(active);
     let response = answer.unwrap_or_else(|_panic| {
         error!(%method, route, request_id = %context.request_id, "handler panicked");
@@ -192,10 +232,8 @@ async fn around(
         Some(caller) => crate::memory::counted(response, caller.tenant, &method).await,
         None => response,
     };
+    let response = count_failure(response, &http_state, &context);
     let mut response = rendered(response, &path, &context.request_id, &method);
-    if response.status() == StatusCode::UNAUTHORIZED {
-        metrics().auth_failures.inc();
-    }
     if let Some(challenge) = challenge(&response, has_token) {
         response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
     }
@@ -205,6 +243,7 @@ async fn around(
         response = audit(auditor, &context, response).await;
     }
     decorate(&mut response, &http_state, &context);
+    page_access.announce(response.headers_mut());
 
     let took = context.started.elapsed();
     http_state.metrics.request_ended(&method, route, response.status(), took);
@@ -220,20 +259,31 @@ async fn around(
 struct Line {
     method: String,
     path: String,
-    address: String,
     idempotent: bool,
 }
 
 impl Line {
     fn of(request: &Request) -> Self {
-        let from = request.extensions().get::<ConnectInfo<SocketAddr>>();
         let path = request.uri().path_and_query().map_or("", |path| path.as_str());
         Self {
             method: printable_text(request.method().as_str()),
-            path: shown_path(path),
+            path: secrets::masked(path),
             idempotent: request.headers().contains_key(IDEMPOTENCY_KEY),
-            address: from.map_or_else(String::new, |from| from.0.ip().to_string()),
         }
+    }
+}
+
+/// Counts a 401 of any route against its source, and replaces it with 429 if the source has had too many.
+fn count_failure(response: Response, http_state: &HttpState, context: &Context) -> Response {
+    if response.status() != StatusCode::UNAUTHORIZED {
+        return response;
+    }
+    metrics().auth_failures.inc();
+    let limiter = &http_state.front_door.limiter;
+    let source = limiter.source(context.client.address);
+    match source.filter(|_| !context.is_excused.load(Ordering::Relaxed)) {
+        Some(source) => limiter.count(source).map(|()| response).into_response(),
+        None => response,
     }
 }
 
@@ -253,12 +303,14 @@ fn needs_audit(auditor: &Auditor, line: &Line, response: &Response) -> bool {
 async fn audit(auditor: &Auditor, context: &Context, response: Response) -> Response {
     let known = context.caller();
     let status = response.status();
-    if known.is_none() && status != StatusCode::UNAUTHORIZED {
+    let has_failed_often = status == StatusCode::TOO_MANY_REQUESTS
+        && response.extensions().get::<NotInLog>().is_some();
+    if known.is_none() && status != StatusCode::UNAUTHORIZED && !has_failed_often {
         // The credential was not checked, so the caller is unknown.
         return response;
     }
     let (response, digest) = hashed(response).await;
-    let actor = known.map_or_else(|| UNKNOWN_ACTOR.to_owned(), |known| known.actor.clone());
+    let actor = known.map_or_else(|| UNKNOWN.to_owned(), |known| known.actor.clone());
     let body = context.body.get().copied().unwrap_or_else(|| Digest::of(b""));
     let request_info = context.request_info(actor, known.and_then(|known| known.key), body, status);
     let code = response.extensions().get::<Code>();

@@ -9,7 +9,9 @@ use axum::routing::{MethodFilter, MethodRouter, on};
 use protocol::{Digest, TenantId, Time};
 
 use crate::app::App;
+use crate::auth::{check_address, client_address};
 use crate::error::{Code, Problem};
+use crate::reads;
 
 /// Scheme and host by which the client reaches this node. They are not signed, and only the client gets them back.
 #[derive(Debug)]
@@ -64,7 +66,7 @@ fn query(
     Ok(format!("{claims}&signature={signature}"))
 }
 
-/// The tenant of a request to a valid signed URL.
+/// The tenant of a request to a valid signed URL, from an address that the tenant allows.
 #[derive(Debug)]
 pub struct Signed(pub TenantId);
 
@@ -78,7 +80,12 @@ impl FromRequestParts<App> for Signed {
         // Hashes are compared, so that the time of the comparison says nothing about the signature.
         let is_genuine =
             Digest::of(given) == Digest::of(query(app, method, parts.uri.path(), tenant, until)?);
-        if is_genuine { Ok(Self(tenant)) } else { Err(Code::SignatureInvalid.into()) }
+        if !is_genuine {
+            return Err(Code::SignatureInvalid.into());
+        }
+        let (stored, _) = app.fetch(reads::tenant(tenant)).await?.value;
+        check_address(&stored.ip_allow, client_address(parts))?;
+        Ok(Self(tenant))
     }
 }
 

@@ -75,7 +75,8 @@ fn app() -> (Router, Arc<Node>) {
 }
 
 fn edge(status: Arc<Node>) -> HttpState {
-    HttpState { metrics: Arc::new(Metrics::new().unwrap()), status, auditor: None }
+    let metrics = Arc::new(Metrics::new().unwrap());
+    HttpState { metrics, status, auditor: None, front_door: Arc::default() }
 }
 
 async fn call(method: &str, path: &str) -> (Response<()>, String) {

@@ -8,7 +8,7 @@
 
 use protocol::Digest;
 use protocol::audit::ChainedRecord;
-use protocol::audit::hash::{FLAGS, Parts};
+use protocol::audit::hash::{FLAGS, Parts, USER_AGENT_FLAG};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -39,6 +39,7 @@ pub struct Record {
     pub response_sha256: String,
     pub ms: u32,
     /// `once`: the request had an `Idempotency-Key`. `replayed`: it got the stored response of an earlier call.
+    /// Last, `user_agent=` and the header `User-Agent`.
     pub flags: Vec<String>,
     /// Number of equal calls that this record stands for; above 1 only in a flood of requests.
     pub count: u32,
@@ -102,7 +103,8 @@ impl Record {
         let ChainedRecord { record, prev, hash } = linked;
         let note = &record.request_info;
         let flags = FLAGS.into_iter().zip([note.idempotent, record.replayed]);
-        let set = flags.filter(|(_, set)| *set);
+        let set = flags.filter(|(_, set)| *set).map(|(name, _)| name.to_owned());
+        let agent = Some(&note.user_agent).filter(|agent| !agent.is_empty());
         Self {
             seq: record.seq,
             time: record.time.to_string(),
@@ -118,11 +120,17 @@ impl Record {
             code: record.code.clone(),
             response_sha256: record.response.to_string(),
             ms: note.ms,
-            flags: set.map(|(name, _)| name.to_owned()).collect(),
+            flags: set.chain(agent.map(|agent| format!("{USER_AGENT_FLAG}{agent}"))).collect(),
             count: record.count,
             prev: prev.to_string(),
             hash: hash.to_string(),
         }
+    }
+
+    /// The user agent of the request, if the record has one.
+    #[must_use]
+    pub fn user_agent(&self) -> Option<&str> {
+        self.flags.last()?.strip_prefix(USER_AGENT_FLAG)
     }
 
     /// Computes the hash of the record from its fields.

@@ -19,6 +19,9 @@ pub struct Key {
     pub expires_at: Option<String>,
     /// To the minute.
     pub last_used_at: Option<String>,
+    /// The addresses and ranges from which the key works; empty: from all that its tenant allows.
+    #[serde(default)]
+    pub ip_allow: Vec<String>,
 }
 
 /// A new API key. The complete key is only shown once.

@@ -1,5 +1,6 @@
 //! Lists and exports of audit records.
 
+use protocol::audit::hash::USER_AGENT_FLAG;
 use serde::{Deserialize, Serialize};
 
 use crate::{Answer, Call, Client, ClientError, List};
@@ -30,6 +31,14 @@ pub struct Record {
     pub count: u64,
     pub prev: String,
     pub hash: String,
+}
+
+impl Record {
+    /// The user agent of the request, if the record has one.
+    #[must_use]
+    pub fn user_agent(&self) -> Option<&str> {
+        self.flags.last()?.strip_prefix(USER_AGENT_FLAG)
+    }
 }
 
 /// Filter and order of a list of audit records. A missing field is no condition.

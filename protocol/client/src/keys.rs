@@ -37,6 +37,16 @@ pub struct NewKey {
     pub expires_at: Option<String>,
 }
 
+/// A key, or a new key, with its list of addresses.
+#[derive(Debug, Clone, Deserialize, Serialize)]
+pub struct WithAddresses<K> {
+    #[serde(flatten)]
+    pub key: K,
+    /// The addresses and ranges from which the key works. A new key with an empty list inherits that of the caller.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ip_allow: Vec<String>,
+}
+
 const KEYS: &str = "/v1/keys";
 
 impl Client {
@@ -47,6 +57,24 @@ impl Client {
         idempotency_key: &str,
     ) -> Result<Answer<Key>, ClientError> {
         self.json(Call::post(KEYS).json(key)?.idempotency_key(idempotency_key)).await
+    }
+
+    /// Creates a key that works only from some addresses. `idempotency_key` makes it safe to repeat.
+    pub async fn create_key_with_addresses(
+        &self,
+        key: &WithAddresses<NewKey>,
+        idempotency_key: &str,
+    ) -> Result<Answer<WithAddresses<Key>>, ClientError> {
+        self.json(Call::post(KEYS).json(key)?.idempotency_key(idempotency_key)).await
+    }
+
+    /// A page of keys, each with its `ip_allow`.
+    pub async fn keys_with_addresses(
+        &self,
+        limit: Option<u32>,
+        cursor: Option<&str>,
+    ) -> Result<Answer<List<WithAddresses<Key>>>, ClientError> {
+        self.json(Call::get(KEYS).query("limit", limit).query("cursor", cursor)).await
     }
 
     pub async fn keys(

@@ -217,11 +217,14 @@ fn named_keys(fields: &mut Fields<'_>) {
     );
     for (field, value) in [
         ("expires_at", json!("2020-01-01T00:00:00Z")),
-        ("ip_allow", json!(["10.0.0.0/8"])),
+        ("ip_allow", json!("10.0.0.0/8")),
+        ("ip_allow", json!(vec!["10.0.0.1"; 101])),
         ("overrides", json!([])),
     ] {
         fields.wrong(CREATE, &json!({"name": "a", field: value}), &[&format!("/{field}")]);
     }
+    let ranges = json!({"name": "a", "ip_allow": ["::1", "10.0.0.0/33", "host"]});
+    fields.wrong(CREATE, &ranges, &["/ip_allow/1", "/ip_allow/2"]);
     let long = "x".repeat(201);
     for name in ["", "%20outer", "a%0Ab", "%E2%80%AEleft", "a%00", &long, "%FF", "%zz", "%ED%A0%80"]
     {

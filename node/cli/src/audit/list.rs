@@ -71,8 +71,10 @@ fn print(records: &[Record], output: Output) -> Result<(), Failure> {
         let seq = seq.to_string();
         let status = status.to_string();
         let count = count.to_string();
-        vec![seq, time.clone(), call, status, code.clone(), actor.clone(), address.clone(), count]
+        let agent = record.user_agent().unwrap_or_default();
+        let cells: [&str; 9] = [&seq, time, &call, &status, code, actor, address, &count, agent];
+        Vec::from(cells.map(str::to_owned))
     });
-    let header = ["SEQ", "TIME", "CALL", "STATUS", "CODE", "CALLER", "ADDRESS", "COUNT"];
+    let header = ["SEQ", "TIME", "CALL", "STATUS", "CODE", "CALLER", "ADDRESS", "COUNT", "AGENT"];
     Ok(output.table(&header, rows.collect())?)
 }

@@ -4,7 +4,7 @@ use actors::task_lines::Document;
 use actors::work::workload::crawl::{PATTERNS_MAX, Rules};
 use api::jobs::Record;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
 use axum::response::Response;
 use jobs::submission::Submit;
 use pages::{crawls, extract};
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
-use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE, RequestHead};
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
@@ -286,9 +286,9 @@ async fn stream(
     caller: Caller<JOBS_READ>,
     path: Named,
     query: NoQuery,
-    headers: HeaderMap,
+    head: RequestHead,
 ) -> Result<Response, Problem> {
-    jobs::events::events(app, caller, path, query, headers).await
+    jobs::events::events(app, caller, path, query, head).await
 }
 
 async fn find(app: &App, tenant: TenantId, path: Named) -> Result<Job, Problem> {

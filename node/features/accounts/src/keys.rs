@@ -5,6 +5,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use protocol::addresses::Addresses;
 use protocol::keys::{ApiKey, Command, Key, KeyOverrides, NewKey, RANDOM_BYTES, Scope, Scopes};
 use protocol::usage::{Period, Report};
 use protocol::versions::ProtocolRange;
@@ -15,7 +16,7 @@ use web::app::App;
 use web::auth::{ANY, Caller, KEYS_READ, KEYS_WRITE, USAGE_READ};
 use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
-use web::json::fields::future;
+use web::json::fields::{future, ip_allow};
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::query::{Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Segments};
@@ -28,7 +29,7 @@ const LIST: &str = "/v1/keys";
 /// Longest time for which a replaced key works beside its successor: a day.
 const OVERLAP_S_MAX: u64 = 86_400;
 /// Limits of the tenant as a whole, which an override for one key cannot set.
-const OF_THE_TENANT: [&str; 12] = [
+const OF_THE_TENANT: [&str; 14] = [
     "rate",
     "burst",
     "per_month",
@@ -41,6 +42,8 @@ const OF_THE_TENANT: [&str; 12] = [
     "weight",
     "retention_days",
     "max_stored_bytes",
+    "user_rate",
+    "user_burst",
 ];
 
 /// The routes of this file.
@@ -62,6 +65,8 @@ struct Create {
     scopes: Option<Scopes>,
     overrides: KeyOverrides,
     expires_at: Option<Time>,
+    /// Without a list, the key inherits that of the caller.
+    ip_allow: Option<Addresses>,
 }
 
 request_schemas!(Create = "CreateKey");
@@ -75,12 +80,12 @@ impl FromShape for Create {
             scopes.list(1..=Scope::ALL.len(), |scope| scope.one_of(&words))
         });
         let expires_at = object.optional("expires_at", |at| at.parsed(future));
-        object.unsupported("ip_allow", "address lists are not part of this build");
+        let ip_allow = object.optional("ip_allow", ip_allow);
         let overrides = object
             .optional("overrides", |over| over.named("KeyLimitOverrides").object(key_overrides));
         let scopes = scopes.map(|scopes| scopes.into_iter().collect());
         let overrides = overrides.unwrap_or_default();
-        Some(Self { name: name?, scopes, overrides, expires_at })
+        Some(Self { name: name?, scopes, overrides, expires_at, ip_allow })
     }
 }
 
@@ -145,12 +150,17 @@ async fn me(
         plan: key.tenant.plan.name().to_owned(),
         tenant: tenants::shown(&key.tenant, key.status, group),
         key: api::tenants::MyKey {
-            key_id: key.key.0,
+            key_id: key.key.of_api_key().map_or(0, |id| id.0),
             name: key.key_name.clone(),
             key_prefix: key.key_prefix.clone(),
             scopes: scope_names(key.scopes),
         },
         limits: view.states.iter().map(limits::left).collect(),
+        user: caller.user().map(|member| api::tenants::MyUser {
+            name: member.id.name.to_string(),
+            email: member.email.clone(),
+            role: member.role.to_string(),
+        }),
     }))
 }
 
@@ -180,8 +190,8 @@ async fn create_named(
     idempotency: Idempotency,
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
-    let wanted =
-        Create { name, scopes: None, overrides: KeyOverrides::default(), expires_at: None };
+    let overrides = KeyOverrides::default();
+    let wanted = Create { name, scopes: None, overrides, expires_at: None, ip_allow: None };
     make(&app, &caller, &idempotency, body.digests, wanted, StatusCode::OK).await
 }
 
@@ -193,16 +203,21 @@ async fn make(
     wanted: Create,
     status: StatusCode,
 ) -> Result<Response, Problem> {
-    let Create { name, scopes, overrides, expires_at } = wanted;
+    let Create { name, scopes, overrides, expires_at, ip_allow } = wanted;
     let write = caller.idempotent_write(idempotency, body);
     let scopes = scopes.unwrap_or_else(|| caller.scopes());
     if !caller.scopes().covers(scopes) {
         return Err(web::app::refused(Refusal::ScopesExceeded));
     }
+    let ip_allow = ip_allow.or_else(|| own_addresses(caller).cloned()).unwrap_or_default();
+    check_within(caller, &ip_allow)?;
+    if !ip_allow.is_empty() {
+        app.check_protocol(ProtocolRange::PEOPLE)?;
+    }
     let api_key = ApiKey::new(caller.tenant, rand::random::<[u8; RANDOM_BYTES]>());
     let digest = app.digest("key", &[api_key.text().as_bytes()])?;
     let prefix = api_key.prefix();
-    let new = NewKey { name, digest, prefix, scopes, overrides, expires_at };
+    let new = NewKey { name, digest, prefix, scopes, overrides, expires_at, ip_allow };
     let command = Command::Create(new);
     secret(app, caller, &write, command, &api_key, status).await
 }
@@ -223,6 +238,7 @@ async fn rotate(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
     let Segments((key,)) = path?;
+    check_rotation(&app, &caller, key).await?;
     let api_key = ApiKey::new(caller.tenant, rand::random::<[u8; RANDOM_BYTES]>());
     let command = Command::Rotate {
         key,
@@ -232,6 +248,32 @@ async fn rotate(
         within: caller.scopes(),
     };
     secret(&app, &caller, &write, command, &api_key, StatusCode::CREATED).await
+}
+
+/// The `ip_allow` of the caller's key, or of the key that has issued its token, unless it is empty.
+fn own_addresses(caller: &Caller<KEYS_WRITE>) -> Option<&Addresses> {
+    caller.key().map(|key| &key.restrictions().ip_allow).filter(|own| !own.is_empty())
+}
+
+/// Refuses a key that would work from an address from which the caller's key does not.
+fn check_within(caller: &Caller<KEYS_WRITE>, ip_allow: &Addresses) -> Result<(), Problem> {
+    if own_addresses(caller).is_none_or(|own| own.covers(ip_allow)) {
+        return Ok(());
+    }
+    let detail = "the ip_allow of the key would be wider than that of the caller";
+    Err(Problem::new(Code::AddressRefused).detail(detail))
+}
+
+/// The list of a key never changes, so it can be read before the rotation. The owner refuses a missing key, or repeats
+/// the response that has replaced it.
+async fn check_rotation(app: &App, caller: &Caller<KEYS_WRITE>, id: KeyId) -> Result<(), Problem> {
+    if own_addresses(caller).is_none() {
+        return Ok(());
+    }
+    let before = KeyId(id.0.saturating_sub(1));
+    let found = app.fetch(reads::keys(caller.tenant, Some(before), 1)).await?.value;
+    let old = found.iter().find(|key| key.id == id);
+    old.map_or(Ok(()), |old| check_within(caller, &old.ip_allow))
 }
 
 /// Makes a key and shows it. A repeated request is shown the key of the first one.
@@ -252,6 +294,7 @@ async fn secret(
     if written.replayed.is_some() && !caller.scopes().covers(key.scopes) {
         return Err(web::app::refused(Refusal::ScopesExceeded));
     }
+    check_within(caller, &key.ip_allow)?;
     let api_key = match &written.replayed {
         Some(Some(sealed)) => app.unseal(write, sealed)?,
         Some(None) | None => api_key.text().to_owned(),
@@ -401,6 +444,7 @@ fn shown(key: &Key) -> api::keys::Key {
         created_at: key.created_at.to_string(),
         expires_at: key.expires_at.map(|at| at.to_string()),
         last_used_at: None,
+        ip_allow: key.ip_allow.texts(),
     }
 }
 

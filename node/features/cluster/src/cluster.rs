@@ -1,8 +1,10 @@
 //! `/admin/v1`: state of the cluster, first operator key, join tokens and digests, for operators.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Extension;
 use axum::extract::{ConnectInfo, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -13,6 +15,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::{App, refused, unanswered};
 use web::auth::Operator;
+use web::context::Context;
 use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, NoIdempotencyKey};
 use web::json::{Empty, FromShape, Json, Object, request_schemas};
@@ -53,13 +56,15 @@ async fn cluster(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Resp
         (status = 409, response = ProblemResponse)))]
 async fn init(
     State(app): State<App>,
-    peer: Option<axum::Extension<ConnectInfo<SocketAddr>>>,
+    Extension(ConnectInfo(peer)): Extension<ConnectInfo<SocketAddr>>,
+    Extension(context): Extension<Arc<Context>>,
     _: NoQuery,
     _: NoIdempotencyKey,
     _: Json<Empty>,
 ) -> Result<Response, Problem> {
-    let local = peer.is_some_and(|axum::Extension(ConnectInfo(peer))| peer.ip().is_loopback());
-    if !local {
+    // A proxy on this machine may have a remote client, and a remote proxy a client on its own loopback.
+    let is_local = |address: IpAddr| address.to_canonical().is_loopback();
+    if !is_local(peer.ip()) || !context.client().address.is_some_and(is_local) {
         return Err(Problem::unauthenticated());
     }
     let api_key = keys::admin_key(rand::random());

@@ -7,8 +7,8 @@ use std::ops::Bound;
 use api::List;
 use api::events::ClusterEvent;
 use axum::extract::State;
+use axum::http::HeaderValue;
 use axum::http::header::VARY;
-use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use protocol::events::{Event, KINDS};
@@ -18,7 +18,7 @@ use raft::state_machine::events::Tables;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
-use web::auth::{self, ANY, Operator};
+use web::auth::{self, ANY, Operator, RequestHead};
 use web::error::{Code, Problem};
 use web::event_stream::{self, EVENT_STREAM, EventSource};
 use web::headers::prefers;
@@ -82,11 +82,11 @@ async fn list(
     State(app): State<App>,
     _: Operator,
     Query(Wanted { page, filter }): Query<Wanted>,
-    headers: HeaderMap,
+    head: RequestHead,
 ) -> Result<Response, Problem> {
     app.check_protocol(ProtocolRange::CLUSTER_EVENTS)?;
-    let mut response = if prefers(&headers, EVENT_STREAM) {
-        follow(app, filter, headers).await?
+    let mut response = if prefers(&head.headers, EVENT_STREAM) {
+        follow(app, filter, head).await?
     } else {
         listed(&app, &page, &filter)?.into_response()
     };
@@ -139,8 +139,8 @@ fn select(
     }
 }
 
-async fn follow(app: App, filter: Filter, headers: HeaderMap) -> Result<Response, Problem> {
-    let sent = event_stream::last_event(&headers)?;
+async fn follow(app: App, filter: Filter, head: RequestHead) -> Result<Response, Problem> {
+    let sent = event_stream::last_event(&head.headers)?;
     if sent > read(&app, Tables::last)? {
         // Another node sent this event, and this one may not have it yet.
         app.sync_map().await?;
@@ -149,7 +149,7 @@ async fn follow(app: App, filter: Filter, headers: HeaderMap) -> Result<Response
         }
     }
     let place = app.streams.enter(TenantId::CLUSTER)?;
-    let mut follower = Follower { app, headers, filter, read: sent, next: VecDeque::new() };
+    let mut follower = Follower { app, head, filter, read: sent, next: VecDeque::new() };
     follower.fetch()?;
     Ok(event_stream::respond(follower, place))
 }
@@ -157,8 +157,8 @@ async fn follow(app: App, filter: Filter, headers: HeaderMap) -> Result<Response
 /// A reader of new events.
 struct Follower {
     app: App,
-    /// The headers with the credential, which is checked again.
-    headers: HeaderMap,
+    /// Has the credential, which is checked again.
+    head: RequestHead,
     filter: Filter,
     /// Number of the last event that was read.
     read: u64,
@@ -193,7 +193,7 @@ impl EventSource for Follower {
     /// The key must still be valid, and this node in contact with the leader of the meta group.
     async fn may_go_on(&mut self) -> bool {
         self.app.sync_map().await.is_ok()
-            && auth::reauthorize::<ANY>(&self.app, &self.headers).await.is_ok()
+            && auth::reauthorize::<ANY>(&self.app, &self.head).await.is_ok()
     }
 }
 

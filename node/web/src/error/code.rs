@@ -22,6 +22,8 @@ pub enum Code {
     CertificateRequired,
     /// 403: a signed URL is forged, expired or for another method.
     SignatureInvalid,
+    /// 403: an `ip_allow` excludes the address.
+    AddressRefused,
     /// 404: the resource does not exist or is not the caller's.
     NotFound,
     /// 405: the path exists, the method does not.
@@ -97,7 +99,7 @@ pub struct Meaning {
 
 impl Code {
     /// All codes, ordered by status.
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 36] = [
         Self::Malformed,
         Self::Unauthenticated,
         Self::PlanLimit,
@@ -106,6 +108,7 @@ impl Code {
         Self::TrialExpired,
         Self::CertificateRequired,
         Self::SignatureInvalid,
+        Self::AddressRefused,
         Self::NotFound,
         Self::MethodNotAllowed,
         Self::RequestTimeout,
@@ -188,6 +191,8 @@ impl Code {
                 "Connect with a certificate that one of the node's authorities has signed."),
             Self::SignatureInvalid => row("signature_invalid", 403, "the signed URL is not valid", false, None,
                 "The URL was changed, has expired, or is for another method. Ask for a new one."),
+            Self::AddressRefused => row("address_refused", 403, "the address is not allowed", false, None,
+                "The `ip_allow` of the key or of its tenant excludes the address that `detail` names. Behind a proxy, the node needs the setting `http.trusted_proxies`."),
             Self::NotFound => row("not_found", 404, "no such resource", false, None,
                 "The path or the id does not exist, or it belongs to somebody else; the answer is the same."),
             Self::MethodNotAllowed => row("method_not_allowed", 405, "the method is not allowed here", false, None,

@@ -1,6 +1,7 @@
 //! Fields that the bodies of several features have.
 
 use actors::calendar;
+use protocol::addresses::{AddressRange, Addresses, RANGES_MAX};
 use protocol::jobs::Priority;
 use protocol::{Name, Time};
 
@@ -18,6 +19,14 @@ pub fn future(text: &str) -> Result<Time, &'static str> {
         text.parse().map_err(|_| "must be a time like 2027-01-31T12:00:00Z")?;
     let at = u64::try_from(at.as_millisecond()).map_or_else(|_| Time::default(), Time);
     if at > actors::clock::wall() { Ok(at) } else { Err("must be in the future") }
+}
+
+/// A list of addresses and ranges from which requests are allowed.
+pub fn ip_allow(item: Item<'_, '_>) -> Option<Addresses> {
+    let item = item.about("Addresses and ranges from which requests are allowed; empty: all");
+    let ranges = item
+        .list(0..=RANGES_MAX, |range| range.example("192.0.2.0/24").parsed(AddressRange::parse));
+    ranges.map(Addresses)
 }
 
 /// The name of a time zone.

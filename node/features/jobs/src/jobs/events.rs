@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use protocol::jobs::{Event, EventPage, Kind};
@@ -13,7 +13,7 @@ use protocol::{GroupId, JobId, TenantId};
 use tokio::time::Instant;
 use tracing::debug;
 use web::app::App;
-use web::auth::{self, Caller, JOBS_READ};
+use web::auth::{self, Caller, JOBS_READ, RequestHead};
 use web::error::Problem;
 use web::event_stream::{self, EventSource};
 use web::openapi::ProblemResponse;
@@ -41,9 +41,9 @@ pub async fn events(
     caller: Caller<JOBS_READ>,
     path: Named,
     _: NoQuery,
-    headers: HeaderMap,
+    head: RequestHead,
 ) -> Result<Response, Problem> {
-    let sent = event_stream::last_event(&headers)?;
+    let sent = event_stream::last_event(&head.headers)?;
     let Segments((id,)) = path?;
     let (followed, group, served) = follow(&app, (caller.tenant, id), sent).await?;
     if sent > followed.known {
@@ -56,7 +56,7 @@ pub async fn events(
     let place = app.streams.enter(caller.tenant)?;
     let tenant = caller.tenant;
     let polled_at = Instant::now();
-    let reader = Reader { app, tenant, id, group, headers, followed, sent, polled_at };
+    let reader = Reader { app, tenant, id, group, head, followed, sent, polled_at };
     Ok((Extension(served), event_stream::respond(reader, place)).into_response())
 }
 
@@ -75,8 +75,8 @@ struct Reader {
     tenant: TenantId,
     id: JobId,
     group: GroupId,
-    /// The headers with the credential, which is checked again.
-    headers: HeaderMap,
+    /// Has the credential and the address, which are checked again.
+    head: RequestHead,
     /// The job as it was last read, with the events that come next.
     followed: EventPage,
     /// Number of events that were sent.
@@ -117,7 +117,7 @@ impl EventSource for Reader {
 
     /// The job must still exist, and this node must be in contact with the owner.
     async fn may_go_on(&mut self) -> bool {
-        let is_authorized = auth::reauthorize::<JOBS_READ>(&self.app, &self.headers).await.is_ok();
+        let is_authorized = auth::reauthorize::<JOBS_READ>(&self.app, &self.head).await.is_ok();
         is_authorized && self.poll_owner().await.is_some()
     }
 }

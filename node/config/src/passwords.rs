@@ -1,0 +1,45 @@
+//! Keeps the password in `mail.url` out of all output.
+
+use toml::{Table, Value};
+
+/// Masks the passwords in a table of all settings.
+pub fn mask_passwords(settings: &mut Table) {
+    let url = settings.get_mut("mail").and_then(|mail| mail.get_mut("url"));
+    if let Some(Value::String(url)) = url {
+        *url = without_passwords(url);
+    }
+}
+
+/// Masks user and password of the URLs in a text. The text may be wrong, so all before the last `@` of a line is
+/// masked, back to a scheme if there is one.
+pub fn without_passwords(text: &str) -> String {
+    let mask = |line: &str| {
+        let Some((before, after)) = line.rsplit_once('@') else { return line.to_owned() };
+        let kept = before.find("://").map_or("", |at| &before[..at + "://".len()]);
+        format!("{kept}…@{after}")
+    };
+    text.split_inclusive('\n').map(mask).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Sources, load, merged};
+
+    #[test]
+    fn a_table_shows_the_mail_server_without_its_password() {
+        let flags = vec![("mail.url".to_owned(), "smtps://me:p@ss@mail.example".to_owned())];
+        let mut settings = merged(&Sources { flags, ..Sources::default() }).unwrap();
+        mask_passwords(&mut settings);
+        assert_eq!(settings["mail"]["url"].as_str(), Some("smtps://…@mail.example"));
+    }
+
+    #[test]
+    fn a_syntax_error_quotes_its_line_without_the_password() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "[mail]\nurl = \"smtps://me:hunter2@mail.example\n").unwrap();
+        let error = load(&Sources { file: Some(file.path()), ..Sources::default() }).unwrap_err();
+        let error = error.to_string();
+        assert!(error.contains("smtps://…@mail.example") && !error.contains("hunter2"), "{error}");
+    }
+}
