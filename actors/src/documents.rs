@@ -77,6 +77,7 @@ impl DocumentStore {
             Err(Failure::TooLarge { what, limit, got }) => {
                 NotProposed::TooLarge { what: what.to_owned(), limit, got }
             }
+            Err(Failure::Denied(denial)) => NotProposed::Denied(denial),
             Err(Failure::Blob(error)) if error.is_full() => NotProposed::DiskFull,
             Err(Failure::Blob(BlobError::TooLarge { .. })) => return Err(OwnerError::TooLarge),
             Err(Failure::Owner(error)) => return Err(error),
@@ -106,9 +107,15 @@ impl DocumentStore {
         let ChangeRequest { change, billing, idempotency, request_info } = request;
         let blobs = &self.blobs;
         let busy = OwnerError::Overloaded { group: owned.group.id() };
-        let mut change: Change = blobs.of(tenant).unpack(&change).await?;
+        let change: Change = blobs.of(tenant).unpack(&change).await?;
+        let (user, mut change) = change.without_user();
+        let user = user.as_ref();
+        if user.is_some() {
+            // A denial is not confirmed by the log, so it must not rest on the state of a former owner.
+            owned.group.wait_read_index().await.map_err(OwnerError::from)?;
+        }
         let mut grant = None;
-        if let Some(bytes) = decide::bytes_needed(&owned.group, tenant, &change)? {
+        if let Some(bytes) = decide::bytes_needed(&owned.group, tenant, user, &change)? {
             let idempotency = idempotency.clone();
             let demand =
                 Demand { payer: Payer::Request(billing), bytes, idempotency, ..Demand::default() };
@@ -123,7 +130,9 @@ impl DocumentStore {
             Change::Create(_)
             | Change::Batch(_)
             | Change::Update { .. }
-            | Change::Redline { .. } => Admission::Request { billing, units: 0 },
+            | Change::Redline { .. }
+            | Change::Share { .. }
+            | Change::ByUser(..) => Admission::Request { billing, units: 0 },
         };
         let _external_locks = self.lock(owned, tenant, external_records(&change)).await?;
         let external_checks = resolve(&owned.group, tenant, &mut change)?;
@@ -137,6 +146,7 @@ impl DocumentStore {
             blobs,
             memory: &self.memory,
             author,
+            user,
             now,
         };
         let Decision { mut checks, mut writes, changed, current_version, is_unfit } =
@@ -210,7 +220,10 @@ fn external_records(change: &Change) -> BTreeSet<RecordId> {
 fn document_records(change: &Change) -> BTreeSet<RecordId> {
     let ids: Vec<DocumentId> = match change {
         Change::Create(all) | Change::Batch(all) => all.iter().map(|new| new.id).collect(),
-        Change::Update { id, .. } | Change::Delete { id, .. } => vec![*id],
+        Change::Update { id, .. } | Change::Delete { id, .. } | Change::Share { id, .. } => {
+            vec![*id]
+        }
+        Change::ByUser(_, change) => return document_records(change),
         Change::Redline { documents, .. } => {
             documents.iter().filter_map(|one| DocumentId::parse(&one.id).ok()).collect()
         }
@@ -287,7 +300,7 @@ async fn log_repetition(
     key: &IdempotencyRecord,
     request_info: &RequestInfo,
 ) -> Result<Option<OwnerResponse>, Failure> {
-    let checks = vec![(Document::record(DocumentId(0)), Check::Unchanged(u64::MAX))];
+    let checks = vec![(decide::no_record(), Check::Unchanged(u64::MAX))];
     let command =
         Command::Transact(tenant, Box::new(Transaction { checks, ..Transaction::default() }));
     let logged = owned.propose_idempotent(&command, Some(key), Some(request_info)).await?;

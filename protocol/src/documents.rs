@@ -8,9 +8,11 @@ use crate::records::timers::Timer;
 use crate::records::{Collection, IndexEntry, RecordId, RecordKey};
 use crate::{Digest, Time};
 
+mod access;
 mod change;
 pub mod search;
 
+pub use access::{Access, Action, Denial, DocumentRole, GRANTS_MAX, UserGrant};
 pub use change::{
     Base, Change, Choice, Comparison, NewDocument, NotProposed, OnRefusal, Origin, Place, Redline,
     Rules, Target, Update,
@@ -47,6 +49,8 @@ pub struct Document {
     /// The DOCX files from which versions were read, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<KeptFile>,
+    #[serde(default, skip_serializing_if = "Access::is_default")]
+    pub access: Access,
 }
 
 /// A DOCX file as it was uploaded.

@@ -10,23 +10,23 @@ use std::sync::Arc;
 use crate::answer::Source;
 use crate::outline::Cursor;
 use crate::passages::passages;
-use crate::query::{Pattern, Phrase, Query};
+use crate::query::{Pattern, Query};
 use crate::words::{fold, stems, words};
 use crate::{IsLate, Key, Passage};
 
 mod near;
 mod store;
 mod tokenizer;
+mod visible;
 
 pub use store::{Error, Store};
+pub use visible::Visible;
 
 /// Version of the terms and files. An index of another version is deleted and built again.
 const FORMAT: &str = "4";
 /// Stems of its title and labels that a passage gets, and the longest of them.
 const LABEL_STEMS_MAX: usize = 32;
 const LABEL_STEM_BYTES_MAX: usize = 40;
-const BM25_K1: f32 = 1.2;
-const BM25_B: f32 = 0.75;
 
 /// The granularity of an index entry. Each text is indexed at both levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -203,76 +203,19 @@ impl TextIndex {
         Ok(())
     }
 
-    /// The texts that have the words of a query, with their scores. Some may lack a phrase, which
-    /// [`Query::occurrences`] shows.
+    /// The index as if it had none of some texts.
+    #[must_use]
+    pub fn without<'a>(&'a self, hidden: &'a HashSet<Key>) -> Visible<'a> {
+        Visible::new(self, hidden)
+    }
+
+    /// [`Visible::find`] in all texts.
     pub fn find(
         &self,
         query: &Query,
         is_late: IsLate<'_>,
     ) -> Result<Option<Vec<(Key, f32)>>, Error> {
-        let mut found = None;
-        for choice in query.choices() {
-            let Some(any) = self.find_any(choice, is_late)? else { return Ok(None) };
-            found = Some(in_both(found, any));
-        }
-        let mut found = found.unwrap_or_default();
-        // Only the text shows whether it has a longer phrase.
-        for phrase in query.excluded().filter(|phrase| phrase.patterns.len() == 1) {
-            let Some(having) = self.with_words(phrase, is_late)? else { return Ok(None) };
-            found.retain(|(unit, _)| having.binary_search_by_key(unit, |&(unit, _)| unit).is_err());
-        }
-        Ok(Some(found.into_iter().map(|(unit, score)| (unit.key, score)).collect()))
-    }
-
-    /// The texts that may have one of some phrases, sorted. A score counts the words in any order, because it must not
-    /// depend on whether the store knows their positions yet.
-    fn find_any(
-        &self,
-        phrases: &[Phrase],
-        is_late: IsLate<'_>,
-    ) -> Result<Option<Vec<(Passage, f32)>>, Error> {
-        let mut all = Vec::new();
-        let mut possible = Vec::new();
-        for phrase in phrases {
-            let Some(mut found) = self.with_words(phrase, is_late)? else { return Ok(None) };
-            all.extend_from_slice(&found);
-            for words in phrase.patterns.split(|part| part.word().is_none()) {
-                if is_late() {
-                    return Ok(None);
-                }
-                if words.len() > 1 {
-                    let keys = self.store.phrase(&self.tenant, words)?;
-                    found.retain(|(unit, _)| {
-                        keys.contains(&unit.key) || self.recent.contains_key(&unit.key)
-                    });
-                }
-            }
-            if phrases.len() == 1 {
-                return Ok(Some(found));
-            }
-            possible.extend(found.into_iter().map(|(unit, _)| unit));
-        }
-        possible.sort_unstable();
-        all.retain(|(unit, _)| possible.binary_search(unit).is_ok());
-        all.sort_by_key(|&(unit, _)| unit);
-        let of_units = all.chunk_by(|one, other| one.0 == other.0);
-        Ok(Some(of_units.map(|same| (same[0].0, same.iter().map(|it| it.1).sum())).collect()))
-    }
-
-    /// The texts that have all words of a phrase, sorted.
-    fn with_words(
-        &self,
-        phrase: &Phrase,
-        is_late: IsLate<'_>,
-    ) -> Result<Option<Vec<(Passage, f32)>>, Error> {
-        let mut found = None;
-        for pattern in &phrase.patterns {
-            if is_late() {
-                return Ok(None);
-            }
-            found = Some(in_both(found, self.scores(Level::Text, pattern)?.1));
-        }
-        Ok(Some(found.unwrap_or_default()))
+        self.without(&HashSet::new()).find(query, is_late)
     }
 
     /// The sets of [`Analysed::of_terms`] that have all of one or more terms.
@@ -306,20 +249,9 @@ impl TextIndex {
         Ok(Some(found))
     }
 
-    /// Scores the passages that have any of the stems.
+    /// [`Visible::rank`] in all texts.
     pub fn rank(&self, stems: &[String], is_late: IsLate<'_>) -> Result<Option<Ranking>, Error> {
-        let mut ranking = Ranking::default();
-        for stem in stems {
-            if is_late() {
-                return Ok(None);
-            }
-            let (weight, scores) = self.scores(Level::Passage, &Pattern::Word(stem.clone()))?;
-            ranking.weights.push(weight);
-            for (passage, score) in scores {
-                *ranking.scores.entry(passage).or_default() += score;
-            }
-        }
-        Ok(Some(ranking))
+        self.without(&HashSet::new()).rank(stems, is_late)
     }
 
     fn count(&mut self, key: Key, level: Level, length: u32) {
@@ -327,19 +259,6 @@ impl TextIndex {
             sizes[level as usize].units += 1;
             sizes[level as usize].terms += u64::from(length);
         }
-    }
-
-    /// The inverse document frequency of a pattern, and its BM25 score in each unit that has it, sorted by unit.
-    fn scores(&self, level: Level, pattern: &Pattern) -> Result<(f32, Vec<(Passage, f32)>), Error> {
-        let postings = self.postings(level, pattern)?;
-        let Size { units, terms } = self.total[level as usize];
-        let weight = ((units as f32 + 1.0) / (postings.len() as f32 + 0.5)).ln();
-        let average = terms as f32 / units as f32;
-        let score = |Posting { unit, count, length }| {
-            let damping = BM25_K1 * (1.0 - BM25_B + BM25_B * length as f32 / average);
-            (unit, weight * count as f32 * (BM25_K1 + 1.0) / (count as f32 + damping))
-        };
-        Ok((weight, postings.into_iter().map(score).collect()))
     }
 
     fn postings(&self, level: Level, pattern: &Pattern) -> Result<Vec<Posting>, Error> {
@@ -360,18 +279,4 @@ impl TextIndex {
         postings.sort_unstable_by_key(|posting| posting.unit);
         Ok(postings)
     }
-}
-
-/// The units of two sorted lists that both have, with the sums of their scores. `None` has all units.
-fn in_both(
-    before: Option<Vec<(Passage, f32)>>,
-    mut scores: Vec<(Passage, f32)>,
-) -> Vec<(Passage, f32)> {
-    if let Some(before) = before {
-        scores.retain_mut(|(unit, score)| {
-            let at = before.binary_search_by_key(unit, |&(unit, _)| unit);
-            at.map(|at| *score += before[at].1).is_ok()
-        });
-    }
-    scores
 }

@@ -59,6 +59,12 @@ impl VectorIndex {
         self.passages.len() - self.deleted
     }
 
+    /// Number of the vectors of one text.
+    #[must_use]
+    pub fn vectors_of(&self, key: Key) -> usize {
+        self.rows.get(&key).map_or(0, ExactSizeIterator::len)
+    }
+
     /// Sets the vectors of a text, in the order of its passages. One with other dimensions than the first is left out.
     pub fn insert(&mut self, key: Key, vectors: impl IntoIterator<Item = (Range<u32>, Vec<i8>)>) {
         self.remove(key);

@@ -7,10 +7,11 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::codec::CodecError;
 use protocol::documents::search::Vectors;
 use protocol::documents::{
-    Change, Document, NewDocument, OnRefusal, Place, Redline, VERSIONS_KEPT, Version,
-    WHOLE_TEXT_EVERY,
+    Access, Action, Change, Denial, Document, NewDocument, OnRefusal, Place, Redline,
+    VERSIONS_KEPT, Version, WHOLE_TEXT_EVERY,
 };
 use protocol::id::DocumentId;
+use protocol::people::Member;
 use protocol::records::{Check, RecordId, Write};
 use protocol::{TenantId, Time};
 use raft::Group;
@@ -43,6 +44,8 @@ const VERSION_BYTES: u64 = 128;
 pub(super) enum Failure {
     #[error("{what}: {got} is more than {limit}")]
     TooLarge { what: &'static str, limit: u64, got: u64 },
+    #[error("the user lacks a right on the document")]
+    Denied(Denial),
     #[error(transparent)]
     Blob(#[from] BlobError),
     #[error(transparent)]
@@ -66,6 +69,9 @@ pub struct Changed {
     /// The effects of a creation or a batch. Older owners do not send them.
     #[serde(default)]
     pub effects: Vec<BatchResult>,
+    /// The version of the access after [`Change::Share`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access_version: Option<u64>,
 }
 
 impl Changed {
@@ -103,6 +109,11 @@ impl Decision {
         }
     }
 
+    /// Adds a check that fails alike for a missing and for a hidden document.
+    fn fail_as_missing(&mut self) {
+        self.checks.push((no_record(), Check::Exists));
+    }
+
     /// Adds a check that fails if the only redline is refused. For a replacement that does not fit, it is the one
     /// check whose failure the log neither audits nor remembers, because the state machine has no refusal for it.
     fn fail_if_refused(&mut self) {
@@ -113,7 +124,7 @@ impl Decision {
         };
         let check = match result.reason.as_deref() {
             None => return,
-            Some("not_found") => Check::Exists,
+            Some("not_found") => return self.fail_as_missing(),
             Some("version_conflict") => Check::Version(0),
             Some(_) => Check::Unchanged(0),
         };
@@ -124,15 +135,22 @@ impl Decision {
     }
 }
 
-/// The stored bytes that a change needs. `None` for a change that stores nothing: a deletion, or one whose only
-/// document is missing or has another version. The log entry answers those, and it names the state before any limit.
+/// A record that never exists.
+pub(super) fn no_record() -> RecordId {
+    Document::record(DocumentId(0))
+}
+
+/// The stored bytes that a change needs. `None` for a change that stores no blob: a deletion, a change of access, or
+/// one whose only document is missing, closed to the user or has another version. The log entry answers those, and it
+/// names the state before any limit.
 pub(super) fn bytes_needed(
     group: &Group,
     tenant: TenantId,
+    user: Option<&Member>,
     change: &Change,
 ) -> Result<Option<u64>, Failure> {
     let changed: Vec<(DocumentId, Option<u64>)> = match change {
-        Change::Delete { .. } => return Ok(None),
+        Change::Delete { .. } | Change::Share { .. } | Change::ByUser(..) => return Ok(None),
         Change::Create(all) | Change::Batch(all) => {
             return Ok(Some(change.bytes() + all.len() as u64 * VERSION_BYTES));
         }
@@ -151,7 +169,9 @@ pub(super) fn bytes_needed(
     for (id, if_version) in changed {
         let Some(record) = view.records.get(tenant, &Document::record(id)) else { continue };
         let document: Document = record.value()?;
-        if if_version.is_none_or(|version| version == document.version) {
+        if if_version.is_none_or(|version| version == document.version)
+            && document.access.check(user, Action::Edit).is_ok()
+        {
             let keeps_whole = (document.version + 1).is_multiple_of(WHOLE_TEXT_EVERY);
             let whole = if keeps_whole { document.text.blob.bytes } else { 0 };
             *needed.get_or_insert_with(|| change.bytes()) += VERSION_BYTES + whole;
@@ -169,6 +189,8 @@ pub(super) struct Decider<'a> {
     pub(super) blobs: &'a Blobs,
     pub(super) memory: &'a Pool,
     pub(super) author: &'a str,
+    /// `None` for an API key or an operator.
+    pub(super) user: Option<&'a Member>,
     pub(super) now: Time,
 }
 
@@ -182,14 +204,16 @@ impl Decider<'_> {
                 decision.changed.documents.clear();
             }
             Change::Update { id, if_version, update } => {
-                if let Some(document) = self.require(id, if_version, &mut decision)? {
+                if let Some(document) = self.require(id, if_version, Action::Edit, &mut decision)? {
                     let Written { document, writes, .. } = self.update(document, update).await?;
                     decision.changed.documents.push(document);
                     decision.writes = writes;
                 }
             }
             Change::Delete { id, if_version } => {
-                if let Some(document) = self.require(id, if_version, &mut decision)? {
+                if let Some(document) =
+                    self.require(id, if_version, Action::Delete, &mut decision)?
+                {
                     let kept = (1..=document.version).rev().take(VERSIONS_KEPT as usize);
                     let own =
                         [Document::record(id), Vectors::record(id, 0), Vectors::record(id, 1)];
@@ -200,6 +224,7 @@ impl Decider<'_> {
             }
             Change::Redline { documents, unit, base, on_refusal, remark, is_dry_run } => {
                 let found = self.read_all(&documents, &mut decision)?;
+                self.check_redline(&found, on_refusal)?;
                 let manner = Manner { unit, base, remark: &remark, is_dry_run };
                 let edits = documents
                     .into_iter()
@@ -213,6 +238,16 @@ impl Decider<'_> {
                     decision.fail_if_refused();
                 }
             }
+            Change::Share { id, if_version, is_restricted, grants } => {
+                if let Some(document) = self.require(id, None, Action::Share, &mut decision)? {
+                    let access = Access { is_restricted, grants, changes: document.access.changes };
+                    share(document, access, if_version, &mut decision)?;
+                }
+            }
+            // A change has one user.
+            Change::ByUser(..) => {
+                return Err(OwnerError::Internal { group: self.group.id() }.into());
+            }
         }
         decision.check_size()?;
         Ok(decision)
@@ -225,7 +260,11 @@ impl Decider<'_> {
     ) -> Result<(), Failure> {
         let mut creations = Vec::new();
         for new in documents {
-            creations.push(Box::pin(self.create(self.read(new.id, decision)?, new)));
+            let found = self.read(new.id, decision)?;
+            if let Some(document) = &found {
+                document.access.check(self.user, Action::Edit).map_err(Failure::Denied)?;
+            }
+            creations.push(Box::pin(self.create(found, new)));
         }
         let all: Vec<Written> =
             stream::iter(creations).buffered(STORED_AT_ONCE).try_collect().await?;
@@ -249,14 +288,54 @@ impl Decider<'_> {
         Ok(record.map(|record| record.value()).transpose()?)
     }
 
+    /// Like [`Self::read`], and a hidden document is missing.
+    fn read_visible(
+        &self,
+        id: DocumentId,
+        decision: &mut Decision,
+    ) -> Result<Option<Document>, Failure> {
+        Ok(self.read(id, decision)?.filter(|document| !document.access.hides_from(self.user)))
+    }
+
+    /// Decides an action. A missing document only needs the scope, so that the log answers for it.
+    fn check(&self, found: Option<&Document>, action: Action) -> Result<(), Denial> {
+        match (found, self.user) {
+            (Some(document), user) => document.access.check(user, action),
+            (None, Some(user)) if !user.scopes.has(action.scope()) => {
+                Err(Denial::Scope(action.scope()))
+            }
+            (None, _) => Ok(()),
+        }
+    }
+
+    /// Denies a whole redline if it fails with its only document, or if the user has neither the scope nor a grant
+    /// that allows a part of it.
+    fn check_redline(
+        &self,
+        found: &[Option<Document>],
+        on_refusal: OnRefusal,
+    ) -> Result<(), Failure> {
+        let mut checks = found.iter().map(|found| self.check(found.as_ref(), Action::Edit));
+        if on_refusal == OnRefusal::Fail {
+            return checks.collect::<Result<(), _>>().map_err(Failure::Denied);
+        }
+        if checks.any(|check| check.is_ok()) {
+            return Ok(());
+        }
+        self.check(None, Action::Edit).map_err(Failure::Denied)
+    }
+
     fn require(
         &self,
         id: DocumentId,
         if_version: Option<u64>,
+        action: Action,
         decision: &mut Decision,
     ) -> Result<Option<Document>, Failure> {
-        let Some(document) = self.read(id, decision)? else {
-            decision.checks.push((Document::record(id), Check::Exists));
+        let found = self.read_visible(id, decision)?;
+        self.check(found.as_ref(), action).map_err(Failure::Denied)?;
+        let Some(document) = found else {
+            decision.fail_as_missing();
             return Ok(None);
         };
         decision.current_version = document.version;
@@ -276,7 +355,8 @@ impl Decider<'_> {
         let mut edited = 0;
         let mut searched = 0;
         for Redline { id, changes, .. } in redlines {
-            let document = DocumentId::parse(id).map_or(Ok(None), |id| self.read(id, decision))?;
+            let document =
+                DocumentId::parse(id).map_or(Ok(None), |id| self.read_visible(id, decision))?;
             let bytes = document.as_ref().map_or(0, |document| document.text.blob.bytes);
             let targets = changes.iter().filter(|(place, _)| matches!(place, Place::Target(_)));
             edited += bytes;
@@ -293,4 +373,24 @@ impl Decider<'_> {
         }
         Ok(found)
     }
+}
+
+/// Replaces the access of a document, unless it stays the same.
+fn share(
+    mut document: Document,
+    access: Access,
+    if_version: Option<u64>,
+    decision: &mut Decision,
+) -> Result<(), Failure> {
+    decision.current_version = document.access.version();
+    if if_version.is_some_and(|version| version != document.access.version()) {
+        decision.checks.push((Document::record(document.id), Check::Version(0)));
+        return Ok(());
+    }
+    if access != document.access {
+        document.access = Access { changes: access.changes + 1, ..access };
+        decision.writes.push(Write::put(&document)?);
+    }
+    decision.changed.access_version = Some(document.access.version());
+    Ok(())
 }

@@ -9,6 +9,7 @@ use protocol::documents::Document;
 use protocol::documents::search::{Encoder, Generations, Match, Tag};
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
+use protocol::people::UserId;
 use protocol::records::{Collection, RecordId};
 use protocol::{Digest, TenantId};
 use raft::Group;
@@ -53,6 +54,9 @@ pub(super) struct State {
     pub(super) lost: BTreeSet<DocumentId>,
     pub(super) keys: HashMap<DocumentId, Key>,
     pub(super) entries: HashMap<Key, Entry>,
+    /// The [`readers`] of the restricted entries. They change in one step with the text, so a search never finds an old
+    /// text under a wider access.
+    pub(super) restricted: HashMap<Key, Box<[Tag]>>,
     pub(super) generations: Option<Generations>,
     /// Those of the active generation and of the one that is being built.
     pub(super) spaces: HashMap<SpaceId, Space>,
@@ -109,6 +113,7 @@ impl Corpus {
             lost: BTreeSet::new(),
             keys: HashMap::new(),
             entries: HashMap::new(),
+            restricted: HashMap::new(),
             generations: None,
             spaces: HashMap::new(),
         };
@@ -166,6 +171,10 @@ impl State {
         if let Some(set) = new_tags {
             self.tags.insert(tags_key_of(&document), set);
         }
+        match readers(&document) {
+            Some(readers) => self.restricted.insert(key, readers),
+            None => self.restricted.remove(&key),
+        };
         let entry = Entry { id, version: document.version, text: document.text.blob, tags };
         self.entries.insert(key, entry);
     }
@@ -190,6 +199,7 @@ impl State {
         if let Some(entry) = self.entries.remove(&key) {
             self.remove_tags(&entry);
         }
+        self.restricted.remove(&key);
         self.text.remove(key);
         for space in self.spaces.values_mut() {
             space.index.remove(key);
@@ -264,6 +274,13 @@ impl State {
         })
     }
 
+    /// The texts that do not exist for a user who is no admin. Without such a user, there are none.
+    pub(super) fn hidden_from(&self, user: Option<&UserId>) -> HashSet<Key> {
+        let Some(user) = user.map(Tag::of_user) else { return HashSet::new() };
+        let hidden = self.restricted.iter().filter(|(_, readers)| !readers.contains(&user));
+        hidden.map(|(&key, _)| key).collect()
+    }
+
     pub(super) fn found(&self, key: Key, score: f32) -> Option<Match> {
         self.entries.get(&key).map(|&Entry { id, version, text, .. }| Match {
             id,
@@ -272,6 +289,12 @@ impl State {
             score,
         })
     }
+}
+
+/// The users with a grant, if the document is restricted.
+pub(super) fn readers(document: &Document) -> Option<Box<[Tag]>> {
+    let users = document.access.grants.iter().map(|grant| Tag::of_user(&grant.user));
+    document.access.is_restricted.then(|| users.collect())
 }
 
 /// The key changes with the text and with the title, because the index has both.

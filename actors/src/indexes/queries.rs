@@ -10,13 +10,14 @@ use protocol::documents::search::{
     DEFAULT_ENCODER, Generation, Match, Mode, PassageMatch, Passages, Request, Tag,
 };
 use protocol::peer::OwnerResponse;
+use protocol::people::UserId;
 use protocol::{GroupId, Refusal, TenantId};
 use raft::Group;
-use search::IsLate;
 use search::query::{BadQuery, Query, Syntax};
 use search::ranking::{self, Ranked};
 use search::text::Ranking;
 use search::vectors::Filter;
+use search::{IsLate, Key};
 use tokio::sync::OwnedRwLockReadGuard;
 use tokio::time::{Instant, timeout};
 use tracing::warn;
@@ -49,6 +50,13 @@ pub enum SearchResponse {
     Skip(Vec<RangeInclusive<u128>>),
 }
 
+/// The documents in which a search looks.
+struct Selection {
+    tags: Vec<Tag>,
+    /// The caller, if documents may be hidden from it.
+    user: Option<UserId>,
+}
+
 impl Indexes {
     pub(crate) async fn answer(
         self: Arc<Self>,
@@ -73,26 +81,33 @@ impl Indexes {
         tenant: TenantId,
         request: Request,
     ) -> Result<SearchResponse, IndexError> {
+        let (user, request) = request.without_user();
         match request {
             Request::Documents { query, tags, ranks } => {
-                self.documents(group, tenant, Query::parse(&query), tags, ranks).await
+                self.documents(group, tenant, Query::parse(&query), Selection { tags, user }, ranks)
+                    .await
             }
             Request::BooleanDocuments { query, tags, ranks } => {
                 let query = Query::parse_in(Syntax::Boolean, &query);
-                self.documents(group, tenant, query, tags, ranks).await
+                self.documents(group, tenant, query, Selection { tags, user }, ranks).await
             }
             Request::Passages { question, tags, mode, limit } => {
                 let corpus = self.current(group, tenant).await?;
-                self.passages(group, &corpus, &question, tags, mode, limit).await
+                self.passages(group, &corpus, &question, Selection { tags, user }, mode, limit)
+                    .await
             }
             Request::Status => {
                 let corpus = self.current(group, tenant).await?;
                 self.load_vectors(group, &corpus).await?;
                 let resting =
                     super::embed::may_work(group, tenant).err().map(|why| why.to_string());
-                Ok(SearchResponse::Status(status(&*corpus.state.read().await, resting.as_deref())))
+                let state = corpus.state.read().await;
+                let lost = lost_count(group, &corpus, &state, user.as_ref())?;
+                Ok(SearchResponse::Status(status(&state, user.as_ref(), lost, resting.as_deref())))
             }
             Request::History(search) => self.search_history(group, tenant, search).await,
+            // A request has one user.
+            Request::ForUser(..) => Err(OwnerError::Internal { group: group.id() }.into()),
         }
     }
 
@@ -101,7 +116,7 @@ impl Indexes {
         group: &Group,
         tenant: TenantId,
         query: Result<Query, BadQuery>,
-        tags: Vec<Tag>,
+        selection: Selection,
         ranks: Range<usize>,
     ) -> Result<SearchResponse, IndexError> {
         // The node of the client has checked the query.
@@ -109,7 +124,7 @@ impl Indexes {
         let corpus = self.current(group, tenant).await?;
         let state = Arc::clone(&corpus.state).read_owned().await;
         self.compute(tenant, state, move |state, is_late| {
-            documents(state, &query, tags, ranks, is_late)
+            documents(state, &query, selection, ranks, is_late)
         })
         .await
     }
@@ -133,7 +148,7 @@ impl Indexes {
         group: &Group,
         corpus: &Corpus,
         question: &str,
-        tags: Vec<Tag>,
+        Selection { tags, user }: Selection,
         mode: Mode,
         limit: usize,
     ) -> Result<SearchResponse, IndexError> {
@@ -156,13 +171,16 @@ impl Indexes {
         }
         let encoder = vector.as_ref().map(|&((_, encoder), _)| encoder);
         let stems = if mode == Mode::Vector { Vec::new() } else { search::answer::terms(question) };
+        let reader = user.clone();
         let ranked = self.compute(corpus.tenant, state, move |state, is_late| {
+            let hidden = state.hidden_from(reader.as_ref());
             let Ranking { scores: by_text, weights } =
-                state.text.rank(&stems, is_late)?.ok_or(IndexError::Deadline)?;
+                state.text.without(&hidden).rank(&stems, is_late)?.ok_or(IndexError::Deadline)?;
             let by_vector =
                 vector.as_ref().map(|(space, vector)| (&state.spaces[space].index, &vector[..]));
-            let is_filtered = !tags.is_empty();
-            let allows = state.filter(tags, is_late)?;
+            let is_filtered = !tags.is_empty() || !hidden.is_empty();
+            let has_tags = state.filter(tags, is_late)?;
+            let allows = |key: Key| !hidden.contains(&key) && has_tags(key);
             let filter: Filter<'_> = if is_filtered { Some(&allows) } else { None };
             let ranked = ranking::rank(&by_text, by_vector, filter, limit).into_iter();
             let ranked =
@@ -171,8 +189,10 @@ impl Indexes {
         });
         let ((ranked, weights), mut passages) = (ranked.await?, Vec::new());
         for (of, Ranked { passage, text: text_score, vector: vector_score, .. }) in ranked {
-            if let Some(Document { title, metadata, .. }) =
+            // The record may be newer than the index.
+            if let Some(Document { title, metadata, access, .. }) =
                 corpus.record(group, &Document::record(of.id))?
+                && !user.as_ref().is_some_and(|user| access.excludes(user))
             {
                 let bytes = passage.start as usize..passage.end as usize;
                 passages.push(PassageMatch {
@@ -249,11 +269,13 @@ fn failure(error: IndexError, group: GroupId, tenant: TenantId) -> OwnerError {
 fn documents(
     state: &State,
     query: &Query,
-    tags: Vec<Tag>,
+    Selection { tags, user }: Selection,
     ranks: Range<usize>,
     is_late: IsLate<'_>,
 ) -> Result<SearchResponse, IndexError> {
-    let mut found = state.text.find(query, is_late)?.ok_or(IndexError::Deadline)?;
+    let hidden = state.hidden_from(user.as_ref());
+    let mut found =
+        state.text.without(&hidden).find(query, is_late)?.ok_or(IndexError::Deadline)?;
     let allows = state.filter(tags, is_late)?;
     found.retain(|&(key, _)| allows(key));
     // Of documents with equal scores, the oldest comes first.
@@ -264,15 +286,37 @@ fn documents(
     ))
 }
 
-fn status(state: &State, resting: Option<&str>) -> Vec<IndexStatus> {
+/// The documents with lost content that exist for the caller.
+fn lost_count(
+    group: &Group,
+    corpus: &Corpus,
+    state: &State,
+    user: Option<&UserId>,
+) -> Result<usize, IndexError> {
+    let Some(user) = user else { return Ok(state.lost.len()) };
+    let mut count = 0;
+    for &id in &state.lost {
+        let document = corpus.record::<Document>(group, &Document::record(id))?;
+        count += usize::from(document.is_some_and(|document| !document.access.excludes(user)));
+    }
+    Ok(count)
+}
+
+fn status(
+    state: &State,
+    user: Option<&UserId>,
+    lost: usize,
+    resting: Option<&str>,
+) -> Vec<IndexStatus> {
     let of = |kind: &str, status: &str| IndexStatus {
         kind: kind.to_owned(),
         status: status.to_owned(),
         ..IndexStatus::default()
     };
-    let (documents, passages) = (state.keys.len(), state.text.passages() as usize);
-    let mut all =
-        vec![IndexStatus { documents, passages, lost: state.lost.len(), ..of("text", "active") }];
+    let hidden = state.hidden_from(user);
+    let documents = state.keys.len() - hidden.len();
+    let passages = state.text.without(&hidden).passages() as usize;
+    let mut all = vec![IndexStatus { documents, passages, lost, ..of("text", "active") }];
     let Some(generations) = &state.generations else { return all };
     let next = if generations.building().is_some() { "building" } else { "rejected" };
     for (name, generation) in [
@@ -285,9 +329,12 @@ fn status(state: &State, resting: Option<&str>) -> Vec<IndexStatus> {
         let mut shown =
             IndexStatus { generation: Some(number), model, recall, ..of("vector", name) };
         if let Some(space) = state.spaces.get(&(number, encoder)) {
-            shown.pending = space.pending.len();
+            let is_pending = |key: &&Key| space.pending.contains(&state.entries[*key].id);
+            let hidden_vectors: usize = hidden.iter().map(|&key| space.index.vectors_of(key)).sum();
+            shown.pending = space.pending.len() - hidden.iter().filter(is_pending).count();
             shown.resting = resting.map(str::to_owned);
-            (shown.documents, shown.passages) = (documents - shown.pending, space.index.vectors());
+            shown.documents = documents - shown.pending;
+            shown.passages = space.index.vectors() - hidden_vectors;
         }
         all.push(shown);
     }

@@ -16,7 +16,9 @@ use rand::seq::SliceRandom as _;
 use search::text::Analysed;
 use tracing::warn;
 
-use super::corpus::{Corpus, Prepared, State, TAGS_IN_MEMORY_MAX, Tags, key_of, tags_key_of};
+use super::corpus::{
+    Corpus, Prepared, State, TAGS_IN_MEMORY_MAX, Tags, key_of, readers, tags_key_of,
+};
 use super::{IndexError, Indexes};
 use crate::blobs::{BlobError, TenantBlobs};
 
@@ -31,7 +33,7 @@ const RETRIES_MAX: usize = 64;
 /// The size of a tag as a term.
 const TAG_BYTES: usize = 17;
 
-/// A version of a document that the index does not know.
+/// A document whose version or readers the index does not know.
 struct Changed {
     document: Document,
     has_text: bool,
@@ -197,7 +199,9 @@ impl Changed {
     fn of(document: Document, state: &State) -> Option<Self> {
         let key = key_of(&document);
         let entry = state.entries.get(&key);
-        if entry.is_some_and(|entry| entry.version == document.version) {
+        if entry.is_some_and(|entry| entry.version == document.version)
+            && state.restricted.get(&key) == readers(&document).as_ref()
+        {
             return None;
         }
         // An entry under another key is removed together with its tags.

@@ -1,5 +1,6 @@
 //! `skep documents`: import, read, change and delete a tenant's documents.
 
+mod access;
 mod calls;
 mod diff;
 mod export;
@@ -76,6 +77,8 @@ pub enum Command {
     },
     /// Save the changes between two versions as tracked changes for Word, or as a page
     Export(export::Arguments),
+    #[command(flatten)]
+    Access(access::Command),
     /// Delete a document with all its versions
     Delete {
         /// The document
@@ -151,6 +154,7 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             output.items(&all, &["document_id", "start", "context"])?;
         }
         Command::Export(arguments) => export::run(&client, arguments, output).await?,
+        Command::Access(command) => Box::pin(access::run(command, &client, output)).await?,
         Command::Delete { id } => {
             client.delete_document(&id, None).await?;
             output.note("the document is deleted");

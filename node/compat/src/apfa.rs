@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use documents::answers::{Ask, PASSAGES_DEFAULT, conversation};
 use documents::search::{Hit, PASSAGES_MAX, Search, indexes};
-use documents::{Named, stored_document};
+use documents::{Granted, Named, stored_document};
 use protocol::TenantId;
 use protocol::documents::Document;
 use protocol::documents::search::{Mode, Tag};
@@ -152,13 +152,14 @@ async fn list(
     responses((status = 200, description = "The document without its text", body = Value)))]
 async fn get(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    Granted(caller): Granted<JOBS_READ>,
     path: Named,
     _: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
-    Ok(axum::Json(shown(
-        &stored_document(&app, caller.tenant, path?.0.0, Consistency::Linearizable).await?.0,
-    )))
+    let viewpoint = caller.viewpoint(&app).await?;
+    let (document, _) =
+        stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
+    Ok(axum::Json(shown(&document)))
 }
 
 /// APFA: the processing of a document
@@ -167,7 +168,7 @@ async fn get(
     responses((status = 200, description = "The document without its text", body = Value)))]
 async fn status(
     app: State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Granted<JOBS_READ>,
     path: Named,
     query: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
@@ -274,9 +275,10 @@ async fn find(
     Query(Wanted { search, offset, limit, least, created_ms }): Query<Wanted>,
 ) -> Result<Response, Problem> {
     let grant = caller.admit_counted(&app).await?;
+    let viewpoint = caller.viewpoint(&app).await?;
     let query = search.question.clone();
     let began = Instant::now();
-    let hits = Box::pin(search.run(&app, grant)).await?.hits;
+    let hits = Box::pin(search.run(&app, &viewpoint, grant)).await?.hits;
     let hits = created_in(&app, caller.tenant, hits, created_ms).await?;
     let all = results(&hits, least);
     let page: Vec<_> = all.iter().skip(offset).take(limit).collect();
@@ -312,8 +314,9 @@ async fn similar(
     path: Named,
     Query(Similar { limit, least }): Query<Similar>,
 ) -> Result<Response, Problem> {
+    let viewpoint = caller.viewpoint(&app).await?;
     let (document, _) =
-        stored_document(&app, caller.tenant, path?.0.0, Consistency::Linearizable).await?;
+        stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
     let grant = caller.admit_counted(&app).await?;
     let read =
         documents::history::text_at(&app, caller.tenant, &document, document.version).await?;
@@ -322,7 +325,7 @@ async fn similar(
     let id = document.id.to_string();
     let search =
         Search { mode: Mode::Vector, ..Search::hybrid(question, Vec::new(), PASSAGES_MAX) };
-    let mut hits = Box::pin(search.run(&app, grant)).await?.hits;
+    let mut hits = Box::pin(search.run(&app, &viewpoint, grant)).await?.hits;
     hits.retain(|hit| hit.document_id != id);
     let mut found = results(&hits, least);
     found.truncate(limit);
@@ -378,7 +381,7 @@ async fn index_status(
     caller: Caller<JOBS_READ>,
     _: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
-    let all = indexes::status(&app, caller.tenant).await?;
+    let all = indexes::status(&app, &caller.viewpoint(&app).await?).await?;
     let active = all.iter().find(|index| index.kind == "vector").cloned().unwrap_or_default();
     let status = if all.iter().any(|index| index.pending > 0) { "building" } else { "ready" };
     Ok(axum::Json(

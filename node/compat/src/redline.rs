@@ -8,7 +8,10 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use documents::redline::{self as native, Asked, DOCUMENTS_MAX};
 use documents::search::occurrences::Find;
-use documents::{Create, NUMBER_MAX, Named, NewText, Parts, change_documents, required_version};
+use documents::{
+    Create, Granted, NUMBER_MAX, Named, NewText, Parts, Redliner, change_documents,
+    required_version,
+};
 use protocol::documents::{Base, Change, OnRefusal, Place, Redline, Remark, Unit};
 use protocol::id::DocumentId;
 use serde_json::{Value, json};
@@ -155,14 +158,14 @@ async fn list(
     responses((status = 200, description = "The document", body = StoredDocument)))]
 async fn get(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    Granted(caller): Granted<JOBS_READ>,
     path: Named,
     _: NoQuery,
 ) -> Result<Response, Problem> {
     let parts = Parts { text: true, version: None };
     let consistency = Consistency::Linearizable;
-    documents::read(&app, caller.tenant, key(path)?, &parts, consistency, &Conditions::default())
-        .await
+    let viewpoint = caller.viewpoint(&app).await?;
+    documents::read(&app, &viewpoint, key(path)?, &parts, consistency, &Conditions::default()).await
 }
 
 /// Redlining: delete a document
@@ -171,7 +174,7 @@ async fn get(
     responses((status = 200, description = "`message`", body = Value)))]
 async fn delete(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    Granted(caller): Granted<JOBS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,
@@ -188,7 +191,7 @@ async fn delete(
     responses((status = 200, description = "A page", body = List<DocumentVersion>)))]
 async fn changes(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    Granted(caller): Granted<JOBS_READ>,
     path: Named,
     Query(read): Query<Read<Page>>,
 ) -> Result<Response, Problem> {
@@ -201,7 +204,7 @@ async fn changes(
     responses((status = 200, description = "`id`, `version`, `etag`, `message`", body = Value)))]
 async fn append(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    Granted(caller): Granted<JOBS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,
@@ -219,7 +222,7 @@ async fn append(
     responses((status = 200, description = "`id`, `version`, `etag`, `message`", body = Value)))]
 async fn change(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    Granted(caller): Granted<JOBS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,
@@ -232,27 +235,33 @@ async fn change(
 
 /// Redlining: replace ranges
 #[utoipa::path(patch, path = "/redline/documents/redline/range", tag = "facades", operation_id = "redline_by_range",
+    request_body = Ranges,
     responses((status = 200, description = "`documents` and `skipped`", body = Value)))]
 async fn by_range(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    redliner: Redliner,
     _: NoQuery,
     idempotency: Idempotency,
-    body: Json<Ranges>,
+    body: Result<Json<Ranges>, Problem>,
 ) -> Result<Response, Problem> {
+    let body = redliner.or_missing_scope(body)?;
+    let Redliner(caller) = redliner;
     Call { app, caller, idempotency, body: body.digests }.many(body.value.0).await
 }
 
 /// Redlining: replace quoted texts
 #[utoipa::path(patch, path = "/redline/documents/redline/target", tag = "facades", operation_id = "redline_by_target",
+    request_body = Targets,
     responses((status = 200, description = "`documents` and `skipped`", body = Value)))]
 async fn by_target(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    redliner: Redliner,
     _: NoQuery,
     idempotency: Idempotency,
-    body: Json<Targets>,
+    body: Result<Json<Targets>, Problem>,
 ) -> Result<Response, Problem> {
+    let body = redliner.or_missing_scope(body)?;
+    let Redliner(caller) = redliner;
     Call { app, caller, idempotency, body: body.digests }.many(body.value.0).await
 }
 
@@ -288,7 +297,7 @@ impl Call {
         message: &str,
     ) -> Result<Response, Problem> {
         let id = key(path)?;
-        let if_version = required_version(&self.app, self.caller.tenant, id, conditions).await?;
+        let if_version = required_version(&self.app, &self.caller, id, conditions).await?;
         let only = Redline { id: id.to_string(), if_version, changes };
         let (written, mut results) = self.commit(vec![only], OnRefusal::Fail).await?;
         // An owner of an older build reports a refusal in the result.
@@ -362,7 +371,7 @@ async fn search_all(
     responses((status = 200, description = "`results` with `document_id`, `context`, `position`", body = Value)))]
 async fn search_one(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    Granted(caller): Granted<JOBS_READ>,
     path: Named,
     Query(window): Query<Window>,
 ) -> Result<axum::Json<Value>, Problem> {
@@ -377,7 +386,7 @@ async fn find(
 ) -> Result<axum::Json<Value>, Problem> {
     let limit = limit.unwrap_or_else(|| within.map_or(10, |_| PAGE_LIMIT_MAX as u64)) as usize;
     let end = offset + limit;
-    let found = find.first(app, caller.tenant, within, end).await?;
+    let found = find.first(app, &caller.viewpoint(app).await?, within, end).await?;
     let hits = found.complete(end)?.into_iter().skip(offset);
     let results = hits.map(|hit| json!({"document_id": hit.document_id, "context": hit.context, "position": hit.start}));
     Ok(axum::Json(json!({"results": results.collect::<Value>()})))

@@ -2,7 +2,8 @@
 //! no work and gets the first response.
 //!
 //! A response is kept after its request was charged. If it is missing, because the node stopped in between or there
-//! was no room, the repeated request computes it again and counts as a request without units.
+//! was no room, the repeated request computes it again and counts as a request without units. So it does if the response
+//! quotes a document that is now hidden from its user.
 
 use actors::admission::Grant;
 use axum::body::Body;
@@ -23,8 +24,10 @@ use crate::admission::Admitted;
 use crate::app::{App, CommittedWrite, refused};
 use crate::auth::Caller;
 use crate::error::Problem;
+use crate::grants::user_key;
 use crate::idempotency::Idempotency;
 use crate::json::BodyDigests;
+use crate::quoted::Quoted;
 use crate::records::internal;
 use crate::served::IDEMPOTENT_REPLAYED;
 
@@ -35,6 +38,9 @@ struct KeptReply {
     #[serde(rename = "page")]
     body: Blob,
     expires_at: Time,
+    /// A user gets the response again only while it sees these documents.
+    #[serde(default, skip_serializing_if = "Quoted::is_empty")]
+    quoted: Quoted,
 }
 
 impl Collection for KeptReply {
@@ -79,6 +85,8 @@ pub enum Step {
 #[derive(Debug)]
 pub struct Keeper {
     pub grant: Grant,
+    /// The documents that the response quotes.
+    pub quoted: Quoted,
     key: Option<RecordKey>,
 }
 
@@ -120,7 +128,7 @@ impl<'a, const S: u8> Once<'a, S> {
         compute: impl FnOnce(Grant) -> F,
     ) -> Result<Response, Problem> {
         let Self { app, status, media_type, .. } = self;
-        let keeper = match Box::pin(self.admit()).await? {
+        let mut keeper = match Box::pin(self.admit()).await? {
             Step::Compute(keeper) => keeper,
             Step::Repeat(first, body) => {
                 let mut response = first.respond_written(status, body.into());
@@ -132,7 +140,8 @@ impl<'a, const S: u8> Once<'a, S> {
         if keeper.key.is_none() || response.headers().contains_key(IDEMPOTENT_REPLAYED) {
             return Ok(response);
         }
-        let (head, body) = response.into_parts();
+        let (mut head, body) = response.into_parts();
+        keeper.quoted = head.extensions.remove().unwrap_or_default();
         let body = axum::body::to_bytes(body, usize::MAX).await.map_err(internal)?;
         Box::pin(keeper.keep(app, body.clone())).await;
         Ok(Response::from_parts(head, Body::from(body)))
@@ -142,12 +151,7 @@ impl<'a, const S: u8> Once<'a, S> {
     pub async fn admit(self) -> Result<Step, Problem> {
         let Self { app, caller, idempotency, body, demand, .. } = self;
         let tenant = caller.tenant;
-        let key = match (idempotency.key(), body.parsed) {
-            (Some(key), Some(parsed)) => {
-                Some(RecordKey::of_id(app.digest("extraction", &[key.as_bytes(), &parsed])?))
-            }
-            _ => None,
-        };
+        let key = reply_key(app, caller, "extraction", idempotency, body)?;
         let takes_units = demand.units > 0;
         let write = caller.idempotent_write(idempotency, body);
         let first = match caller.admit(app, &write, demand).await? {
@@ -158,29 +162,50 @@ impl<'a, const S: u8> Once<'a, S> {
                 return match has_room {
                     // Without the kept response, repeating the request would give its units for free.
                     Err(problem) if takes_units && key.is_some() => Err(problem),
-                    _ => Ok(Step::Compute(Keeper { grant, key: key.filter(|_| has_room.is_ok()) })),
+                    _ => Ok(Step::Compute(Keeper::new(grant, key.filter(|_| has_room.is_ok())))),
                 };
             }
         };
         if let Some(key) = key
             && let Some((kept, _)) = app.find::<KeptReply>(tenant, key).await?
+            && caller.viewpoint(app).await?.sees_all(app, &kept.quoted).await?
         {
             return Ok(Step::Repeat(first, app.system.blobs.of(tenant).get(kept.body).await?));
         }
-        Ok(Step::Compute(Keeper { grant: caller.admit_counted(app).await?, key: None }))
+        Ok(Step::Compute(Keeper::new(caller.admit_counted(app).await?, None)))
     }
 }
 
+/// The key of a record that a repeated request finds again; `None` without an Idempotency-Key. Each user has keys of
+/// its own, because the same request gives each of them another response.
+pub fn reply_key<const S: u8>(
+    app: &App,
+    caller: &Caller<S>,
+    purpose: &str,
+    idempotency: &Idempotency,
+    body: BodyDigests,
+) -> Result<Option<RecordKey>, Problem> {
+    let (Some(key), Some(parsed)) = (idempotency.key(), body.parsed) else { return Ok(None) };
+    let shared = RecordKey::of_id(app.digest(purpose, &[key.as_bytes(), &parsed])?);
+    let own = caller.user().map(|user| user_key(&user.id, shared.as_str()));
+    Ok(Some(own.unwrap_or(shared)))
+}
+
 impl Keeper {
+    fn new(grant: Grant, key: Option<RecordKey>) -> Self {
+        Self { grant, quoted: Quoted::default(), key }
+    }
+
     /// A failure is only logged, because the request is already charged.
     pub async fn keep(self, app: &App, body: Bytes) {
         debug_assert!(REPLY_COLLECTIONS.contains(&KeptReply::NAME));
-        let Self { grant, key: Some(key) } = self else { return };
+        let Self { grant, quoted, key: Some(key) } = self else { return };
         let tenant = grant.tenant();
         let kept = async {
             let body = app.system.blobs.put(grant, body).await?;
             let expires_at = actors::clock::wall().plus_ms(RETENTION_MS);
-            let writes = vec![Write::put(&KeptReply { key, body, expires_at }).map_err(internal)?];
+            let writes =
+                vec![Write::put(&KeptReply { key, body, expires_at, quoted }).map_err(internal)?];
             let transaction = Transaction { writes, ..Transaction::default() };
             app.propose_transaction(tenant, transaction).await?.written()
         };

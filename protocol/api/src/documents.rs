@@ -1,6 +1,7 @@
 //! JSON types of the HTTP API for documents, their versions, and redlines (replacements in their text).
 
-use protocol::documents::{Document, KeptFile};
+use protocol::documents::{self as stored, Document, KeptFile};
+use protocol::people::Member;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -26,6 +27,12 @@ pub struct StoredDocument {
     /// The newest DOCX file from which a version was read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<DocumentFile>,
+    /// The document exists only for users with a grant, for admins and for API keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restricted: Option<bool>,
+    /// The role of the caller on the document. API keys and admins are owners.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub my_role: Option<DocumentRole>,
     /// Only with `text=true`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
@@ -38,9 +45,18 @@ pub struct StoredDocument {
 }
 
 impl StoredDocument {
+    /// The document as an API key reads it.
     #[must_use]
-    pub fn new(mut document: Document, metadata: Value) -> Self {
+    pub fn new(document: Document, metadata: Value) -> Self {
+        Self::seen_by(None, document, metadata)
+    }
+
+    /// The document as a user reads it, or an API key if there is no user.
+    #[must_use]
+    pub fn seen_by(user: Option<&Member>, mut document: Document, metadata: Value) -> Self {
         Self {
+            restricted: Some(document.access.is_restricted),
+            my_role: Some(document.access.role_of(user).into()),
             id: document.id.to_string(),
             title: document.title,
             version: document.version,
@@ -57,6 +73,57 @@ impl StoredDocument {
             unread: None,
         }
     }
+}
+
+/// The role of a user on a document: a viewer reads it, an editor also changes it, and an owner also deletes and
+/// shares it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum DocumentRole {
+    Viewer,
+    Editor,
+    Owner,
+}
+
+impl DocumentRole {
+    /// The name in the API.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Viewer => "viewer",
+            Self::Editor => "editor",
+            Self::Owner => "owner",
+        }
+    }
+}
+
+impl From<stored::DocumentRole> for DocumentRole {
+    fn from(role: stored::DocumentRole) -> Self {
+        match role {
+            stored::DocumentRole::Viewer => Self::Viewer,
+            stored::DocumentRole::Editor => Self::Editor,
+            stored::DocumentRole::Owner => Self::Owner,
+        }
+    }
+}
+
+/// The rights of users on a document.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DocumentAccess {
+    /// The document exists only for users with a grant, for admins and for API keys.
+    pub restricted: bool,
+    pub grants: Vec<DocumentGrant>,
+    /// Counts from 1, independently of the versions of the text. It is the entity tag.
+    pub version: u64,
+}
+
+/// The role of one user on a document.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DocumentGrant {
+    /// The name of the user.
+    pub user: String,
+    pub email: Option<String>,
+    pub role: DocumentRole,
 }
 
 /// A file that is kept with its document.
@@ -153,7 +220,7 @@ pub struct RedlineResult {
     /// each occurrence.
     pub changes: Vec<TextRange>,
     /// `not_found`, `target_missing`, `target_ambiguous`, `out_of_range`, `old_differs`, `overlap`,
-    /// `version_conflict`, `too_large` or `content_lost`.
+    /// `version_conflict`, `forbidden`, `too_large` or `content_lost`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The index, from 0, of the first change that failed.

@@ -1,8 +1,10 @@
 //! Documents, redlines and versions. Each write has an Idempotency-Key of its own, so retries are safe.
 
+mod access;
 mod rules;
 mod writes;
 
+pub use access::{NewAccess, NewGrant};
 pub use api::documents::*;
 use api::records::DeletedRecord;
 pub use protocol::documents::Unit;

@@ -4,8 +4,9 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ExternalId, File, Remark, Unit};
+use super::{Denial, ExternalId, File, Remark, Unit, UserGrant};
 use crate::id::DocumentId;
+use crate::people::Member;
 use crate::records::{RecordId, RecordKey};
 use crate::versions::ProtocolRange;
 
@@ -38,9 +39,27 @@ pub enum Change {
     },
     /// Like [`Self::Create`], with a result that has only ids and versions.
     Batch(Vec<NewDocument>),
+    /// Replaces the access of a document. It makes no version of the text.
+    Share {
+        id: DocumentId,
+        /// The version of the access.
+        if_version: Option<u64>,
+        is_restricted: bool,
+        grants: Vec<UserGrant>,
+    },
+    /// A change that the grants of the documents must allow. It is a variant and not a field, so that an older owner
+    /// fails and does not ignore the user.
+    ByUser(Box<Member>, Box<Change>),
 }
 
 impl Change {
+    /// Separates the user, if a user has asked for the change.
+    #[must_use]
+    pub fn without_user(self) -> (Option<Member>, Self) {
+        let Self::ByUser(user, change) = self else { return (None, self) };
+        (Some(*user), *change)
+    }
+
     /// Bytes of the texts and files that the change brings. A tenant needs room for them, because the old texts stay
     /// as versions.
     #[must_use]
@@ -52,7 +71,8 @@ impl Change {
             Self::Update { update, .. } => {
                 update.text.as_ref().map_or(0, String::len) as u64 + update.origin.bytes()
             }
-            Self::Redline { is_dry_run: true, .. } | Self::Delete { .. } => 0,
+            Self::Redline { is_dry_run: true, .. } | Self::Delete { .. } | Self::Share { .. } => 0,
+            Self::ByUser(_, change) => change.bytes(),
             Self::Redline { documents, .. } => {
                 let changes = documents.iter().flat_map(|redline| &redline.changes);
                 changes.map(|(_, replacement)| replacement.len() as u64).sum()
@@ -80,6 +100,7 @@ impl Change {
                     || documents.iter().flat_map(|redline| &redline.changes).any(has_rules)
             }
             Self::Delete { .. } => false,
+            Self::Share { .. } | Self::ByUser(..) => return ProtocolRange::PEOPLE,
         };
         if is_new { ProtocolRange::DOCUMENT_TOOLS } else { ProtocolRange::WORKLOADS }
     }
@@ -223,6 +244,12 @@ pub enum OnRefusal {
 /// Why the owner did not propose a [`Change`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NotProposed {
-    TooLarge { what: String, limit: u64, got: u64 },
+    TooLarge {
+        what: String,
+        limit: u64,
+        got: u64,
+    },
     DiskFull,
+    /// With [`Denial::Hidden`], the external id or the id of a new document belongs to a hidden one.
+    Denied(Denial),
 }

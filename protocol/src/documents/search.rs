@@ -12,6 +12,7 @@ use crate::hash::Blake3;
 use crate::id::DocumentId;
 use crate::jobs::Blob;
 use crate::models::ModelId;
+use crate::people::UserId;
 use crate::records::{Collection, RecordId, RecordKey};
 
 /// Name in the registry of the model that embeds documents, unless a tenant chooses another.
@@ -136,6 +137,12 @@ impl Tag {
         tags
     }
 
+    /// The tag of the restricted documents on which a user has a grant.
+    #[must_use]
+    pub fn of_user(user: &UserId) -> Self {
+        Self(Digest::blake3(format!("for {} {}", user.created_at.0, user.name)).prefix())
+    }
+
     /// The tag as a term of an index.
     #[must_use]
     pub fn term(&self) -> String {
@@ -182,6 +189,17 @@ pub enum Request {
         tags: Vec<Tag>,
         ranks: Range<usize>,
     },
+    /// A request of a user who is no admin. The owner answers as if the documents that are hidden from it did not exist.
+    ForUser(UserId, Box<Request>),
+}
+
+impl Request {
+    /// Separates the user of [`Self::ForUser`].
+    #[must_use]
+    pub fn without_user(self) -> (Option<UserId>, Self) {
+        let Self::ForUser(user, request) = self else { return (None, self) };
+        (Some(user), *request)
+    }
 }
 
 /// A list of a tenant that grows with use and can be searched.

@@ -3,8 +3,8 @@
 use api::documents::{RedlineResult, StoredDocument, WriteStatus};
 use protocol::Digest;
 use protocol::documents::{
-    Base, Document, ExternalId, FILES_KEPT, KeptFile, NewDocument, Origin, Redline, Remark, Splice,
-    Text, Unit, Update, VERSIONS_KEPT, Version, WHOLE_TEXT_EVERY,
+    Access, Action, Base, Document, ExternalId, FILES_KEPT, KeptFile, NewDocument, Origin, Redline,
+    Remark, Splice, Text, Unit, Update, VERSIONS_KEPT, Version, WHOLE_TEXT_EVERY,
 };
 use protocol::jobs::Blob;
 use protocol::records::Write;
@@ -62,12 +62,14 @@ impl Decider<'_> {
             updated_at: self.now,
             external_id,
             files: Vec::new(),
+            access: Access::of_creator(self.user),
         };
         let mut writes = self.next_version(&mut document, None, origin)?;
         if let Some(record) = document.external_record() {
             writes.push(Write::put(&ExternalId { key: record.key, document: id })?);
         }
-        let document = StoredDocument::new(document, value.unwrap_or_else(|| json!({})));
+        let document =
+            StoredDocument::seen_by(self.user, document, value.unwrap_or_else(|| json!({})));
         Ok(Written { document, status: WriteStatus::Created, writes })
     }
 
@@ -97,7 +99,7 @@ impl Decider<'_> {
         let is_same_content =
             (update.text.is_none() || update.text == old) && update.origin.file.is_none();
         if is_same_content && is_same_metadata && document.title == before.title {
-            let document = StoredDocument::new(before, metadata);
+            let document = StoredDocument::seen_by(self.user, before, metadata);
             return Ok(Written { document, status: WriteStatus::Unchanged, writes: Vec::new() });
         }
         let origin = update.origin;
@@ -113,7 +115,7 @@ impl Decider<'_> {
             (None, Some(text)) => self.replace_lost_text(&mut document, text, origin).await?,
             (None, None) => self.next_version(&mut document, None, origin)?,
         };
-        let document = StoredDocument::new(document, metadata);
+        let document = StoredDocument::seen_by(self.user, document, metadata);
         Ok(Written { document, status: WriteStatus::Changed, writes })
     }
 
@@ -139,6 +141,9 @@ impl Decider<'_> {
             Ok((RedlineResult { reason, change, ..result("refused", Vec::new()) }, Vec::new()))
         };
         let Some(mut document) = found else { return refused(Unfit::new("not_found")) };
+        if document.access.check(self.user, Action::Edit).is_err() {
+            return refused(Unfit::new("forbidden"));
+        }
         if if_version.is_some() && if_version != version {
             return refused(Unfit::new("version_conflict"));
         }

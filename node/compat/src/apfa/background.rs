@@ -10,6 +10,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use documents::answers::{Draft, has_language_model};
 use protocol::jobs::Blob;
+use protocol::people::UserId;
 use protocol::records::timers::Timer;
 use protocol::records::{Collection, RecordId, RecordKey, Transaction, Write};
 use protocol::{TenantId, Time};
@@ -23,8 +24,9 @@ use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::Json;
 use web::query::{Keyed, NoQuery, key};
+use web::quoted::Quoted;
 use web::records::internal;
-use web::replies::Once;
+use web::replies::{Once, reply_key};
 
 use super::{Advice, advice_of};
 
@@ -41,6 +43,11 @@ struct AdviceRequest {
     answer: Blob,
     /// The answer is extractive, and the language model may still replace it.
     awaits_model: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    user: Option<UserId>,
+    /// The user gets the answer only while it sees these documents.
+    #[serde(default, skip_serializing_if = "Quoted::is_empty")]
+    quoted: Quoted,
 }
 
 impl Collection for AdviceRequest {
@@ -76,12 +83,9 @@ pub(super) async fn start(
     let compute = async |grant| {
         let tenant = caller.tenant;
         let place = app.streams.enter(caller.tenant)?;
-        let id = match (idempotency.key(), body.digests.parsed) {
-            (Some(key), Some(parsed)) => {
-                RecordKey::of_id(app.digest("advice", &[key.as_bytes(), &parsed])?)
-            }
-            _ => RecordKey::of_id(uuid::Uuid::now_v7()),
-        };
+        let user = caller.viewpoint(&app).await?.user_id();
+        let id = reply_key(&app, &caller, "advice", &idempotency, body.digests)?
+            .unwrap_or_else(|| RecordKey::of_id(uuid::Uuid::now_v7()));
         let (admitted, draft) =
             Box::pin(body.value.0.retrieve(&app, &caller, grant, &idempotency, body.digests))
                 .await?;
@@ -99,8 +103,16 @@ pub(super) async fn start(
             let answer = app.system.blobs.put_json(grant, &advice_of(answer)).await?;
             let now = clock::wall();
             let awaits_model = pending.is_some();
-            let request =
-                AdviceRequest { id, created_at: now, updated_at: now, answer, awaits_model };
+            let quoted = admitted.quoted.clone();
+            let request = AdviceRequest {
+                id,
+                created_at: now,
+                updated_at: now,
+                answer,
+                awaits_model,
+                user,
+                quoted,
+            };
             request.store(&app, tenant).await?;
             if let Some(draft) = pending {
                 let app = app.clone();
@@ -129,6 +141,12 @@ pub(super) async fn progress(
 ) -> Result<axum::Json<Value>, Problem> {
     let found = app.find::<AdviceRequest>(caller.tenant, key(path)?).await?;
     let (request, _) = found.ok_or_else(Problem::not_found)?;
+    let viewpoint = caller.viewpoint(&app).await?;
+    if !viewpoint.reaches(request.user.as_ref())
+        || !viewpoint.sees_all(&app, &request.quoted).await?
+    {
+        return Err(Problem::not_found());
+    }
     let blobs = app.system.blobs.of(caller.tenant);
     let (status, percent, result) = if request.is_processing(clock::wall()) {
         ("processing", 0, Value::Null)
@@ -173,8 +191,15 @@ mod tests {
     fn a_question_completes_if_the_model_never_answers() {
         let (id, at) = (RecordKey::constant("a"), Time(0));
         let answer = Blob::plain(protocol::Digest::of("{}"), 2);
-        let request =
-            AdviceRequest { id, created_at: at, updated_at: at, answer, awaits_model: true };
+        let request = AdviceRequest {
+            id,
+            created_at: at,
+            updated_at: at,
+            answer,
+            awaits_model: true,
+            user: None,
+            quoted: Quoted::default(),
+        };
         assert!(request.is_processing(at.plus_ms(ANSWER_WITHIN_MS)));
         assert!(!request.is_processing(at.plus_ms(ANSWER_WITHIN_MS + 1)));
     }

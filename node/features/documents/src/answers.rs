@@ -27,12 +27,15 @@ use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ};
 use web::error::Problem;
 use web::event_stream::{self, StreamPermit};
+use web::grants::Viewpoint;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::query::NoQuery;
+use web::quoted::Quoted;
 use web::records::internal;
 use web::replies::{Keeper, Once, Step};
 
+use self::conversations::Turn;
 use self::events::AnswerEventData;
 use crate::search::{Retrieved, Search, question, tags};
 
@@ -49,6 +52,8 @@ pub use model::LanguageModel;
 
 pub const PASSAGES_DEFAULT: usize = 8;
 const PASSAGES_MAX: usize = 50;
+/// Documents of earlier turns that a turn names. Without a limit, the list would grow with each turn.
+const INHERITED_MAX: usize = 100;
 const NO_ANSWER: &str = "The documents do not say.";
 
 /// The routes of answers, conversations and feedback.
@@ -123,8 +128,9 @@ async fn create(
     }
     let place = app.streams.enter(caller.tenant)?;
     match Box::pin(once.admit()).await? {
-        Step::Compute(keeper) => {
+        Step::Compute(mut keeper) => {
             let (admitted, draft) = retrieve(keeper.grant).await?;
+            keeper.quoted = admitted.quoted.clone();
             Ok(admitted.complete(streamed(draft, keeper, place)))
         }
         Step::Repeat(first, answer) => {
@@ -165,11 +171,15 @@ fn streamed(draft: Draft, keeper: Keeper, place: StreamPermit) -> Response {
 pub struct Draft {
     id: AnswerId,
     app: App,
+    viewpoint: Viewpoint,
     grant: Grant,
     question: String,
     /// The question, or the earlier one that it follows up.
     subject: String,
+    /// The turns that the caller still sees.
     earlier: Vec<ConversationTurn>,
+    /// The documents of these turns.
+    earlier_quoted: Quoted,
     conversation: Option<RecordKey>,
     is_repeated: bool,
     /// The question has a `collection` or a `filter`.
@@ -201,18 +211,23 @@ impl Ask {
         let Self { search, conversation } = self;
         let began = Instant::now();
         let id = feedback::new_id(app, caller.tenant)?;
-        let earlier = match &conversation {
-            Some(name) => conversations::read(app, caller.tenant, name).await?.0,
-            None => Vec::new(),
+        let viewpoint = caller.viewpoint(app).await?;
+        let turns = match &conversation {
+            Some(name) => Box::pin(conversations::visible(app, &viewpoint, name)).await?,
+            None => None,
         };
+        let turns = turns.unwrap_or_default();
+        let earlier_quoted = conversations::quoted_in(&turns);
+        let earlier: Vec<_> = turns.into_iter().map(Turn::shown).collect();
         let question = search.question.clone();
         let is_filtered = !search.tags.is_empty();
         let asked = earlier.iter().map(|turn| turn.question.as_str());
         let subject = answer::subject(asked.chain([question.as_str()]));
         let query = answer::in_context(&question, &subject);
-        let (admitted, found) = Search { question: query, with_outlines: true, ..search }
+        let (mut admitted, found) = Search { question: query, with_outlines: true, ..search }
             .run_counted(app, caller, grant, idempotency, body)
             .await?;
+        admitted.quoted.0.extend(earlier_quoted.0.iter().cloned());
         let is_repeated = admitted.replayed.is_some();
         let conversation = conversation.filter(|_| !is_repeated);
         Ok((
@@ -220,10 +235,12 @@ impl Ask {
             Draft {
                 id,
                 app: app.clone(),
+                viewpoint,
                 grant,
                 question,
                 subject,
                 earlier,
+                earlier_quoted,
                 conversation,
                 is_repeated,
                 is_filtered,
@@ -254,14 +271,33 @@ impl Draft {
             }
         }
         if let Some(name) = &self.conversation {
-            let turn =
-                ConversationTurn { question: self.question.clone(), answer: answer.answer.clone() };
-            if let Err(problem) = conversations::append(&self.app, self.grant, name, turn).await {
+            let turn = Turn {
+                question: self.question.clone(),
+                answer: answer.answer.clone(),
+                quoted: self.quoted_by(&answer),
+            };
+            let appended =
+                conversations::append(&self.app, &self.viewpoint, self.grant, name, turn);
+            if let Err(problem) = Box::pin(appended).await {
                 warn!(code = ?problem.code(), "turn of a conversation not stored");
             }
         }
         answer.timings.total_ms = elapsed();
         answer
+    }
+
+    /// The documents that an answer cites. A sentence of a language model that has no citation may stem from anything
+    /// in its prompt. API keys see all documents, so their answers need no list.
+    fn quoted_by(&self, answer: &CitedAnswer) -> Quoted {
+        if self.viewpoint.user().is_none() {
+            return Quoted::default();
+        }
+        if answer.unsupported.is_empty() {
+            return Quoted(answer.citations.iter().map(|it| it.document_id.clone()).collect());
+        }
+        let mut quoted = self.found.documents();
+        quoted.0.extend(self.earlier_quoted.0.iter().take(INHERITED_MAX).cloned());
+        quoted
     }
 }
 

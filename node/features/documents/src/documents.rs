@@ -8,10 +8,10 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
+use protocol::Digest;
 use protocol::documents::{Change, Unit, Update};
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
-use protocol::{Digest, TenantId};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use utoipa_axum::router::OpenApiRouter;
@@ -20,15 +20,18 @@ use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::Conditions;
 use web::error::Problem;
+use web::grants::Viewpoint;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, Json, WithStored};
 use web::openapi::ProblemResponse;
 use web::query::{Consistency, FromQuery, NoQuery, Parameters, Query, Read, Segments, key};
 
+mod access;
 mod batch;
 mod diff;
 mod export;
 mod fields;
+mod granted;
 pub mod history;
 mod list;
 pub mod redline;
@@ -38,6 +41,7 @@ mod write;
 pub(crate) use fields::collection;
 use fields::{Content, Patch, PutText, check_unconditional};
 pub use fields::{Create, NewText, check_title, metadata, new_id, text};
+pub use granted::{Granted, Redliner};
 pub use list::all;
 pub use store::{change_documents, required_version, stored_document};
 use write::Request;
@@ -56,6 +60,7 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
         .routes(routes!(list::list, create))
         .routes(routes!(get, patch, delete));
     own.routes(routes!(put_text))
+        .merge(access::routes())
         .merge(history::routes())
         .merge(export::routes())
         .merge(redline::routes())
@@ -152,28 +157,29 @@ struct Shown {
         (status = 404, response = ProblemResponse)))]
 async fn get(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    Granted(caller): Granted<JOBS_READ>,
     path: Named,
     Query(Read { query: parts, consistency }): Query<Read<Parts>>,
     conditions: Conditions,
 ) -> Result<Response, Problem> {
     let Segments((id,)) = path?;
-    read(&app, caller.tenant, id, &parts, consistency, &conditions).await
+    read(&app, &caller.viewpoint(&app).await?, id, &parts, consistency, &conditions).await
 }
 
 /// The response with one document.
 pub async fn read(
     app: &App,
-    tenant: TenantId,
+    viewpoint: &Viewpoint,
     id: DocumentId,
     parts: &Parts,
     consistency: Consistency,
     conditions: &Conditions,
 ) -> Result<Response, Problem> {
-    let (document, served) = stored_document(app, tenant, id, consistency).await?;
+    let tenant = viewpoint.tenant;
+    let (document, served) = stored_document(app, viewpoint, id, consistency).await?;
     let metadata = stored_metadata(&app.system.blobs.of(tenant), document.metadata).await;
     let metadata = content_of(id, metadata)?;
-    let mut shown = StoredDocument::new(document.clone(), Value::Null);
+    let mut shown = StoredDocument::seen_by(viewpoint.user(), document.clone(), Value::Null);
     let mut _memory = None;
     let version = parts.version.unwrap_or(document.version);
     if parts.text || version != document.version {
@@ -201,7 +207,7 @@ pub async fn read(
         (status = 404, response = ProblemResponse)))]
 async fn put_text(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    Granted(caller): Granted<JOBS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,
@@ -213,7 +219,7 @@ async fn put_text(
     let is_file = body.value.is_file();
     let change = async |grant| {
         let Content { text, origin, account, .. } = body.value.read(&app, &caller, grant).await?;
-        let if_version = required_version(&app, caller.tenant, id, &conditions).await?;
+        let if_version = required_version(&app, &caller, id, &conditions).await?;
         let update = Update { text: Some(text), origin, ..Update::default() };
         Ok((Change::Update { id, if_version, update }, is_file.then_some(account)))
     };
@@ -230,7 +236,7 @@ async fn put_text(
         (status = 404, response = ProblemResponse)))]
 async fn patch(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    Granted(caller): Granted<JOBS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,
@@ -238,7 +244,7 @@ async fn patch(
     body: Json<Patch>,
 ) -> Result<Response, Problem> {
     let id = key(path)?;
-    let if_version = required_version(&app, caller.tenant, id, &conditions).await?;
+    let if_version = required_version(&app, &caller, id, &conditions).await?;
     let change = Change::Update { id, if_version, update: body.value.0 };
     Request::update(&app, &caller, &idempotency, body.digests).commit(Ok((change, None))).await
 }
@@ -250,7 +256,7 @@ async fn patch(
         (status = 404, response = ProblemResponse)))]
 async fn delete(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    Granted(caller): Granted<JOBS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,
@@ -271,7 +277,7 @@ pub async fn remove(
     body: &impl serde::Serialize,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(idempotency, BodyDigests::of_nothing());
-    let if_version = required_version(app, caller.tenant, id, conditions).await?;
+    let if_version = required_version(app, caller, id, conditions).await?;
     let (written, _) =
         change_documents(app, caller, Change::Delete { id, if_version }, &write, StatusCode::OK)
             .await?;

@@ -8,8 +8,9 @@ mod documents;
 pub mod search;
 
 pub use documents::{
-    Create, NUMBER_MAX, Named, NewText, Parts, all, change_documents, check_title, history,
-    metadata, new_id, read, redline, remove, required_version, store_new, stored_document, text,
+    Create, Granted, NUMBER_MAX, Named, NewText, Parts, Redliner, all, change_documents,
+    check_title, history, metadata, new_id, read, redline, remove, required_version, store_new,
+    stored_document, text,
 };
 
 /// The routes of this crate.

@@ -29,10 +29,12 @@ use utoipa_axum::routes;
 use web::app::{App, CommittedWrite, unanswered};
 use web::auth::{Caller, JOBS_READ};
 use web::error::{Code, Outcome, Problem};
+use web::grants::Viewpoint;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::memory::READ_WAIT;
 use web::query::NoQuery;
+use web::quoted::Quoted;
 use web::reads::{self, Fetched};
 use web::records::internal;
 use web::replies::Once;
@@ -92,6 +94,13 @@ pub struct Retrieved {
     pub outlines: Vec<Outline>,
     pub weights: Vec<(String, f32)>,
     pub encoder: Option<Encoder>,
+}
+
+impl Retrieved {
+    /// The documents of all hits.
+    pub fn documents(&self) -> Quoted {
+        Quoted(self.hits.iter().map(|hit| hit.document_id.clone()).collect())
+    }
 }
 
 /// A [`PassageHit`] with its metadata as it is stored.
@@ -180,19 +189,29 @@ impl Search {
         idempotency: &Idempotency,
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Retrieved), Problem> {
-        let found = Box::pin(self.run(app, grant)).await?;
+        let viewpoint = caller.viewpoint(app).await?;
+        let found = Box::pin(self.run(app, &viewpoint, grant)).await?;
         let write = caller.idempotent_write(idempotency, body);
-        Ok((Box::pin(app.transact(caller, Vec::new(), Vec::new(), &write)).await?, found))
+        let mut written = Box::pin(app.transact(caller, Vec::new(), Vec::new(), &write)).await?;
+        if viewpoint.user().is_some() {
+            written.quoted = found.documents();
+        }
+        Ok((written, found))
     }
 
     /// Finds the passages, orders them, and marks those with an attack.
-    pub async fn run(self, app: &App, grant: Grant) -> Result<Retrieved, Problem> {
+    pub async fn run(
+        self,
+        app: &App,
+        viewpoint: &Viewpoint,
+        grant: Grant,
+    ) -> Result<Retrieved, Problem> {
         let tenant = grant.tenant();
         let mut found = if self.is_reranked {
             let reranker = pairs::reranker(app).await?;
-            Box::pin(self.reranked(app, grant, reranker)).await?
+            Box::pin(self.reranked(app, viewpoint, grant, reranker)).await?
         } else {
-            Box::pin(self.retrieve(app, tenant)).await?
+            Box::pin(self.retrieve(app, viewpoint)).await?
         };
         let passages = found.hits.iter().map(|hit| hit.text.clone()).collect();
         let titles = found.hits.iter().map(|hit| hit.title.clone()).collect();
@@ -206,13 +225,14 @@ impl Search {
     async fn reranked(
         self,
         app: &App,
+        viewpoint: &Viewpoint,
         grant: Grant,
         reranker: Model,
     ) -> Result<Retrieved, Problem> {
         let question = self.question.clone();
         let limit = self.limit;
         let wider = Self { limit: limit.max(RERANKED_MIN), ..self };
-        let found = wider.retrieve(app, grant.tenant()).await?;
+        let found = wider.retrieve(app, viewpoint).await?;
         let mut hits: Vec<_> = found.hits.into_iter().zip(found.outlines).collect();
         let passage = |(hit, outline): &(Hit, Outline)| {
             let title = hit.title.as_deref().unwrap_or_default();
@@ -228,10 +248,11 @@ impl Search {
         Ok(Retrieved { hits, outlines, weights: found.weights, encoder: found.encoder })
     }
 
-    async fn retrieve(self, app: &App, tenant: TenantId) -> Result<Retrieved, Problem> {
+    async fn retrieve(self, app: &App, viewpoint: &Viewpoint) -> Result<Retrieved, Problem> {
+        let tenant = viewpoint.tenant;
         let Self { question, tags, mode, limit, with_outlines, .. } = self;
         let (response, _) =
-            ask_owner(app, tenant, owner::Request::Passages { question, tags, mode, limit })
+            ask_owner(app, viewpoint, owner::Request::Passages { question, tags, mode, limit })
                 .await?;
         let SearchResponse::Passages(Passages { mut passages, weights, encoder }) = response else {
             return Err(internal(()));
@@ -324,11 +345,16 @@ fn is_same_document(a: &PassageMatch, b: &PassageMatch) -> bool {
 
 async fn ask_owner(
     app: &App,
-    tenant: TenantId,
+    viewpoint: &Viewpoint,
     request: owner::Request,
 ) -> Result<(SearchResponse, Served), Problem> {
     app.check_protocol(ProtocolRange::WORKLOADS)?;
-    let Fetched { value: response, served, .. } = app.fetch(reads::search(tenant, request)).await?;
+    let request = match viewpoint.limited_to() {
+        Some(user) => owner::Request::ForUser(user.clone(), Box::new(request)),
+        None => request,
+    };
+    let Fetched { value: response, served, .. } =
+        app.fetch(reads::search(viewpoint.tenant, request)).await?;
     if matches!(response, SearchResponse::Behind) {
         return Err(Problem::new(Code::NotReady)
             .detail("the search index is being built")

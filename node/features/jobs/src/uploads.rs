@@ -30,7 +30,7 @@ use web::query::{NoQuery, Page, Query, Read, Segments};
 use web::signed::{self, Signed};
 
 use crate::uploads::content::{admit_content, receive};
-use crate::uploads::file::stored_file;
+use crate::uploads::file::{by_user, reached_file, stored_file};
 
 mod announce;
 mod changes;
@@ -141,8 +141,9 @@ async fn complete(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
     let Segments((id,)) = path?;
+    let viewpoint = caller.viewpoint(&app).await?;
     for _ in 0..ATTEMPTS_MAX {
-        let (file, version) = arrived_file(&app, caller.tenant, id).await?;
+        let (file, version) = arrived_file(&app, &viewpoint, id).await?;
         let checks = vec![(File::record(id), file.same_content(version))];
         let file = file.completed();
         let written = match app.transact(&caller, checks, vec![file.write()?], &write).await {
@@ -171,7 +172,8 @@ async fn list(
     caller: Caller<JOBS_READ>,
     Query(page): Query<Read<Page>>,
 ) -> Result<Response, Problem> {
-    app.list_records::<File>(caller.tenant, None, page).await
+    let own = caller.viewpoint(&app).await?.limited_to().map(by_user);
+    app.list_records::<File>(caller.tenant, own, page).await
 }
 
 /// One file
@@ -189,6 +191,7 @@ async fn get(
     conditions: Conditions,
 ) -> Result<Response, Problem> {
     let Segments((id,)) = path?;
+    check_reach(&app, &caller, id).await?;
     app.get_record::<File>(caller.tenant, File::record(id).key, consistency, &conditions).await
 }
 
@@ -208,7 +211,26 @@ async fn delete(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
     let Segments((id,)) = path?;
+    if let Err(problem) = check_reach(&app, &caller, id).await {
+        let first = Box::pin(app.replay_or(problem, caller.tenant, &write)).await?;
+        return Ok(
+            first.respond(StatusCode::OK, &DeletedRecord { id: id.to_string(), deleted: true })
+        );
+    }
     let deleted = app.delete_record(&caller, File::record(id), &conditions, &write).await?;
     app.feature::<Uploads>()?.remove_objects(caller.tenant, vec![id]);
     Ok(deleted)
+}
+
+/// 404 for a user who is no admin, unless the file is its own. A file never changes its user.
+async fn check_reach<const S: u8>(
+    app: &App,
+    caller: &Caller<S>,
+    id: FileId,
+) -> Result<(), Problem> {
+    let viewpoint = caller.viewpoint(app).await?;
+    if viewpoint.limited_to().is_some() {
+        reached_file(app, &viewpoint, id).await?;
+    }
+    Ok(())
 }

@@ -121,7 +121,8 @@ async fn page_of(
             "/html",
         ),
         Input::File(id) => {
-            let (file, named) = file_bytes(app, caller.tenant, &id, INPUT_BYTES_MAX).await?;
+            let viewpoint = caller.viewpoint(app).await?;
+            let (file, named) = file_bytes(app, &viewpoint, &id, INPUT_BYTES_MAX).await?;
             let media_type = if named == Some(formats::Format::Html) { "text/html" } else { "" };
             (extractor.bytes(grant, file, media_type, options).await, "/file_id")
         }

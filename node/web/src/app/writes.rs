@@ -5,7 +5,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use protocol::audit::RequestInfo;
-use protocol::documents::{NotProposed, Payload};
+use protocol::documents::{Denial, NotProposed, Payload};
 use protocol::peer::{ChangeRequest, LimitsView, OwnerRequest, OwnerResponse};
 use protocol::records::Transaction;
 use protocol::{Applied, Command, GroupId, NodeId, Outcome, Refusal, Reply, TenantId, nodes};
@@ -15,6 +15,7 @@ use super::{App, RoutedResponse, refused, unanswered};
 use crate::error::{self, Code, Problem};
 use crate::idempotency::IdempotentWrite;
 use crate::limit_headers;
+use crate::quoted::Quoted;
 use crate::served::{IDEMPOTENT_REPLAYED, NotInLog, Served};
 
 impl App {
@@ -150,9 +151,16 @@ impl Proposed {
         let index_in_group = Some(format!("{group}:{index}"));
         let served = Served { index: index_in_group, ..Served::by(owner) };
         match outcome {
-            Ok(reply) => {
-                Ok(CommittedWrite { reply, replayed, group, index, served, limits, audited })
-            }
+            Ok(reply) => Ok(CommittedWrite {
+                reply,
+                replayed,
+                group,
+                index,
+                served,
+                limits,
+                audited,
+                quoted: Quoted::default(),
+            }),
             Err(refusal) => {
                 let problem = refused(refusal).replayed(replayed.is_some());
                 // The context layer writes the audit record of a refusal that has none in the log.
@@ -208,11 +216,29 @@ impl ProposedChange {
         };
         let problem = match reason {
             NotProposed::DiskFull => Problem::new(Code::DiskFull),
+            NotProposed::Denied(Denial::Hidden) => {
+                Problem::new(Code::Conflict).detail("the id of a document is taken")
+            }
+            NotProposed::Denied(denial) => denied(denial),
             NotProposed::TooLarge { what, limit, got } => {
                 Problem::too_large(limit, got).detail(format!("{what}: {got} is more than {limit}"))
             }
         };
         Err(problem.outcome(error::Outcome::NotApplied))
+    }
+}
+
+/// The response to a request that the access of a document does not allow.
+#[must_use]
+pub fn denied(denial: Denial) -> Problem {
+    match denial {
+        Denial::Hidden => Problem::not_found(),
+        Denial::Scope(scope) => Problem::scope_missing(scope.name()),
+        Denial::Role(role) => {
+            let role = api::documents::DocumentRole::from(role).name();
+            Problem::new(Code::ScopeMissing)
+                .detail(format!("the role {role} on the document is missing"))
+        }
     }
 }
 
@@ -225,6 +251,8 @@ pub struct CommittedWrite {
     pub group: GroupId,
     /// Index of the log entry of the write.
     pub index: u64,
+    /// The documents that the response to a user quotes. A kept response names them.
+    pub quoted: Quoted,
     served: Served,
     /// The remaining limits after a counted request.
     limits: Option<Box<LimitsView>>,
@@ -252,6 +280,9 @@ impl CommittedWrite {
             limit_headers::announce(response.headers_mut(), left, self.replayed.is_some());
         }
         response.extensions_mut().insert(self.served);
+        if !self.quoted.is_empty() {
+            response.extensions_mut().insert(self.quoted);
+        }
         if !self.audited {
             response.extensions_mut().insert(NotInLog);
         }

@@ -1,4 +1,5 @@
-//! `/v1/conversations`: the last questions and answers under a name that the client chooses.
+//! `/v1/conversations`: the last questions and answers under a name that the client chooses. Each user has
+//! names of its own, and the API keys of a tenant share theirs.
 
 use actors::admission::Grant;
 use api::List;
@@ -6,23 +7,26 @@ use api::records::DeletedRecord;
 use api::search::ConversationTurn;
 use axum::Json;
 use axum::extract::State;
+use axum::http::StatusCode;
 use axum::response::Response;
+use protocol::Time;
 use protocol::jobs::Blob;
+use protocol::people::UserId;
 use protocol::records::timers::Timer;
-use protocol::records::{Collection, RecordId, RecordKey};
-use protocol::{TenantId, Time};
+use protocol::records::{Check, Collection, RecordId, RecordKey, Write};
 use serde::{Deserialize, Serialize};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
-use web::conditions::Conditions;
 use web::error::Problem;
+use web::grants::{Viewpoint, user_key};
 use web::idempotency::Idempotency;
 use web::json::BodyDigests;
 use web::openapi::ProblemResponse;
 use web::optimistic::{contended, replacing};
 use web::query::{NoQuery, Segments};
+use web::quoted::Quoted;
 
 const ONE: &str = "/v1/conversations/{name}";
 const TURNS_KEPT: usize = 10;
@@ -41,8 +45,25 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 #[derive(Debug, Serialize, Deserialize)]
 struct Conversation {
     name: RecordKey,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    user: Option<UserId>,
     turns: Blob,
     until: Time,
+}
+
+/// A stored question with its answer.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Turn {
+    pub(super) question: String,
+    pub(super) answer: String,
+    #[serde(default, skip_serializing_if = "Quoted::is_empty")]
+    pub(super) quoted: Quoted,
+}
+
+impl Turn {
+    pub(super) fn shown(self) -> ConversationTurn {
+        ConversationTurn { question: self.question, answer: self.answer }
+    }
 }
 
 impl Collection for Conversation {
@@ -51,7 +72,7 @@ impl Collection for Conversation {
     const RECORDS_MAX: u64 = 1_000_000;
 
     fn key(&self) -> RecordKey {
-        self.name.clone()
+        key_of(self.user.as_ref(), &self.name)
     }
 
     fn blobs(&self) -> Vec<Blob> {
@@ -63,13 +84,36 @@ impl Collection for Conversation {
     }
 }
 
-/// The turns of a conversation, and the version of its record.
-pub(super) async fn read(
+fn key_of(user: Option<&UserId>, name: &RecordKey) -> RecordKey {
+    user.map_or_else(|| name.clone(), |user| user_key(user, name.as_str()))
+}
+
+/// The documents that some turns quote.
+pub(super) fn quoted_in(turns: &[Turn]) -> Quoted {
+    Quoted(turns.iter().flat_map(|turn| &turn.quoted.0).cloned().collect())
+}
+
+/// The turns that quote no hidden document; `None` if the caller has no such conversation.
+pub(super) async fn visible(
     app: &App,
-    tenant: TenantId,
+    viewpoint: &Viewpoint,
     name: &RecordKey,
-) -> Result<(Vec<ConversationTurn>, u64), Problem> {
-    let Some((Conversation { turns, .. }, version)) = app.find(tenant, name.clone()).await? else {
+) -> Result<Option<Vec<Turn>>, Problem> {
+    let (mut turns, version) = read(app, viewpoint, name).await?;
+    let hidden = viewpoint.hidden(app, quoted_in(&turns)).await?;
+    turns.retain(|turn| turn.quoted.0.is_disjoint(&hidden.0));
+    Ok((version != 0).then_some(turns))
+}
+
+/// All turns of a conversation, and the version of its record.
+async fn read(
+    app: &App,
+    viewpoint: &Viewpoint,
+    name: &RecordKey,
+) -> Result<(Vec<Turn>, u64), Problem> {
+    let tenant = viewpoint.tenant;
+    let key = key_of(viewpoint.user_id().as_ref(), name);
+    let Some((Conversation { turns, .. }, version)) = app.find(tenant, key).await? else {
         return Ok((Vec::new(), 0));
     };
     // With lost turns, the conversation begins again.
@@ -79,18 +123,21 @@ pub(super) async fn read(
 
 pub(super) async fn append(
     app: &App,
+    viewpoint: &Viewpoint,
     grant: Grant,
     name: &RecordKey,
-    turn: ConversationTurn,
+    turn: Turn,
 ) -> Result<(), Problem> {
     let tenant = grant.tenant();
     for _ in 0..ATTEMPTS_MAX {
-        let (mut turns, version) = read(app, tenant, name).await?;
+        let (mut turns, version) = read(app, viewpoint, name).await?;
         turns.push(turn.clone());
         let kept = &turns[turns.len().saturating_sub(TURNS_KEPT)..];
         let turns = app.system.blobs.put_json(grant, &kept).await?;
         let until = actors::clock::wall().plus_ms(KEPT_MS);
-        let transaction = replacing(&Conversation { name: name.clone(), turns, until }, version)?;
+        let user = viewpoint.user_id();
+        let transaction =
+            replacing(&Conversation { name: name.clone(), user, turns, until }, version)?;
         let proposed = app.propose_transaction(tenant, transaction).await?;
         if !proposed.is_changed() {
             return proposed.written().map(drop);
@@ -110,10 +157,10 @@ async fn get(
     path: Named,
     _: NoQuery,
 ) -> Result<Json<List<ConversationTurn>>, Problem> {
-    match read(&app, caller.tenant, &path?.0.0).await? {
-        (_, 0) => Err(Problem::not_found()),
-        (turns, _) => Ok(Json(List::new(turns, None))),
-    }
+    let Segments((name,)) = path?;
+    let viewpoint = caller.viewpoint(&app).await?;
+    let turns = visible(&app, &viewpoint, &name).await?.ok_or_else(Problem::not_found)?;
+    Ok(Json(List::new(turns.into_iter().map(Turn::shown).collect(), None)))
 }
 
 /// Delete a conversation
@@ -129,11 +176,10 @@ async fn delete(
     idempotency: Idempotency,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
-    app.delete_record(
-        &caller,
-        RecordId::of::<Conversation>(path?.0.0),
-        &Conditions::default(),
-        &write,
-    )
-    .await
+    let Segments((name,)) = path?;
+    let user = caller.viewpoint(&app).await?.user_id();
+    let id = RecordId::of::<Conversation>(key_of(user.as_ref(), &name));
+    let checks = vec![(id.clone(), Check::Exists)];
+    let written = app.transact(&caller, checks, vec![Write::Delete(id)], &write).await?;
+    Ok(written.respond(StatusCode::OK, &DeletedRecord { id: name.to_string(), deleted: true }))
 }

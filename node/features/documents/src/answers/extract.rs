@@ -100,7 +100,7 @@ impl Draft {
         if self.is_filtered || self.found.hits.is_empty() {
             return 0;
         }
-        match Box::pin(indexes::status(&self.app, self.grant.tenant())).await {
+        match Box::pin(indexes::status(&self.app, &self.viewpoint)).await {
             Ok(all) => all.first().map_or(0, |text| text.passages),
             Err(problem) => {
                 warn!(code = ?problem.code(), "an answer ignores the size of the index");

@@ -8,6 +8,7 @@ use api::records::{DeletedRecord, Resource, Versioned};
 use axum::extract::State;
 use axum::response::Response;
 use protocol::id::AnswerId;
+use protocol::people::UserId;
 use protocol::records::timers::Timer;
 use protocol::records::{Collection, IndexEntry, RecordId, RecordKey};
 use protocol::{TenantId, Time};
@@ -18,6 +19,7 @@ use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::Conditions;
 use web::error::Problem;
+use web::grants::{Viewpoint, user_entry};
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
@@ -64,6 +66,9 @@ struct Feedback {
     rating: Rating,
     comment: Option<String>,
     expires_at: Time,
+    /// A comment may quote a restricted document, so other users who are no admins do not see it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    user: Option<UserId>,
 }
 
 impl Collection for Feedback {
@@ -76,7 +81,11 @@ impl Collection for Feedback {
     }
 
     fn indexes(&self) -> Vec<IndexEntry> {
-        vec![by_rating(self.rating)]
+        let own = self
+            .user
+            .iter()
+            .flat_map(|user| [None, Some(self.rating)].map(|rating| by_user(user, rating)));
+        own.chain([by_rating(self.rating)]).collect()
     }
 
     fn timer(&self) -> Option<Timer> {
@@ -88,11 +97,27 @@ fn by_rating(rating: Rating) -> IndexEntry {
     IndexEntry { index: RecordKey::constant("rating"), value: RecordKey::constant(rating.name()) }
 }
 
+fn by_user(user: &UserId, rating: Option<Rating>) -> IndexEntry {
+    user_entry(user, rating.map_or("", Rating::name))
+}
+
+/// 404 if an answer has feedback that the caller does not see.
+async fn check_reach(app: &App, viewpoint: &Viewpoint, id: AnswerId) -> Result<(), Problem> {
+    if viewpoint.limited_to().is_some()
+        && let Some((other, _)) =
+            app.find::<Feedback>(viewpoint.tenant, RecordKey::of_id(id)).await?
+        && !viewpoint.reaches(other.user.as_ref())
+    {
+        return Err(Problem::not_found());
+    }
+    Ok(())
+}
+
 impl Resource for Feedback {
     type Shown = api::feedback::Feedback;
 
     fn show(self, versioned: Versioned) -> Self::Shown {
-        let Self { answer_id, rating, comment, expires_at } = self;
+        let Self { answer_id, rating, comment, expires_at, .. } = self;
         let answer_id = answer_id.to_string();
         let expires_at = expires_at.to_string();
         api::feedback::Feedback { answer_id, rating, comment, expires_at, versioned }
@@ -150,7 +175,10 @@ async fn create(
     let Request { rating, comment } = body.value;
     let id = key(path)?;
     let expires_at = expiry(&app, caller.tenant, id)?;
-    let feedback = Feedback { answer_id: RecordKey::of_id(id), rating, comment, expires_at };
+    let viewpoint = caller.viewpoint(&app).await?;
+    check_reach(&app, &viewpoint, id).await?;
+    let user = viewpoint.user_id();
+    let feedback = Feedback { answer_id: RecordKey::of_id(id), rating, comment, expires_at, user };
     app.put_record(&caller, feedback, &Conditions::default(), &write).await
 }
 
@@ -164,7 +192,9 @@ async fn list(
     Query(Read { query: Listing { rating, page }, consistency }): Query<Read<Listing>>,
 ) -> Result<Response, Problem> {
     let page = Read { query: page, consistency };
-    app.list_records::<Feedback>(caller.tenant, rating.map(by_rating), page).await
+    let viewpoint = caller.viewpoint(&app).await?;
+    let own = viewpoint.limited_to().map(|user| by_user(user, rating));
+    app.list_records::<Feedback>(caller.tenant, own.or_else(|| rating.map(by_rating)), page).await
 }
 
 /// Delete the feedback on an answer
@@ -180,6 +210,8 @@ async fn delete(
     idempotency: Idempotency,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
-    let id = RecordId::of::<Feedback>(RecordKey::of_id(key(path)?));
+    let answer = key(path)?;
+    check_reach(&app, &caller.viewpoint(&app).await?, answer).await?;
+    let id = RecordId::of::<Feedback>(RecordKey::of_id(answer));
     app.delete_record(&caller, id, &Conditions::default(), &write).await
 }

@@ -16,13 +16,14 @@ use protocol::documents::{Document, File};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
-use web::auth::{Caller, JOBS_READ};
+use web::auth::JOBS_READ;
 use web::error::Problem;
 use web::memory::{self, READ_WAIT};
 use web::openapi::{Binary, ProblemResponse};
 use web::query::{Consistency, FromQuery, Parameters, Query};
 use web::records::internal;
 
+use super::granted::Granted;
 use super::history::DIFFS;
 use super::{NUMBER_MAX, Named, content_of, stored_document};
 
@@ -81,13 +82,14 @@ pub(super) fn routes() -> OpenApiRouter<App> {
         (status = 404, response = ProblemResponse), (status = 422, response = ProblemResponse)))]
 async fn get(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    Granted(caller): Granted<JOBS_READ>,
     path: Named,
     Query(wanted): Query<Wanted>,
 ) -> Result<Response, Problem> {
     let tenant = caller.tenant;
+    let viewpoint = caller.viewpoint(&app).await?;
     let (document, served) =
-        stored_document(&app, tenant, path?.0.0, Consistency::Linearizable).await?;
+        stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
     let to = wanted.to.unwrap_or(document.version);
     if wanted.from.max(wanted.to) > Some(document.version) {
         return Err(Problem::not_found());

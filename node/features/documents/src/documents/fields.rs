@@ -132,7 +132,10 @@ impl PutText {
             (Some(text), None, _) => {
                 FileText { name: None, text, account: Account::default(), docx: None }
             }
-            (None, Some(id), Some(grant)) => Box::pin(file_text(app, grant, &id)).await?,
+            (None, Some(id), Some(grant)) => {
+                let viewpoint = caller.viewpoint(app).await?;
+                Box::pin(file_text(app, &viewpoint, grant, &id)).await?
+            }
             _ => return Err(Problem::invalid("/text", "either text or file_id is required")),
         };
         caller.check_size(1, text.len() as u64)?;

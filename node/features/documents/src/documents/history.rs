@@ -27,6 +27,7 @@ use web::openapi::ProblemResponse;
 use web::query::{Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Segments};
 use web::records::internal;
 
+use super::granted::Granted;
 use super::redline::CHANGES_MAX;
 use super::write::Request;
 use super::{NUMBER_MAX, Named, content_of, store};
@@ -91,7 +92,7 @@ pub async fn text_at(
         (status = 404, response = ProblemResponse)))]
 async fn versions(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    Granted(caller): Granted<JOBS_READ>,
     path: Named,
     Query(read): Query<Read<Page>>,
 ) -> Result<Response, Problem> {
@@ -113,7 +114,8 @@ pub async fn version_page(
         .and_then(|bytes| bytes.try_into().ok())
         .map(u64::from_be_bytes);
     let Segments((id,)) = path?;
-    let (document, _) = stored_document(app, caller.tenant, id, consistency).await?;
+    let viewpoint = caller.viewpoint(app).await?;
+    let (document, _) = stored_document(app, &viewpoint, id, consistency).await?;
     let after =
         after.unwrap_or(if page.order == Order::Ascending { 0 } else { document.version + 1 });
     let query =
@@ -160,13 +162,14 @@ impl FromQuery for Compared {
         (status = 404, response = ProblemResponse)))]
 async fn diff(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    Granted(caller): Granted<JOBS_READ>,
     path: Named,
     Query(Compared { from, to, unit }): Query<Compared>,
 ) -> Result<Response, Problem> {
     let turn = DIFFS.take(caller.tenant, 1, READ_WAIT).await?;
+    let viewpoint = caller.viewpoint(&app).await?;
     let (document, served) =
-        stored_document(&app, caller.tenant, path?.0.0, Consistency::Linearizable).await?;
+        stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
     let to = to.unwrap_or(document.version);
     // The turn bounds the memory of both texts.
     let old = text_at(&app, caller.tenant, &document, from.unwrap_or(to - 1).max(1)).await?.text;
@@ -198,7 +201,7 @@ impl FromShape for Restore {
         (status = 404, response = ProblemResponse)))]
 async fn restore(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    Granted(caller): Granted<JOBS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,
@@ -208,7 +211,8 @@ async fn restore(
     let tenant = caller.tenant;
     let id = path?.0.0;
     let version = body.value.0;
-    let earlier = match stored_document(&app, tenant, id, Consistency::Linearizable).await {
+    let viewpoint = caller.viewpoint(&app).await?;
+    let earlier = match stored_document(&app, &viewpoint, id, Consistency::Linearizable).await {
         Ok((document, _)) => Box::pin(text_at(&app, tenant, &document, version)).await,
         Err(problem) => Err(problem),
     };
@@ -217,7 +221,7 @@ async fn restore(
         Ok(earlier) => earlier,
         Err(problem) => return request.commit(Err(problem)).await,
     };
-    let if_version = required_version(&app, tenant, id, &conditions).await?;
+    let if_version = required_version(&app, &caller, id, &conditions).await?;
     let update = Update { text: Some(text), ..Update::default() };
     request.commit(Ok((Change::Update { id, if_version, update }, None))).await
 }

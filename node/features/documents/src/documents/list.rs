@@ -6,7 +6,6 @@ use api::documents::StoredDocument;
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
-use protocol::TenantId;
 use protocol::documents::{Document, ExternalId};
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
@@ -15,12 +14,13 @@ use serde_json::Value;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
 use web::error::{Code, Problem};
+use web::grants::Viewpoint;
 use web::json::WithStored;
 use web::memory::{self, PAGE_BYTES_MAX};
 use web::query::{Consistency, FromQuery, Order, PAGE_LIMIT_MAX, Page, Parameters, Query, Read};
 use web::served::Served;
 
-use super::store::{self, values};
+use super::store::{self, visible_documents};
 use super::{ALL, stored_metadata};
 
 /// Pages of records that one page of a list looks through for a title.
@@ -68,7 +68,8 @@ pub(super) async fn list(
     let scope = caller.tenant.to_string();
     let after = listing.page.after(&cursors, &scope, ALL)?.and_then(|bytes| bytes.try_into().ok());
     let after = after.map(|bytes| DocumentId(u128::from_be_bytes(bytes)));
-    let mut found = listing.scan(&app, caller.tenant, after, consistency).await?;
+    let viewpoint = caller.viewpoint(&app).await?;
+    let mut found = listing.scan(&app, &viewpoint, after, consistency).await?;
     let bytes = found.cut_to_page(listing.page.limit);
     let next = found.last.map(|id| listing.page.next(&cursors, &scope, ALL, &id.0.to_be_bytes()));
     let _memory = memory::for_read(caller.tenant, bytes).await?;
@@ -77,7 +78,7 @@ pub(super) async fn list(
     for document in found.documents {
         // Lost metadata is `null`, so that the client can still find and delete the document.
         let metadata = unless_lost(stored_metadata(&blobs, document.metadata).await)?;
-        let document = StoredDocument::new(document, Value::Null);
+        let document = StoredDocument::seen_by(viewpoint.user(), document, Value::Null);
         shown.push(WithStored::new(document, "metadata", metadata));
     }
     Ok((found.served.map(Extension), axum::Json(List::new(shown, next))).into_response())
@@ -88,12 +89,12 @@ impl Listing {
     async fn scan(
         &self,
         app: &App,
-        tenant: TenantId,
+        viewpoint: &Viewpoint,
         after: Option<DocumentId>,
         consistency: Consistency,
     ) -> Result<Found, Problem> {
         if let Some(external_id) = &self.external_id {
-            return self.look_up(app, tenant, external_id, consistency).await;
+            return self.look_up(app, viewpoint, external_id, consistency).await;
         }
         let mut found = Found { documents: Vec::new(), last: after, served: None };
         for _ in 0..PAGES_SCANNED_MAX {
@@ -102,7 +103,7 @@ impl Listing {
             let after = found.last.map(Document::record);
             let mut query = store::query::<Document>(after, limit, self.page.order);
             query.index = self.collection.clone().map(Document::in_collection);
-            let rows = values::<Document>(app, tenant, query, consistency).await?;
+            let rows = visible_documents(app, viewpoint, query, consistency).await?;
             found.last = rows.values.last().filter(|_| rows.has_more).map(|last| last.id);
             found.served = Some(rows.served);
             found.documents.extend(rows.values.into_iter().filter(|row| self.matches(row)));
@@ -116,14 +117,16 @@ impl Listing {
     async fn look_up(
         &self,
         app: &App,
-        tenant: TenantId,
+        viewpoint: &Viewpoint,
         external_id: &str,
         consistency: Consistency,
     ) -> Result<Found, Problem> {
         let mut found = Found { documents: Vec::new(), last: None, served: None };
         let key = ExternalId::record(self.collection.as_ref(), external_id).key;
-        let Some((entry, _)) = app.find::<ExternalId>(tenant, key).await? else { return Ok(found) };
-        match store::stored_document(app, tenant, entry.document, consistency).await {
+        let Some((entry, _)) = app.find::<ExternalId>(viewpoint.tenant, key).await? else {
+            return Ok(found);
+        };
+        match store::stored_document(app, viewpoint, entry.document, consistency).await {
             Ok((document, served)) => {
                 found.served = Some(served);
                 found.documents.extend(Some(document).filter(|it| self.matches(it)));
@@ -167,16 +170,17 @@ impl Found {
     }
 }
 
-/// All documents of a tenant, for clients that know no pages. More than 10,000 are refused.
+/// All documents that exist for a caller, for clients that know no pages. More than 10,000 are refused.
 pub async fn all(app: &App, caller: &Caller<JOBS_READ>) -> Result<Vec<Document>, Problem> {
     const MAX: usize = PAGES_SCANNED_MAX * PAGE_LIMIT_MAX;
     let _memory = memory::for_read(caller.tenant, PAGE_BYTES_MAX).await?;
+    let viewpoint = caller.viewpoint(app).await?;
     let mut all: Vec<Document> = Vec::new();
     while all.len() < MAX {
         let after = all.last().map(|last| Document::record(last.id));
         let query =
             store::query::<Document>(after, PAGE_LIMIT_MAX.min(MAX - all.len()), Order::Ascending);
-        let rows = values(app, caller.tenant, query, Consistency::Linearizable).await?;
+        let rows = visible_documents(app, &viewpoint, query, Consistency::Linearizable).await?;
         all.extend(rows.values);
         if !rows.has_more {
             return Ok(all);

@@ -11,7 +11,6 @@ use protocol::documents::{
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
-use web::auth::{Caller, JOBS_WRITE};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Item, Json, Object, request_schemas};
@@ -19,6 +18,7 @@ use web::query::NoQuery;
 
 use super::NUMBER_MAX;
 use super::fields::remark;
+use super::granted::Redliner;
 use crate::documents::store::change_documents;
 
 pub const DOCUMENTS_MAX: usize = 100;
@@ -156,14 +156,17 @@ pub fn placed(changes: Vec<Asked>, pointer: &str) -> Result<Vec<(Place, String)>
 
 /// Replace ranges or quoted texts in documents
 #[utoipa::path(post, path = "/v1/documents/redline", tag = "documents", operation_id = "documents_redline",
+    request_body = Body,
     responses((status = 200, description = "Each document got all its changes or none", body = RedlineResults)))]
 async fn redline(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    redliner: Redliner,
     _: NoQuery,
     idempotency: Idempotency,
-    body: Json<Body>,
+    body: Result<Json<Body>, Problem>,
 ) -> Result<Response, Problem> {
+    let body = redliner.or_missing_scope(body)?;
+    let Redliner(caller) = redliner;
     let write = caller.idempotent_write(&idempotency, body.digests);
     caller.check_size(body.value.documents.len(), body.digests.bytes)?;
     let mut documents: Vec<Redline> = Vec::new();

@@ -13,8 +13,9 @@ use web::app::{App, CommittedWrite, ProposedChange};
 use web::auth::{Caller, JOBS_WRITE};
 use web::conditions::Conditions;
 use web::error::{Code, Outcome, Problem};
+use web::grants::Viewpoint;
 use web::idempotency::IdempotentWrite;
-use web::query::{Consistency, Order};
+use web::query::{Consistency, Order, PAGE_LIMIT_MAX};
 use web::reads::{self, Fetched};
 use web::records::internal;
 use web::served::Served;
@@ -44,26 +45,58 @@ pub(super) fn query<C: Collection>(
     }
 }
 
-/// The current version of a document; 404 if there is none.
+/// The current version of a document; 404 if there is none, or if it is hidden.
 pub async fn stored_document(
     app: &App,
-    tenant: TenantId,
+    viewpoint: &Viewpoint,
     id: DocumentId,
     consistency: Consistency,
 ) -> Result<(Document, Served), Problem> {
-    let (record, served) = app.record(tenant, Document::record(id), consistency).await?;
-    Ok((record.value().map_err(internal)?, served))
+    let consistency = viewpoint.consistency(consistency);
+    let (record, served) = app.record(viewpoint.tenant, Document::record(id), consistency).await?;
+    let document = record.value().map_err(internal)?;
+    if viewpoint.sees(&document) { Ok((document, served)) } else { Err(Problem::not_found()) }
+}
+
+/// A page of the documents that exist for a caller. Neither its length nor `has_more` depends on hidden ones, so it
+/// reads past all of them.
+pub(super) async fn visible_documents(
+    app: &App,
+    viewpoint: &Viewpoint,
+    mut query: records::Query,
+    consistency: Consistency,
+) -> Result<Values<Document>, Problem> {
+    let tenant = viewpoint.tenant;
+    let consistency = viewpoint.consistency(consistency);
+    if viewpoint.limited_to().is_none() {
+        return values(app, tenant, query, consistency).await;
+    }
+    let limit = query.limit as usize;
+    let mut visible = Vec::new();
+    query.limit += 1;
+    loop {
+        let rows = values::<Document>(app, tenant, query.clone(), consistency).await?;
+        query.after = rows.values.last().map(|last| Document::record(last.id));
+        query.limit = PAGE_LIMIT_MAX as u32;
+        visible.extend(rows.values.into_iter().filter(|document| viewpoint.sees(document)));
+        let has_more = visible.len() > limit;
+        if has_more || !rows.has_more {
+            visible.truncate(limit);
+            return Ok(Values { values: visible, has_more, served: rows.served });
+        }
+    }
 }
 
 /// The version to which the headers of a request bind the change of a document.
 pub async fn required_version(
     app: &App,
-    tenant: TenantId,
+    caller: &Caller<JOBS_WRITE>,
     id: DocumentId,
     conditions: &Conditions,
 ) -> Result<Option<u64>, Problem> {
     let now = async {
-        match stored_document(app, tenant, id, Consistency::Linearizable).await {
+        let viewpoint = caller.viewpoint(app).await?;
+        match stored_document(app, &viewpoint, id, Consistency::Linearizable).await {
             Err(problem) if problem.code() == Code::NotFound => Ok(None),
             found => Ok(Some(found?.0.version)),
         }
@@ -81,10 +114,16 @@ pub async fn change_documents(
 ) -> Result<(CommittedWrite, Changed), Problem> {
     app.check_protocol(change.protocol())?;
     let blobs = app.system.blobs.of(caller.tenant);
-    let json = serde_json::to_vec(&change).map_err(internal)?;
-    let stores_nothing =
-        matches!(change, Change::Delete { .. } | Change::Redline { is_dry_run: true, .. });
+    let stores_nothing = matches!(
+        change,
+        Change::Delete { .. } | Change::Share { .. } | Change::Redline { is_dry_run: true, .. }
+    );
     let demand = storing(change.bytes());
+    let change = match caller.viewpoint(app).await?.user() {
+        Some(user) => Change::ByUser(Box::new(user.clone()), Box::new(change)),
+        None => change,
+    };
+    let json = serde_json::to_vec(&change).map_err(internal)?;
     drop(change);
     let change = if json.len() <= CHANGE_INLINE_MAX {
         // The owner admits the change before it stores anything.

@@ -6,13 +6,14 @@ use api::search::IndexStatus;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use protocol::Name;
 use protocol::documents::search::{self as owner, DEFAULT_ENCODER, Encoder, Generations};
-use protocol::{Name, TenantId};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::error::{Code, Outcome, Problem};
+use web::grants::Viewpoint;
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{Empty, FromShape, Json, Object, request_schemas};
 use web::model_choice;
@@ -25,8 +26,8 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 }
 
 /// The text index first, then the generations of the vector index.
-pub async fn status(app: &App, tenant: TenantId) -> Result<Vec<IndexStatus>, Problem> {
-    match super::ask_owner(app, tenant, owner::Request::Status).await? {
+pub async fn status(app: &App, viewpoint: &Viewpoint) -> Result<Vec<IndexStatus>, Problem> {
+    match super::ask_owner(app, viewpoint, owner::Request::Status).await? {
         (SearchResponse::Status(all), _) => Ok(all),
         _ => Err(internal(())),
     }
@@ -40,7 +41,8 @@ async fn list(
     caller: Caller<JOBS_READ>,
     _: NoQuery,
 ) -> Result<axum::Json<List<IndexStatus>>, Problem> {
-    Ok(axum::Json(List::new(status(&app, caller.tenant).await?, None)))
+    let viewpoint = caller.viewpoint(&app).await?;
+    Ok(axum::Json(List::new(status(&app, &viewpoint).await?, None)))
 }
 
 /// Body of a request to rebuild the vector index, with the name of the encoder if it chooses one.
@@ -106,6 +108,7 @@ async fn start(
     chosen: Option<(String, Encoder)>,
     write: &IdempotentWrite,
 ) -> Result<Response, Problem> {
+    let viewpoint = caller.viewpoint(app).await?;
     let decide = || async {
         let (now, read) =
             app.find::<Generations>(caller.tenant, Generations::record().key).await?.unzip();
@@ -126,7 +129,6 @@ async fn start(
     };
     let (written, ()) =
         app.commit_decision(caller, write, (StatusCode::ACCEPTED, Cost::Units(0)), decide).await?;
-    let all =
-        status(app, caller.tenant).await.map_err(|problem| problem.outcome(Outcome::Unknown))?;
+    let all = status(app, &viewpoint).await.map_err(|problem| problem.outcome(Outcome::Unknown))?;
     Ok(written.respond(StatusCode::ACCEPTED, &List::new(all, None)))
 }

@@ -9,12 +9,12 @@ use api::search::Occurrence;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
+use protocol::codec;
 use protocol::documents::Unit;
 use protocol::documents::search::{self as owner, Match, Tag};
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
 use protocol::versions::ProtocolRange;
-use protocol::{TenantId, codec};
 use search::IsLate;
 use search::query::Syntax;
 use utoipa_axum::router::OpenApiRouter;
@@ -22,6 +22,7 @@ use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
 use web::error::Problem;
+use web::grants::Viewpoint;
 use web::memory::PAGE_BYTES_MAX;
 use web::openapi::ProblemResponse;
 use web::query::{Consistency, FromQuery, Order, PAGE_LIMIT_MAX, Page, Parameters, Query};
@@ -29,7 +30,7 @@ use web::records::internal;
 use web::served::Served;
 
 use super::{INLINE_BYTES_MAX, in_text};
-use crate::documents::{Named, stored_document};
+use crate::documents::{Granted, Named, stored_document};
 
 const BUFFER_MAX: u64 = 1_000;
 /// A page ends after this many bytes of text were read, each document counting as at least [`INLINE_BYTES_MAX`].
@@ -121,7 +122,7 @@ async fn in_all(
     caller: Caller<JOBS_READ>,
     Query(query): Query<Paged>,
 ) -> Result<Response, Problem> {
-    respond(&app, caller.tenant, Ok(None), query).await
+    respond(&app, &caller.viewpoint(&app).await?, Ok(None), query).await
 }
 
 /// Find words in one document
@@ -131,26 +132,26 @@ async fn in_all(
         (status = 404, response = ProblemResponse)))]
 async fn in_one(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    Granted(caller): Granted<JOBS_READ>,
     path: Named,
     Query(query): Query<Paged>,
 ) -> Result<Response, Problem> {
-    respond(&app, caller.tenant, path.map(|path| Some(path.0.0)), query).await
+    respond(&app, &caller.viewpoint(&app).await?, path.map(|path| Some(path.0.0)), query).await
 }
 
 async fn respond(
     app: &App,
-    tenant: TenantId,
+    viewpoint: &Viewpoint,
     within: Result<Option<DocumentId>, Problem>,
     Paged(find, page): Paged,
 ) -> Result<Response, Problem> {
     let cursors = app.cursors()?;
-    let scope = tenant.to_string();
+    let scope = viewpoint.tenant.to_string();
     let list = format!("search {:?}", within.as_ref().ok());
     let from =
         page.after(&cursors, &scope, &list)?.and_then(|position| codec::decode(&position).ok());
     let Found { hits, next, served } =
-        find.run(app, tenant, within?, from.unwrap_or_default(), page.limit).await?;
+        find.run(app, viewpoint, within?, from.unwrap_or_default(), page.limit).await?;
     let next = next
         .and_then(|next| codec::encode(&next).ok())
         .map(|next| page.next(&cursors, &scope, &list, &next));
@@ -162,17 +163,17 @@ impl Find {
     pub async fn first(
         &self,
         app: &App,
-        tenant: TenantId,
+        viewpoint: &Viewpoint,
         within: Option<DocumentId>,
         limit: usize,
     ) -> Result<Found, Problem> {
-        self.run(app, tenant, within, Position::default(), limit).await
+        self.run(app, viewpoint, within, Position::default(), limit).await
     }
 
     async fn run(
         &self,
         app: &App,
-        tenant: TenantId,
+        viewpoint: &Viewpoint,
         within: Option<DocumentId>,
         (mut rank, mut skip): Position,
         limit: usize,
@@ -183,7 +184,7 @@ impl Find {
         let mut time = CpuTime::OF_SEARCH;
         let mut page_bytes = 0;
         loop {
-            let (documents, served) = self.rank(app, tenant, within, rank..rank + batch).await?;
+            let (documents, served) = self.rank(app, viewpoint, within, rank..rank + batch).await?;
             found.served = Some(served);
             for &document in &documents {
                 if read > READ_BYTES_MAX {
@@ -191,9 +192,13 @@ impl Find {
                 }
                 let numbers = skip..skip + limit - found.hits.len() + 1;
                 let find = self.clone();
-                let hits = in_text(app, tenant, document.text, &mut time, move |text, is_late| {
-                    find.hits(document, text, numbers, is_late)
-                });
+                let hits = in_text(
+                    app,
+                    viewpoint.tenant,
+                    document.text,
+                    &mut time,
+                    move |text, is_late| find.hits(document, text, numbers, is_late),
+                );
                 let hits = match (hits.await?, within) {
                     (None, Some(id)) => return Err(Problem::content_lost(id)),
                     (hits, _) => hits.unwrap_or_default(),
@@ -219,13 +224,13 @@ impl Find {
     async fn rank(
         &self,
         app: &App,
-        tenant: TenantId,
+        viewpoint: &Viewpoint,
         within: Option<DocumentId>,
         ranks: Range<usize>,
     ) -> Result<(Vec<Match>, Served), Problem> {
         if let Some(id) = within {
             let (document, served) =
-                stored_document(app, tenant, id, Consistency::Linearizable).await?;
+                stored_document(app, viewpoint, id, Consistency::Linearizable).await?;
             let is_wanted = self.collection.is_none() || self.collection == document.collection;
             let only =
                 Match { id, version: document.version, text: document.text.blob, score: 1.0 };
@@ -240,7 +245,7 @@ impl Find {
                 owner::Request::BooleanDocuments { query, tags, ranks }
             }
         };
-        match super::ask_owner(app, tenant, request).await? {
+        match super::ask_owner(app, viewpoint, request).await? {
             (SearchResponse::Documents(documents), served) => Ok((documents, served)),
             _ => Err(internal(())),
         }

@@ -13,10 +13,11 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::id::FileId;
 use protocol::jobs::{JOB_DOCUMENTS_MAX, JobType, TaskSpec};
 use protocol::versions::ProtocolRange;
-use protocol::{JobId, TenantId, windows};
+use protocol::{JobId, windows};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use web::app::App;
 use web::error::{Code, Outcome, Problem};
+use web::grants::Viewpoint;
 use web::json;
 
 use super::LABEL_CHARACTERS_MAX;
@@ -71,6 +72,7 @@ impl Inputs {
     /// Reads the files into tasks, which are not stored yet.
     pub(super) async fn read_all<'a>(
         self,
+        viewpoint: &Viewpoint,
         mut tasks: Tasks<'a>,
         kind: JobType,
     ) -> Result<(Tasks<'a>, ReadFiles), Problem> {
@@ -88,7 +90,7 @@ impl Inputs {
         };
         let all = async {
             let mut read = ReadFiles::default();
-            for (id, (file, version)) in self.files(tasks.app, tasks.grant.tenant()).await? {
+            for (id, (file, version)) in self.files(tasks.app, viewpoint).await? {
                 tasks.add_file(&file, options.clone()).await?;
                 read.ends.push(tasks.total);
                 if !file.is_complete {
@@ -111,11 +113,11 @@ impl Inputs {
     async fn files(
         &self,
         app: &App,
-        tenant: TenantId,
+        viewpoint: &Viewpoint,
     ) -> Result<Vec<(FileId, (File, u64))>, Problem> {
         let lookups = self.ids.clone().into_iter().map(|id| async move {
             let id = FileId::parse(&id).map_err(|_| Problem::not_found())?;
-            Ok::<_, Problem>((id, arrived_file(app, tenant, id).await?))
+            Ok::<_, Problem>((id, arrived_file(app, viewpoint, id).await?))
         });
         let files: Vec<_> =
             futures::stream::iter(lookups).buffered(LOOKUPS_AT_ONCE).try_collect().await?;

@@ -18,6 +18,7 @@ use web::admission::{Admitted, storing};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_WRITE};
 use web::error::{Code, Problem};
+use web::grants::Viewpoint;
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::query::NoQuery;
@@ -184,8 +185,8 @@ impl Announcement {
         app: &App,
         caller: &Caller<JOBS_WRITE>,
     ) -> Result<(Decided, Changes), Problem> {
-        let lookups =
-            (0..self.count).map(|number| earlier(app, caller.tenant, self.expected(number)));
+        let viewpoint = caller.viewpoint(app).await?;
+        let lookups = (0..self.count).map(|number| earlier(app, &viewpoint, self.expected(number)));
         let found: Vec<_> =
             futures::stream::iter(lookups).buffered(LOOKUPS_AT_ONCE).try_collect().await?;
         let job = JobId(uuid::Uuid::now_v7().as_u128());
@@ -212,6 +213,7 @@ impl Announcement {
                 content,
                 is_complete: false,
                 announced_at: decided.at,
+                user: viewpoint.user_id(),
             };
             changes.put(&file, holder.map(|id| (id, Check::Exists)))?;
         }
@@ -255,17 +257,17 @@ impl Announcement {
     }
 }
 
-/// The tenant's latest file with this size and hash, unless it is about to expire.
+/// The latest file with this size and hash that the caller reaches, unless it is about to expire.
 async fn earlier(
     app: &App,
-    tenant: TenantId,
+    viewpoint: &Viewpoint,
     Expected { size, sha256 }: Expected,
 ) -> Result<Option<(RecordId, Content)>, Problem> {
     let Some(sha256) = sha256 else { return Ok(None) };
     let collection = Some(RecordKey::constant(File::NAME));
-    let index = Some(by_hash(sha256));
+    let index = Some(by_hash(viewpoint.limited_to(), sha256));
     let query = records::Query { collection, index, after: None, limit: 1, ascending: false };
-    let mut page = app.fetch(reads::records(tenant, query)).await?.value;
+    let mut page = app.fetch(reads::records(viewpoint.tenant, query)).await?.value;
     let Some((id, record)) = page.records.pop() else { return Ok(None) };
     let file: File = record.value().map_err(|_| Code::Internal)?;
     let lasts = file.expires_at() > actors::clock::wall().plus_ms(MINUTE_MS);

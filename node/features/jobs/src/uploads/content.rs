@@ -23,10 +23,11 @@ use tracing::warn;
 use web::admission::storing;
 use web::app::{App, refused};
 use web::error::{Code, Outcome, Problem};
+use web::grants::Viewpoint;
 
 use super::file::{ABANDONED_MS, Content, File};
 use super::spool::{Spool, disk};
-use crate::uploads::file::stored_file;
+use crate::uploads::file::{reached_file, stored_file};
 
 /// Size of the blobs of a file. The record of the largest file has room for their hashes.
 const PART_BYTES: u64 = 4 << 20;
@@ -97,8 +98,13 @@ impl AsRef<[u8]> for Part {
 
 /// A file with its content, and the version of its record; 409 if the content never came. Content from the bucket
 /// is kept only if the file is written.
-pub async fn arrived_file(app: &App, tenant: TenantId, id: FileId) -> Result<(File, u64), Problem> {
-    let (mut file, mut version) = stored_file(app, tenant, id).await?;
+pub async fn arrived_file(
+    app: &App,
+    viewpoint: &Viewpoint,
+    id: FileId,
+) -> Result<(File, u64), Problem> {
+    let tenant = viewpoint.tenant;
+    let (mut file, mut version) = reached_file(app, viewpoint, id).await?;
     if file.content.is_none()
         && let Some(bucket) = app.feature::<Uploads>()?.bucket().await?
     {

@@ -4,12 +4,14 @@ use api::records::{Resource, Versioned};
 use protocol::admission::Upload;
 use protocol::id::FileId;
 use protocol::jobs::Blob;
+use protocol::people::UserId;
 use protocol::records::timers::Timer;
 use protocol::records::{Check, Collection, IndexEntry, RecordId, RecordKey, Write};
 use protocol::{Digest, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::error::{Code, Problem};
+use web::grants::{Viewpoint, user_entry};
 use web::query::Consistency;
 
 /// Most files of one upload or job.
@@ -34,6 +36,10 @@ pub struct File {
     pub(super) content: Option<Content>,
     pub is_complete: bool,
     pub(super) announced_at: Time,
+    /// The user who has announced it. A file may be the source of a restricted document, so a user who is no admin
+    /// reaches only its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) user: Option<UserId>,
 }
 
 /// Content that has arrived and was checked.
@@ -93,8 +99,16 @@ fn key(value: impl ToString) -> RecordKey {
     RecordKey::parse(&value.to_string()).unwrap_or_default()
 }
 
-pub(super) fn by_hash(sha256: Digest) -> IndexEntry {
-    IndexEntry { index: RecordKey::constant("sha256"), value: key(sha256) }
+/// Finds the files of a user that have a content, or those of the whole tenant.
+pub(super) fn by_hash(user: Option<&UserId>, sha256: Digest) -> IndexEntry {
+    match user {
+        Some(user) => user_entry(user, &sha256.to_string()),
+        None => IndexEntry { index: RecordKey::constant("sha256"), value: key(sha256) },
+    }
+}
+
+pub(super) fn by_user(user: &UserId) -> IndexEntry {
+    user_entry(user, "")
 }
 
 impl Collection for File {
@@ -108,8 +122,13 @@ impl Collection for File {
 
     /// Other files share only content that can no longer change.
     fn indexes(&self) -> Vec<IndexEntry> {
-        let fixed = self.content.iter().filter(|_| self.is_fixed());
-        fixed.map(|content| by_hash(content.sha256)).collect()
+        let fixed = self.content_hash().filter(|_| self.is_fixed());
+        let mut entries = Vec::from_iter(fixed.map(|sha256| by_hash(None, sha256)));
+        if let Some(user) = &self.user {
+            entries.push(by_user(user));
+            entries.extend(fixed.map(|sha256| by_hash(Some(user), sha256)));
+        }
+        entries
     }
 
     fn blobs(&self) -> Vec<Blob> {
@@ -152,6 +171,20 @@ pub(super) async fn stored_file(
     Ok((record.value().map_err(|_| Code::Internal)?, record.version))
 }
 
+/// Like [`stored_file`]; 404 also if the caller does not reach the file.
+pub(super) async fn reached_file(
+    app: &App,
+    viewpoint: &Viewpoint,
+    id: FileId,
+) -> Result<(File, u64), Problem> {
+    let (file, version) = stored_file(app, viewpoint.tenant, id).await?;
+    if viewpoint.reaches(file.user.as_ref()) {
+        Ok((file, version))
+    } else {
+        Err(Problem::not_found())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -169,6 +202,7 @@ mod tests {
             content: None,
             is_complete: false,
             announced_at: Time(5),
+            user: None,
         };
         for (file, days) in [(file.clone(), 1), (file.completed(), 7)] {
             assert_eq!(file.timer(), Some(record.clone().expiry(Time(5 + days * 86_400_000))));

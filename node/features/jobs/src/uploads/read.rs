@@ -19,6 +19,7 @@ use protocol::{TenantId, documents};
 use tokio::sync::mpsc::Receiver;
 use web::app::App;
 use web::error::{Code, Outcome, Problem, unstored};
+use web::grants::Viewpoint;
 use web::memory;
 use web::records::internal;
 
@@ -53,8 +54,13 @@ pub struct Account {
 }
 
 /// The text that a reader of the file sees.
-pub async fn file_text(app: &App, grant: Grant, id: &str) -> Result<FileText, Problem> {
-    let file = named_file(app, grant.tenant(), id).await?;
+pub async fn file_text(
+    app: &App,
+    viewpoint: &Viewpoint,
+    grant: Grant,
+    id: &str,
+) -> Result<FileText, Problem> {
+    let file = named_file(app, viewpoint, id).await?;
     let items =
         read_file(app, grant, &file, Options { all_columns: true, ..Options::default() }).await?;
     let (text, mut account) = whole_text(items, POINTER).await?;
@@ -99,11 +105,12 @@ async fn keep_docx(
 /// The content as it was uploaded, and the format that its name stands for; 413 if it is larger.
 pub async fn file_bytes(
     app: &App,
-    tenant: TenantId,
+    viewpoint: &Viewpoint,
     id: &str,
     bytes_max: usize,
 ) -> Result<(Bytes, Option<Format>), Problem> {
-    let file = named_file(app, tenant, id).await?;
+    let tenant = viewpoint.tenant;
+    let file = named_file(app, viewpoint, id).await?;
     let size = file.stored_bytes();
     if size > bytes_max as u64 {
         return Err(Problem::too_large(bytes_max as u64, size));
@@ -140,9 +147,9 @@ pub async fn read_file(
     ))
 }
 
-async fn named_file(app: &App, tenant: TenantId, id: &str) -> Result<File, Problem> {
+async fn named_file(app: &App, viewpoint: &Viewpoint, id: &str) -> Result<File, Problem> {
     let id = FileId::parse(id).map_err(|_| Problem::not_found())?;
-    Ok(Box::pin(arrived_file(app, tenant, id)).await?.0)
+    Ok(Box::pin(arrived_file(app, viewpoint, id)).await?.0)
 }
 
 async fn read_part(app: &App, tenant: TenantId, part: Blob) -> Result<Bytes, Problem> {

@@ -1,0 +1,108 @@
+//! Admits a user whose role lacks the scope of a route, if a grant on the document takes its place.
+
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+use protocol::documents::Action;
+use protocol::id::DocumentId;
+use protocol::keys::Scope;
+use web::app::App;
+use web::auth::users::UserToken;
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE, Principal, WORK};
+use web::error::{Code, Problem};
+use web::query::{Consistency, Segments};
+
+use super::store::stored_document;
+
+/// The caller of a route whose path names a document: it has the scope `S`, or a grant that stands for it. The
+/// handler still reads and changes the document from the caller's viewpoint.
+#[derive(Debug)]
+pub struct Granted<const S: u8>(pub Caller<S>);
+
+impl<const S: u8> FromRequestParts<App> for Granted<S> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        let refusal = match Caller::from_request_parts(parts, app).await {
+            Ok(caller) => return Ok(Self(caller)),
+            Err(refusal) => refusal,
+        };
+        let caller = Box::pin(user_without_scope::<S>(parts, app, &refusal)).await?;
+        let path = Segments::<(DocumentId,)>::from_request_parts(parts, app).await;
+        let Ok(Segments((id,))) = path else { return Err(refusal) };
+        if Box::pin(has_grant(app, &caller, id)).await? { Ok(Self(caller)) } else { Err(refusal) }
+    }
+}
+
+/// The caller of a route whose body names documents. The owner of the shard refuses a user who has neither the scope
+/// nor a grant to edit one of them.
+#[derive(Debug)]
+pub struct Redliner(pub Caller<JOBS_WRITE>);
+
+impl FromRequestParts<App> for Redliner {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        match Caller::from_request_parts(parts, app).await {
+            Ok(caller) => Ok(Self(caller)),
+            Err(refusal) => Box::pin(user_without_scope(parts, app, &refusal)).await.map(Self),
+        }
+    }
+}
+
+impl Redliner {
+    /// A wrong body names no document on which the caller has a grant, so a missing scope is reported first.
+    pub fn or_missing_scope<T>(&self, body: Result<T, Problem>) -> Result<T, Problem> {
+        body.map_err(|problem| {
+            if self.0.scopes().has(Scope::JobsWrite) || problem.code().meaning().retryable {
+                return problem;
+            }
+            Problem::scope_missing(Scope::JobsWrite.name())
+        })
+    }
+}
+
+fn action<const S: u8>() -> Action {
+    if S == JOBS_READ { Action::Read } else { Action::Edit }
+}
+
+/// The caller if it is a user who was refused only for the scope of its role; otherwise the refusal stands.
+async fn user_without_scope<const S: u8>(
+    parts: &mut Parts,
+    app: &App,
+    refusal: &Problem,
+) -> Result<Caller<S>, Problem> {
+    if refusal.code() != Code::ScopeMissing {
+        return Err(refusal.clone());
+    }
+    let Caller::<WORK> { tenant, principal } = match Caller::from_request_parts(parts, app).await {
+        Ok(caller) => caller,
+        Err(problem) if problem.code().meaning().retryable => return Err(problem),
+        Err(_) => return Err(refusal.clone()),
+    };
+    let may_use_grants = match &principal {
+        Principal::User(UserToken::Session(_)) => true,
+        // A token never allows more than the API key that has issued it.
+        Principal::User(token @ UserToken::Issued(_)) => {
+            token.key().scopes.has(action::<S>().scope())
+        }
+        Principal::ApiKey(_) | Principal::Operator(_) => false,
+    };
+    let caller = Caller { tenant, principal };
+    if may_use_grants && caller.viewpoint(app).await?.user().is_some() {
+        return Ok(caller);
+    }
+    Err(refusal.clone())
+}
+
+async fn has_grant<const S: u8>(
+    app: &App,
+    caller: &Caller<S>,
+    id: DocumentId,
+) -> Result<bool, Problem> {
+    let viewpoint = caller.viewpoint(app).await?;
+    match stored_document(app, &viewpoint, id, Consistency::Linearizable).await {
+        Ok((document, _)) => Ok(document.access.check(caller.user(), action::<S>()).is_ok()),
+        Err(problem) if problem.code() == Code::NotFound => Ok(false),
+        Err(problem) => Err(problem),
+    }
+}

@@ -1,0 +1,107 @@
+//! The part of a tenant's data that one of its users reaches: documents by their grants, and its own records.
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use protocol::documents::Document;
+use protocol::people::{Member, UserId};
+use protocol::records::{IndexEntry, RecordKey};
+use protocol::versions::ProtocolRange;
+use protocol::{Digest, TenantId};
+
+use crate::app::App;
+use crate::auth::Caller;
+use crate::error::Problem;
+use crate::query::Consistency;
+use crate::quoted::Quoted;
+use crate::records::internal;
+
+const LOOKUPS_AT_ONCE: usize = 16;
+
+/// A caller, as far as the data that it sees depends on it.
+#[derive(Clone, Debug)]
+pub struct Viewpoint {
+    pub tenant: TenantId,
+    user: Option<Member>,
+}
+
+impl<const S: u8> Caller<S> {
+    /// The viewpoint of this caller. Until all nodes know grants, a user has that of an API key.
+    pub async fn viewpoint(&self, app: &App) -> Result<Viewpoint, Problem> {
+        let knows_grants = || app.check_protocol(ProtocolRange::PEOPLE).is_ok();
+        if self.user().is_some() && !knows_grants() {
+            // Another node may have the new version already, and may have restricted a document.
+            Box::pin(app.sync_map()).await?;
+        }
+        Ok(Viewpoint { tenant: self.tenant, user: self.user().filter(|_| knows_grants()).cloned() })
+    }
+}
+
+impl Viewpoint {
+    /// `None` for an API key or an operator.
+    #[must_use]
+    pub fn user(&self) -> Option<&Member> {
+        self.user.as_ref()
+    }
+
+    /// The user to whom the records of this request belong.
+    #[must_use]
+    pub fn user_id(&self) -> Option<UserId> {
+        self.user().map(|user| user.id.clone())
+    }
+
+    /// The user, unless the caller sees all data of the tenant.
+    #[must_use]
+    pub fn limited_to(&self) -> Option<&UserId> {
+        self.user().filter(|user| !user.is_admin()).map(|user| &user.id)
+    }
+
+    /// Whether the caller sees a record of this user, or of no user.
+    #[must_use]
+    pub fn reaches(&self, owner: Option<&UserId>) -> bool {
+        self.limited_to().is_none_or(|user| Some(user) == owner)
+    }
+
+    #[must_use]
+    pub fn sees(&self, document: &Document) -> bool {
+        !document.access.hides_from(self.user())
+    }
+
+    /// The consistency of a read of documents. A stale replica may still have a grant that was taken away.
+    #[must_use]
+    pub fn consistency(&self, asked: Consistency) -> Consistency {
+        if self.limited_to().is_some() { Consistency::Linearizable } else { asked }
+    }
+
+    /// Whether the caller may still read a stored answer.
+    pub async fn sees_all(&self, app: &App, quoted: &Quoted) -> Result<bool, Problem> {
+        Ok(Box::pin(self.hidden(app, quoted.clone())).await?.is_empty())
+    }
+
+    /// Those of the documents that are hidden from a limited user. Deleted ones are among them, because the user must
+    /// not be able to tell the two apart.
+    pub async fn hidden(&self, app: &App, quoted: Quoted) -> Result<Quoted, Problem> {
+        if self.limited_to().is_none() {
+            return Ok(Quoted::default());
+        }
+        let lookups = quoted.0.into_iter().map(|id| self.if_hidden(app, id));
+        let found: Vec<_> = stream::iter(lookups).buffered(LOOKUPS_AT_ONCE).try_collect().await?;
+        Ok(Quoted(found.into_iter().flatten().collect()))
+    }
+
+    async fn if_hidden(&self, app: &App, id: String) -> Result<Option<String>, Problem> {
+        let key = RecordKey::parse(&id).map_err(internal)?;
+        let found = app.find::<Document>(self.tenant, key).await?;
+        Ok(found.is_none_or(|(document, _)| !self.sees(&document)).then_some(id))
+    }
+}
+
+/// A key that differs from that of every other user and name.
+#[must_use]
+pub fn user_key(user: &UserId, name: &str) -> RecordKey {
+    RecordKey::of_id(Digest::blake3(format!("{}\0{}\0{name}", user.created_at.0, user.name)))
+}
+
+/// Finds the records of a user. A `value` that is not empty narrows them.
+#[must_use]
+pub fn user_entry(user: &UserId, value: &str) -> IndexEntry {
+    IndexEntry { index: RecordKey::constant("user"), value: user_key(user, value) }
+}

@@ -1,0 +1,46 @@
+//! The access of a document: whether it is restricted, and the roles of users on it.
+
+use serde::Serialize;
+
+use super::{DOCUMENTS, DocumentAccess, DocumentRole, Reply, write};
+use crate::{Call, Client};
+
+/// The access that replaces the one of a document.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct NewAccess {
+    /// The document exists only for users with a grant, for admins and for API keys.
+    pub restricted: bool,
+    pub grants: Vec<NewGrant>,
+}
+
+/// Gives a user a role on a document.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct NewGrant {
+    /// A name or a mail address.
+    pub user: String,
+    pub role: DocumentRole,
+}
+
+impl From<DocumentAccess> for NewAccess {
+    fn from(access: DocumentAccess) -> Self {
+        let grants = access.grants.into_iter().map(|it| NewGrant { user: it.user, role: it.role });
+        Self { restricted: access.restricted, grants: grants.collect() }
+    }
+}
+
+impl Client {
+    pub async fn document_access(&self, id: &str) -> Reply<DocumentAccess> {
+        self.json(Call::get(DOCUMENTS).segment(id).segment("access")).await
+    }
+
+    /// `if_version` is [`DocumentAccess::version`], not the version of the text.
+    pub async fn put_document_access(
+        &self,
+        id: &str,
+        access: &NewAccess,
+        if_version: Option<u64>,
+    ) -> Reply<DocumentAccess> {
+        let call = Call::put(DOCUMENTS).segment(id).segment("access").json(access)?;
+        self.json(write(call, if_version)).await
+    }
+}

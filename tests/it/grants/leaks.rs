@@ -1,0 +1,220 @@
+//! No operation of the API document shows anything of a restricted document to a user without a grant.
+
+use anyhow::{Context, Result, ensure};
+use protocol::Digest;
+use protocol::id::{DocumentId, FileId};
+use serde_json::{Value, json};
+use tests::raw::{Request, Response};
+use tests::{Cluster, Options};
+
+use super::requests::{Builder, Probe};
+use super::{Team, grant};
+use crate::openapi::{Operation, operations};
+use crate::stage::{on_nodes, on_shared_nodes, same, text};
+use crate::uploads::{announcement, upload};
+
+/// The word that requests ask for.
+const ASKED: &str = "zanzibar";
+/// A word next to it, in the title, in the metadata and in the name of the file. No request has it.
+const SECRET: &str = "quokka";
+const CONTENT: &str = "The zanzibar project is called quokka by the board.";
+const COLLECTION: &str = "anno";
+const EXTERNAL_ID: &str = "plan";
+const CONVERSATION: &str = "plans";
+
+/// Operations that show the secret to the owner. They prove that the requests reach the document.
+const REVEALING: [&str; 17] = [
+    "GET /v1/documents",
+    "GET /v1/documents/search",
+    "GET /v1/documents/{id}",
+    "GET /v1/documents/{id}/export",
+    "GET /v1/documents/{id}/versions",
+    "GET /v1/conversations/{name}",
+    "GET /v1/answers/feedback",
+    "GET /v1/uploads",
+    "GET /v1/uploads/{id}",
+    "GET /redline/documents/search",
+    "GET /apfa/documents",
+    "GET /apfa/documents/search",
+    "GET /apfa/generate-advice/status/{id}",
+    "POST /v1/search",
+    "POST /v1/answers",
+    "POST /v1/extract",
+    "POST /anno/v1/semantic/search",
+];
+
+/// A restricted document, and all that its owner has made of it.
+struct Scene<'a> {
+    team: Team<'a>,
+    owner: String,
+    document: String,
+    file: String,
+    builder: Builder,
+}
+
+impl<'a> Scene<'a> {
+    async fn on(cluster: &'a Cluster) -> Result<Self> {
+        let team = Team::on(cluster).await?;
+        let owner = team.user("ada", "editor").await?;
+        let files = [(format!("{SECRET}.txt"), CONTENT.into())];
+        let uploaded = upload(&cluster.client_of(0, &owner)?, &files).await?;
+        let file = uploaded.upload_urls[0].file_id.clone();
+        let new = json!({"file_id": file, "title": format!("{ASKED} {SECRET}"), "metadata": {"code": SECRET},
+            "comment": SECRET, "collection": COLLECTION, "external_id": EXTERNAL_ID});
+        let document = team.create(&owner, new).await?;
+        team.restrict(&document, grant("ada", "owner")).await?;
+
+        let question = format!("What is the {ASKED} project called?");
+        let asked = json!({"question": question, "conversation_id": CONVERSATION});
+        let answer = text(&team.send(&owner, "POST /v1/answers", asked).await?.ok(200)?, "id")?;
+        let rating = json!({"rating": "up", "comment": SECRET});
+        team.send(&owner, &format!("POST /v1/answers/{answer}/feedback"), rating).await?.ok(200)?;
+        let advice = json!({"query": question});
+        let advice =
+            team.send(&owner, "POST /apfa/generate-advice/async", advice).await?.ok(200)?;
+
+        let url = cluster.url(0);
+        let planted = json!({
+            "q": ASKED, "query": ASKED, "question": question, "search_terms": ASKED, "target_text": ASKED,
+            "title": ASKED,
+            "id": document, "document_id": document, "doc_id": document, "external_id": EXTERNAL_ID,
+            "collection": COLLECTION, "conversation_id": CONVERSATION, "sessionId": CONVERSATION,
+            "file_id": file, "file_ids": file, "inputs": file, "job_id": uploaded.job_id,
+            "sha256": Digest::of(CONTENT).to_string(), "url": url, "urls": url,
+            "{name}": CONVERSATION, "{doc_id}": document, "{version}": "1", "{delivery_id}": "1", "{flag}": "a",
+        });
+        let builder = Builder {
+            document: Request::get("/openapi.json").send(&url).await?.ok(200)?,
+            planted,
+            ids: vec![document.clone(), file.clone(), answer, text(&advice, "request_id")?],
+            additions: additions(&document, &file),
+            url,
+        };
+        Ok(Self { team, owner, document, file, builder })
+    }
+
+    async fn send(&self, token: &str, probe: &Probe) -> Result<Response> {
+        probe.request().bearer(token).send(&self.builder.url).await
+    }
+
+    async fn reveals(&self, token: &str, operation: &Operation) -> Result<bool> {
+        for probe in self.builder.probes(operation)? {
+            if whole(&self.send(token, &probe).await?).contains(SECRET) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Sends all requests of an operation. It fails if the server accepts the form of none.
+    async fn check(&self, token: &str, operation: &Operation) -> Result<()> {
+        let probes = self.builder.probes(operation)?;
+        // Nodes refuse the URLs of their own host, which are the only ones that this test names.
+        let mut is_reached = probes[0].contains(&self.builder.url);
+        let mut last = String::new();
+        for probe in probes {
+            let response = self.send(token, &probe).await?;
+            last = whole(&response);
+            for mark in [SECRET, ASKED, &self.document, &self.file] {
+                ensure!(
+                    probe.contains(mark) || !last.contains(mark),
+                    "{probe:?} shows {mark}: {last}"
+                );
+            }
+            is_reached |= ![400, 415, 422].contains(&response.status);
+            let is_closed = refusal(&response)[1] == "scope_missing";
+            if probe.contains(&self.document) || probe.contains(&self.file) {
+                let missing = probe.clone().replace(&self.document, &DocumentId(1).to_string());
+                let missing = missing.replace(&self.file, &FileId(1).to_string());
+                let of_missing = self.send(token, &missing).await?;
+                same(&format!("{probe:?}"), refusal(&response), refusal(&of_missing))?;
+            }
+            // The outsider has every scope of documents, so this operation is one of admins or operators.
+            if is_closed {
+                break;
+            }
+        }
+        ensure!(is_reached, "no request is valid, so `additions` needs an entry: {last}");
+        Ok(())
+    }
+}
+
+fn additions(document: &str, file: &str) -> Value {
+    let change = json!({"target": {"text": ASKED}, "replacement": "a"});
+    json!({
+        "POST /v1/documents": {"text": "a"},
+        "POST /redline/documents": {"text": "a"},
+        "PUT /v1/documents/{id}/text": {"text": "a"},
+        "POST /v1/documents/redline": {"documents": [{"id": document, "changes": [change]}]},
+        "PATCH /redline/documents/{id}": {"changes": [change]},
+        "POST /v1/jobs": {"inputs": [file]},
+        "POST /v1/schedules": {"every_s": 86_400, "job": {"type": "scan", "documents": [{"id": "a", "content": "a"}]}},
+    })
+}
+
+/// The headers and the body of a response.
+fn whole(response: &Response) -> String {
+    format!("{:?} {}", response.headers, response.text())
+}
+
+/// The status of a response, and the code and detail of a problem.
+fn refusal(response: &Response) -> Value {
+    let problem = response.json().ok().filter(|_| response.status >= 400).unwrap_or_default();
+    json!([response.status, problem["code"], problem["detail"]])
+}
+
+fn line(operation: &Operation) -> String {
+    format!("{} {}", operation.method, operation.path)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_operation_shows_a_restricted_document() {
+    on_nodes(1, Options::default(), async |cluster| {
+        let scene = Scene::on(cluster).await?;
+        let outsider = scene.team.user("bob", "editor").await?;
+        let mut all = operations(&scene.builder.document)?;
+        // An operation without a credential knows no user.
+        all.retain(|operation| operation.described["security"] != json!([]));
+        for name in REVEALING {
+            let operation = all.iter().find(|operation| line(operation) == name).context(name)?;
+            ensure!(
+                scene.reveals(&scene.owner, operation).await?,
+                "{name} shows its owner nothing"
+            );
+        }
+        // Reads come first, because the writes store the planted values in the outsider's own data.
+        all.sort_by_key(|operation| operation.method != "GET");
+        let mut faults = Vec::new();
+        for operation in &all {
+            if let Err(error) = scene.check(&outsider, operation).await {
+                faults.push(format!("{}: {error:#}", line(operation)));
+            }
+        }
+        for operation in all.iter().filter(|it| it.method == "GET" && !it.path.contains("{id}")) {
+            if scene.reveals(&outsider, operation).await? {
+                faults.push(format!("{} shows the secret after the writes", line(operation)));
+            }
+        }
+        ensure!(faults.is_empty(), "{}", faults.join("\n"));
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hash_gives_no_content_of_another_user() {
+    on_shared_nodes(async |cluster| {
+        let team = Team::on(cluster).await?;
+        let ada = team.user("ada", "editor").await?;
+        let bob = team.user("bob", "editor").await?;
+        let files = [("a.txt", CONTENT.into())];
+        upload(&cluster.clients_of(&ada)?, &files).await?;
+        for (credential, exists) in [(&bob, false), (&ada, true), (&team.key, true)] {
+            let announced =
+                cluster.clients_of(credential)?.create_upload(&announcement(&files)).await?;
+            same("exists", announced.body.upload_urls[0].exists, exists)?;
+        }
+        Ok(())
+    })
+    .await;
+}
