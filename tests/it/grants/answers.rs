@@ -157,7 +157,11 @@ async fn a_hidden_turn_is_not_sent_to_the_language_model() -> Result<()> {
         let team = Team::on(cluster).await?;
         let token = team.user("ada", "editor").await?;
         let id = team.create(&team.key, json!({"text": DEPOSIT})).await?;
-        team.create(&team.key, json!({"text": "Pets are welcome in Oak House.", "collection": "pets"})).await?;
+        team.create(
+            &team.key,
+            json!({"text": "Pets are welcome in Oak House.", "collection": "pets"}),
+        )
+        .await?;
         team.send(&token, "POST /v1/answers", question()).await?.ok(200)?;
         for (grants, has_history) in [(grant("ada", "viewer"), true), (json!([]), false)] {
             team.restrict(&id, grants).await?;
