@@ -255,6 +255,11 @@ impl<'q> Parameters<'q> {
         self.one_of(name, &[("true", true), ("", true), ("false", false)]).unwrap_or(false)
     }
 
+    /// Accepts the parameters that have not been read, for a query that another server writes.
+    pub fn ignore_others(&mut self) {
+        self.pairs.clear();
+    }
+
     /// Records a validation error for the 400 response.
     pub fn mistake(&mut self, name: &str, detail: impl Display) {
         if self.mistakes.len() < MISTAKES_MAX {

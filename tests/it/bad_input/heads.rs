@@ -94,9 +94,12 @@ fn queries(route: &Route, cases: &mut Vec<Case>) {
         let claim = format!("{name}: ?{query}");
         cases.push(Case::new(claim, route.request(query), 400, "malformed").at(pointer));
     };
-    refused("surprise=1", "?surprise");
+    // Identity providers add parameters of their own to the callback.
+    if route.operation.path != "/v1/sso/callback" {
+        refused("surprise=1", "?surprise");
+        refused("%73urprise", "?surprise");
+    }
     refused("surprise=1&surprise=2", "?surprise");
-    refused("%73urprise", "?surprise");
     refused("surprise=%ff", "?surprise");
     refused("%zz=1", "?");
     let known = route.operation.parameters("query");

@@ -1,0 +1,233 @@
+//! `/v1/identity-provider`: a tenant names its provider and gives roles to the provider's groups.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use actors::outbox;
+use api::records::{DeletedRecord, Versioned};
+use api::sso::IdentityProvider;
+use axum::Extension;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response};
+use protocol::records::{RecordKey, Write};
+use protocol::{Refusal, TenantId};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::{App, refused};
+use web::auth::users::role_scopes;
+use web::auth::{Caller, KEYS_READ, KEYS_WRITE};
+use web::conditions::{Conditions, tagged};
+use web::error::{Code, Problem};
+use web::idempotency::Idempotency;
+use web::json::{BodyDigests, FromShape, Item, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::optimistic::{Cost, replacing};
+use web::query::{NoQuery, Query, Read};
+use web::reads;
+use web::records::internal;
+
+use super::calls::ProviderCalls;
+use super::discovery;
+use super::flow::redirect_uri;
+use super::provider::{Provider, TenantProvider, end_stale_sessions};
+use crate::secret_body::SecretBody;
+use crate::settings::Settings;
+
+const PATH: &str = "/v1/identity-provider";
+const GROUPS_MAX: usize = 100;
+const GROUP_BYTES_MAX: usize = 256;
+const CLIENT_CHARS_MAX: usize = 1024;
+
+/// The routes of this file.
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(get, put, delete))
+}
+
+/// Body of `PUT /v1/identity-provider`.
+struct PutProvider {
+    issuer: String,
+    client_id: String,
+    client_secret: String,
+    roles: BTreeMap<String, RecordKey>,
+    default_role: Option<RecordKey>,
+}
+
+request_schemas!(PutProvider = "PutIdentityProvider");
+
+impl FromShape for PutProvider {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let issuer = object.required("issuer", |issuer| {
+            let issuer = issuer.about("Exactly as the provider's discovery document has it");
+            issuer.example("https://id.example/realms/staff").parsed(discovery::parse_issuer)
+        });
+        let client_id = object.required("client_id", |id| id.text(1..=CLIENT_CHARS_MAX));
+        let client_secret = object.required("client_secret", |secret| {
+            secret.about("It is stored encrypted and never shown").text(1..=CLIENT_CHARS_MAX)
+        });
+        let roles = object.optional("roles", |roles| {
+            roles.about("The role of each group of the claim `groups`").map(0..=GROUPS_MAX, group)
+        });
+        let default_role = object.optional("default_role", |name| {
+            role(name.about("For people in none of these groups; they are refused if it is absent"))
+        });
+        Some(Self {
+            issuer: issuer?,
+            client_id: client_id?,
+            client_secret: client_secret?,
+            roles: roles.into_iter().flatten().collect(),
+            default_role,
+        })
+    }
+}
+
+fn group(name: &str, item: Item<'_, '_>) -> Option<RecordKey> {
+    if name.len() > GROUP_BYTES_MAX {
+        return item.wrong(format_args!("a group has at most {GROUP_BYTES_MAX} bytes"));
+    }
+    role(item)
+}
+
+fn role(item: Item<'_, '_>) -> Option<RecordKey> {
+    item.example("viewer").parsed(RecordKey::parse)
+}
+
+/// The identity provider of the tenant
+#[utoipa::path(get, path = PATH, tag = "users",
+    operation_id = "identity_provider_get",
+    params(Query<Read<()>>, Conditions),
+    responses((status = 200, description = "The provider, without the secret", body = IdentityProvider),
+        (status = 304, description = "It has an entity tag of `If-None-Match`"),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<KEYS_READ>,
+    Query(read): Query<Read<()>>,
+    conditions: Conditions,
+) -> Result<Response, Problem> {
+    let (record, served) = app.record(caller.tenant, Provider::id(), read.consistency).await?;
+    let provider = record.value().map_err(internal)?;
+    let shown = show(&app, caller.tenant, provider, record.version().into())?;
+    conditions.select((Extension(served), axum::Json(shown)).into_response(), record.version)
+}
+
+/// Set the identity provider; another issuer ends the sessions that began through the former one
+#[utoipa::path(put, path = PATH, tag = "users",
+    operation_id = "identity_provider_put",
+    params(Conditions),
+    responses((status = 200, description = "The provider, without the secret", body = IdentityProvider)))]
+async fn put(
+    State(app): State<App>,
+    caller: Caller<KEYS_WRITE>,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+    body: SecretBody<PutProvider>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let tenant = caller.tenant;
+    let PutProvider { issuer, client_id, client_secret, roles, default_role } = body.value;
+    let sealed = outbox::seal(&app.pepper()?, tenant, client_secret.as_bytes());
+    let sealed_secret = sealed.ok_or_else(|| internal(()))?;
+    let provider = Provider { issuer, client_id, sealed_secret, roles, default_role };
+    check_roles(&app, &caller, &provider).await?;
+    Box::pin(check_issuer(&app, tenant, &provider.issuer)).await?;
+    let decide = || async {
+        let former = TenantProvider::find(&app, tenant).await?;
+        let mut transaction = replacing(&provider, former.as_ref().map_or(0, |it| it.version))?;
+        if former.is_some_and(|former| former.provider.issuer != provider.issuer) {
+            transaction.writes.insert(0, Write::Delete(Provider::id()));
+        }
+        transaction.checks.extend(app.checks(tenant, Provider::id(), &conditions).await?);
+        Ok((transaction, provider.clone()))
+    };
+    let committed = app.commit_decision(&caller, &write, (StatusCode::OK, Cost::Units(0)), decide);
+    let (written, stored) = Box::pin(committed).await?;
+    Box::pin(end_stale_sessions(&app, tenant)).await?;
+    Box::pin(claim_domain(&app, tenant)).await?;
+    let shown = show(&app, tenant, stored, written.versioned()?)?;
+    Ok(tagged(written.respond(StatusCode::OK, &shown), shown.versioned.version))
+}
+
+/// Delete the identity provider, and end the sessions that began through it
+#[utoipa::path(delete, path = PATH, tag = "users",
+    operation_id = "identity_provider_delete",
+    params(Conditions),
+    responses((status = 200, description = "It is deleted", body = DeletedRecord),
+        (status = 404, response = ProblemResponse)))]
+async fn delete(
+    State(app): State<App>,
+    caller: Caller<KEYS_WRITE>,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    let deleted = app.delete_record(&caller, Provider::id(), &conditions, &write).await;
+    // A 404 may answer the repetition of a request that was interrupted before the sessions had ended.
+    if deleted.as_ref().err().is_none_or(|problem| problem.code() == Code::NotFound) {
+        Box::pin(end_stale_sessions(&app, caller.tenant)).await?;
+    }
+    deleted
+}
+
+/// Refuses a role that does not exist, or that has a scope which the caller lacks.
+async fn check_roles(
+    app: &App,
+    caller: &Caller<KEYS_WRITE>,
+    provider: &Provider,
+) -> Result<(), Problem> {
+    let pointer = |group: &str| format!("/roles/{}", group.replace('~', "~0").replace('/', "~1"));
+    let of_groups = provider.roles.iter().map(|(group, role)| (pointer(group), role));
+    let mut named: Vec<_> = of_groups.collect();
+    named.extend(provider.default_role.as_ref().map(|role| ("/default_role".to_owned(), role)));
+    let mut checked = BTreeSet::new();
+    for (pointer, role) in named {
+        if !checked.insert(role) {
+            continue;
+        }
+        let Some(scopes) = role_scopes(app, caller.tenant, role).await? else {
+            return Err(Problem::invalid(pointer, "is not a role of this tenant"));
+        };
+        if !caller.scopes().covers(scopes) {
+            return Err(refused(Refusal::ScopesExceeded));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses an issuer whose discovery document or keys cannot be used.
+async fn check_issuer(app: &App, tenant: TenantId, issuer: &str) -> Result<(), Problem> {
+    let _turn = app.feature::<ProviderCalls>()?.turn(tenant, None).await?;
+    let discovered = discovery::discover(&app.system.outbound, issuer).await;
+    discovered.map(drop).map_err(|error| Problem::invalid("/issuer", error.to_string()))
+}
+
+/// Lets the domain of the tenant lead to its provider. A tenant of an earlier release has not claimed its domain, and
+/// may have one that another tenant has claimed; its id still leads there.
+async fn claim_domain(app: &App, tenant: TenantId) -> Result<(), Problem> {
+    let (stored, _) = app.fetch(reads::tenant(tenant)).await?.value;
+    let Some(domain) = stored.domain else { return Ok(()) };
+    match web::domains::claim(app, tenant, &domain).await {
+        Err(problem) if problem.code() == Code::Conflict => Ok(()),
+        claimed => claimed,
+    }
+}
+
+fn show(
+    app: &App,
+    tenant: TenantId,
+    provider: Provider,
+    versioned: Versioned,
+) -> Result<IdentityProvider, Problem> {
+    let public_url = app.feature::<Settings>()?.public_url(app)?;
+    let roles = provider.roles.into_iter().map(|(group, role)| (group, role.to_string()));
+    Ok(IdentityProvider {
+        issuer: provider.issuer,
+        client_id: provider.client_id,
+        roles: roles.collect(),
+        default_role: provider.default_role.map(|role| role.to_string()),
+        redirect_uri: redirect_uri(&public_url),
+        start_url: format!("{public_url}/v1/sso/{tenant}/start"),
+        versioned,
+    })
+}
