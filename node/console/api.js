@@ -29,10 +29,15 @@ export class Unreachable extends Error {
   retryable = true;
 }
 
-/** The caller: `{ key, operator, operatorKey, rights, scopes, tenant }`; null is nobody. An operator chooses the tenant. */
+/**
+ * The caller: `{ key, tokens, user, operator, operatorKey, rights, scopes, tenant }`, or null. A user who has signed in
+ * has `tokens` (see `session.js`) instead of `key`. An operator chooses the tenant.
+ */
 export const session = signal(null);
 /** Why the last session ended, for the sign-in page. */
 export const ended = signal('');
+/** A link from a mail or from single sign-on that the sign-in page has yet to handle: `{ view, query }`. */
+export const arrival = signal(null);
 /** Calls of the current page, newest first, and the last one of all. */
 export const calls = signal([]);
 export const lastCall = signal(null);
@@ -52,24 +57,32 @@ export async function call(route, options = {}) {
   return body;
 }
 
-/** Calls a route. Repeats what the API asks to repeat, and writes that got no answer: their Idempotency-Key makes that safe. */
+/**
+ * Calls a route. Repeats what the API asks to repeat, and writes that got no answer: their Idempotency-Key makes that
+ * safe. With `key: null` the call has no credential.
+ */
 export async function request(route, options = {}) {
   const { body, headers, abort, key = session.value?.key, tenant = session.value?.tenant?.id, raw, once } = options;
+  const { tokens = key === undefined ? session.value?.tokens : undefined } = options;
   const [method, path] = target(route, options);
-  const sent = { Authorization: `Bearer ${key}`, ...headers };
+  const sent = { ...(key && { Authorization: `Bearer ${key}` }), ...headers };
   if (key?.startsWith('sk_admin_') && OF_A_TENANT.test(path) && tenant) sent['X-Tenant-Id'] = tenant;
   if (method !== 'GET') sent['Idempotency-Key'] = random();
   const isFile = body instanceof Blob;
   if (body !== undefined) sent['Content-Type'] = isFile ? 'application/x-tar' : 'application/json';
   const content = isFile || body === undefined ? body : JSON.stringify(body);
-  const shown = { method, path, tenant: sent['X-Tenant-Id'], body: isFile ? undefined : content };
+  const shown = { method, path, tenant: sent['X-Tenant-Id'], body: isFile ? undefined : JSON.stringify(body, masked) };
+  const send = (token) => {
+    if (token) sent.Authorization = `Bearer ${token}`;
+    return answerOf(shown, { method, headers: sent, body: content, signal: abort, cache: 'no-store' }, raw);
+  };
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await answerOf(shown, { method, headers: sent, body: content, signal: abort, cache: 'no-store' }, raw);
+      return await (tokens ? tokens.use(send) : send());
     } catch (error) {
       const wait = error instanceof Unreachable && method !== 'GET' ? 1_000 : error.retry_after_ms;
       const again = !once && attempt < ATTEMPTS_MAX && wait <= WAIT_MS_MAX && (error.retryable || error.status === 429);
-      if (error.status === 401 && key === session.value?.key) signOut(NOT_VALID);
+      if (error.status === 401 && key && key === session.value?.key) signOut(NOT_VALID);
       if (!again || abort?.aborted) throw error;
       waiting.value = { route, attempt };
       await pause(wait);
@@ -79,6 +92,9 @@ export async function request(route, options = {}) {
   }
 }
 
+/** Keeps secrets out of the log of calls. */
+const masked = (name, value) => (/^(?:(?:current_)?password|(?:refresh_)?token|client_secret)$/u.test(name) ? '…' : value);
+
 let hasBackupPlace = null;
 /** The newest backups; null where backups have no place. The settings say so without an error in the log of the browser. */
 export async function backups(abort) {
@@ -86,7 +102,8 @@ export async function backups(abort) {
   return hasBackupPlace ? (await call('backups', { abort })).data : null;
 }
 
-function target(route, { path = {}, query = {} }) {
+/** The method and the path of a call. */
+export function target(route, { path = {}, query = {} }) {
   const [method, pattern] = ROUTES[route].split(' ');
   const filled = pattern.replace(/\{(\w+)\}/gu, (_, name) => encodeURIComponent(path[name]));
   const asked = Object.entries(query).filter(([, value]) => value !== undefined && value !== null && value !== '');
@@ -154,11 +171,12 @@ export function curl({ method, path, tenant, body = '' }) {
 export const random = () =>
   Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0')).join('');
 
-// The session. The key is kept in the tab, in the browser only if the user asks for it.
+// The session. The key is kept in the tab, in the browser only if the user asks for it. The tokens of a user take its
+// place there, as JSON.
 
-const KEY = 'skep.key';
+export const KEY = 'skep.key';
 const TENANT = 'skep.tenant';
-const stored = (work) => {
+export const stored = (work) => {
   try {
     return work();
   } catch {
@@ -189,15 +207,21 @@ async function operatorOf(key) {
 }
 
 async function tenantOf(key) {
-  const { tenant, scopes, key: own } = await call('me', { key });
-  return { tenant, scopes, keyId: own.key_id };
+  const { tenant, scopes, key: own, user } = await call('me', { key });
+  return { tenant, scopes, user, keyId: own.key_id };
 }
 
+/** Signs out, and deletes the session of a user on the server. */
+export const leave = async () => (session.value?.tokens ? session.value.tokens.end() : signOut());
+
+/** Forgets the credential. */
 export function signOut(why = '') {
+  session.value?.tokens?.close();
   for (const storage of ['sessionStorage', 'localStorage']) stored(() => globalThis[storage].removeItem(KEY));
   stored(() => sessionStorage.removeItem(HISTORY));
   ended.value = why;
   session.value = null;
+  calls.value = [];
   map.value = null;
   history.value = null;
 }

@@ -3,12 +3,14 @@ import {
   NOT_VALID,
   ROOT,
   addressOf,
+  arrival,
   call,
   calls,
   choose,
   curl,
   isDown,
   lastCall,
+  leave,
   lost,
   map,
   may,
@@ -23,7 +25,10 @@ import {
 import { Copy, Pending, Wrong, ask, html, notice, open, some, tell } from './parts.js';
 import { render, signal, useEffect, useRef, useState } from './vendor.js';
 
-/** Pages by name. `scope` is the right that a tenant's key needs; only operators see those of `operator`. */
+/**
+ * Pages by name. `scope` is the right that a tenant's key or user needs, and `credential` the field that the session
+ * must have. Only operators see those of `operator`.
+ */
 const PAGES = {
   cluster: { title: 'Cluster', group: 'operator' },
   tenants: { title: 'Tenants', group: 'operator' },
@@ -32,7 +37,7 @@ const PAGES = {
   audit: { title: 'Audit', group: 'operator', scope: 'audit:read' },
   backups: { title: 'Backups', group: 'operator' },
   operators: { title: 'Operator keys', group: 'operator' },
-  quickstart: { title: 'Quick start', group: 'tenant', scope: 'scan' },
+  quickstart: { title: 'Quick start', group: 'tenant', scope: 'scan', credential: 'key' },
   playground: { title: 'Playground', group: 'tenant', scope: 'scan' },
   jobs: { title: 'Jobs', group: 'tenant', scope: 'jobs:read' },
   quarantine: { title: 'Quarantine', group: 'tenant', scope: 'jobs:read' },
@@ -45,6 +50,8 @@ const PAGES = {
   webhooks: { title: 'Webhooks', group: 'tenant', scope: 'jobs:read' },
   usage: { title: 'Usage and limits', group: 'tenant', scope: 'usage:read' },
   keys: { title: 'Keys', group: 'tenant', scope: 'keys:read' },
+  users: { title: 'Users', group: 'tenant', scope: 'keys:read' },
+  account: { title: 'Account', group: 'tenant', credential: 'tokens' },
 };
 const CHORDS = {
   c: 'cluster',
@@ -66,16 +73,21 @@ const WATCHING = ['cluster', 'jobs'];
 const pagesOf = (group) =>
   Object.entries(PAGES)
     .filter(([, page]) => {
+      if (page.credential && !session.value[page.credential]) return false;
       if (session.value.operator) return page.group === group && (group === 'operator' || may(page.scope));
-      return group === 'tenant' && page.scope && may(page.scope);
+      return group === 'tenant' && (page.scope ? may(page.scope) : page.group === group);
     })
-    .sort(([, a], [, b]) => (a.group !== group) - (b.group !== group));
+    .sort(([, a], [, b]) => (a === PAGES.account) - (b === PAGES.account) || (a.group !== group) - (b.group !== group));
 /** The pages that the session may open; those of a tenant need one. */
 const mine = () => [
   ...(session.value.operator ? pagesOf('operator') : []),
   ...(session.value.tenant ? pagesOf('tenant') : []),
 ];
-const home = () => (session.value.operator ? 'cluster' : (pagesOf('tenant')[0]?.[0] ?? 'quickstart'));
+function home() {
+  if (session.value.operator) return 'cluster';
+  if (session.value.tokens && may(PAGES.documents.scope)) return 'documents';
+  return pagesOf('tenant')[0]?.[0] ?? 'quickstart';
+}
 
 // The theme. This file blocks the first paint, so that a chosen theme does not flash.
 
@@ -108,6 +120,7 @@ const place = signal([]);
 const here = () => location.hash.replace(/^#\/?/u, '').split('/').map(decodeURIComponent);
 addEventListener('hashchange', () => {
   if (signInByLink()) return;
+  takeArrival();
   calls.value = [];
   place.value = here();
   document.body.classList.remove('menu');
@@ -126,10 +139,23 @@ function signInByLink() {
   if (own && own !== key)
     ask(
       'Use the key of this link?',
-      html`<p>You are signed in with another key. The link would end that session.</p>`,
-      { act: 'Use the key of the link', done: () => begin(key) },
+      html`<p>You are signed in already. The link would end that session.</p>`,
+      {
+        act: 'Use the key of the link',
+        done: async () => {
+          await session.value?.tokens?.end();
+          await begin(key);
+        },
+      },
     );
   return true;
+}
+
+/** Takes the token of a mail or of single sign-on out of the address, and hands it to the sign-in page. */
+function takeArrival() {
+  const [, view, query] = /^#\/(sso|password)(?:\?(.*))?$/u.exec(location.hash) ?? [];
+  if (view) history.replaceState(null, '', '#/');
+  arrival.value = view ? { view, query: new URLSearchParams(query) } : null;
 }
 
 const start = signal({ busy: true });
@@ -137,11 +163,12 @@ async function begin(key) {
   place.value = here();
   if (!start.value.problem) start.value = { busy: true };
   try {
-    if (key) await signIn(key);
+    if (key?.startsWith('{')) await (await import('./session.js')).resume(key);
+    else if (key) await signIn(key);
     start.value = {};
   } catch (problem) {
     if (problem.status === 401) {
-      signOut(NOT_VALID);
+      signOut(problem.why ?? NOT_VALID);
       start.value = {};
       return;
     }
@@ -197,7 +224,7 @@ function Page({ name, rest }) {
 // The frame.
 
 function Rail({ name }) {
-  const { operator, tenant } = session.value;
+  const { operator, tenant, user } = session.value;
   const links = (group) =>
     pagesOf(group).map(
       ([key, { title }]) => html`<a href=${`#/${key}`} class=${BLOCKS.includes(key) ? 'apart' : undefined} aria-current=${key === name ? 'page' : undefined}>${title}</a>`,
@@ -216,9 +243,10 @@ function Rail({ name }) {
       }</h2>${(tenant || !operator) && links('tenant')}</div>
     </nav>
     <div class="foot">
+      ${user && html`<p><bdi>${(user.email ?? user.name).split(/(?=@)/u).flatMap((part) => [part, html`<wbr />`])}</bdi>, <bdi>${user.role}</bdi></p>`}
       <button type="button" onClick=${() => openPalette('')}>Go to… <kbd>Ctrl K</kbd></button>
       <button type="button" onClick=${() => chooseTheme(isDark() ? 'light' : 'dark')}>Light or dark</button>
-      <button type="button" onClick=${() => signOut()}>Sign out</button>
+      <button type="button" onClick=${leave}>Sign out</button>
     </div></header>`;
 }
 
@@ -292,11 +320,19 @@ function goOn(node) {
 
 function Frame() {
   const { busy, problem, key } = start.value;
-  if (problem) return html`<main id="main"><${Wrong} problem=${problem} again=${() => begin(key)} /></main>`;
+  const forget = () => {
+    signOut();
+    start.value = {};
+  };
+  if (problem && !arrival.value && !session.value)
+    return html`<main id="main" class="failed"><${Wrong} problem=${problem} again=${() => begin(key)} />
+      <button type="button" class="link" onClick=${forget}>Sign out</button></main>`;
   if (busy) return html`<main id="main"><${Pending} /></main>`;
-  if (!session.value) return html`<main id="main" class="bare"><${Page} name="signin" /></main>`;
+  if (!session.value || arrival.value) return html`<main id="main" class="bare"><${Page} name="signin" /></main>`;
   const [asked, ...rest] = place.value;
-  const name = mine().some(([page]) => page === asked) ? asked : home();
+  // A grant opens a document also to a role that may not list documents.
+  const mayBeGranted = session.value.user && asked === 'documents' && rest[0];
+  const name = mayBeGranted || mine().some(([page]) => page === asked) ? asked : home();
   const toMain = (event) => {
     event.preventDefault();
     document.querySelector('main').focus();
@@ -440,5 +476,6 @@ root.id = 'app';
 document.body.replaceChildren(root, notices);
 render(html`<${Frame} />`, root);
 render(html`<${Notice} />`, notices);
+takeArrival();
 if (!signInByLink()) begin(storedKey());
 watchCluster(() => (WATCHING.includes(place.value[0] || 'cluster') ? 1_000 : 5_000));

@@ -307,6 +307,15 @@ export const Select = ({
   ...props
 }) => html`<label><span>${label}</span><select class="field" ...${props}>
   ${options.map((one) => (Array.isArray(one) ? html`<option value=${one[0]}>${one[1]}</option>` : html`<option>${one}</option>`))}</select></label>`;
+/** The items of a field that commas separate. */
+export const listOf = (text) =>
+  text
+    .split(',')
+    .map((word) => word.trim())
+    .filter(Boolean);
+/** A password that the user chooses. */
+export const NewPassword = ({ label = 'New password', ...props }) =>
+  html`<${Field} label=${`${label} (at least 10 characters)`} name="password" type="password" autocomplete="new-password" minlength="10" required ...${props} />`;
 /** Several of a few. */
 export const Ticks = ({ label, name, options, chosen }) =>
   html`<fieldset><legend>${label}</legend>${options.map(

@@ -45,14 +45,16 @@ async function freePorts(count) {
 }
 
 /** Starts `skep dev`. Gives the contents of dev.json, the link that signs in, and ways to call, kill and start nodes. */
-export async function start(settings = {}) {
+export async function start(settings = {}, count = NODES) {
   const data = mkdtempSync(join(tmpdir(), 'skep-console-'));
   const backups = join(data, 'backups');
   mkdirSync(backups);
-  const port = await freePorts(2 * NODES);
-  const args = ['dev', '--nodes', NODES, '--data', data, '--http-port', port, '--peer-port', port + NODES].map(String);
+  const port = await freePorts(2 * count);
+  const args = ['dev', '--nodes', count, '--data', data, '--http-port', port, '--peer-port', port + count].map(String);
+  // Settings may depend on the port of the first node.
+  const own = typeof settings === 'function' ? settings(port) : settings;
   const dev = spawn(binary, args, {
-    env: { ...process.env, SKEP_ENGINE_DELAY_MS: String(DELAY_MS), SKEP_OUTPUT: 'table', SKEP_BACKUP_LOCATION: backups, ...settings },
+    env: { ...process.env, SKEP_ENGINE_DELAY_MS: String(DELAY_MS), SKEP_OUTPUT: 'table', SKEP_BACKUP_LOCATION: backups, ...own },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   let said = '';

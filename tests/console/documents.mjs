@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
 import { axe } from './cluster.mjs';
 import { docx } from './docx.mjs';
-import { faultsOf } from './layout.mjs';
+import { faultsOf } from './faults.mjs';
 import { NASTY, cluster, heading, linkOf, open } from './shared.mjs';
 
 const LEASE = docx([

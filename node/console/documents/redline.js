@@ -14,6 +14,7 @@ const REFUSALS = {
   overlap: 'It overlaps another change.',
   version_conflict: 'The document has got a newer version, which is shown now. Preview the changes again.',
   too_large: 'The text or the number of changes would be too large.',
+  forbidden: 'Your role does not allow changes to this document.',
   not_found: 'The document was deleted.',
 };
 

@@ -1,5 +1,5 @@
 // The audit: what was asked and answered, newest first, and its hash chain, checked in the browser.
-import { call, request, session } from '../api.js';
+import { call, may, request, session } from '../api.js';
 import {
   Choice,
   Command,
@@ -17,6 +17,7 @@ import {
   when,
 } from '../parts.js';
 import { Sha256 } from '../hash.js';
+import { program } from '../people/agents.js';
 import { useState } from '../vendor.js';
 
 const PAGE = 100;
@@ -46,6 +47,8 @@ const HASHED = [
 /** Statuses of the choices. */
 const STATUSES = { done: '2xx', refused: '4xx' };
 
+const agentOf = (record) => record.user_agent ?? '';
+
 export default function Audit() {
   const { operator, tenant } = session.value;
   const [of, setOf] = useState(operator ? 'cluster' : 'tenant');
@@ -58,6 +61,10 @@ export default function Audit() {
   const asked = JSON.stringify([of, query]);
   const [older, setOlder] = useState({ asked: null, records: [], cursor: undefined });
   const page = useData((abort) => call(route, { abort, query: { ...query, limit: PAGE } }), [asked], 5_000);
+  // The audit names a user by a name that people do not know.
+  const users = useData(async (abort) => (of === 'tenant' && may('keys:read') ? (await call('users', { abort, query: { limit: CHUNK } })).data : []), [of]);
+  const addresses = new Map(users.value?.map(({ name, email }) => [`user:${name}`, email]));
+  const callerOf = ({ actor }) => addresses.get(actor) ?? actor;
   const mine = older.asked === asked ? older : { records: [], cursor: undefined };
   const more = () =>
     attempt(async () => {
@@ -79,7 +86,7 @@ export default function Audit() {
       );
     });
   const matches = (one) =>
-    `${one.method} ${one.path} ${one.actor} ${one.code} ${one.address} ${one.request_id}`
+    `${one.method} ${one.path} ${one.actor} ${callerOf(one)} ${one.code} ${one.address} ${agentOf(one)} ${one.request_id}`
       .toLowerCase()
       .includes(words.toLowerCase().trim());
   return html`<${Head} title="Audit" text="Every change and every rejected call. Each record has the hash of the one before it.">
@@ -108,7 +115,7 @@ export default function Audit() {
         <tbody>${found.map(
           (one) => html`<tr key=${one.seq}><td>${when(one.time)}</td><td class="id wrap most">${one.method} ${one.path}</td>
             <td data-label="Answer" class=${one.status > 399 ? 'bad' : ''}>${one.status} ${one.code}${one.count > 1 && `, ${n(one.count)} times`}</td>
-          <td data-label="Caller" class="id">${one.actor}</td><td data-label="From">${one.address}</td>
+          <td data-label="Caller" class="id">${callerOf(one)}</td><td data-label="From">${one.address}${agentOf(one) && html`<br /><span class="small quiet" title=${agentOf(one)}>${program(agentOf(one))}</span>`}</td>
             <td data-label="Record" class="num">
             <button type="button" class="link" onClick=${() => showRecord(one)}>${one.seq}</button></td></tr>`,
         )}

@@ -5,6 +5,7 @@ import { looksLikeMarkdown, merge, readable, unitAt } from '../documents/blocks.
 import { Redline, Remark, remarkOf } from '../documents/redline.js';
 import { Text } from '../documents/text.js';
 import { Field, Head, Loaded, Select, ask, attempt, bytes, download, html, some, tell, useData, when } from '../parts.js';
+import { mayDelete, mayOn, share } from '../people/access.js';
 import { withUpload } from '../upload.js';
 import { useEffect, useMemo, useRef, useState } from '../vendor.js';
 
@@ -12,7 +13,8 @@ import { useEffect, useMemo, useRef, useState } from '../vendor.js';
 /** @typedef {{ part: string, reason: string }} Unread */
 /**
  * @typedef {{ id: string, title: string | null, version: number, characters: number, collection: string | null, updated_at: string,
- *   file?: { name: string | null, bytes: number, version: number }, note?: string, unread?: Unread[] }} Stored
+ *   file?: { name: string | null, bytes: number, version: number }, note?: string, unread?: Unread[],
+ *   restricted?: boolean, my_role?: string }} Stored
  */
 /** @typedef {{ version: number, author: string, author_name?: string, comment?: string, created_at: string }} Version */
 /** @typedef {{ from: number, to: number, place?: Span }} View Equal versions show the text without changes. */
@@ -97,20 +99,22 @@ function Page({ stored, versions, reload }) {
       },
     });
   const restore = () => attempt(async () => showNew((await write('restoreDocument', { version: view.to })).version));
-  const about = [`Version ${newest}`, some(stored.characters, 'character'), stored.collection && `in ${stored.collection}`];
+  const about = [`Version ${newest}`, some(stored.characters, 'character'), stored.collection && `in ${stored.collection}`, stored.restricted && 'restricted'];
+  const mayEdit = mayOn(stored, 'editor');
   return html`<${Head} title=${stored.title || id} text=${about.filter(Boolean).join(', ')}>${
-      may('jobs:write') &&
+      mayEdit &&
       html`<button type="button" class=${isEditing ? 'button' : 'button main'} aria-expanded=${String(isEditing)} ref=${opener}
           onClick=${() => edit(isEditing ? null : String(getSelection()).trim())}>Redline</button>
-        <button type="button" class="button" onClick=${upload}>Upload a version</button>
-        <button type="button" class="button" onClick=${() => remove(stored)}>Delete</button>`
+        ${may('jobs:write') && html`<button type="button" class="button" onClick=${upload}>Upload a version</button>`}
+        ${mayOn(stored, 'owner') && html`<button type="button" class="button" onClick=${() => attempt(() => share(stored, reload))}>Share</button>`}
+        ${mayDelete(stored) && html`<button type="button" class="button" onClick=${() => remove(stored)}>Delete</button>`}`
     }<//>
     ${notes.length > 0 && html`<div class="remarks" role="status"><h2>Notes on the file</h2>
       <ul>${notes.map((/** @type {string} */ line) => html`<li>${line}</li>`)}</ul></div>`}
     <div class=${`document ${isEditing ? 'editing' : ''}`}>
       <div>${view.to < newest && html`<p class="row remarks">This is version ${view.to}. The document is now at version ${newest}.
           <button type="button" class="link" onClick=${() => show({ from: view.to, to: newest })}>Show what has changed</button>
-          ${may('jobs:write') && html`<button type="button" class="link" onClick=${restore}>Restore version ${view.to}</button>`}</p>`}
+          ${mayEdit && html`<button type="button" class="link" onClick=${restore}>Restore version ${view.to}</button>`}</p>`}
         <${Shown} stored=${stored} view=${view} preview=${preview}>${
           isEditing
             ? html`<b class=${preview ? 'warm' : ''}>${preview ? 'Preview, not stored yet' : `Version ${newest}`}</b>`

@@ -18,7 +18,8 @@ function List() {
   const from = cursor?.filter === filter ? cursor.next : '';
   const page = useData((abort) => call('documents', { abort, query: { order: 'desc', ...query, cursor: from } }), [filter, from]);
   const collections = [...new Set(page.value?.data.map((one) => one.collection))].filter(Boolean).sort();
-  const row = (one) => html`<tr key=${one.id}><td><a class="name" href=${`#/documents/${one.id}`}>${one.title || one.id}</a></td>
+  const row = (one) => html`<tr key=${one.id}><td><a class="name" href=${`#/documents/${one.id}`}>${one.title || one.id}</a>
+    ${one.restricted && html` <span class="tag">restricted</span>`}</td>
     <td class="wrap" data-label="Collection">${one.collection && html`<button type="button" class="link"
       onClick=${() => setTyped({ ...typed, collection: one.collection })}>${one.collection}</button>`}</td>
     <td data-label="Version" class="num">${n(one.version)}</td>
@@ -26,8 +27,9 @@ function List() {
   const table = (data) => html`<div class="wide"><table class="list documents"><thead><tr><th>Title</th><th>Collection</th>
     <th class="num">Version</th><th class="num">Characters</th><th class="num">Changed</th></tr></thead>
     <tbody>${data.map(row)}</tbody></table></div>`;
+  const advice = may('jobs:write') ? html`Upload files, or run <code>skep documents import FILE</code>.` : 'Documents that you may read appear here.';
   const blank = html`<${Blank} title="No documents">
-    <p>${query.title || query.collection ? 'No document fits the filter.' : html`Upload files, or run <code>skep documents import FILE</code>.`}</p><//>`;
+    <p>${query.title || query.collection ? 'No document fits the filter.' : advice}</p><//>`;
   const field = (name, label, list) => html`<input class="field find" type="search" aria-label=${label} placeholder=${label} list=${list}
     value=${typed[name]} onInput=${(event) => setTyped({ ...typed, [name]: event.target.value })} />`;
   const uploaded = (found) => {

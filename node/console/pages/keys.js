@@ -1,6 +1,6 @@
 // API keys of a tenant: their scopes, and how to make, rotate and revoke them.
 import { call, may, session, signOut } from '../api.js';
-import { Field, Head, Loaded, Select, Ticks, ask, html, secret, soft, tell, useData, when } from '../parts.js';
+import { Field, Head, Loaded, Select, Ticks, ask, html, listOf, secret, soft, tell, useData, when } from '../parts.js';
 
 export const SCOPES = ['scan', 'jobs:read', 'jobs:write', 'keys:read', 'keys:write', 'usage:read', 'audit:read'];
 const OVERLAPS = [
@@ -24,7 +24,8 @@ export function KeyTable({ keys, reload, tenant }) {
     <th>Last used</th><th>Expires</th><th><span class="sr">Actions</span></th></tr></thead>
     <tbody>${keys.map(
       (key) => html`<tr key=${key.key_id}><td>
-        <b>${key.name}</b>${key.key_id === own && html` <span class="tag">this session</span>`}</td>
+        <b>${key.name}</b>${key.key_id === own && html` <span class="tag">this session</span>`}
+        ${key.ip_allow?.length > 0 && html`<p class="small quiet">only from ${key.ip_allow.join(', ')}</p>`}</td>
       <td data-label="Key" class="id">${key.key_prefix}</td>
         <td data-label="Scopes" class="small">${key.scopes.length === SCOPES.length ? 'all' : key.scopes.flatMap((scope, i) => [i ? ', ' : '', soft(scope)])}</td>
       <td data-label="Created">${when(key.created_at)}</td>
@@ -40,6 +41,9 @@ export function KeyTable({ keys, reload, tenant }) {
         <td colspan="7">There is no key. An operator can make one.</td></tr>`}</tbody></table></div>`;
 }
 
+export const AddressField = ({ addresses = [] }) =>
+  html`<${Field} label="Allowed addresses, separated by commas (all, if empty)" name="addresses" placeholder="192.0.2.7, 198.51.100.0/24" defaultValue=${addresses.join(', ')} />`;
+
 const show = ({ api_key: key, name }) =>
   setTimeout(() => secret(`Key ${name}`, 'Store it now. It is shown only once.', key));
 
@@ -49,18 +53,22 @@ export function create(reload, tenant) {
     'New key',
     html`<${Field} label="Name" name="name" required maxlength="200" autofocus />
     <${Ticks} label="Scopes" name="scopes" options=${mine} chosen=${mine.filter((scope) => !scope.startsWith('keys:'))} />
-    <${Field} label="Expires on (never, if empty)" name="expires" type="date" />`,
+    <${Field} label="Expires on (never, if empty)" name="expires" type="date" />
+    <${AddressField} />`,
     {
       act: 'Create',
-      command: (form) => `skep key create NAME --scopes ${form.getAll('scopes').join(',') || '…'}`,
+      command: (form) =>
+        `skep key create NAME --scope ${form.getAll('scopes').join(',') || '…'}${form.get('addresses').trim() && ' --ip-allow ADDRESSES'}`,
       done: async (form) => {
         const expires = form.get('expires');
+        const addresses = listOf(form.get('addresses'));
         const made = await call('createKey', {
           tenant,
           body: {
             name: form.get('name').trim(),
             scopes: form.getAll('scopes'),
             ...(expires && { expires_at: `${expires}T00:00:00Z` }),
+            ...(addresses.length > 0 && { ip_allow: addresses }),
           },
         });
         reload();

@@ -1,6 +1,6 @@
 // Plans side by side: limits, prices and features, and the way to change one with all its tenants.
 import { call } from '../api.js';
-import { Field, Head, Loaded, Ticks, ask, bytes, html, n, soft, some, tell, useData } from '../parts.js';
+import { Field, Head, Loaded, Ticks, ask, bytes, html, listOf, n, soft, some, tell, useData } from '../parts.js';
 
 /** Limits of a plan or of one tenant; null is unlimited. */
 export const LIMITS = {
@@ -8,6 +8,8 @@ export const LIMITS = {
   burst: 'Requests in a burst',
   key_rate: 'Requests a second, one key',
   key_burst: 'Requests in a burst, one key',
+  user_rate: 'Requests a second, one user',
+  user_burst: 'Requests in a burst, one user',
   per_minute: 'Requests a minute',
   per_day: 'Requests a day',
   per_month: 'Documents a month',
@@ -21,12 +23,15 @@ export const LIMITS = {
   max_stored_bytes: 'Bytes that a tenant stores',
   retention_days: 'Days for which finished jobs are kept',
 };
-export const POLICIES = ['rate', 'key_rate', 'per_minute', 'per_day', 'per_month', 'concurrency', 'budget'];
+export const POLICIES = ['rate', 'key_rate', 'per_minute', 'per_day', 'per_month', 'concurrency', 'budget', 'user_rate'];
+/** Parts of the API that a plan can close. */
+export const FEATURES = ['jobs', 'documents', 'answers', 'extract', 'analyses', 'webhooks', 'pipelines'];
 const OTHERS = {
   unit_price_micros: 'Price of a document',
   cached_price_micros: 'Price from the cache',
   trial_days: 'Trial, in days',
   features: 'Features',
+  disabled_features: 'Closed features',
   shadow: 'In shadow mode',
   models: 'Models',
 };
@@ -94,11 +99,6 @@ const create = (plans) =>
 
 function change(plan, tenants, plans) {
   const words = (value) => (value ?? []).join(', ');
-  const listOf = (text) =>
-    text
-      .split(',')
-      .map((word) => word.trim())
-      .filter(Boolean);
   ask(
     `Change ${plan.name}`,
     html`<p>${some(tenants, 'tenant')} on this plan. The new limits are in force on every node when this is answered.</p>
@@ -108,6 +108,7 @@ function change(plan, tenants, plans) {
       <${Field} label="Price from the cache" name="cached_price_micros" type="number" min="0" defaultValue=${plan.cached_price_micros} />
       <${Field} label="Features, separated by commas" name="features" defaultValue=${words(plan.features)} />
         <${Field} label="Trial, in days" name="trial_days" type="number" min="0" defaultValue=${plan.trial_days ?? ''} /></div>
+    <${Ticks} label="Closed features: tenants can only read and delete there" name="disabled_features" options=${FEATURES} chosen=${plan.disabled_features ?? []} />
     <${Ticks} label="Shadow mode: these limits count and never reject" name="shadow" options=${POLICIES} chosen=${plan.shadow} />`,
     {
       act: 'Change the plan',
@@ -121,6 +122,7 @@ function change(plan, tenants, plans) {
           unit_price_micros: number('unit_price_micros') ?? 0,
           cached_price_micros: number('cached_price_micros') ?? 0,
           features: listOf(form.get('features')),
+          disabled_features: form.getAll('disabled_features'),
           trial_days: number('trial_days'),
           models: plan.models,
           default_model: plan.default_model,

@@ -18,6 +18,7 @@ import {
   day,
   download,
   html,
+  listOf,
   money,
   n,
   secret,
@@ -27,8 +28,9 @@ import {
   useSettled,
   when,
 } from '../parts.js';
+import { Config, Flags } from '../tenants/settings.js';
 import { useState } from '../vendor.js';
-import { KeyTable, create as createKey } from './keys.js';
+import { AddressField, KeyTable, create as createKey } from './keys.js';
 import { LIMITS, LimitFields, limitsOf, shown } from './plans.js';
 
 /** Choices that are statuses. */
@@ -254,16 +256,18 @@ function One({ id }) {
         one.trial_ends_at && ['Trial ends', when(one.trial_ends_at)],
         ['Time zone', one.time_zone ?? 'UTC'],
         ['Model', one.model ?? 'as the plan says'],
-        one.domain && ['Domain', one.domain],
+        ['Domain', one.domain ?? 'none'],
+        ['Allowed addresses', one.ip_allow?.join(', ') || 'all'],
       ]} />
-          <p><button type="button" data-needs="tenants" class="link" onClick=${() => rename(one, tenant.reload)}>Change the name or the time zone</button></p></section>
+          <p><button type="button" data-needs="tenants" class="link" onClick=${() => rename(one, tenant.reload)}>Change name, time zone, domain or addresses</button></p></section>
         <section><div class="row"><h2>Limits</h2>
           <button type="button" data-needs="tenants" class="button push" disabled=${!plan} onClick=${() => setPlan(one, plans.value, own, tenant.reload)}>Change plan or limits</button></div>
           <p class="quiet">Plan ${one.plan}. ${Object.keys(own).length ? 'Bold limits are overrides. The others come from the plan.' : 'All limits come from the plan.'}</p>
           <${Facts} rows=${Object.entries(LIMITS).map(([name, label]) => [label, name in own ? html`<b>${shown(one.limits[name])}</b>` : shown(one.limits[name])])} /></section></div>
       <section class="part"><div class="row"><h2>Keys</h2>
         <button type="button" data-needs="tenants" class="button push" onClick=${() => createKey(keys.reload, id)}>New key</button></div>
-        <${Loaded} data=${keys}>${({ data }) => html`<${KeyTable} keys=${data} reload=${keys.reload} tenant=${id} />`}<//></section>`;
+        <${Loaded} data=${keys}>${({ data }) => html`<${KeyTable} keys=${data} reload=${keys.reload} tenant=${id} />`}<//></section>
+      <div class="columns part"><${Flags} id=${id} /><${Config} id=${id} /></div>`;
   }}<//>`;
 }
 
@@ -271,15 +275,25 @@ const rename = (one, reload) =>
   ask(
     `Change ${one.name}`,
     html`<${Field} label="Name" name="name" required maxlength="200" defaultValue=${one.name} />
-      <${Field} label="Time zone (UTC, if empty)" name="zone" defaultValue=${one.time_zone ?? ''} />`,
+      <${Field} label="Time zone (UTC, if empty)" name="zone" defaultValue=${one.time_zone ?? ''} />
+      <${Field} label="Domain, which leads to its single sign-on (none, if empty)" name="domain" placeholder="example.com" defaultValue=${one.domain ?? ''} />
+      <${AddressField} addresses=${one.ip_allow} />`,
     {
       act: 'Change',
       command: `skep tenant update ${one.id} --name NAME --time-zone ZONE`,
       done: async (form) => {
+        const domain = form.get('domain').trim() || null;
+        const addresses = listOf(form.get('addresses'));
         await call('changeTenant', {
           path: { id: one.id },
           headers: { 'If-Match': `"${one.version}"` },
-          body: { name: form.get('name').trim(), time_zone: form.get('zone').trim() || null },
+          body: {
+            name: form.get('name').trim(),
+            time_zone: form.get('zone').trim() || null,
+            // An older tenant may have a domain that the API no longer accepts.
+            ...(domain !== (one.domain ?? null) && { domain }),
+            ...(addresses.join() !== (one.ip_allow ?? []).join() && { ip_allow: addresses }),
+          },
         });
         reload();
         tell('The tenant is changed');

@@ -59,6 +59,7 @@ static FILES: &[(&str, &[u8])] = files![
     "icon.svg",
     "licences.txt",
     "lists.js",
+    "pages/account.js",
     "pages/analyses.js",
     "pages/audit.js",
     "pages/backups.js",
@@ -80,11 +81,22 @@ static FILES: &[(&str, &[u8])] = files![
     "pages/signin.js",
     "pages/tenants.js",
     "pages/usage.js",
+    "pages/users.js",
     "pages/watches.js",
     "pages/webhooks.js",
     "parts.js",
+    "people/access.js",
+    "people/agents.js",
+    "people/common.js",
+    "people/pairs.js",
+    "people/provider.js",
+    "people/roles.js",
+    "people/sessions.js",
     "problems.js",
     "routes.js",
+    "session.js",
+    "spent.js",
+    "tenants/settings.js",
     "upload.js",
     "vendor.js",
 ];
@@ -199,7 +211,7 @@ fn to_the_page() -> Response {
 
 /// The web console
 #[utoipa::path(get, path = "/console/", operation_id = "operations_console", tag = "operations",
-    responses((status = 200, description = "The page; it asks for a key", body = String,
+    responses((status = 200, description = "The page; it asks the user to sign in", body = String,
         content_type = "text/html")))]
 async fn page(_: NoQuery, headers: HeaderMap) -> Response {
     CONSOLE.page.respond(PAGE_CACHE, &headers)
@@ -223,7 +235,8 @@ mod tests {
 
     use super::*;
 
-    const BYTES_MAX: usize = 400 << 10;
+    /// All files as they are in the binary, uncompressed.
+    const BYTES_MAX: usize = 600_000;
     /// Files that an operator's first page loads. It is the largest first page.
     const FIRST: [&str; 12] = [
         "api.js",
@@ -239,7 +252,8 @@ mod tests {
         "routes.js",
         "vendor.js",
     ];
-    const FIRST_BYTES_MAX: usize = 120 << 10;
+    /// The files of a first visit as they are sent.
+    const FIRST_BYTES_MAX: usize = 120_000;
     /// Names of XML and of licences; nothing is loaded from there.
     const NAMED: [&str; 1] = ["http://www.w3.org/"];
 
