@@ -28,6 +28,10 @@ pub(crate) fn features(config: &Config, data: &Path) -> Result<Extensions, Strin
     features.insert(Arc::new(Uploads::start(config, data)));
     features.insert(Arc::new(TaskTotals::default()));
     features.insert(Arc::new(Reports::default()));
+    features.insert(Arc::new(people::Settings::of(config)));
+    features.insert(Arc::new(people::ProviderCalls::default()));
+    let gate = people::Gate::start();
+    features.insert(Arc::new(gate.map_err(|error| format!("no thread for passwords: {error}"))?));
     if let Some(model) = LanguageModel::of(&config.answers)? {
         features.insert(Arc::new(model));
     }
@@ -40,6 +44,7 @@ fn table() -> OpenApiRouter<App> {
         .merge(docs::routes())
         .merge(records::routes())
         .merge(accounts::routes())
+        .merge(people::routes())
         .merge(cluster::routes())
         .merge(jobs::routes())
         .merge(documents::routes())

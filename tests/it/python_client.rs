@@ -31,14 +31,15 @@ async fn the_published_python_client_works_unchanged_on_every_node() {
     .await;
 }
 
-/// Installs a package into a new environment and returns its Python.
-pub(crate) async fn install(directory: &Path, package: &str) -> Result<PathBuf> {
+/// Installs packages, which spaces separate, into a new environment and returns its Python.
+pub(crate) async fn install(directory: &Path, packages: &str) -> Result<PathBuf> {
     let home = directory.join("venv");
     let made = Command::new("python3").args(["-m", "venv"]).arg(&home).output().await;
     succeeded("python3 -m venv", made?)?;
     let python = home.join("bin/python");
-    let pip = ["-m", "pip", "install", "--quiet", "--disable-pip-version-check", package];
-    let installed = Command::new(&python).args(pip).kill_on_drop(true).output();
+    let pip = ["-m", "pip", "install", "--quiet", "--disable-pip-version-check"];
+    let installed =
+        Command::new(&python).args(pip).args(packages.split(' ')).kill_on_drop(true).output();
     let installed = tokio::time::timeout(std::time::Duration::from_secs(90), installed).await;
     succeeded("pip install", installed.context("pip install takes too long")??)?;
     Ok(python)

@@ -5,8 +5,8 @@ use futures::future::LocalBoxFuture;
 use crate::failure::Failure;
 use crate::{
     Context, analysis, anonymize, audit, dataset, documents, extract, feedback, file, init, job,
-    key, limits, mbom, model, operator_key, outbox, plan, quarantine, scan, schedule, search,
-    tenant, usage, user, watch, webhook,
+    key, limits, mbom, model, operator_key, outbox, password, plan, quarantine, role, scan,
+    schedule, search, session, sso, tenant, usage, user, watch, webhook,
 };
 
 // A doc comment here would replace the description of the binary.
@@ -66,6 +66,24 @@ pub enum Command {
     /// Manage users and issue their tokens
     #[command(subcommand)]
     User(user::Command),
+    /// Define roles as sets of scopes
+    #[command(subcommand)]
+    Role(role::Command),
+    /// Sign in as a user, and print tokens for --key-file
+    Login(session::LoginArgs),
+    /// End the session of --key-file
+    Logout,
+    /// Create a trial tenant, if the operator allows it
+    Signup(session::SignupArgs),
+    /// List, refresh and end the sessions of users
+    #[command(subcommand)]
+    Session(session::Command),
+    /// Change or reset a password
+    #[command(subcommand)]
+    Password(password::Command),
+    /// Manage single sign-on through an identity provider
+    #[command(subcommand)]
+    Sso(sso::Command),
     /// Manage keys
     #[command(subcommand)]
     Key(key::Command),
@@ -116,6 +134,13 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Mbom(command) => mbom::run(command, context).await,
         Command::Tenant(command) => tenant::run(command, &context.for_operator()).await,
         Command::User(command) => user::run(command, context).await,
+        Command::Role(command) => role::run(command, context).await,
+        Command::Login(args) => session::login(args, context).await,
+        Command::Logout => session::logout(context).await,
+        Command::Signup(args) => session::signup(args, context).await,
+        Command::Session(command) => session::run(command, context).await,
+        Command::Password(command) => password::run(command, context).await,
+        Command::Sso(command) => sso::run(command, context).await,
         Command::Key(command) => key::run(command, context).await,
         Command::OperatorKey(command) => operator_key::run(command, &context.for_operator()).await,
         Command::Whoami => operator_key::whoami(context).await,

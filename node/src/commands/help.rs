@@ -3,7 +3,7 @@
 use clap::Command;
 
 /// Every command that the help shows, under its heading.
-const GROUPS: [(&str, &[&str]); 6] = [
+const GROUPS: [(&str, &[&str]); 7] = [
     ("Get started", &["dev", "demo", "whoami", "completions"]),
     (
         "Documents",
@@ -14,7 +14,8 @@ const GROUPS: [(&str, &[&str]); 6] = [
         &["scan", "anonymize", "file", "quarantine", "dataset", "mbom", "analysis"],
     ),
     ("Background work", &["job", "schedule", "webhook", "outbox"]),
-    ("Accounts", &["tenant", "plan", "key", "user", "limits", "usage", "audit"]),
+    ("Accounts", &["tenant", "plan", "key", "limits", "usage", "audit"]),
+    ("People", &["user", "role", "sso", "signup", "login", "logout", "session", "password"]),
     (
         "Operate a cluster",
         &["serve", "init", "cluster", "operator-key", "model", "doctor", "config"],

@@ -61,7 +61,10 @@ fn every_operation_says_which_credentials_it_takes() {
         let security = security.unwrap_or_else(|| panic!("{route} has no security"));
         let (_, path) = route.split_once(' ').unwrap();
         let guarded = ["/v1/", "/admin/", "/anno/", "/apfa/", "/redline/", "/smartcompute/"];
-        let is_open = !guarded.iter().any(|prefix| path.starts_with(prefix));
+        let signs_in = ["/v1/sign-in", "/v1/signup", "/v1/password-resets", "/v1/sso/"];
+        let is_open = !guarded.iter().any(|prefix| path.starts_with(prefix))
+            || signs_in.iter().any(|prefix| path.starts_with(prefix))
+            || ["POST /v1/sessions", "POST /v1/sessions/refresh"].contains(&route.as_str());
         let wanted = if is_open || ["/admin/v1/init", "/anno/health"].contains(&path) {
             0
         } else {

@@ -52,6 +52,7 @@ struct More {
     reason: Option<&'static str>,
     job_id: Option<String>,
     document_id: Option<DocumentId>,
+    tenants: Vec<String>,
     size: Option<(u64, u64)>,
     /// The limit that is smaller than the request.
     policy: Option<String>,
@@ -90,7 +91,7 @@ impl Limited {
         let remaining = *remaining;
         let reset_s = retry_after_ms.div_ceil(1000);
         let window = match policy.as_str() {
-            "rate" | "key_rate" => ";w=1",
+            "rate" | "key_rate" | "user_rate" => ";w=1",
             "per_minute" => ";w=60",
             "per_day" => ";w=86400",
             _ => "",
@@ -218,6 +219,13 @@ impl Problem {
     /// Names the unfinished job that has the `unique_key` of a submission.
     pub fn job_id(mut self, id: String) -> Self {
         self.more.job_id = Some(id);
+        self
+    }
+
+    /// Names the tenants among which a sign-in must choose.
+    #[must_use]
+    pub fn tenants(mut self, tenants: Vec<String>) -> Self {
+        self.more.tenants = tenants;
         self
     }
 
@@ -349,6 +357,7 @@ impl Problem {
             reason: self.more.reason.map(str::to_owned),
             job_id: self.more.job_id.clone(),
             document_id: self.more.document_id.map(|id| id.to_string()),
+            tenants: self.more.tenants.clone(),
             policy: policy.map(|policy| shorten(policy, POINTER_CHARS_MAX)),
             limit: limit.map(|limit| limit.limit).or(size_limit),
             got: size.map(|(_, got)| got),

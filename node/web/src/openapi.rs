@@ -5,6 +5,7 @@
 
 use api::audit::Checkpoint;
 use api::error::Problem as Body;
+use api::users::UserRole;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderName, Method};
 use axum::{Router, routing};
@@ -63,12 +64,14 @@ pub fn base() -> OpenApi {
     add::<Body>(&mut schemas);
     // The last line of an audit export; no route responds with it alone.
     add::<Checkpoint>(&mut schemas);
+    // The released SDKs have this type for the names of the fixed roles.
+    add::<UserRole>(&mut schemas);
     components.schemas.extend(schemas);
     let (name, response) = ProblemResponse::response();
     components.responses.insert(name.to_owned(), response);
     let bearer = Http::builder()
         .scheme(HttpAuthScheme::Bearer)
-        .description(Some("A key of a tenant (`sk_live_…`) or an operator (`sk_admin_…`)"))
+        .description(Some("A key of a tenant (`sk_live_…`) or an operator (`sk_admin_…`), or the access token of a user"))
         .build();
     components.add_security_scheme(BEARER, SecurityScheme::Http(bearer));
     let description =
@@ -92,6 +95,8 @@ const OPERATOR_RIGHT: &str = "x-operator-right";
 
 /// Routes with this tag take no credential.
 const OPERATIONS: &str = "operations";
+/// Routes with this tag take no credential, and so have no scope for an Idempotency-Key.
+const SIGN_IN: &str = "sign-in";
 /// This route takes no credential either: it makes the first key.
 const INIT: &str = "/admin/v1/init";
 /// Routes below this path take a signature instead of a credential.
@@ -111,7 +116,7 @@ pub fn document(mut openapi: OpenApi) -> OpenApi {
     for (path, item) in &mut openapi.paths.paths {
         if !NO_IDEMPOTENCY_KEY.contains(&path.as_str()) && !path.starts_with(SIGNED) {
             let writes = [&mut item.put, &mut item.post, &mut item.delete, &mut item.patch];
-            for operation in writes.into_iter().flatten() {
+            for operation in writes.into_iter().flatten().filter(|it| !has_tag(it, SIGN_IN)) {
                 operation.parameters.get_or_insert_default().push(idempotency_key().into());
             }
         }
@@ -167,9 +172,8 @@ fn settle_body(operation: &mut Operation, components: &Components) {
 
 /// Adds the credentials and the operator right that an operation needs, and `X-Tenant-Id` on the routes of tenants.
 fn guard(method: &Method, path: &str, operation: &mut Operation) {
-    let tags = operation.tags.iter().flatten();
-    let is_tagged = |wanted: &str| tags.clone().any(|tag| tag == wanted);
-    if is_tagged(OPERATIONS) || path.starts_with(SIGNED) || path == INIT {
+    let is_tagged = |wanted: &str| has_tag(operation, wanted);
+    if is_tagged(OPERATIONS) || is_tagged(SIGN_IN) || path.starts_with(SIGNED) || path == INIT {
         operation.security = Some(Vec::new());
         return;
     }
@@ -187,6 +191,10 @@ fn guard(method: &Method, path: &str, operation: &mut Operation) {
             .get_or_insert_default()
             .push(header("X-Tenant-Id", description).into());
     }
+}
+
+fn has_tag(operation: &Operation, wanted: &str) -> bool {
+    operation.tags.iter().flatten().any(|tag| tag == wanted)
 }
 
 fn idempotency_key() -> Parameter {

@@ -179,7 +179,8 @@ impl App {
         Ok(check.map(|check| (id, check)).into_iter().collect())
     }
 
-    async fn record_page<T: Serialize>(
+    /// Answers `GET` for a list whose items `show` makes from the records.
+    pub async fn record_page<T: Serialize>(
         &self,
         tenant: TenantId,
         (collection, index): (Option<&'static str>, Option<IndexEntry>),

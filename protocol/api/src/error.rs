@@ -78,4 +78,7 @@ pub struct Problem {
     /// The document whose content is lost (410).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub document_id: Option<String>,
+    /// The tenants in which the password of a sign-in fits (409).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tenants: Vec<String>,
 }

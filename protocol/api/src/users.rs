@@ -1,12 +1,13 @@
-//! JSON types of the HTTP API for the users of a tenant and their access tokens.
+//! JSON types of the HTTP API for users with a fixed role, and for the access tokens that an API key issues.
 
-use protocol::keys::{Scope, Scopes};
-use serde::{Deserialize, Serialize};
+use protocol::keys::Scopes;
+use protocol::people::FixedRole;
+use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 use crate::records::Versioned;
 
-/// A role sets the permissions of a user.
+/// A role that every tenant has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum UserRole {
@@ -23,23 +24,31 @@ impl UserRole {
     /// The scopes of the role.
     #[must_use]
     pub fn scopes(self) -> Scopes {
-        let reads = [Scope::JobsRead, Scope::UsageRead].into_iter();
         match self {
-            Self::Viewer => reads.collect(),
-            Self::Editor => reads.chain([Scope::Scan, Scope::JobsWrite]).collect(),
-            Self::Admin => Scopes::all(),
+            Self::Viewer => FixedRole::Viewer.scopes(),
+            Self::Editor => FixedRole::Editor.scopes(),
+            Self::Admin => FixedRole::Admin.scopes(),
         }
     }
 }
 
-/// A person who works for a tenant.
+/// The released form of [`crate::people::User`], which only the Rust client still uses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = UserWithFixedRole)]
 pub struct User {
     /// Chosen by the tenant, such as the id in its own sign-in.
     pub name: String,
+    /// A role that the tenant has defined is read as [`UserRole::Viewer`].
+    #[serde(deserialize_with = "fixed_or_viewer")]
     pub role: UserRole,
     #[serde(flatten)]
     pub versioned: Versioned,
+}
+
+fn fixed_or_viewer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<UserRole, D::Error> {
+    let name = String::deserialize(deserializer)?;
+    let fixed = UserRole::NAMES.into_iter().find(|(fixed, _)| *fixed == name);
+    Ok(fixed.map_or(UserRole::Viewer, |(_, role)| role))
 }
 
 /// A credential of a user.

@@ -28,10 +28,14 @@ pub enum Whoami {
         expires_at: Option<String>,
     },
     User {
-        /// The API key that issued the token.
+        /// The API key that issued the token; 0 for a session.
         key_id: u32,
         name: String,
-        role: super::users::UserRole,
+        /// `viewer`, `editor`, `admin` or a role that the tenant has defined.
+        role: String,
+        email: Option<String>,
+        /// The session of the token, unless an API key has issued it.
+        session: Option<String>,
         #[schema(value_type = Vec<Scope>)]
         scopes: Vec<String>,
         tenant: TenantOfKey,

@@ -23,6 +23,14 @@ const SEARCHES: [&str; 7] = [
 ];
 const DOCUMENTS: [&str; 5] =
     ["/v1/documents", "/v1/indexes", "/v1/conversations", "/redline/", "/apfa/"];
+/// Writes without a credential.
+const SIGN_IN: [&str; 5] = [
+    "/v1/sessions",
+    "/v1/sessions/refresh",
+    "/v1/password-resets",
+    "/v1/password-resets/confirm",
+    "/v1/signup",
+];
 /// Routes for operators outside of `/admin/v1`.
 const OPERATORS: [&str; 3] = ["/v1/tenants", "/v1/plans", "/v1/models"];
 /// Routes with the scopes of jobs.
@@ -94,7 +102,8 @@ impl Route {
         // No plan can have this name.
         let named = operation.path.replace("{id}", &missing).replace("{name}", "%20");
         let numbered = named.replace("{version}", "999999").replace("{doc_id}", "missing");
-        let numbered = numbered.replace("{delivery_id}", "missing");
+        let numbered = numbered.replace("{delivery_id}", "missing").replace("{flag}", "missing");
+        let numbered = numbered.replace("{tenant}", "missing");
         let target = numbered.replace("{code}", "missing") + &query;
         let key = match guard {
             Guard::Open | Guard::Init => None,
@@ -176,6 +185,8 @@ impl Route {
             "/v1/documents" | "/v1/documents/{id}/text" => 64 << 20,
             "/redline/documents" | "/redline/documents/{id}/append" => 64 << 20,
             "/v1/documents/batch" => 24 << 20,
+            "/v1/users" | "/v1/me/password" => 256 << 10,
+            path if SIGN_IN.contains(&path) => 256 << 10,
             path if path.contains("/redline") || path == "/anno/v1/semantic/index" => 24 << 20,
             _ => 1 << 20,
         }
@@ -197,17 +208,26 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         ("GET", "/v1/answers/feedback") => Guard::Tenant(Some("jobs:read")),
         (_, "/v1/answers/{id}/feedback") => Guard::Tenant(Some("jobs:write")),
         (_, "/v1/me" | "/v1/mbom/key") => Guard::Tenant(None),
+        (_, "/v1/config" | "/v1/features") => Guard::Tenant(None),
         (_, "/anno/health") => Guard::Open,
         (_, path) if path.starts_with("/anno/v1/content/") => Guard::Tenant(Some("scan")),
         ("GET", path) if path.starts_with("/anno/") => Guard::Tenant(Some("jobs:read")),
         (_, path) if path.starts_with("/anno/") => Guard::Tenant(Some("jobs:write")),
         (_, "/v1/crawls") => Guard::Tenant(Some("jobs:write")),
         (_, "/v1/extract" | "/v1/anonymize") => Guard::Tenant(Some("scan")),
+        (_, path) if path.starts_with("/v1/sso/") => Guard::Open,
+        ("GET", "/v1/identity-provider") => Guard::Tenant(Some("keys:read")),
+        (_, "/v1/identity-provider") => Guard::Tenant(Some("keys:write")),
         (_, "/v1/whoami") => Guard::Any,
         (_, "/v1/usage" | "/v1/usage/days" | "/v1/keys/usage") => Guard::Tenant(Some("usage:read")),
         ("GET", path) if path.starts_with("/v1/keys") => Guard::Tenant(Some("keys:read")),
         (_, path) if path.starts_with("/v1/keys") => Guard::Tenant(Some("keys:write")),
-        (_, "/v1/users") => Guard::Tenant(Some("keys:read")),
+        ("GET", path) if path.starts_with("/v1/users") => Guard::Tenant(Some("keys:read")),
+        ("GET", path) if path.starts_with("/v1/roles") => Guard::Tenant(Some("keys:read")),
+        (_, path) if path.starts_with("/v1/roles") => Guard::Tenant(Some("keys:write")),
+        ("POST", path) if SIGN_IN.contains(&path) => Guard::Open,
+        (_, "/v1/sign-in") => Guard::Open,
+        (_, "/v1/sessions" | "/v1/sessions/{id}" | "/v1/me/password") => Guard::Tenant(None),
         (_, path) if path.starts_with("/v1/users") => Guard::Tenant(Some("keys:write")),
         (_, path) if LIKE_JOBS.iter().any(|own| path.starts_with(own)) => {
             Guard::Tenant(Some(if method == "GET" { "jobs:read" } else { "jobs:write" }))

@@ -83,6 +83,13 @@ pub(super) fn sample(route: &str) -> Option<Value> {
         "POST /v1/limits/check" => json!({"policy": "per_day", "units": 1}),
         "POST /v1/limits/explain" => json!({"route": "/v1/scan", "units": 1}),
         "PUT /v1/users/{name}" => json!({"role": "editor"}),
+        "POST /v1/users" => {
+            json!({"email": "ann@example.com", "role": "editor", "password": "A password…"})
+        }
+        "PUT /v1/me/password" => {
+            json!({"current_password": "A password…", "password": "A password…"})
+        }
+        "PUT /v1/roles/{name}" => json!({"scopes": ["scan"]}),
         "PUT /v1/datasets/{name}" => json!({"description": "Leases…"}),
         _ => return None,
     })

@@ -16,9 +16,11 @@ pub(super) struct DevFile {
     pub(super) nodes: Vec<DevNode>,
 }
 
-/// An object with a key, as `skep init`, `skep key create` and `skep tenant create` print it.
+/// An object with a key, as `skep init`, `skep key create` and `skep tenant create` print it, or with the token of
+/// `skep login`.
 #[derive(Clone, Deserialize)]
 pub(super) struct WithKey {
+    #[serde(alias = "access_token")]
     pub(super) api_key: String,
 }
 

@@ -1,4 +1,4 @@
-//! Tenants, plans, keys, users, limits, usage, the audit and webhooks.
+//! Tenants, plans, keys, limits, usage, the audit and webhooks.
 
 use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
@@ -12,7 +12,6 @@ mod outbox;
 mod plans;
 mod tenants;
 mod usage;
-mod users;
 mod webhooks;
 mod whoami;
 
@@ -26,7 +25,6 @@ pub fn routes() -> OpenApiRouter<App> {
         .merge(limits::routes())
         .merge(outbox::routes())
         .merge(webhooks::routes())
-        .merge(users::routes())
         .merge(usage::routes())
         .merge(audit::routes())
         .merge(operators::routes())

@@ -38,14 +38,17 @@ async fn whoami(
             };
             return Ok(axum::Json(caller).into_response());
         }
-        Principal::User(session) => {
+        Principal::User(token) => {
+            let member = token.member();
             let caller = Whoami::User {
-                key_id: session.issuer.key.0,
-                name: session.user.name.to_string(),
-                role: session.user.role,
-                scopes: scope_names(session.scopes()),
-                tenant: shown(&session.issuer.tenant),
-                expires_at: session.expires_at.to_string(),
+                key_id: token.key().key.of_api_key().map_or(0, |key| key.0),
+                name: member.id.name.to_string(),
+                role: member.role.to_string(),
+                email: member.email.clone(),
+                session: token.session().map(ToString::to_string),
+                scopes: scope_names(member.scopes),
+                tenant: shown(&token.key().tenant),
+                expires_at: token.expires_at().to_string(),
             };
             return Ok(axum::Json(caller).into_response());
         }

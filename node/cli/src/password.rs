@@ -1,0 +1,76 @@
+//! `skep password`: changes and resets passwords. A password is never an argument, because every user of a machine can
+//! read the command line.
+
+use std::path::{Path, PathBuf};
+
+use crate::failure::Failure;
+use crate::{Context, input};
+
+const FILE_BYTES_MAX: u64 = 16 << 10;
+
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Change the password of the signed-in user; the other sessions end
+    Change {
+        /// A file with the current password, or `-` for stdin
+        #[arg(long, value_name = "FILE")]
+        current_file: PathBuf,
+        #[command(flatten)]
+        password: PasswordFile,
+    },
+    /// Have a link mailed that sets a new password; it also renews an invitation
+    Reset {
+        /// The user's mail address
+        email: String,
+    },
+    /// Set a password with the link of a reset or an invitation
+    Set {
+        /// A file with the link or its token, or `-` for stdin
+        #[arg(long, value_name = "FILE")]
+        link_file: PathBuf,
+        #[command(flatten)]
+        password: PasswordFile,
+    },
+}
+
+// A doc comment here would replace the description of the command.
+#[derive(Debug, clap::Args)]
+pub struct PasswordFile {
+    /// A file with the password, or `-` for stdin
+    #[arg(long, value_name = "FILE")]
+    password_file: PathBuf,
+}
+
+impl PasswordFile {
+    pub(crate) fn read(&self, context: &Context) -> Result<String, Failure> {
+        read(&self.password_file, context)
+    }
+}
+
+pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
+    let set = match command {
+        Command::Change { current_file, password } => {
+            let current = read(&current_file, context)?;
+            context.client()?.change_password(&current, &password.read(context)?).await?
+        }
+        Command::Reset { email } => {
+            let tenant = context.global.tenant.as_deref();
+            context.anonymous()?.request_password_reset(&email, tenant).await?;
+            context.output.note("if the address has an account, a link is mailed to it");
+            return Ok(());
+        }
+        Command::Set { link_file, password } => {
+            let link = read(&link_file, context)?;
+            let token = link.rsplit("token=").next().unwrap_or_default().trim();
+            context.anonymous()?.confirm_password_reset(token, &password.read(context)?).await?
+        }
+    };
+    Ok(context.output.items(&[set.body], &["tenant", "name", "email"])?)
+}
+
+/// The text of a file without its last line break. Spaces are a part of a password.
+pub(crate) fn read(path: &Path, context: &Context) -> Result<String, Failure> {
+    let text = input::text(path, FILE_BYTES_MAX, context.output);
+    let text = text.map_err(|error| input::failure(path, error))?;
+    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+}

@@ -1,0 +1,37 @@
+//! Users, roles, passwords, sessions and single sign-on.
+
+use utoipa_axum::router::OpenApiRouter;
+use web::app::App;
+
+mod accounts;
+mod anonymous;
+mod attempts;
+mod directory;
+mod gate;
+mod hashing;
+mod mail;
+mod passwords;
+mod queues;
+mod roles;
+mod secret_body;
+mod sessions;
+mod settings;
+mod signup;
+mod sso;
+mod tokens;
+mod users;
+
+pub use gate::Gate;
+pub use settings::Settings;
+pub use sso::ProviderCalls;
+
+/// The routes of this crate.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .merge(users::routes())
+        .merge(roles::routes())
+        .merge(sessions::routes())
+        .merge(passwords::routes())
+        .merge(signup::routes())
+        .merge(sso::routes())
+}

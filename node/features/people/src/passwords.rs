@@ -1,0 +1,143 @@
+//! New passwords: a user changes the own one, or sets one through a link in a mail.
+//!
+//! Invariant: a new password comes with a new generation of sessions, so it ends the old ones in the same write.
+
+use api::people::PasswordSet;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::people::User;
+use protocol::records::{RecordKey, Transaction};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, WORK};
+use web::error::{Code, Problem};
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::optimistic::{Cost, replacing};
+use web::query::NoQuery;
+
+use crate::accounts::{Account, AddressKey};
+use crate::gate::{self, Guess};
+use crate::hashing::Password;
+use crate::secret_body::{BODY_BYTES_MAX, SecretBody};
+use crate::sessions;
+
+mod resets;
+
+/// The routes of this module.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(change))
+        .routes(routes!(resets::request))
+        .routes(routes!(resets::confirm))
+}
+
+/// Body of `PUT /v1/me/password`.
+#[derive(Debug)]
+struct ChangePassword {
+    current: Password,
+    new: Password,
+}
+
+request_schemas!(ChangePassword = "ChangePassword");
+
+impl FromShape for ChangePassword {
+    const BODY_BYTES_MAX: usize = BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let current = object.required("current_password", Password::given);
+        let new = object.required("password", Password::chosen);
+        Some(Self { current: current?, new: new? })
+    }
+}
+
+/// Change the own password; the other sessions of the user end
+#[utoipa::path(put, path = "/v1/me/password", tag = "sessions",
+    operation_id = "passwords_change",
+    request_body = ChangePassword,
+    responses((status = 200, description = "The password is changed", body = PasswordSet),
+        (status = 409, response = ProblemResponse),
+        (status = 429, response = ProblemResponse)))]
+async fn change(
+    State(app): State<App>,
+    caller: Caller<WORK>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: SecretBody<ChangePassword>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let account = own_account(&app, &caller).await?;
+    let shown = shown(&account);
+    // The current password of a repeated request is no longer the right one.
+    match Box::pin(app.replay_or(Code::Conflict.into(), caller.tenant, &write)).await {
+        Ok(first) => return Ok(first.respond(StatusCode::OK, &shown)),
+        Err(problem) if problem.code() == Code::Conflict => {}
+        Err(problem) => return Err(problem),
+    }
+    let guess = Guess::begin(&app, &body.context, AddressKey::of(&app, &shown.email)?).await?;
+    if Box::pin(guess.judge(&app, &body.value.current, vec![account.clone()])).await?.is_empty() {
+        return Err(wrong_password());
+    }
+    let hash = gate::hash(&app, &body.context, &body.value.new).await?;
+    let decide = || async {
+        let now = own_account(&app, &caller).await?;
+        if now.user.password_hash != account.user.password_hash {
+            return Err(wrong_password());
+        }
+        Ok((setting(&app, &now, &hash, sessions::current(&caller.principal)).await?, ()))
+    };
+    // No quota may keep a user from replacing a password that has leaked.
+    let terms = (StatusCode::OK, Cost::Free);
+    let (written, ()) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
+    Box::pin(sessions::sweep(&app, caller.tenant, &account.user)).await;
+    Ok(written.respond(StatusCode::OK, &shown))
+}
+
+/// The account of a caller that is a user with a password.
+async fn own_account(app: &App, caller: &Caller<WORK>) -> Result<Account, Problem> {
+    let Some(member) = caller.user() else {
+        return Err(Problem::new(Code::ScopeMissing).detail("only a user has a password"));
+    };
+    let found = Account::named(app, caller.tenant, member.id.name.clone()).await?;
+    let found = found.filter(|account| account.stored.created_at == member.id.created_at);
+    let account = found.ok_or_else(Problem::unauthenticated)?;
+    if account.user.password_hash.is_none() {
+        return Err(
+            Problem::new(Code::Conflict).detail("this user does not sign in with a password")
+        );
+    }
+    Ok(account)
+}
+
+/// The transaction that gives an account a new hash, and ends its sessions but one.
+async fn setting(
+    app: &App,
+    account: &Account,
+    hash: &str,
+    kept: Option<&RecordKey>,
+) -> Result<Transaction, Problem> {
+    let user = User {
+        password_hash: Some(hash.to_owned()),
+        session_generation: rand::random(),
+        ..account.user.clone()
+    };
+    let mut transaction = replacing(&user, account.stored.version)?;
+    sessions::end(app, account.tenant, &user, kept, &mut transaction).await?;
+    Ok(transaction)
+}
+
+/// It is no 401, which would tell a client that its token has ended.
+fn wrong_password() -> Problem {
+    Problem::invalid("/current_password", "is not the password of this user")
+}
+
+fn shown(account: &Account) -> PasswordSet {
+    PasswordSet {
+        tenant: account.tenant.to_string(),
+        name: account.user.name.to_string(),
+        email: account.user.email.clone().unwrap_or_default(),
+    }
+}

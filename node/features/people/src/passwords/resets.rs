@@ -1,0 +1,169 @@
+//! `/v1/password-resets`: mails a link to an address, and sets the password of a link.
+
+use actors::clock;
+use api::people::{PasswordSet, ResetAccepted};
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response};
+use protocol::records::Transaction;
+use protocol::{Command, TenantId};
+use tracing::warn;
+use web::app::App;
+use web::context::Context;
+use web::error::{Code, Problem};
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::optimistic::{ATTEMPTS_MAX, contended};
+use web::query::NoQuery;
+use web::reads;
+
+use crate::accounts::{ADDRESS_BYTES_MAX, Account, AddressKey};
+use crate::attempts::{Attempt, Counter, RESETS};
+use crate::hashing::Password;
+use crate::secret_body::{BODY_BYTES_MAX, SecretBody};
+use crate::settings::Settings;
+use crate::tokens::{LinkToken, TOKEN_CHARS_MAX};
+use crate::{anonymous, directory, gate, mail, sessions};
+
+/// Body of `POST /v1/password-resets`.
+#[derive(Debug)]
+pub(super) struct RequestReset {
+    email: String,
+    tenant: Option<TenantId>,
+}
+
+/// Body of `POST /v1/password-resets/confirm`.
+#[derive(Debug)]
+pub(super) struct ConfirmReset {
+    token: String,
+    password: Password,
+}
+
+request_schemas!(RequestReset = "RequestPasswordReset", ConfirmReset = "ConfirmPasswordReset");
+
+impl FromShape for RequestReset {
+    const BODY_BYTES_MAX: usize = BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let email = object.required("email", |email| email.text(1..=ADDRESS_BYTES_MAX));
+        let tenant = object.optional("tenant", |tenant| {
+            tenant.about("Only the account in this tenant gets a link").parsed(TenantId::parse)
+        });
+        Some(Self { email: email?, tenant })
+    }
+}
+
+impl FromShape for ConfirmReset {
+    const BODY_BYTES_MAX: usize = BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let token = object.required("token", |token| {
+            token.about("From the link of a reset or an invitation").text(1..=TOKEN_CHARS_MAX)
+        });
+        let password = object.required("password", Password::chosen);
+        Some(Self { token: token?, password: password? })
+    }
+}
+
+/// Mail a link that sets a new password, if the address has an account
+#[utoipa::path(post, path = "/v1/password-resets", tag = "sign-in",
+    operation_id = "passwords_request_reset",
+    request_body = RequestReset,
+    responses((status = 202, description = "The same for every address", body = ResetAccepted)))]
+pub(super) async fn request(
+    State(app): State<App>,
+    _: NoQuery,
+    _: Idempotency,
+    body: SecretBody<RequestReset>,
+) -> Result<Response, Problem> {
+    if app.feature::<Settings>()?.has_mail {
+        let place = gate::queue_reset(&app, &body.context)?;
+        // The response does not wait, because its time would show whether the address is known.
+        tokio::spawn(async move {
+            let sent = async {
+                let _turn = place.turn().await?;
+                Box::pin(send_links(&app, &body.context, &body.value)).await
+            };
+            if let Err(problem) = sent.await {
+                warn!(reason = problem.message(), "the mail of a password reset was not queued");
+            }
+        });
+    }
+    Ok((StatusCode::ACCEPTED, Json(ResetAccepted { accepted: true })).into_response())
+}
+
+async fn send_links(app: &App, context: &Context, wanted: &RequestReset) -> Result<(), Problem> {
+    let address = AddressKey::of(app, &wanted.email)?;
+    let mut accounts = Vec::new();
+    for Account { tenant, user, .. } in directory::accounts(app, address, wanted.tenant).await? {
+        match app.fetch(reads::tenant(tenant)).await {
+            Ok(fetched) => accounts.push((fetched.value.0, user)),
+            Err(problem) if problem.code() == Code::NotFound => {}
+            Err(problem) => return Err(problem),
+        }
+    }
+    if accounts.is_empty() {
+        return Ok(());
+    }
+    // Each named tenant has its own counter, so that mails without a link for another tenant cannot use up its limit.
+    let named = wanted.tenant.unwrap_or(TenantId::CLUSTER).0.to_be_bytes();
+    let counter = Counter::new(app, RESETS, &[&address.0.0, &named])?;
+    if counter.record(app, Attempt::Counted(&[])).await?.is_some() {
+        return Ok(());
+    }
+    let mail = mail::reset(app, &accounts)?;
+    let mut queued = Ok(());
+    // The first tenant with room in its outbox carries the mail.
+    for (tenant, _) in &accounts {
+        let writes = vec![mail::send(app, tenant.id, &mail)?];
+        let transaction = Transaction { writes, ..Transaction::default() };
+        let command = Command::Transact(tenant.id, Box::new(transaction));
+        let proposed = anonymous::propose(app, context, command, StatusCode::ACCEPTED).await?;
+        queued = proposed.written().map(drop);
+        if queued.is_ok() {
+            break;
+        }
+    }
+    queued
+}
+
+/// Set a password with the token of a reset or an invitation; the sessions of the user end
+#[utoipa::path(post, path = "/v1/password-resets/confirm", tag = "sign-in",
+    operation_id = "passwords_confirm_reset",
+    request_body = ConfirmReset,
+    responses((status = 200, description = "The password is set", body = PasswordSet),
+        (status = 401, response = ProblemResponse)))]
+pub(super) async fn confirm(
+    State(app): State<App>,
+    _: NoQuery,
+    _: Idempotency,
+    body: SecretBody<ConfirmReset>,
+) -> Result<Response, Problem> {
+    let SecretBody { value: ConfirmReset { token, password }, context, .. } = body;
+    let mut account = account_of(&app, &token).await?;
+    anonymous::admit(&app, &context, account.tenant, &account.user).await?;
+    let hash = gate::hash(&app, &context, &password).await?;
+    for _ in 0..ATTEMPTS_MAX {
+        let transaction = super::setting(&app, &account, &hash, None).await?;
+        let command = Command::Transact(account.tenant, Box::new(transaction));
+        let proposed = anonymous::propose(&app, &context, command, StatusCode::OK).await?;
+        if !proposed.is_changed() {
+            let written = proposed.written()?;
+            Box::pin(sessions::sweep(&app, account.tenant, &account.user)).await;
+            return Ok(written.respond(StatusCode::OK, &super::shown(&account)));
+        }
+        account = account_of(&app, &token).await?;
+    }
+    Err(contended())
+}
+
+/// The account of a link that is still good; otherwise 401.
+async fn account_of(app: &App, text: &str) -> Result<Account, Problem> {
+    let pepper = app.pepper()?;
+    let token = LinkToken::read(text, clock::wall()).ok_or_else(Problem::unauthenticated)?;
+    let found = Account::named(app, token.tenant, token.user.clone()).await?;
+    let found = found.filter(|account| token.is_of(&pepper, &account.user, text));
+    found.ok_or_else(Problem::unauthenticated)
+}

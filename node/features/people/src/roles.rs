@@ -1,0 +1,251 @@
+//! `/v1/roles`: the three fixed roles and those that a tenant defines.
+//!
+//! Invariant: a caller gives, changes and takes away only scopes that it has itself.
+
+use api::List;
+use api::records::DeletedRecord;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response};
+use protocol::keys::{Scope, Scopes};
+use protocol::people::{FixedRole, Role, User};
+use protocol::records::{
+    Check, Collection, IndexEntry, Query, Record, RecordId, RecordKey, Transaction, Write,
+};
+use protocol::versions::ProtocolRange;
+use protocol::{Refusal, TenantId};
+use serde::{Deserialize, Serialize};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::{App, refused};
+use web::auth::users::role_scopes;
+use web::auth::{Caller, KEYS_READ, KEYS_WRITE};
+use web::error::{Code, Problem};
+use web::idempotency::Idempotency;
+use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::optimistic::{Cost, replacing};
+use web::query::{NoQuery, Segments};
+use web::reads;
+use web::records::internal;
+
+const ONE: &str = "/v1/roles/{name}";
+
+/// The role name in the request path.
+type Named = Result<Segments<(RecordKey,)>, Problem>;
+
+/// The routes of this file.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(list)).routes(routes!(get, put, delete))
+}
+
+/// It is written whenever a user gets a defined role, so that a deletion of the role at the same time sees a change.
+/// A write of the role itself would invalidate the key caches.
+#[derive(Debug, Serialize, Deserialize)]
+struct RoleUse {
+    role: RecordKey,
+}
+
+impl Collection for RoleUse {
+    const NAME: &'static str = "role_uses";
+    const IS_PERSONAL: bool = false;
+    const RECORDS_MAX: u64 = Role::RECORDS_MAX;
+
+    fn key(&self) -> RecordKey {
+        self.role.clone()
+    }
+}
+
+/// Body of `PUT /v1/roles/{name}`.
+#[derive(Debug)]
+struct PutRole(Scopes);
+
+request_schemas!(PutRole = "PutRole");
+
+impl FromShape for PutRole {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let words = Scope::ALL.map(|scope| (scope.name(), scope));
+        let scopes = object.required("scopes", |scopes| {
+            scopes.list(0..=Scope::ALL.len(), |scope| scope.one_of(&words))
+        });
+        Some(Self(scopes?.into_iter().collect()))
+    }
+}
+
+/// The fixed roles, then those of the tenant by name
+#[utoipa::path(get, path = "/v1/roles", tag = "roles",
+    operation_id = "roles_list",
+    responses((status = 200, description = "All of them", body = List<api::people::Role>)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<KEYS_READ>,
+    _: NoQuery,
+) -> Result<Response, Problem> {
+    let mut roles = Vec::from(FixedRole::ALL.map(|role| shown(role.name(), role.scopes())));
+    for (_, record) in first::<Role>(&app, caller.tenant, None, Role::RECORDS_MAX).await? {
+        let role: Role = record.value().map_err(internal)?;
+        roles.push(shown(role.name.as_str(), role.scopes));
+    }
+    Ok(axum::Json(List::new(roles, None)).into_response())
+}
+
+/// One role
+#[utoipa::path(get, path = ONE, tag = "roles",
+    operation_id = "roles_get",
+    params(("name" = String, Path, description = "The role")),
+    responses((status = 200, description = "The role", body = api::people::Role),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<KEYS_READ>,
+    path: Named,
+    _: NoQuery,
+) -> Result<Response, Problem> {
+    let Segments((name,)) = path?;
+    let scopes = role_scopes(&app, caller.tenant, &name).await?.ok_or_else(Problem::not_found)?;
+    Ok(axum::Json(shown(name.as_str(), scopes)).into_response())
+}
+
+/// Define a role or change its scopes; the change holds at once for all its users
+#[utoipa::path(put, path = ONE, tag = "roles",
+    operation_id = "roles_put",
+    params(("name" = String, Path, description = "The role; at most 200 bytes")),
+    responses((status = 200, description = "The role", body = api::people::Role),
+        (status = 409, response = ProblemResponse)))]
+async fn put(
+    State(app): State<App>,
+    caller: Caller<KEYS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<PutRole>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let Segments((name,)) = path?;
+    let role = Role { name, scopes: body.value.0 };
+    check_covers(&caller, role.scopes)?;
+    let decide = || async {
+        let version = changeable(&app, &caller, &role.name).await?;
+        Ok((replacing(&role, version)?, ()))
+    };
+    let terms = (StatusCode::OK, Cost::Units(0));
+    let (written, ()) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
+    Ok(written.respond(StatusCode::OK, &shown(role.name.as_str(), role.scopes)))
+}
+
+/// Delete a role that no user has
+#[utoipa::path(delete, path = ONE, tag = "roles",
+    operation_id = "roles_delete",
+    params(("name" = String, Path, description = "The role")),
+    responses((status = 200, description = "The role is deleted", body = DeletedRecord),
+        (status = 404, response = ProblemResponse),
+        (status = 409, response = ProblemResponse)))]
+async fn delete(
+    State(app): State<App>,
+    caller: Caller<KEYS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    let Segments((name,)) = path?;
+    let decide = || async { Ok((deletion(&app, &caller, &name).await?, ())) };
+    let terms = (StatusCode::OK, Cost::Free);
+    let (written, ()) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
+    Ok(written.respond(StatusCode::OK, &DeletedRecord { id: name.to_string(), deleted: true }))
+}
+
+/// Reads the field `role` of a body.
+pub(crate) fn name(item: Item<'_, '_>) -> Option<RecordKey> {
+    let about = "`viewer`, `editor`, `admin` or a role of the tenant";
+    item.about(about).example("editor").parsed(RecordKey::parse)
+}
+
+/// Adds to the transaction of a user that it gets a role; 422 if there is no such role.
+pub(crate) async fn give<const S: u8>(
+    app: &App,
+    caller: &Caller<S>,
+    name: &RecordKey,
+    transaction: &mut Transaction,
+) -> Result<(), Problem> {
+    if let Some(fixed) = FixedRole::of_name(name.as_str()) {
+        return check_covers(caller, fixed.scopes());
+    }
+    let Some((role, version)) = app.find::<Role>(caller.tenant, name.clone()).await? else {
+        return Err(Problem::invalid("/role", "is not a role of this tenant"));
+    };
+    check_covers(caller, role.scopes)?;
+    transaction.checks.push((RecordId::of::<Role>(role.name), Check::Unchanged(version)));
+    transaction.writes.push(Write::put(&RoleUse { role: name.clone() }).map_err(internal)?);
+    Ok(())
+}
+
+/// 403 if a user has a scope that the caller lacks.
+pub(crate) async fn check_within<const S: u8>(
+    app: &App,
+    caller: &Caller<S>,
+    user: &User,
+) -> Result<(), Problem> {
+    check_covers(caller, role_scopes(app, caller.tenant, &user.role).await?.unwrap_or_default())
+}
+
+fn check_covers<const S: u8>(caller: &Caller<S>, scopes: Scopes) -> Result<(), Problem> {
+    if caller.scopes().covers(scopes) { Ok(()) } else { Err(refused(Refusal::ScopesExceeded)) }
+}
+
+/// The version of a role that the caller may change; 0 if there is none.
+async fn changeable(
+    app: &App,
+    caller: &Caller<KEYS_WRITE>,
+    name: &RecordKey,
+) -> Result<u64, Problem> {
+    app.check_protocol(ProtocolRange::PEOPLE)?;
+    if FixedRole::of_name(name.as_str()).is_some() {
+        return Err(Problem::new(Code::Conflict).detail("a fixed role cannot be changed"));
+    }
+    let found = app.find::<Role>(caller.tenant, name.clone()).await?;
+    found.map_or(Ok(0), |(role, version)| check_covers(caller, role.scopes).map(|()| version))
+}
+
+async fn deletion(
+    app: &App,
+    caller: &Caller<KEYS_WRITE>,
+    name: &RecordKey,
+) -> Result<Transaction, Problem> {
+    let version = changeable(app, caller, name).await?;
+    if version == 0 {
+        return Err(Problem::not_found());
+    }
+    let last_use = app.find::<RoleUse>(caller.tenant, name.clone()).await?;
+    let users = first::<User>(app, caller.tenant, Some(User::with_role(name.clone())), 1).await?;
+    if let Some((user, _)) = users.first() {
+        let detail = format!("the user {} has this role", user.key);
+        return Err(Problem::new(Code::Conflict).detail(detail));
+    }
+    let checks = vec![
+        (RecordId::of::<Role>(name.clone()), Check::Unchanged(version)),
+        (RecordId::of::<RoleUse>(name.clone()), Check::Unchanged(last_use.map_or(0, |it| it.1))),
+    ];
+    let writes = checks.iter().map(|(id, _)| Write::Delete(id.clone())).collect();
+    Ok(Transaction { checks, writes, ..Transaction::default() })
+}
+
+/// The first records of a collection, or of one of its index entries.
+async fn first<C: Collection>(
+    app: &App,
+    tenant: TenantId,
+    index: Option<IndexEntry>,
+    limit: u64,
+) -> Result<Vec<(RecordId, Record)>, Problem> {
+    let collection = Some(RecordKey::constant(C::NAME));
+    let query = Query { collection, index, after: None, limit: limit as u32, ascending: true };
+    Ok(app.fetch(reads::records(tenant, query)).await?.value.records)
+}
+
+fn shown(name: &str, scopes: Scopes) -> api::people::Role {
+    api::people::Role {
+        name: name.to_owned(),
+        scopes: scopes.iter().map(|scope| scope.name().to_owned()).collect(),
+        fixed: FixedRole::of_name(name).is_some(),
+    }
+}

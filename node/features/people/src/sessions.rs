@@ -1,0 +1,193 @@
+//! The life of a session: its start, its tokens and its end.
+//!
+//! Invariant: a session is valid only while its record exists and has the generation of its user.
+
+use actors::clock;
+use api::people::SessionTokens;
+use axum::http::StatusCode;
+use protocol::id::SessionId;
+use protocol::people::{Session, SignInMethod, User};
+use protocol::records::{Collection, Query, Record, RecordId, RecordKey, Transaction, Write};
+use protocol::versions::ProtocolRange;
+use protocol::{Command, TenantId};
+use tracing::warn;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::tokens::{self, ACCESS_TOKEN_S};
+use web::context::Context;
+use web::error::{Code, Problem};
+use web::reads;
+use web::records::internal;
+
+use crate::anonymous;
+use crate::tokens::RefreshToken;
+
+mod list;
+mod refresh;
+mod sign_in;
+
+pub(crate) use list::current;
+
+/// A session ends if it is not refreshed for this long.
+const IDLE_MS: u64 = 30 * 24 * 3_600_000;
+/// Sessions of one user. Sign-ins at the same moment may exceed it until the next one.
+const SESSIONS_MAX: usize = 250;
+
+/// The routes of this module.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(sign_in::create, list::list))
+        .routes(routes!(refresh::refresh))
+        .routes(routes!(list::delete))
+        .routes(routes!(sign_in::options))
+        .routes(routes!(sign_in::keys))
+}
+
+/// Commits a new session together with the checks and writes of `with`, and ends the oldest sessions beyond the limit.
+/// Fails with [`Code::Conflict`] if a check does not hold.
+pub(crate) async fn start(
+    app: &App,
+    context: &Context,
+    tenant: TenantId,
+    user: &User,
+    method: SignInMethod,
+    mut with: Transaction,
+) -> Result<SessionTokens, Problem> {
+    app.check_protocol(ProtocolRange::PEOPLE)?;
+    anonymous::admit(app, context, tenant, user).await?;
+    let session = Session {
+        id: RecordKey::of_id(SessionId(uuid::Uuid::now_v7().as_u128())),
+        user: user.name.clone(),
+        generation: user.session_generation,
+        method,
+        refreshes: 0,
+        expires_at: clock::wall(),
+        address: String::new(),
+        user_agent: String::new(),
+    };
+    let session = renewed(session, context);
+    let issued = tokens_of(app, tenant, user, &session)?;
+    with.writes.push(Write::put(&session).map_err(internal)?);
+    with.writes.extend(evictions(records_of(app, tenant, &user.name).await?));
+    let status = match method {
+        SignInMethod::Password => StatusCode::CREATED,
+        SignInMethod::Sso => StatusCode::OK,
+    };
+    let command = Command::Transact(tenant, Box::new(with));
+    match anonymous::propose(app, context, command, status).await?.written() {
+        Ok(_) => Ok(issued),
+        Err(problem) if matches!(problem.code(), Code::NotFound | Code::PreconditionFailed) => {
+            Err(Problem::new(Code::Conflict))
+        }
+        Err(problem) => Err(problem),
+    }
+}
+
+/// Adds the deletion of a user's sessions to a transaction that deletes the user or changes the generation. The session
+/// `kept` gets the user's new generation instead.
+pub(crate) async fn end(
+    app: &App,
+    tenant: TenantId,
+    user: &User,
+    kept: Option<&RecordKey>,
+    transaction: &mut Transaction,
+) -> Result<(), Problem> {
+    for (id, record) in records_of(app, tenant, &user.name).await? {
+        if kept != Some(&id.key) {
+            transaction.writes.push(Write::Delete(id));
+            continue;
+        }
+        let session: Session = record.value().map_err(internal)?;
+        let session = Session { generation: user.session_generation, ..session };
+        transaction.replace(&session, record.version).map_err(internal)?;
+    }
+    Ok(())
+}
+
+/// Deletes the sessions of a generation that has ended, such as those that began while [`end`] was being committed.
+/// They are invalid already, and their timers delete them if this fails.
+pub(crate) async fn sweep(app: &App, tenant: TenantId, earlier: &User) {
+    let swept = async {
+        let mut transaction = Transaction::default();
+        for (id, record) in records_of(app, tenant, &earlier.name).await? {
+            let session: Session = record.value().map_err(internal)?;
+            if session.generation == earlier.session_generation {
+                transaction.writes.push(Write::Delete(id));
+            }
+        }
+        if !transaction.writes.is_empty() {
+            app.propose_transaction(tenant, transaction).await?.written()?;
+        }
+        Ok::<(), Problem>(())
+    };
+    if let Err(problem) = swept.await {
+        warn!(%tenant, reason = problem.message(), "records of ended sessions stay until they expire");
+    }
+}
+
+async fn records_of(
+    app: &App,
+    tenant: TenantId,
+    user: &RecordKey,
+) -> Result<Vec<(RecordId, Record)>, Problem> {
+    let query = Query {
+        collection: Some(RecordKey::constant(Session::NAME)),
+        index: Some(Session::of_user(user.clone())),
+        after: None,
+        limit: 2 * SESSIONS_MAX as u32,
+        ascending: true,
+    };
+    Ok(app.fetch(reads::records(tenant, query)).await?.value.records)
+}
+
+/// The deletions that make room for one more session. Ids of sessions sort by age, so the oldest come first.
+fn evictions<T>(sessions: Vec<(RecordId, T)>) -> Vec<Write> {
+    let excess = (sessions.len() + 1).saturating_sub(SESSIONS_MAX);
+    sessions.into_iter().take(excess).map(|(id, _)| Write::Delete(id)).collect()
+}
+
+/// A session that the client of a request has just used.
+fn renewed(session: Session, context: &Context) -> Session {
+    let client = context.client();
+    Session {
+        expires_at: clock::wall().plus_ms(IDLE_MS),
+        address: client.address.map(|address| address.to_string()).unwrap_or_default(),
+        user_agent: client.user_agent.clone(),
+        ..session
+    }
+}
+
+fn tokens_of(
+    app: &App,
+    tenant: TenantId,
+    user: &User,
+    session: &Session,
+) -> Result<SessionTokens, Problem> {
+    let refresh = RefreshToken { tenant, session: session.id.clone(), number: session.refreshes };
+    Ok(SessionTokens {
+        id: session.id.to_string(),
+        access_token: tokens::issue(app, tenant, user, session)?,
+        refresh_token: refresh.text(&app.pepper()?),
+        token_type: "Bearer".to_owned(),
+        expires_in: ACCESS_TOKEN_S,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_session_ends_the_oldest_ones_beyond_the_limit() {
+        let id =
+            |ms: usize| RecordId::of::<Session>(RecordKey::of_id(SessionId((ms as u128) << 80)));
+        let evicted = |count: usize| {
+            let mut sessions: Vec<_> = (0..count).map(|ms| (id(ms), ())).collect();
+            sessions.sort();
+            evictions(sessions)
+        };
+        assert_eq!(evicted(SESSIONS_MAX - 1), []);
+        assert_eq!(evicted(SESSIONS_MAX + 1), [Write::Delete(id(0)), Write::Delete(id(1))]);
+    }
+}

@@ -1,0 +1,126 @@
+//! Signing in with a password, and the two reads that a client needs before it has a credential.
+
+use api::people::{SessionTokens, SignInOptions, TokenKey, TokenKeys};
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::http::header::CACHE_CONTROL;
+use axum::response::{IntoResponse as _, Response};
+use protocol::TenantId;
+use protocol::people::{SignInMethod, User};
+use protocol::records::{Check, RecordId, Transaction};
+use web::app::App;
+use web::auth::tokens::SigningKey;
+use web::context::Context;
+use web::error::{Code, Problem};
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::optimistic::{ATTEMPTS_MAX, contended};
+use web::query::NoQuery;
+
+use crate::accounts::{ADDRESS_BYTES_MAX, Account, AddressKey};
+use crate::directory;
+use crate::gate::Guess;
+use crate::hashing::Password;
+use crate::secret_body::{BODY_BYTES_MAX, SecretBody};
+use crate::settings::Settings;
+
+/// Body of `POST /v1/sessions`.
+#[derive(Debug)]
+pub(super) struct SignIn {
+    email: String,
+    password: Password,
+    tenant: Option<TenantId>,
+}
+
+request_schemas!(SignIn = "CreateSession");
+
+impl FromShape for SignIn {
+    const BODY_BYTES_MAX: usize = BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let email = object.required("email", |email| email.text(1..=ADDRESS_BYTES_MAX));
+        let password = object.required("password", Password::given);
+        let tenant = object.optional("tenant", |tenant| {
+            tenant.about("Needed if the password fits in several tenants").parsed(TenantId::parse)
+        });
+        Some(Self { email: email?, password: password?, tenant })
+    }
+}
+
+/// Sign in with a password
+#[utoipa::path(post, path = "/v1/sessions", tag = "sign-in",
+    operation_id = "sessions_create",
+    request_body = SignIn,
+    responses((status = 201, description = "The tokens of a new session", body = SessionTokens),
+        (status = 401, response = ProblemResponse),
+        (status = 409, response = ProblemResponse),
+        (status = 429, response = ProblemResponse)))]
+pub(super) async fn create(
+    State(app): State<App>,
+    _: NoQuery,
+    _: Idempotency,
+    body: SecretBody<SignIn>,
+) -> Result<Response, Problem> {
+    let SignIn { email, password, tenant } = body.value;
+    let address = AddressKey::of(&app, &email)?;
+    let guess = Guess::begin(&app, &body.context, address).await?;
+    let accounts = Box::pin(directory::accounts(&app, address, tenant)).await?;
+    let mut matched = Box::pin(guess.judge(&app, &password, accounts)).await?;
+    if matched.len() > 1 {
+        let tenants = matched.iter().map(|account| account.tenant.to_string()).collect();
+        let detail = "the password fits in several tenants: name one of `tenants` as `tenant`";
+        return Err(Problem::new(Code::Conflict).detail(detail).tenants(tenants));
+    }
+    let account = matched.pop().ok_or_else(Problem::unauthenticated)?;
+    let tokens = Box::pin(enter(&app, &body.context, account)).await?;
+    Ok((StatusCode::CREATED, Json(tokens)).into_response())
+}
+
+/// Starts a session, as long as the account has the password that was checked.
+async fn enter(
+    app: &App,
+    context: &Context,
+    mut account: Account,
+) -> Result<SessionTokens, Problem> {
+    for _ in 0..ATTEMPTS_MAX {
+        let Account { tenant, user, stored } = account;
+        let unchanged = (RecordId::of::<User>(user.name.clone()), Check::Unchanged(stored.version));
+        let with = Transaction { checks: vec![unchanged], ..Transaction::default() };
+        match super::start(app, context, tenant, &user, SignInMethod::Password, with).await {
+            Err(problem) if matches!(problem.code(), Code::Conflict | Code::NotFound) => {}
+            started => return started,
+        }
+        let now = Account::named(app, tenant, user.name).await?;
+        let now = now.filter(|now| now.user.password_hash == user.password_hash);
+        account = now.ok_or_else(Problem::unauthenticated)?;
+    }
+    Err(contended())
+}
+
+/// Whether this cluster offers sign-up and sends mail
+#[utoipa::path(get, path = "/v1/sign-in", tag = "sign-in",
+    operation_id = "sign_in_options",
+    responses((status = 200, description = "The offers", body = SignInOptions)))]
+pub(super) async fn options(State(app): State<App>, _: NoQuery) -> Result<Response, Problem> {
+    let settings = app.feature::<Settings>()?;
+    Ok(Json(SignInOptions { signup: settings.signup, mail: settings.has_mail }).into_response())
+}
+
+/// The public keys that verify access tokens
+#[utoipa::path(get, path = "/.well-known/jwks.json", tag = "sign-in",
+    operation_id = "sessions_keys",
+    responses((status = 200, description = "A JWK set", body = TokenKeys)))]
+pub(super) async fn keys(State(app): State<App>, _: NoQuery) -> Result<Response, Problem> {
+    let signing = SigningKey::of(&app)?;
+    let key = TokenKey {
+        kty: "OKP".to_owned(),
+        crv: "Ed25519".to_owned(),
+        alg: "EdDSA".to_owned(),
+        usage: "sig".to_owned(),
+        kid: signing.id(),
+        x: signing.public(),
+    };
+    Ok(([(CACHE_CONTROL, "max-age=300")], Json(TokenKeys { keys: vec![key] })).into_response())
+}

@@ -1,0 +1,199 @@
+//! `/v1/users`: the users of a tenant and their roles.
+
+use api::List;
+use api::records::{DeletedRecord, Resource as _};
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::Command;
+use protocol::id::base62_of_u128;
+use protocol::people::User;
+use protocol::records::{Check, RecordId, RecordKey, Transaction, Write};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, KEYS_READ, KEYS_WRITE};
+use web::conditions::{Conditions, tagged};
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::optimistic::{ATTEMPTS_MAX, Cost, contended};
+use web::query::{NoQuery, Page, Query, Read, Segments};
+use web::records::internal;
+
+use crate::accounts::{AddressKey, UserAddress};
+use crate::directory::Listing;
+use crate::{roles, sessions};
+
+mod create;
+mod issued_tokens;
+
+pub(crate) use create::{address, insertion};
+
+const ONE: &str = "/v1/users/{name}";
+
+/// The user name in the request path.
+type Named = Result<Segments<(RecordKey,)>, Problem>;
+
+/// The routes of this module.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(create::create, list))
+        .routes(routes!(get, put, delete))
+        .routes(routes!(issued_tokens::token))
+}
+
+/// A name that is no personal data, because the audit keeps names for good.
+pub(crate) fn default_name() -> RecordKey {
+    RecordKey::of_id(format!("usr_{}", base62_of_u128(uuid::Uuid::now_v7().as_u128())))
+}
+
+/// Body of `PUT /v1/users/{name}`.
+#[derive(Debug)]
+struct PutUser(RecordKey);
+
+request_schemas!(PutUser = "PutUser");
+
+impl FromShape for PutUser {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        object.required("role", roles::name).map(Self)
+    }
+}
+
+/// Users of the tenant, by name
+#[utoipa::path(get, path = "/v1/users", tag = "users",
+    operation_id = "users_list",
+    params(Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<api::people::User>)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<KEYS_READ>,
+    Query(page): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    app.list_records::<User>(caller.tenant, None, page).await
+}
+
+/// One user
+#[utoipa::path(get, path = ONE, tag = "users",
+    operation_id = "users_get",
+    params(("name" = String, Path, description = "The user"), Query<Read<()>>, Conditions),
+    responses((status = 200, description = "The user", body = api::people::User),
+        (status = 304, description = "It has an entity tag of `If-None-Match`"),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<KEYS_READ>,
+    path: Named,
+    Query(Read { query: (), consistency }): Query<Read<()>>,
+    conditions: Conditions,
+) -> Result<Response, Problem> {
+    let Segments((name,)) = path?;
+    app.get_record::<User>(caller.tenant, name, consistency, &conditions).await
+}
+
+/// Create a user without an address, or change the role of a user
+#[utoipa::path(put, path = ONE, tag = "users",
+    operation_id = "users_put",
+    params(("name" = String, Path, description = "The user; at most 200 bytes"), Conditions),
+    responses((status = 200, description = "The user", body = api::people::User)))]
+async fn put(
+    State(app): State<App>,
+    caller: Caller<KEYS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+    body: Json<PutUser>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let Segments((name,)) = path?;
+    let PutUser(role) = body.value;
+    let checks = app.checks(caller.tenant, RecordId::of::<User>(name.clone()), &conditions).await?;
+    let decide = || async {
+        let (user, version) = match app.find::<User>(caller.tenant, name.clone()).await? {
+            Some((user, version)) => {
+                roles::check_within(&app, &caller, &user).await?;
+                (User { role: role.clone(), ..user }, version)
+            }
+            None => (User::new(name.clone(), role.clone(), rand::random()), 0),
+        };
+        let mut transaction = Transaction { checks: checks.clone(), ..Transaction::default() };
+        transaction.replace(&user, version).map_err(internal)?;
+        roles::give(&app, &caller, &role, &mut transaction).await?;
+        Ok((transaction, user))
+    };
+    let terms = (StatusCode::OK, Cost::Units(0));
+    let (written, user) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
+    let shown = user.show(written.versioned()?);
+    Ok(tagged(written.respond(StatusCode::OK, &shown), shown.versioned.version))
+}
+
+/// Delete a user; the sessions and tokens end at once
+#[utoipa::path(delete, path = ONE, tag = "users",
+    operation_id = "users_delete",
+    params(("name" = String, Path, description = "The user")),
+    responses((status = 200, description = "The user is deleted", body = DeletedRecord),
+        (status = 404, response = ProblemResponse)))]
+async fn delete(
+    State(app): State<App>,
+    caller: Caller<KEYS_WRITE>,
+    path: Named,
+    _: NoQuery,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    let Segments((name,)) = path?;
+    for _ in 0..ATTEMPTS_MAX {
+        let deletion = Box::pin(Deletion::of(&app, &caller, &name)).await?;
+        let command = Command::Transact(caller.tenant, Box::new(deletion.transaction));
+        let proposed = app.propose(caller.tenant, command, &write, None, StatusCode::OK).await?;
+        if proposed.is_changed() {
+            continue;
+        }
+        let written = proposed.written()?;
+        // A repeated request has deleted nothing, and may have read a later user of the same name.
+        if let Some(user) = deletion.user.filter(|_| written.replayed.is_none()) {
+            Box::pin(sessions::sweep(&app, caller.tenant, &user)).await;
+            if let Some(listing) = deletion.listing {
+                Box::pin(listing.forget(&app, caller.tenant)).await;
+            }
+        }
+        let deleted = DeletedRecord { id: name.to_string(), deleted: true };
+        return Ok(written.respond(StatusCode::OK, &deleted));
+    }
+    Err(contended())
+}
+
+/// The transaction that deletes a user, and the records that are tidied after it.
+#[derive(Debug, Default)]
+struct Deletion {
+    transaction: Transaction,
+    user: Option<User>,
+    listing: Option<Listing>,
+}
+
+impl Deletion {
+    async fn of(app: &App, caller: &Caller<KEYS_WRITE>, name: &RecordKey) -> Result<Self, Problem> {
+        let id = RecordId::of::<User>(name.clone());
+        let found = app.find::<User>(caller.tenant, name.clone()).await?;
+        let version = found.as_ref().map_or(0, |(_, version)| *version);
+        // The owner refuses a missing user, because only the owner knows whether the request is a repeated one.
+        let checks = vec![(id.clone(), Check::Unchanged(version)), (id.clone(), Check::Exists)];
+        let mut transaction =
+            Transaction { checks, writes: vec![Write::Delete(id)], ..Transaction::default() };
+        let Some((user, _)) = found else { return Ok(Self { transaction, ..Self::default() }) };
+        roles::check_within(app, caller, &user).await?;
+        sessions::end(app, caller.tenant, &user, None, &mut transaction).await?;
+        let mut listing = None;
+        if let Some(email) = user.email.as_deref().filter(|_| user.identity.is_none()) {
+            let address = AddressKey::of(app, email)?;
+            transaction
+                .writes
+                .push(Write::Delete(RecordId::of::<UserAddress>(address.record_key())));
+            // The directory is in another shard, whose failure must not keep a user from being deleted.
+            listing = Listing::read(app, address).await.ok();
+        }
+        Ok(Self { transaction, user: Some(user), listing })
+    }
+}
