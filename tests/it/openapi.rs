@@ -47,14 +47,25 @@ impl Operation {
         let of_kind = all.iter().filter(|parameter| parameter["in"] == kind);
         of_kind.filter_map(|parameter| parameter["name"].as_str()).collect()
     }
+
+    /// Whether the route serves people who have no credential yet.
+    fn is_for_signing_in(&self) -> bool {
+        self.described["tags"][0] == "sign-in"
+    }
+}
+
+/// The routes in the document, but for signed URLs. Those answer every wrong request with 403, which `uploads.rs` tests.
+pub(crate) fn operations(document: &Value) -> Result<Vec<Operation>> {
+    let mut found = all_operations(document)?;
+    found.retain(|operation| !operation.path.starts_with("/signed/"));
+    Ok(found)
 }
 
 /// Every route in the document.
-pub(crate) fn operations(document: &Value) -> Result<Vec<Operation>> {
+pub(crate) fn all_operations(document: &Value) -> Result<Vec<Operation>> {
     let paths = document["paths"].as_object().context("no paths")?;
     let mut found = Vec::new();
-    // Signed URLs answer every wrong request with 403, which `uploads.rs` tests.
-    for (path, item) in paths.iter().filter(|(path, _)| !path.starts_with("/signed/")) {
+    for (path, item) in paths {
         for method in METHODS {
             if let Some(described) = item.get(method) {
                 let (method, path) = (method.to_uppercase(), path.clone());
@@ -75,7 +86,7 @@ fn described(document: &Value) -> Result<()> {
         ensure!(described["summary"].is_string(), "{route} has no summary");
         ensure!(described["tags"].get(0).is_some(), "{route} has no tag");
         let responses = described["responses"].as_object().context("no responses")?;
-        let succeeds = responses.keys().any(|status| status.starts_with('2'));
+        let succeeds = responses.keys().any(|status| status.starts_with('2') || status == "302");
         ensure!(succeeds, "{route} describes no success: {responses:?}");
         for (status, response) in responses {
             let text = response["description"].is_string() || response["$ref"].is_string();
@@ -83,7 +94,8 @@ fn described(document: &Value) -> Result<()> {
         }
         let repeatable = operation.parameters("header").contains(&"Idempotency-Key");
         let writes = operation.method != "GET" && operation.path != "/admin/v1/init";
-        same(&format!("{route}: Idempotency-Key"), repeatable, writes)?;
+        let has_a_scope = writes && !operation.is_for_signing_in();
+        same(&format!("{route}: Idempotency-Key"), repeatable, has_a_scope)?;
         let placeholders = operation.path.matches('{').count();
         same(
             &format!("{route}: path parameters"),
@@ -102,10 +114,15 @@ async fn every_listed_route_answers() {
             let target = operation.path.replace("{code}", "not_found").replace("{id}", "1");
             let answer = Request::new(&operation.method, &target).send(&cluster.url(1)).await?;
             let route = format!("{} {}", operation.method, operation.path);
-            ensure!(![404, 405].contains(&answer.status), "{route} answers {}", answer.status);
+            // No tenant has this name.
+            let is_absent = operation.path == "/v1/sso/{tenant}/start";
+            same(&format!("{route}: 404"), answer.status == 404, is_absent)?;
+            ensure!(answer.status != 405, "{route} answers 405");
             // Without a credential, a request must reveal nothing and change nothing.
             let open = answer.status == 200 && operation.method == "GET";
-            let guarded = answer.status == 401 || operation.path == "/admin/v1/init";
+            let lacks_input =
+                operation.is_for_signing_in() && matches!(answer.status, 400 | 404 | 422);
+            let guarded = answer.status == 401 || operation.path == "/admin/v1/init" || lacks_input;
             ensure!(open || guarded, "{route} answers {} without a key", answer.status);
             let asks =
                 operation.described["security"].as_array().is_some_and(|keys| !keys.is_empty());
