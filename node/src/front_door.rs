@@ -21,6 +21,5 @@ pub(crate) fn of(config: &Config) -> FrontDoor {
             sources_max: limiter.sources_max as usize,
             exempt: limiter.exempt.clone(),
         }),
-        audits_user_agents: config.audit.user_agents,
     }
 }

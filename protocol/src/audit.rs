@@ -31,7 +31,8 @@ pub struct RequestInfo {
     pub ms: u32,
     /// The request has an `Idempotency-Key`.
     pub idempotent: bool,
-    /// The header `User-Agent` in printable ASCII; empty without one.
+    /// The header `User-Agent` in printable ASCII; empty without one. The hash of a record leaves it out, because
+    /// released verifiers would report the record as changed.
     pub user_agent: String,
 }
 

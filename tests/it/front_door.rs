@@ -58,10 +58,11 @@ async fn office_key(node: &Cluster, caller: &str) -> Result<String> {
 
 /// The access token of a new admin, issued by a key.
 async fn issued_token(node: &Cluster, key: &str) -> Result<String> {
-    let user = Request::new("PUT", "/v1/users/ada").bearer(key).json(r#"{"role": "admin"}"#);
+    let user = Request::new("PUT", "/v1/users/author").bearer(key).json(r#"{"role": "admin"}"#);
     let user = send_from(node, INSIDE, user).await?;
     ensure!(user.status < 300, "{}", user.text());
-    let issued = send_from(node, INSIDE, Request::post("/v1/users/ada/tokens").bearer(key)).await?;
+    let issued =
+        send_from(node, INSIDE, Request::post("/v1/users/author/tokens").bearer(key)).await?;
     text(&issued.json()?, "access_token")
 }
 
@@ -305,16 +306,16 @@ async fn the_audit_has_the_client_of_a_refused_key_without_its_secrets() {
         let request = request.header("User-Agent", format!("probe/1 (a, b) {key}"));
         let refused = send_from(node, OUTSIDE, request).await?;
         let record = audit_record(node, &home.key, &refused).await?;
-        let shown = ["key_id", "code", "address", "path", "flags"].map(|name| &record[name]);
-        let agent = "user_agent=probe/1 (a, b) sk_live_...";
-        let wanted = json!([2, "address_refused", OUTSIDE, "/v1/me?token=…", [agent]]);
+        let shown = ["key_id", "code", "address", "path", "user_agent"].map(|name| &record[name]);
+        let agent = "probe/1 (a, b) sk_live_...";
+        let wanted = json!([2, "address_refused", OUTSIDE, "/v1/me?token=…", agent]);
         same("the record", json!(shown), wanted)
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_commands_show_addresses_and_detect_a_changed_user_agent() {
+async fn the_commands_show_addresses_and_agents_and_verify_an_export() {
     behind_a_proxy(async |node| {
         let home = account(node, "commands", json!({})).await?;
         let request = Request::post("/v1/keys").bearer(&home.key).json(r#"{"name": "a"}"#);
@@ -323,12 +324,12 @@ async fn the_commands_show_addresses_and_detect_a_changed_user_agent() {
         let export = call(node, 0, &home.key, "GET", "/v1/audit/export", None).await?.text();
         let directory = tempfile::tempdir()?;
         std::fs::write(directory.path().join("whole"), &export)?;
-        std::fs::write(directory.path().join("changed"), export.replace("probe/1", "probe/2"))?;
+        // Released verifiers refuse a field that they do not know.
+        same("an agent in the export", export.contains("user_agent"), false)?;
         let shell = Shell { node: &node.url(0), key: &home.key, directory: directory.path() };
         let rows = [
             ("audit list -o table", 0, "probe/1 (a, b)"),
             ("audit verify whole", 0, "records are whole"),
-            ("audit verify changed", 1, ": changed"),
             ("key create b --ip-allow 10.1.2.3/8,::1", 0, "sk_live_"),
             ("key list -o table", 0, "10.0.0.0/8,::1"),
             (

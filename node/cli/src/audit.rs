@@ -153,10 +153,9 @@ impl Chain {
     fn link(&mut self, record: &Record) -> Result<(), Fault> {
         let next = self.seq + 1;
         // The hash covers the flags as one joined text, so other flags could have the same hash.
-        let named =
-            &record.flags[..record.flags.len() - usize::from(record.user_agent().is_some())];
-        let known = FLAGS.iter().filter(|flag| named.iter().any(|set| set == *flag));
-        let sound = known.eq(named) && record.computed().to_string() == record.hash;
+        let known = FLAGS.iter().filter(|flag| record.flags.iter().any(|set| set == *flag));
+        let is_covered = known.eq(&record.flags) && record.user_agent.is_none();
+        let sound = is_covered && record.computed().to_string() == record.hash;
         if record.seq > next {
             return Err(if sound { Fault::Missing(next) } else { Fault::Changed(next) });
         }

@@ -214,7 +214,6 @@ pub struct Traces {
 #[serde(deny_unknown_fields)]
 pub struct Audit {
     pub reads_per_mille: u32,
-    pub user_agents: bool,
 }
 
 /// Format of log lines.

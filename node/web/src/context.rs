@@ -61,8 +61,7 @@ pub struct HttpState {
 impl HttpState {
     /// Nodes of earlier protocol versions cannot decode an audit record with a user agent.
     fn audits_user_agents(&self) -> bool {
-        self.front_door.audits_user_agents
-            && self.status.wire().active.is_some_and(|active| active >= ProtocolRange::PEOPLE)
+        self.status.wire().active.is_some_and(|active| active >= ProtocolRange::PEOPLE)
     }
 }
 

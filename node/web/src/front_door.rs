@@ -19,5 +19,4 @@ pub struct FrontDoor {
     pub proxies: Proxies,
     pub cors: Cors,
     pub limiter: Limiter,
-    pub audits_user_agents: bool,
 }

@@ -8,7 +8,7 @@
 
 use protocol::Digest;
 use protocol::audit::ChainedRecord;
-use protocol::audit::hash::{FLAGS, Parts, USER_AGENT_FLAG};
+use protocol::audit::hash::{FLAGS, Parts};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -39,12 +39,14 @@ pub struct Record {
     pub response_sha256: String,
     pub ms: u32,
     /// `once`: the request had an `Idempotency-Key`. `replayed`: it got the stored response of an earlier call.
-    /// Last, `user_agent=` and the header `User-Agent`.
     pub flags: Vec<String>,
     /// Number of equal calls that this record stands for; above 1 only in a flood of requests.
     pub count: u32,
     pub prev: String,
     pub hash: String,
+    /// The header `User-Agent`, in lists only. The hash does not cover it, so an export leaves it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user_agent: Option<String>,
 }
 
 /// The last line of an export: the end of the chain, with signatures of nodes.
@@ -103,8 +105,7 @@ impl Record {
         let ChainedRecord { record, prev, hash } = linked;
         let note = &record.request_info;
         let flags = FLAGS.into_iter().zip([note.idempotent, record.replayed]);
-        let set = flags.filter(|(_, set)| *set).map(|(name, _)| name.to_owned());
-        let agent = Some(&note.user_agent).filter(|agent| !agent.is_empty());
+        let set = flags.filter(|(_, set)| *set);
         Self {
             seq: record.seq,
             time: record.time.to_string(),
@@ -120,17 +121,12 @@ impl Record {
             code: record.code.clone(),
             response_sha256: record.response.to_string(),
             ms: note.ms,
-            flags: set.chain(agent.map(|agent| format!("{USER_AGENT_FLAG}{agent}"))).collect(),
+            flags: set.map(|(name, _)| name.to_owned()).collect(),
             count: record.count,
             prev: prev.to_string(),
             hash: hash.to_string(),
+            user_agent: Some(note.user_agent.clone()).filter(|agent| !agent.is_empty()),
         }
-    }
-
-    /// The user agent of the request, if the record has one.
-    #[must_use]
-    pub fn user_agent(&self) -> Option<&str> {
-        self.flags.last()?.strip_prefix(USER_AGENT_FLAG)
     }
 
     /// Computes the hash of the record from its fields.

@@ -1,6 +1,5 @@
 //! Lists and exports of audit records.
 
-use protocol::audit::hash::USER_AGENT_FLAG;
 use serde::{Deserialize, Serialize};
 
 use crate::{Answer, Call, Client, ClientError, List};
@@ -31,14 +30,9 @@ pub struct Record {
     pub count: u64,
     pub prev: String,
     pub hash: String,
-}
-
-impl Record {
-    /// The user agent of the request, if the record has one.
-    #[must_use]
-    pub fn user_agent(&self) -> Option<&str> {
-        self.flags.last()?.strip_prefix(USER_AGENT_FLAG)
-    }
+    /// The header `User-Agent`. The hash does not cover it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user_agent: Option<String>,
 }
 
 /// Filter and order of a list of audit records. A missing field is no condition.

@@ -9,9 +9,6 @@ use crate::{ClusterId, Digest, TenantId};
 /// Flags of a record, in this order: the request had an `Idempotency-Key`; it got the stored response of an
 /// earlier call.
 pub const FLAGS: [&str; 2] = ["once", "replayed"];
-/// Begins the last flag of a request with a user agent. Released verifiers refuse an unknown field of a record, and
-/// hash an unknown flag like the others.
-pub const USER_AGENT_FLAG: &str = "user_agent=";
 
 /// Length of the length prefix of a text, in bytes.
 const LENGTH_BYTES: usize = 8;
@@ -41,17 +38,12 @@ impl ChainedRecord {
         parts.shown(record.response);
         parts.shown(note.ms);
         let [idempotency, replayed] = FLAGS;
-        let flags = match (note.idempotent, record.replayed) {
+        parts.text(match (note.idempotent, record.replayed) {
             (false, false) => "",
             (true, false) => idempotency,
             (false, true) => replayed,
             (true, true) => "once,replayed",
-        };
-        match (flags, note.user_agent.as_str()) {
-            (_, "") => parts.text(flags),
-            ("", agent) => parts.shown(format_args!("{USER_AGENT_FLAG}{agent}")),
-            (_, agent) => parts.shown(format_args!("{flags},{USER_AGENT_FLAG}{agent}")),
-        }
+        });
         parts.shown(record.count);
         parts.digest()
     }

@@ -71,7 +71,7 @@ fn print(records: &[Record], output: Output) -> Result<(), Failure> {
         let seq = seq.to_string();
         let status = status.to_string();
         let count = count.to_string();
-        let agent = record.user_agent().unwrap_or_default();
+        let agent = record.user_agent.as_deref().unwrap_or_default();
         let cells: [&str; 9] = [&seq, time, &call, &status, code, actor, address, &count, agent];
         Vec::from(cells.map(str::to_owned))
     });

@@ -20,7 +20,7 @@ fn records(count: u64) -> Vec<Record> {
             status: 200,
             ms: 3,
             idempotent: seq % 2 == 0,
-            user_agent: if seq % 3 == 1 { String::new() } else { "a/1 (b,once)".to_owned() },
+            user_agent: String::new(),
         };
         let record = protocol::audit::Record {
             seq,
@@ -95,10 +95,10 @@ fn every_changed_byte_is_found_at_its_record() {
 }
 
 #[test]
-fn a_user_agent_that_is_split_into_flags_is_a_change() {
+fn an_added_user_agent_is_a_change() {
     let mut records = records(2);
     let end = checkpoint(&records);
-    records[1].flags = records[1].flags.join(",").split(',').map(str::to_owned).collect();
+    records[1].user_agent = Some("added/1".to_owned());
     assert_eq!(judge(&lines(&records, Some(&end))), Err(Fault::Changed(2)));
 }
 

@@ -242,8 +242,7 @@ async fn exported(app: App, tenant: TenantId) -> Result<Response, Problem> {
         let records = records.into_iter().filter(|linked| linked.record.seq <= last);
         let records: Vec<ChainedRecord> = records.collect();
         let sent = records.last()?.record.seq;
-        let text =
-            records.iter().map(|linked| line(&api::audit::Record::of(linked))).collect::<String>();
+        let text = records.iter().map(|linked| line(&hashed_fields(linked))).collect::<String>();
         Some((Ok(Bytes::from(text)), Some((app, Vec::new(), sent, last))))
     });
     let end = futures::stream::once(async move { Ok(Bytes::from(line(&end))) });
@@ -253,6 +252,11 @@ async fn exported(app: App, tenant: TenantId) -> Result<Response, Problem> {
     let mut response = Body::from_stream(whole).into_response();
     response.headers_mut().insert(CONTENT_TYPE, NDJSON);
     Ok(response)
+}
+
+/// A record with only the fields that its hash covers.
+fn hashed_fields(linked: &ChainedRecord) -> api::audit::Record {
+    api::audit::Record { user_agent: None, ..api::audit::Record::of(linked) }
 }
 
 fn line<T: serde::Serialize>(row: &T) -> String {
