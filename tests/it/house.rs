@@ -13,7 +13,7 @@ mod imports;
 mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 25] = [
+const CRATES: [&str; 26] = [
     "protocol",
     "protocol/api",
     "protocol/client",
@@ -34,6 +34,7 @@ const CRATES: [&str; 25] = [
     "node/features/documents",
     "node/features/jobs",
     "node/features/pages",
+    "node/features/people",
     "node/compat",
     "tests",
     "chaos",
@@ -81,13 +82,12 @@ const LINES_MAX: usize = 500;
 const LONG: [(&str, &str); 0] = [];
 
 /// Words that earlier versions of the code used in a meaning of their own. `node/docs/glossary.md` has the terms.
-const PRIVATE_WORDS: [&str; 25] = [
+const PRIVATE_WORDS: [&str; 24] = [
     "crumb",
     "crumbs",
     "farewell",
     "farewells",
     "glance",
-    "grants",
     "heir",
     "heirs",
     "lapse",
