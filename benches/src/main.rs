@@ -29,6 +29,7 @@ mod replicas;
 mod retrieval;
 mod sample;
 mod scale;
+mod sessions;
 mod skep;
 mod steal_time;
 mod table;
@@ -64,6 +65,8 @@ enum Command {
     Http(http::Plan),
     /// Limit checks with a quota batch, compared with bare axum, and their latency at half load
     Limits(limits::Plan),
+    /// Requests with an access token beside those with a key, and latency while 200 users sign in
+    Sessions(sessions::Plan),
     /// Documents that were scored before: in scans, in jobs, and for other tenants
     Cache(cache::Plan),
     /// Cost of many tenants and keys: creation, memory, decisions, restarts
@@ -134,6 +137,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Proposals(plan) => proposals::run(&plan).await,
         Command::Http(plan) => http::run(&plan).await,
         Command::Limits(plan) => limits::run(&plan).await,
+        Command::Sessions(plan) => sessions::run(&plan).await,
         Command::Cache(plan) => cache::run(&plan).await,
         Command::Scale(plan) => scale::run(&plan).await,
         Command::History(plan) => history::run(&plan).await,
