@@ -12,7 +12,7 @@ import { browser, start } from './cluster.mjs';
 
 const WAIT_MS = 30_000;
 const CLIENT = { client_id: 'skep', client_secret: 'a secret: with+signs/that%need=escapes' };
-const GROUPS = { ann: ['staff', 'writers'], bob: ['guests'] };
+const GROUPS = { analyst: ['staff', 'writers'], colleague: ['guests'] };
 const DENIAL = '<img src=x onerror=alert(1)>';
 
 const packages = createRequire(join(process.env.CONSOLE_PACKAGES ?? process.cwd(), 'package.json'));
@@ -31,7 +31,7 @@ async function interact(request, response) {
   const { params } = await provider.interactionDetails(request, response);
   const accountId = new URL(request.url, issuer()).searchParams.get('person');
   if (!accountId) {
-    const buttons = ['ann', 'bob', 'deny'].map((name) => `<button name="person" value="${name}">${name}</button>`);
+    const buttons = ['analyst', 'colleague', 'deny'].map((name) => `<button name="person" value="${name}">${name}</button>`);
     return response.writeHead(200, { 'Content-Type': 'text/html' }).end(`<form>${buttons.join('')}</form>`);
   }
   if (accountId === 'deny')
@@ -94,24 +94,24 @@ async function signIn(person) {
 const isSignedIn = (tab) => tab.getByRole('navigation').getByRole('link', { name: 'Documents' }).waitFor();
 
 test('a person begins on one node and is signed in to the console of another', async () => {
-  const tab = await signIn('ann');
+  const tab = await signIn('analyst');
   await isSignedIn(tab);
   assert.equal(new URL(tab.url()).origin, cluster.nodes[0].http);
   assert.doesNotMatch(tab.url(), /refresh_token/u);
   const { data } = await cluster.call('GET', '/v1/users');
   assert.deepEqual(
     data.map(({ email, role, sign_in }) => ({ email, role, sign_in })),
-    [{ email: 'ann@id.example', role: 'editor', sign_in: 'sso' }],
+    [{ email: 'analyst@id.example', role: 'editor', sign_in: 'sso' }],
   );
 });
 
 test('a person signs in after the provider has replaced its key', async () => {
   startProvider();
-  await isSignedIn(await signIn('ann'));
+  await isSignedIn(await signIn('analyst'));
 });
 
 test('the console tells a person without a role why the sign-in is refused', async () => {
-  const tab = await signIn('bob');
+  const tab = await signIn('colleague');
   await tab.getByText('none of your groups').waitFor();
 });
 

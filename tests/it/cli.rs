@@ -367,7 +367,7 @@ async fn tenants(admin: &Shell<'_>) -> Result<()> {
         (&*format!("tenant config get {id}"), 0, "{\"values\":{},\"version\":0}"),
         (&*format!("tenant config restore {id} 1"), 4, "404"),
         (&*format!("tenant flag set {id} new on --per-mille 1000"), 0, "\"per_mille\":1000"),
-        (&*format!("tenant flag check {id} ann"), 0, "\"new\":true"),
+        (&*format!("tenant flag check {id} analyst"), 0, "\"new\":true"),
         (&*format!("tenant flag history {id} new"), 0, "\"author\":\"operator\""),
         ("plan set tiny --user-rate 5 --disabled-features answers", 0, "\"user_rate\":5"),
         ("plan set tiny --user-burst 9", 0, "\"disabled_features\":[\"answers\"]"),

@@ -205,9 +205,9 @@ async fn the_subject_of_a_session_is_its_user() {
         for flag in 0..16 {
             admin.put_tenant_flag(&home.id, &format!("f{flag}"), HALF, None).await?;
         }
-        let token = sign_in(cluster, &user(cluster, &home, "ann").await?).await?;
+        let token = sign_in(cluster, &user(cluster, &home, "analyst").await?).await?;
         let own = cluster.client_of(1, &token)?.features(None).await?.body;
-        same("flags", own, cluster.client_of(2, &home.key)?.features(Some("ann")).await?.body)
+        same("flags", own, cluster.client_of(2, &home.key)?.features(Some("analyst")).await?.body)
     })
     .await;
 }

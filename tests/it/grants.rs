@@ -110,9 +110,9 @@ async fn reach(cluster: &Cluster, node: usize, token: &str, id: &str) -> Result<
 async fn a_lost_grant_holds_on_a_paused_node_and_after_the_owner_is_killed() {
     on_three_nodes(Options::default(), async |cluster| {
         let team = Team::on(cluster).await?;
-        let token = team.user("ada", "editor").await?;
+        let token = team.user("author", "editor").await?;
         let id = team.create(&team.key, json!({"text": "The merger is in May."})).await?;
-        team.restrict(&id, grant("ada", "editor")).await?;
+        team.restrict(&id, grant("author", "editor")).await?;
         let key = team.key;
         for node in 0..cluster.len() {
             same("with the grant", reach(cluster, node, &token, &id).await?, GRANTED)?;

@@ -85,7 +85,7 @@ impl Tokens {
 }
 
 fn new_address() -> String {
-    format!("ada.{}@example.com", client::new_idempotency_key())
+    format!("author.{}@example.com", client::new_idempotency_key())
 }
 
 /// Sends a request without a credential to node `i`, counted in a circle.

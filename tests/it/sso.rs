@@ -115,8 +115,8 @@ async fn the_userinfo_of_the_same_person_completes_a_token() {
         let claims = json!({"groups": null, "email": null});
         let bare = |userinfo| Grant { userinfo, ..Grant::of(claims.clone()) };
         let about = |sub| Some(json!({"sub": sub, "groups": ["writers"], "email": "a@id.example"}));
-        let token = text(&tenant.sign_in(bare(about("ann"))).await?.ok(200)?, "access_token")?;
-        is_refused(&tenant.sign_in(bare(about("bob"))).await?, "another person")?;
+        let token = text(&tenant.sign_in(bare(about("analyst"))).await?.ok(200)?, "access_token")?;
+        is_refused(&tenant.sign_in(bare(about("colleague"))).await?, "another person")?;
         tenant.sign_in(bare(None)).await?.problem(422, "fetch_failed")?;
         let user = tenant.me(&token).await?.ok(200)?["user"].take();
         same("user", json!([user["role"], user["email"]]), json!(["editor", "a@id.example"]))
@@ -128,13 +128,13 @@ async fn the_userinfo_of_the_same_person_completes_a_token() {
 async fn a_person_is_the_subject_and_not_the_address_or_the_name() {
     with_tenant(async |tenant| {
         let name = async |claims: Value| text(&tenant.user(claims).await?, "name");
-        let ann = name(json!({})).await?;
-        ensure!(name(json!({"sub": "bob"})).await? != ann, "the address has matched");
-        same("with another address", &name(json!({"email": "new@id.example"})).await?, &ann)?;
-        let target = format!("/v1/users/{ann}");
+        let analyst = name(json!({})).await?;
+        ensure!(name(json!({"sub": "colleague"})).await? != analyst, "the address has matched");
+        same("with another address", &name(json!({"email": "new@id.example"})).await?, &analyst)?;
+        let target = format!("/v1/users/{analyst}");
         tenant.call("DELETE", &target, None).await?.ok(200)?;
         tenant.call("PUT", &target, Some(&json!({"role": "admin"}))).await?.ok(200)?;
-        ensure!(name(json!({})).await? != ann, "a later user of the name was taken");
+        ensure!(name(json!({})).await? != analyst, "a later user of the name was taken");
         Ok(())
     })
     .await;

@@ -23,7 +23,7 @@ const REQUEST_LINE: &[u8] = b"POST /v1/limits/check HTTP/1.1\r\n";
 /// Longest body of the fast path: `{"units": 1000000}` with some spaces.
 const BODY_BYTES_MAX: usize = 64;
 const UNITS_MAX: u64 = 1_000_000;
-const CREDENTIAL_BYTES_MAX: usize = 512;
+const CREDENTIAL_BYTES_MAX: usize = 2048;
 
 /// Admits and counts requests. Clones share their state.
 #[derive(Clone)]

@@ -33,7 +33,11 @@ pub(super) fn outbox(config: &Config) -> Outbox {
         bytes_max: usize::from(config.fetch.max_mib) << 20,
         host_rate: config.fetch.host_rate,
     });
-    Outbox { outbound, mailer: config.mail.mailer.clone(), dead_after: Duration::from_secs(config.outbox.dead_after_s.into()) }
+    Outbox {
+        outbound,
+        mailer: config.mail.mailer.clone(),
+        dead_after: Duration::from_secs(config.outbox.dead_after_s.into()),
+    }
 }
 
 pub(super) fn cache_settings(config: &Config, data: &Path, space: &Space) -> cache::Settings {

@@ -31,7 +31,7 @@ pub const BY_CALLER: HeaderValue =
     HeaderValue::from_static("Authorization, X-API-Key, X-Tenant-Id");
 
 /// Longest credential. Longer ones are refused before they are hashed.
-const CREDENTIAL_BYTES_MAX: usize = 512;
+const CREDENTIAL_BYTES_MAX: usize = 2048;
 const IDEMPOTENCY_KEY_MAX: usize = 255;
 
 /// An API key as it was sent, not yet checked. Its `Debug` form hides it.

@@ -3,9 +3,11 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::addresses::Addresses;
 use crate::audit::{self, Call, CallWithResponse, RequestInfo};
 use crate::command::{Command, Entry, Proposal};
 use crate::events::{Change, Direction, Event, NodeState};
+use crate::features::Feature;
 use crate::id::MessageId;
 use crate::id::{Digest, GroupId, JobId, KeyId, NodeId, TenantId};
 use crate::jobs::{
@@ -97,6 +99,28 @@ fn recurring_step() -> records::Transaction {
 }
 
 /// Bytes that released nodes have on disk. A line here is never changed, only added.
+/// Commands with the fields of protocol version 10.
+fn commands_of_people(tenant: TenantId, key: NewKey) -> [Command; 5] {
+    let ip_allow = Addresses::parse("192.0.2.0/24").unwrap();
+    let mut call = call_of(key.digest);
+    call.request_info.user_agent = "agent/1".to_owned();
+    let key = NewKey { ip_allow: ip_allow.clone(), ..key };
+    let change = Box::new(tenants::Command::Resume);
+    let mut plan = BuiltInPlan::Trial.plan();
+    plan.limits.user_rate = Some(5);
+    plan.limits.disabled_features = [Feature::Answers].into_iter().collect();
+    let event = outbox::Event::Mail { kind: "k".to_owned(), sealed: "s".to_owned() };
+    let mail = outbox::Message { id: MessageId(9), url: "u".to_owned(), event };
+    let writes = vec![records::Write::Send(mail)];
+    [
+        Command::Audit(tenant, audit::Command::Append(vec![call])),
+        Command::Key(tenant, crate::keys::Command::Create(key)),
+        Command::Tenant(tenant, tenants::Command::WithAddresses { ip_allow, change }),
+        Command::Plan(Box::new(plan)),
+        Command::Transact(tenant, Box::new(records::Transaction { writes, ..Default::default() })),
+    ]
+}
+
 #[test]
 fn golden_bytes_stay() {
     let tenant = TenantId(0x0190_0000_0000_7000_8000_0000_0000_0001);
@@ -112,6 +136,7 @@ fn golden_bytes_stay() {
         expires_at: None,
         ip_allow: Default::default(),
     };
+    let first_key = key.clone();
     let registration = Registration {
         incarnation: 2,
         start_id: StartId(3),
@@ -244,8 +269,9 @@ fn golden_bytes_stay() {
             billing,
         }),
     ];
+    let commands = commands.into_iter().chain(commands_of_people(tenant, first_key));
     let written: Vec<String> =
-        commands.into_iter().map(|command| hex(&encode(&entry(command)).unwrap())).collect();
+        commands.map(|command| hex(&encode(&entry(command)).unwrap())).collect();
     let golden: Vec<&str> = include_str!("golden.txt").lines().collect();
     assert_eq!(written, golden);
     for line in golden {

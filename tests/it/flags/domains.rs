@@ -31,7 +31,7 @@ async fn a_domain_that_is_no_host_name_is_refused() {
             "https://a.example",
             "a.example:443",
             "a.example/path",
-            "ann@a.example",
+            "analyst@a.example",
             "*.a.example",
             "a..example",
             "-a.example",

@@ -17,8 +17,8 @@ async fn two_sessions_share_the_rate_of_their_user_while_others_go_on() {
     on_shared_nodes(async |cluster| {
         let limits = json!({"overrides": {"user_rate": 0, "user_burst": 4}});
         let home = account(cluster, "limits its users", limits).await?;
-        let ann = user(cluster, &home, "ann").await?;
-        let sessions = [sign_in(cluster, &ann).await?, sign_in(cluster, &ann).await?];
+        let analyst = user(cluster, &home, "analyst").await?;
+        let sessions = [sign_in(cluster, &analyst).await?, sign_in(cluster, &analyst).await?];
         let mut statuses = Vec::new();
         for turn in 0..6 {
             statuses
@@ -33,8 +33,9 @@ async fn two_sessions_share_the_rate_of_their_user_while_others_go_on() {
         )?;
         same("header", refused.header("ratelimit-policy"), Some("\"user_rate\";q=0;w=1"))?;
 
-        let bob = sign_in(cluster, &user(cluster, &home, "bob").await?).await?;
-        let spent = check(cluster, 1, &bob, json!({"policy": "user_rate", "units": 3})).await?;
+        let colleague = sign_in(cluster, &user(cluster, &home, "colleague").await?).await?;
+        let spent =
+            check(cluster, 1, &colleague, json!({"policy": "user_rate", "units": 3})).await?;
         same("left to another user", spent.ok(200)?["remaining"].as_u64(), Some(1))?;
         check(cluster, 2, &home.key, json!({"units": 5})).await?.ok(200).map(drop)
     })
@@ -46,7 +47,7 @@ async fn the_rate_of_a_user_counts_and_admits_in_shadow_mode() {
     on_shared_nodes(async |cluster| {
         let limits = json!({"user_rate": 0, "user_burst": 1, "shadow": ["user_rate"]});
         let home = account(cluster, "tries a rate", json!({"overrides": limits})).await?;
-        let token = sign_in(cluster, &user(cluster, &home, "ann").await?).await?;
+        let token = sign_in(cluster, &user(cluster, &home, "analyst").await?).await?;
         for node in 0..NODES {
             check(cluster, node, &token, json!({"policy": "user_rate"})).await?.ok(200)?;
         }

@@ -53,10 +53,10 @@ async fn a_restricted_document_changes_no_score_count_or_cursor() {
     on_nodes(1, Options::default(), async |cluster| {
         crate::search::serve(cluster, "encoder", crate::models::bundle("vector.tar")?).await?;
         let team = Team::on(cluster).await?;
-        let token = team.user("ada", "viewer").await?;
+        let token = team.user("author", "viewer").await?;
         team.create(&team.key, json!({"text": DEPOSIT})).await?;
         let own = json!({"text": "Oak House needs no deposit, and pets are welcome there."});
-        team.restrict(&team.create(&team.key, own).await?, grant("ada", "viewer")).await?;
+        team.restrict(&team.create(&team.key, own).await?, grant("author", "viewer")).await?;
         let before = overview(&team, &token).await?;
 
         let secret =
@@ -83,10 +83,10 @@ fn question() -> Value {
 async fn a_conversation_belongs_to_its_user() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
-        let ada = team.user("ada", "editor").await?;
-        let bob = team.user("bob", "admin").await?;
-        team.send(&ada, "POST /v1/answers", question()).await?.ok(200)?;
-        for (credential, status) in [(&bob, 404), (&team.key, 404), (&ada, 200)] {
+        let author = team.user("author", "editor").await?;
+        let colleague = team.user("colleague", "admin").await?;
+        team.send(&author, "POST /v1/answers", question()).await?.ok(200)?;
+        for (credential, status) in [(&colleague, 404), (&team.key, 404), (&author, 200)] {
             for line in ["GET /v1/conversations/chat", "DELETE /v1/conversations/chat"] {
                 same(line, team.send(credential, line, Value::Null).await?.status, status)?;
             }
@@ -101,7 +101,7 @@ async fn stored_answers_are_hidden_with_their_document() {
     on_shared_nodes(async |cluster| {
         const ADVICE: &str = "/apfa/generate-advice/async";
         let team = Team::on(cluster).await?;
-        let token = team.user("ada", "editor").await?;
+        let token = team.user("author", "editor").await?;
         let id = team.create(&team.key, json!({"text": DEPOSIT})).await?;
         let advice = team.post_once(&token, ADVICE, &json!({"query": QUESTION})).await?.ok(200)?;
         let status = format!("/apfa{}", text(&advice, "status_url")?);
@@ -121,7 +121,7 @@ async fn stored_answers_are_hidden_with_their_document() {
         same("at first", quoting().await?, [true; 5])?;
         team.restrict(&id, json!([])).await?;
         same("without a grant", quoting().await?, [false; 5])?;
-        team.restrict(&id, grant("ada", "viewer")).await?;
+        team.restrict(&id, grant("author", "viewer")).await?;
         same("with a grant", quoting().await?, [true; 5])
     })
     .await;
@@ -131,7 +131,7 @@ async fn stored_answers_are_hidden_with_their_document() {
 async fn a_repeated_search_never_gets_the_response_of_another_caller() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
-        let token = team.user("ada", "viewer").await?;
+        let token = team.user("author", "viewer").await?;
         team.restrict(&team.create(&team.key, json!({"text": DEPOSIT})).await?, json!([])).await?;
         for (credential, is_found) in [(&token, false), (&team.key, true), (&token, false)] {
             let found =
@@ -155,7 +155,7 @@ async fn a_hidden_turn_is_not_sent_to_the_language_model() -> Result<()> {
     tokio::spawn(axum::serve(listener, axum::Router::new().fallback(model)).into_future());
     on_nodes(1, Options::default().set(&endpoint), async |cluster| {
         let team = Team::on(cluster).await?;
-        let token = team.user("ada", "editor").await?;
+        let token = team.user("author", "editor").await?;
         let id = team.create(&team.key, json!({"text": DEPOSIT})).await?;
         team.create(
             &team.key,
@@ -163,7 +163,7 @@ async fn a_hidden_turn_is_not_sent_to_the_language_model() -> Result<()> {
         )
         .await?;
         team.send(&token, "POST /v1/answers", question()).await?.ok(200)?;
-        for (grants, has_history) in [(grant("ada", "viewer"), true), (json!([]), false)] {
+        for (grants, has_history) in [(grant("author", "viewer"), true), (json!([]), false)] {
             team.restrict(&id, grants).await?;
             let next = json!({"question": "Are pets welcome in Oak House?", "collection": "pets",
                 "conversation_id": "chat"});

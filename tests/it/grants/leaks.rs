@@ -55,14 +55,14 @@ struct Scene<'a> {
 impl<'a> Scene<'a> {
     async fn on(cluster: &'a Cluster) -> Result<Self> {
         let team = Team::on(cluster).await?;
-        let owner = team.user("ada", "editor").await?;
+        let owner = team.user("author", "editor").await?;
         let files = [(format!("{SECRET}.txt"), CONTENT.into())];
         let uploaded = upload(&cluster.client_of(0, &owner)?, &files).await?;
         let file = uploaded.upload_urls[0].file_id.clone();
         let new = json!({"file_id": file, "title": format!("{ASKED} {SECRET}"), "metadata": {"code": SECRET},
             "comment": SECRET, "collection": COLLECTION, "external_id": EXTERNAL_ID});
         let document = team.create(&owner, new).await?;
-        team.restrict(&document, grant("ada", "owner")).await?;
+        team.restrict(&document, grant("author", "owner")).await?;
 
         let question = format!("What is the {ASKED} project called?");
         let asked = json!({"question": question, "conversation_id": CONVERSATION});
@@ -171,7 +171,7 @@ fn line(operation: &Operation) -> String {
 async fn no_operation_shows_a_restricted_document() {
     on_nodes(1, Options::default(), async |cluster| {
         let scene = Scene::on(cluster).await?;
-        let outsider = scene.team.user("bob", "editor").await?;
+        let outsider = scene.team.user("colleague", "editor").await?;
         let mut all = operations(&scene.builder.document)?;
         // An operation without a credential knows no user.
         all.retain(|operation| operation.described["security"] != json!([]));
@@ -205,11 +205,11 @@ async fn no_operation_shows_a_restricted_document() {
 async fn a_hash_gives_no_content_of_another_user() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
-        let ada = team.user("ada", "editor").await?;
-        let bob = team.user("bob", "editor").await?;
+        let author = team.user("author", "editor").await?;
+        let colleague = team.user("colleague", "editor").await?;
         let files = [("a.txt", CONTENT.into())];
-        upload(&cluster.clients_of(&ada)?, &files).await?;
-        for (credential, exists) in [(&bob, false), (&ada, true), (&team.key, true)] {
+        upload(&cluster.clients_of(&author)?, &files).await?;
+        for (credential, exists) in [(&colleague, false), (&author, true), (&team.key, true)] {
             let announced =
                 cluster.clients_of(credential)?.create_upload(&announcement(&files)).await?;
             same("exists", announced.body.upload_urls[0].exists, exists)?;

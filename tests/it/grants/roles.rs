@@ -81,9 +81,9 @@ async fn a_grant_decides_before_the_role() {
 async fn a_redline_changes_only_the_documents_that_the_user_may_edit() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
-        let token = team.user("ada", "viewer").await?;
+        let token = team.user("author", "viewer").await?;
         let mut documents = Vec::new();
-        for grants in [grant("ada", "editor"), grant("ada", "viewer"), json!([])] {
+        for grants in [grant("author", "editor"), grant("author", "viewer"), json!([])] {
             let id = team.create(&team.key, json!({"text": "a"})).await?;
             team.restrict(&id, grants).await?;
             let change = json!({"target": {"text": "a"}, "replacement": "b"});
@@ -108,17 +108,17 @@ async fn a_redline_changes_only_the_documents_that_the_user_may_edit() {
 async fn a_user_owns_the_documents_that_it_creates() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
-        let ada = team.user("ada", "editor").await?;
-        let bob = team.user("bob", "editor").await?;
+        let author = team.user("author", "editor").await?;
+        let colleague = team.user("colleague", "editor").await?;
         for (line, body, status) in [
             ("POST /v1/documents", json!({"text": "a", "external_id": "a"}), 201),
             ("POST /v1/documents/batch", json!({"documents": [{"text": "b"}]}), 200),
             ("POST /redline/documents", json!({"text": "c"}), 201),
             ("POST /anno/v1/semantic/index", json!({"documents": [{"id": "d", "text": "d"}]}), 202),
         ] {
-            team.send(&ada, line, body).await?.ok(status)?;
+            team.send(&author, line, body).await?.ok(status)?;
         }
-        for (token, role) in [(&ada, "owner"), (&bob, "editor")] {
+        for (token, role) in [(&author, "owner"), (&colleague, "editor")] {
             let page = team.get(token, "/v1/documents").await?.ok(200)?;
             let roles = [0, 1, 2, 3].map(|row| page["data"][row]["my_role"].as_str());
             same("roles", roles, [Some(role); 4])?;
@@ -132,10 +132,10 @@ async fn a_user_owns_the_documents_that_it_creates() {
 async fn an_external_id_overwrites_no_hidden_document() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
-        let token = team.user("ada", "editor").await?;
+        let token = team.user("author", "editor").await?;
         let id = team.create(&team.key, json!({"text": "a", "external_id": "plan"})).await?;
         let next = json!({"text": "b", "external_id": "plan"});
-        for (grants, status) in [(json!([]), 409), (grant("ada", "viewer"), 403)] {
+        for (grants, status) in [(json!([]), 409), (grant("author", "viewer"), 403)] {
             team.restrict(&id, grants).await?;
             let one = team.send(&token, "POST /v1/documents", next.clone()).await?;
             let batch = json!({"documents": [next]});
@@ -152,7 +152,7 @@ async fn an_external_id_overwrites_no_hidden_document() {
 async fn the_access_has_versions_of_its_own() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
-        let token = team.user("ada", "editor").await?;
+        let token = team.user("author", "editor").await?;
         let id = team.create(&token, json!({"text": "a"})).await?;
         let put = async |key: &str, tag: &str| {
             let request = Request::new("PUT", &format!("/v1/documents/{id}/access")).bearer(&token);
@@ -178,12 +178,12 @@ async fn the_access_has_versions_of_its_own() {
 async fn a_later_user_of_the_same_name_inherits_no_grant() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
-        let token = team.user("ada", "editor").await?;
+        let token = team.user("author", "editor").await?;
         let id = team.create(&token, json!({"text": "merger"})).await?;
-        team.restrict(&id, grant("ada", "owner")).await?;
+        team.restrict(&id, grant("author", "owner")).await?;
         let client = cluster.clients_of(&team.key)?;
-        client.delete_user("ada").await?;
-        let token = team.user("ada", "editor").await?;
+        client.delete_user("author").await?;
+        let token = team.user("author", "editor").await?;
         same("reach", super::reach(cluster, 0, &token, &id).await?, super::REFUSED)?;
         same("grants", client.document_access(&id).await?.body.grants, Vec::new())
     })
@@ -194,13 +194,13 @@ async fn a_later_user_of_the_same_name_inherits_no_grant() {
 async fn a_grant_gives_a_token_no_more_than_its_key_has() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
-        team.user("ada", "viewer").await?;
+        team.user("author", "viewer").await?;
         let id = team.create(&team.key, json!({"text": "a"})).await?;
-        team.restrict(&id, grant("ada", "owner")).await?;
+        team.restrict(&id, grant("author", "owner")).await?;
         let narrow = json!({"name": "narrow", "scopes": ["keys:write", "jobs:read"]});
         let narrow = team.send(&team.key, "POST /v1/keys", narrow).await?.ok(201)?;
         let issuer = cluster.clients_of(&text(&narrow, "api_key")?)?;
-        let token = issuer.user_token("ada").await?.body.access_token;
+        let token = issuer.user_token("author").await?.body.access_token;
         let deleted = team.send(&token, &format!("DELETE /v1/documents/{id}"), Value::Null).await?;
         deleted.problem(403, "scope_missing").map(drop)
     })
@@ -211,20 +211,20 @@ async fn a_grant_gives_a_token_no_more_than_its_key_has() {
 async fn a_grant_names_one_user_by_name_or_address() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
-        let email = "ada@example.com";
-        let ada =
-            json!({"name": "ada", "email": email, "role": "viewer", "password": "a long password"});
-        team.send(&team.key, "POST /v1/users", ada).await?.ok(201)?;
+        let email = "author@example.com";
+        let author =
+            json!({"name": "author", "email": email, "role": "viewer", "password": "a long password"});
+        team.send(&team.key, "POST /v1/users", author).await?.ok(201)?;
         let id = team.create(&team.key, json!({"text": "a"})).await?;
-        let access = team.restrict(&id, grant("Ada@example.com", "viewer")).await?;
+        let access = team.restrict(&id, grant("Author@example.com", "viewer")).await?;
         same(
             "grants",
             &access["grants"],
-            &json!([{"user": "ada", "email": email, "role": "viewer"}]),
+            &json!([{"user": "author", "email": email, "role": "viewer"}]),
         )?;
-        for second in [email, "bob", "bob@example.com"] {
+        for second in [email, "colleague", "colleague@example.com"] {
             let grants =
-                json!([{"user": "ada", "role": "owner"}, {"user": second, "role": "owner"}]);
+                json!([{"user": "author", "role": "owner"}, {"user": second, "role": "owner"}]);
             let body = json!({"restricted": true, "grants": grants});
             let refused =
                 team.send(&team.key, &format!("PUT /v1/documents/{id}/access"), body).await?;
@@ -240,9 +240,9 @@ async fn a_grant_decides_for_a_session_too() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
         let login = json!({"email": "grantee@example.com", "password": "a long password"});
-        let mut ada = login.clone();
-        ada["role"] = json!("viewer");
-        team.send(&team.key, "POST /v1/users", ada).await?.ok(201)?;
+        let mut author = login.clone();
+        author["role"] = json!("viewer");
+        team.send(&team.key, "POST /v1/users", author).await?.ok(201)?;
         let session =
             Request::post("/v1/sessions").json(login.to_string()).send(&cluster.url(0)).await?;
         let token = text(&session.ok(201)?, "access_token")?;
@@ -260,19 +260,19 @@ async fn a_grant_decides_for_a_session_too() {
 async fn the_commands_change_one_part_of_the_access_each() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
-        team.user("ada", "viewer").await?;
-        team.user("bob", "viewer").await?;
+        team.user("author", "viewer").await?;
+        team.user("colleague", "viewer").await?;
         let id = team.create(&team.key, json!({"text": "a"})).await?;
         let directory = tempfile::tempdir()?;
         let shell = Shell { node: &cluster.url(0), key: &team.key, directory: directory.path() };
         for (command, code, printed) in [
-            ("share ID ada viewer", 0, "viewer"),
+            ("share ID author viewer", 0, "viewer"),
             ("restrict ID", 0, r#""restricted":true"#),
-            ("share ID bob owner", 0, "owner"),
-            ("share ID ada editor", 0, "editor"),
-            ("unshare ID bob", 0, r#""version":6"#),
-            ("unshare ID bob", 4, "no role"),
-            ("access ID", 0, r#"[{"user":"ada","email":null,"role":"editor"}]"#),
+            ("share ID colleague owner", 0, "owner"),
+            ("share ID author editor", 0, "editor"),
+            ("unshare ID colleague", 0, r#""version":6"#),
+            ("unshare ID colleague", 4, "no role"),
+            ("access ID", 0, r#"[{"user":"author","email":null,"role":"editor"}]"#),
         ] {
             let line = format!("documents {}", command.replace("ID", &id));
             shell.says(&[(&line, code, printed)]).await?;

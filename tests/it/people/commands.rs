@@ -14,12 +14,12 @@ async fn the_output_of_login_is_a_key_file_until_logout() {
         std::fs::write(directory.join("new"), "a newer password")?;
         let shell = Shell { node: &cluster.url(0), key: &home.key, directory };
         let email = new_address();
-        let create = format!("user create {email} scanner --name ada --password-file old");
+        let create = format!("user create {email} scanner --name author --password-file old");
         shell
             .says(&[
                 ("role put scanner --scope scan,jobs:read", 0, "jobs:read"),
                 (&create, 0, "password"),
-                ("user show ada", 0, &email),
+                ("user show author", 0, &email),
                 ("role list", 0, "scanner"),
             ])
             .await?;
@@ -29,11 +29,11 @@ async fn the_output_of_login_is_a_key_file_until_logout() {
         std::fs::write(directory.join("next"), next.to_string())?;
         shell
             .says(&[
-                ("session list --user ada", 0, &text(&first, "id")?),
+                ("session list --user author", 0, &text(&first, "id")?),
                 (
                     "password change --key-file next --current-file old --password-file new",
                     0,
-                    "ada",
+                    "author",
                 ),
                 (&format!("login {email} --password-file old"), 3, "the password is wrong"),
                 ("logout", 2, "not that of a session"),

@@ -25,8 +25,8 @@ async fn at_once(cluster: &Cluster, count: usize, email: &str, password: &str) -
 #[tokio::test(flavor = "multi_thread")]
 async fn five_of_many_guesses_at_once_are_judged_for_known_and_unknown_accounts() {
     on_shared_nodes(async |cluster| {
-        let ada = Person::new(cluster, "viewer").await?;
-        for email in [&ada.email, &new_address()] {
+        let author = Person::new(cluster, "viewer").await?;
+        for email in [&author.email, &new_address()] {
             let statuses = at_once(cluster, 30, email, "a wrong password").await?;
             same("statuses", statuses, [vec![401; 5], vec![429; 25]].concat())?;
             let locked = sign_in(cluster, 1, email, PASSWORD).await?;
@@ -43,15 +43,15 @@ async fn five_of_many_guesses_at_once_are_judged_for_known_and_unknown_accounts(
 #[tokio::test(flavor = "multi_thread")]
 async fn two_hundred_right_passwords_at_once_succeed_after_four_wrong_ones() {
     on_three_nodes(Options::default(), async |cluster| {
-        let ada = Person::new(cluster, "viewer").await?;
-        same("wrong", at_once(cluster, 4, &ada.email, "wrong").await?, vec![401; 4])?;
+        let author = Person::new(cluster, "viewer").await?;
+        same("wrong", at_once(cluster, 4, &author.email, "wrong").await?, vec![401; 4])?;
         let mut clients = Vec::new();
         for i in 0..cluster.len() {
             clients
                 .push(cluster.client(i)?.with_timeout(HASHED_WITHIN).with_retry(Retry::NO_RETRY));
         }
         let clients = clients.iter().cycle().take(200);
-        try_join_all(clients.map(|client| client.sign_in(&ada.email, PASSWORD, None))).await?;
+        try_join_all(clients.map(|client| client.sign_in(&author.email, PASSWORD, None))).await?;
         Ok(())
     })
     .await;
@@ -60,14 +60,14 @@ async fn two_hundred_right_passwords_at_once_succeed_after_four_wrong_ones() {
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_current_passwords_count_as_failed_sign_ins() {
     on_shared_nodes(async |cluster| {
-        let ada = Person::new(cluster, "viewer").await?;
-        let token = ada.sign_in(cluster).await?.access;
+        let author = Person::new(cluster, "viewer").await?;
+        let token = author.sign_in(cluster).await?.access;
         let body = json!({"current_password": "wrong", "password": "a newer password"});
         for (i, status) in [422, 422, 422, 422, 422, 429].into_iter().enumerate() {
             let change = call(cluster, i % 3, &token, "PUT", "/v1/me/password", Some(&body));
             same("status", change.await?.status, status)?;
         }
-        same("a sign-in", sign_in(cluster, 0, &ada.email, PASSWORD).await?.status, 429)
+        same("a sign-in", sign_in(cluster, 0, &author.email, PASSWORD).await?.status, 429)
     })
     .await;
 }
@@ -75,17 +75,17 @@ async fn wrong_current_passwords_count_as_failed_sign_ins() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_account_in_another_tenant_reveals_nothing_after_five_sign_ins() {
     on_shared_nodes(async |cluster| {
-        let ada = Person::new(cluster, "viewer").await?;
-        let other = ada.join_another(cluster, "a wrong guess").await?;
-        same("guesses", at_once(cluster, 5, &ada.email, "a wrong guess").await?, vec![201; 5])?;
+        let author = Person::new(cluster, "viewer").await?;
+        let other = author.join_another(cluster, "a wrong guess").await?;
+        same("guesses", at_once(cluster, 5, &author.email, "a wrong guess").await?, vec![201; 5])?;
         let client = cluster.clients_of(&other.key)?;
         client.delete_user(&client.people(None).await?.body.data[0].name).await?;
-        let right = json!({"email": ada.email, "role": "viewer", "password": PASSWORD});
+        let right = json!({"email": author.email, "role": "viewer", "password": PASSWORD});
         call(cluster, 0, &other.key, "POST", "/v1/users", Some(&right)).await?.ok(201)?;
-        let token = ada.sign_in(cluster).await?.access;
+        let token = author.sign_in(cluster).await?.access;
         let tenant = cluster.clients_of(&token)?.whoami().await?.body.tenant;
         same("the tenant of the right guess", tenant.map(|tenant| tenant.id), Some(other.id))?;
-        client.sign_in(&ada.email, PASSWORD, Some(&ada.home.id)).await?;
+        client.sign_in(&author.email, PASSWORD, Some(&author.home.id)).await?;
         Ok(())
     })
     .await;

@@ -90,19 +90,19 @@ async fn confirm(cluster: &Cluster, token: &str) -> Result<u16> {
 }
 
 async fn verifies_a_token(cluster: &Cluster, python: &Path) -> Result<()> {
-    let ada = Person::new(cluster, "editor").await?;
-    let tokens = ada.sign_in(cluster).await?;
+    let author = Person::new(cluster, "editor").await?;
+    let tokens = author.sign_in(cluster).await?;
     let mut command = Command::new(python);
     command.args(["-c", include_str!("../../fixtures/verify_token.py")]);
     command.arg(format!("{}/.well-known/jwks.json", cluster.url(0)));
     command.env("TOKEN", &tokens.access).env("no_proxy", "127.0.0.1");
     let claims: Value = serde_json::from_str(&succeeded("PyJWT", command.output().await?)?)?;
     let claims = json!([claims["sub"], claims["tenant"], claims["role"], claims["sid"]]);
-    same("claims", claims, json!([ada.name, ada.home.id, "editor", tokens.id]))
+    same("claims", claims, json!([author.name, author.home.id, "editor", tokens.id]))
 }
 
 async fn invites(cluster: &Cluster, inbox: &mut Inbox) -> Result<()> {
-    const NAME: &str = "<b>Müller</b> & Co =0D=0ABcc: eve@example.com";
+    const NAME: &str = "<b>Müller</b> & Co =0D=0ABcc: hidden@example.com";
     let home = account(cluster, NAME, json!({})).await?;
     let email = new_address();
     let user = json!({"email": email, "role": "viewer"});
@@ -117,30 +117,30 @@ async fn invites(cluster: &Cluster, inbox: &mut Inbox) -> Result<()> {
 }
 
 async fn resets(cluster: &Cluster, inbox: &mut Inbox) -> Result<()> {
-    let ada = Person::new(cluster, "viewer").await?;
-    let tokens = ada.sign_in(cluster).await?;
-    ada.join_another(cluster, "another password").await?;
-    for email in [&new_address(), &ada.email, &ada.email] {
+    let author = Person::new(cluster, "viewer").await?;
+    let tokens = author.sign_in(cluster).await?;
+    author.join_another(cluster, "another password").await?;
+    for email in [&new_address(), &author.email, &author.email] {
         post(cluster, 0, RESETS, json!({"email": email})).await?.ok(202)?;
     }
-    let older = inbox.next(&ada.email).await?;
-    let newer = inbox.next(&ada.email).await?;
+    let older = inbox.next(&author.email).await?;
+    let newer = inbox.next(&author.email).await?;
     same("links", links(&newer).len(), 2)?;
     same("the newer link", confirm(cluster, links(&newer)[0]).await?, 200)?;
     same("the older link", confirm(cluster, links(&older)[0]).await?, 401)?;
     same("the session", tokens.statuses(cluster, "/v1/me").await?, vec![401])?;
-    same("its record", sessions(cluster, &ada.home.key).await?, vec![])?;
+    same("its record", sessions(cluster, &author.home.key).await?, vec![])?;
     same("the link of the other tenant", confirm(cluster, links(&older)[1]).await?, 200)
 }
 
 async fn limits_resets(cluster: &Cluster, inbox: &mut Inbox) -> Result<()> {
-    let ada = Person::new(cluster, "viewer").await?;
-    let last = Person::of(cluster, &ada.home, "viewer").await?;
+    let author = Person::new(cluster, "viewer").await?;
+    let last = Person::of(cluster, &author.home, "viewer").await?;
     for _ in 0..7 {
-        post(cluster, 0, RESETS, json!({"email": ada.email})).await?.ok(202)?;
+        post(cluster, 0, RESETS, json!({"email": author.email})).await?.ok(202)?;
     }
     for _ in 0..5 {
-        inbox.next(&ada.email).await?;
+        inbox.next(&author.email).await?;
     }
     // The resets of a client are carried out in order, so a sixth mail would be queued before this one.
     post(cluster, 0, RESETS, json!({"email": last.email})).await?.ok(202)?;
@@ -152,7 +152,7 @@ async fn signs_up(cluster: &Cluster, inbox: &mut Inbox) -> Result<()> {
     let sign_up = |name: &str| {
         post(cluster, 0, "/v1/signup", json!({"name": name, "email": email, "password": PASSWORD}))
     };
-    sign_up("Acme\r\nBcc: eve@example.com").await?.problem(422, "validation")?;
+    sign_up("Acme\r\nBcc: hidden@example.com").await?.problem(422, "validation")?;
     let made = sign_up("Acme").await?.ok(201)?;
     same("status", &made["status"], &json!("trial"))?;
     ensure!(inbox.next(&email).await?.contains("Acme"), "the welcome lacks the name");

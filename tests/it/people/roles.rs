@@ -23,13 +23,17 @@ async fn a_changed_role_holds_for_the_next_request_of_its_users() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_role_keeps_the_password_and_is_read_by_the_released_client() {
     on_shared_nodes(async |cluster| {
-        let ada = Person::new(cluster, "editor").await?;
-        let client = cluster.clients_of(&ada.home.key)?;
+        let author = Person::new(cluster, "editor").await?;
+        let client = cluster.clients_of(&author.home.key)?;
         client.put_role("scanner", &["scan"]).await?;
-        same("released", client.put_user(&ada.name, "scanner").await?.body.role, UserRole::Viewer)?;
-        let user = client.user(&ada.name).await?.body;
-        same("user", (user.role.as_str(), user.email.as_ref()), ("scanner", Some(&ada.email)))?;
-        ada.sign_in(cluster).await.map(drop)
+        same(
+            "released",
+            client.put_user(&author.name, "scanner").await?.body.role,
+            UserRole::Viewer,
+        )?;
+        let user = client.user(&author.name).await?.body;
+        same("user", (user.role.as_str(), user.email.as_ref()), ("scanner", Some(&author.email)))?;
+        author.sign_in(cluster).await.map(drop)
     })
     .await;
 }
@@ -43,12 +47,12 @@ async fn fixed_roles_and_roles_in_use_stay() {
             ("PUT", "/v1/roles/viewer", scopes.clone(), 409),
             ("DELETE", "/v1/roles/admin", None, 409),
             ("PUT", "/v1/roles/scanner", scopes, 200),
-            ("PUT", "/v1/users/ada", Some(json!({"role": "scanner"})), 200),
+            ("PUT", "/v1/users/author", Some(json!({"role": "scanner"})), 200),
             ("DELETE", "/v1/roles/scanner", None, 409),
-            ("DELETE", "/v1/users/ada", None, 200),
+            ("DELETE", "/v1/users/author", None, 200),
             ("DELETE", "/v1/roles/scanner", None, 200),
             ("DELETE", "/v1/roles/scanner", None, 404),
-            ("PUT", "/v1/users/ada", Some(json!({"role": "scanner"})), 422),
+            ("PUT", "/v1/users/author", Some(json!({"role": "scanner"})), 422),
         ] {
             let response = call(cluster, 1, &home.key, method, target, body.as_ref()).await?;
             same(&format!("{method} {target}"), response.status, status)?;

@@ -14,13 +14,13 @@ use crate::stage::{account, call, eventually, on_shared_nodes, operator, same, t
 #[tokio::test(flavor = "multi_thread")]
 async fn other_spellings_of_address_and_password_sign_in() {
     on_shared_nodes(async |cluster| {
-        let ada = Person::new(cluster, "viewer").await?;
-        let other = ada.join_another(cluster, "caf\u{e9} au lait").await?;
-        let made = sign_in(cluster, 1, &ada.email.to_uppercase(), "cafe\u{301} au lait").await?;
+        let author = Person::new(cluster, "viewer").await?;
+        let other = author.join_another(cluster, "caf\u{e9} au lait").await?;
+        let made = sign_in(cluster, 1, &author.email.to_uppercase(), "cafe\u{301} au lait").await?;
         let tokens = Tokens::of(&made.ok(201)?)?;
         let me = call(cluster, 2, &tokens.access, "GET", "/v1/whoami", None).await?.ok(200)?;
         let shown = json!([me["tenant"]["id"], me["key_id"], me["email"], me["session"]]);
-        same("the caller", shown, json!([other.id, 0, ada.email, tokens.id]))
+        same("the caller", shown, json!([other.id, 0, author.email, tokens.id]))
     })
     .await;
 }
@@ -28,9 +28,9 @@ async fn other_spellings_of_address_and_password_sign_in() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_address_and_a_wrong_password_get_the_same_response() {
     on_shared_nodes(async |cluster| {
-        let ada = Person::new(cluster, "viewer").await?;
+        let author = Person::new(cluster, "viewer").await?;
         let mut seen = Vec::new();
-        for (email, password) in [(ada.email.as_str(), "short"), (&new_address(), PASSWORD)] {
+        for (email, password) in [(author.email.as_str(), "short"), (&new_address(), PASSWORD)] {
             let response = sign_in(cluster, 0, email, password).await?;
             let mut body = response.problem(401, "unauthenticated")?;
             body["request_id"].take();
@@ -44,14 +44,15 @@ async fn a_wrong_address_and_a_wrong_password_get_the_same_response() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_password_of_several_tenants_needs_the_name_of_one() {
     on_shared_nodes(async |cluster| {
-        let ada = Person::new(cluster, "viewer").await?;
-        let other = ada.join_another(cluster, PASSWORD).await?;
-        let problem = sign_in(cluster, 1, &ada.email, PASSWORD).await?.problem(409, "conflict")?;
-        same("tenants", &problem["tenants"], &json!([ada.home.id, other.id]))?;
-        cluster.clients()?.sign_in(&ada.email, PASSWORD, Some(&other.id)).await?;
+        let author = Person::new(cluster, "viewer").await?;
+        let other = author.join_another(cluster, PASSWORD).await?;
+        let problem =
+            sign_in(cluster, 1, &author.email, PASSWORD).await?.problem(409, "conflict")?;
+        same("tenants", &problem["tenants"], &json!([author.home.id, other.id]))?;
+        cluster.clients()?.sign_in(&author.email, PASSWORD, Some(&other.id)).await?;
         let tenant = format!("/v1/tenants/{}", other.id);
         operator(cluster, 0, "DELETE", &tenant, None).await?.ok(200)?;
-        ada.sign_in(cluster).await.map(drop)
+        author.sign_in(cluster).await.map(drop)
     })
     .await;
 }
@@ -59,12 +60,16 @@ async fn a_password_of_several_tenants_needs_the_name_of_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_ninth_tenant_of_an_address_must_be_named_and_displaces_none() {
     on_shared_nodes(async |cluster| {
-        let ada = Person::new(cluster, "viewer").await?;
-        try_join_all((0..7).map(|_| ada.join_another(cluster, "another password"))).await?;
-        let ninth = ada.join_another(cluster, "the ninth password").await?;
-        same("unnamed", sign_in(cluster, 0, &ada.email, "the ninth password").await?.status, 401)?;
-        cluster.clients()?.sign_in(&ada.email, "the ninth password", Some(&ninth.id)).await?;
-        ada.sign_in(cluster).await.map(drop)
+        let author = Person::new(cluster, "viewer").await?;
+        try_join_all((0..7).map(|_| author.join_another(cluster, "another password"))).await?;
+        let ninth = author.join_another(cluster, "the ninth password").await?;
+        same(
+            "unnamed",
+            sign_in(cluster, 0, &author.email, "the ninth password").await?.status,
+            401,
+        )?;
+        cluster.clients()?.sign_in(&author.email, "the ninth password", Some(&ninth.id)).await?;
+        author.sign_in(cluster).await.map(drop)
     })
     .await;
 }
@@ -72,10 +77,10 @@ async fn the_ninth_tenant_of_an_address_must_be_named_and_displaces_none() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refused_user_is_not_stored() {
     on_shared_nodes(async |cluster| {
-        let ada = Person::new(cluster, "viewer").await?;
+        let author = Person::new(cluster, "viewer").await?;
         for (field, value, status) in [
-            ("email", json!(ada.email.to_uppercase()), 409),
-            ("name", json!(ada.name), 409),
+            ("email", json!(author.email.to_uppercase()), 409),
+            ("name", json!(author.name), 409),
             // An invitation needs a mail server.
             ("password", json!(null), 409),
             ("password", json!("ninechars"), 422),
@@ -86,10 +91,10 @@ async fn a_refused_user_is_not_stored() {
             let mut user = json!({"email": new_address(), "role": "viewer", "password": PASSWORD});
             user[field] = value;
             let response =
-                call(cluster, 1, &ada.home.key, "POST", "/v1/users", Some(&user)).await?;
+                call(cluster, 1, &author.home.key, "POST", "/v1/users", Some(&user)).await?;
             same(&user.to_string(), response.status, status)?;
         }
-        same("users", cluster.clients_of(&ada.home.key)?.people(None).await?.body.data.len(), 1)
+        same("users", cluster.clients_of(&author.home.key)?.people(None).await?.body.data.len(), 1)
     })
     .await;
 }
@@ -116,18 +121,19 @@ async fn the_audit_has_no_digest_of_a_body_with_a_password() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "audited", json!({})).await?;
         let email = new_address();
-        let user = json!({"email": email, "role": "viewer", "password": PASSWORD, "name": "ada"});
+        let user =
+            json!({"email": email, "role": "viewer", "password": PASSWORD, "name": "author"});
         for status in [201, 409] {
             call(cluster, 0, &home.key, "POST", "/v1/users", Some(&user)).await?.ok(status)?;
         }
         let credentials = json!({"email": email, "password": PASSWORD});
         post(cluster, 0, "/v1/sessions", credentials.clone()).await?.ok(201)?;
         let role = json!({"role": "editor"});
-        call(cluster, 0, &home.key, "PUT", "/v1/users/ada", Some(&role)).await?.ok(200)?;
+        call(cluster, 0, &home.key, "PUT", "/v1/users/author", Some(&role)).await?.ok(200)?;
         let client = cluster.clients_of(&home.key)?;
         let audit = eventually("the record of the refusal", Duration::from_secs(20), async || {
             let audit = client.export_audit().await?;
-            ensure!(audit.contains("conflict") && audit.contains("user:ada"), "{audit}");
+            ensure!(audit.contains("conflict") && audit.contains("user:author"), "{audit}");
             Ok(audit)
         });
         let audit = audit.await?;
@@ -141,12 +147,13 @@ async fn the_audit_has_no_digest_of_a_body_with_a_password() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_of_a_suspended_tenant_without_quota_signs_in_and_out() {
     on_shared_nodes(async |cluster| {
-        let ada = Person::new(cluster, "viewer").await?;
-        let tenant = format!("/v1/tenants/{}", ada.home.id);
+        let author = Person::new(cluster, "viewer").await?;
+        let tenant = format!("/v1/tenants/{}", author.home.id);
         let spent = json!({"plan": "enterprise", "overrides": {"per_month": 0, "per_day": 0}});
         operator(cluster, 0, "PUT", &format!("{tenant}/plan"), Some(&spent)).await?.ok(200)?;
         operator(cluster, 0, "POST", &format!("{tenant}/suspend"), None).await?.ok(200)?;
-        let tokens = Tokens::of(&ada.sign_in(cluster).await?.refresh(cluster, 1).await?.ok(200)?)?;
+        let tokens =
+            Tokens::of(&author.sign_in(cluster).await?.refresh(cluster, 1).await?.ok(200)?)?;
         let read = call(cluster, 2, &tokens.access, "GET", "/v1/jobs", None).await?;
         read.problem(403, "tenant_suspended")?;
         call(cluster, 2, &tokens.access, "DELETE", &tokens.path(), None).await?.ok(200).map(drop)
@@ -157,13 +164,13 @@ async fn a_user_of_a_suspended_tenant_without_quota_signs_in_and_out() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_excluded_client_gets_no_tokens_and_uses_up_none() {
     on_shared_nodes(async |cluster| {
-        let ada = Person::new(cluster, "viewer").await?;
-        let tokens = ada.sign_in(cluster).await?;
+        let author = Person::new(cluster, "viewer").await?;
+        let tokens = author.sign_in(cluster).await?;
         let admin = cluster.admins()?;
-        admin.change_tenant(&ada.home.id, &json!({"ip_allow": ["192.0.2.1"]})).await?;
-        sign_in(cluster, 1, &ada.email, PASSWORD).await?.problem(403, "address_refused")?;
+        admin.change_tenant(&author.home.id, &json!({"ip_allow": ["192.0.2.1"]})).await?;
+        sign_in(cluster, 1, &author.email, PASSWORD).await?.problem(403, "address_refused")?;
         tokens.refresh(cluster, 1).await?.problem(403, "address_refused")?;
-        admin.change_tenant(&ada.home.id, &json!({"ip_allow": []})).await?;
+        admin.change_tenant(&author.home.id, &json!({"ip_allow": []})).await?;
         tokens.refresh(cluster, 1).await?.ok(200).map(drop)
     })
     .await;
@@ -172,9 +179,9 @@ async fn an_excluded_client_gets_no_tokens_and_uses_up_none() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_reaches_the_own_sessions_and_an_admin_all() {
     on_shared_nodes(async |cluster| {
-        let ada = Person::new(cluster, "editor").await?;
-        let own = ada.sign_in(cluster).await?;
-        let admin = Person::of(cluster, &ada.home, "admin").await?.sign_in(cluster).await?;
+        let author = Person::new(cluster, "editor").await?;
+        let own = author.sign_in(cluster).await?;
+        let admin = Person::of(cluster, &author.home, "admin").await?.sign_in(cluster).await?;
         same("own", sessions(cluster, &own.access).await?, vec![own.id.clone()])?;
         let all = cluster.clients_of(&admin.access)?.sessions(None, None).await?.body.data;
         let all: Vec<_> = all.iter().map(|session| (&session.id, session.current)).collect();
@@ -194,9 +201,9 @@ async fn a_user_reaches_the_own_sessions_and_an_admin_all() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_changed_password_ends_all_sessions_but_the_own() {
     on_shared_nodes(async |cluster| {
-        let ada = Person::new(cluster, "viewer").await?;
-        let own = ada.sign_in(cluster).await?;
-        let other = ada.sign_in(cluster).await?;
+        let author = Person::new(cluster, "viewer").await?;
+        let own = author.sign_in(cluster).await?;
+        let other = author.sign_in(cluster).await?;
         same("before", other.statuses(cluster, "/v1/me").await?, vec![200; 3])?;
         let body = json!({"current_password": PASSWORD, "password": "a newer password"});
         let change = Request::new("PUT", "/v1/me/password").bearer(&own.access);
@@ -206,8 +213,8 @@ async fn a_changed_password_ends_all_sessions_but_the_own() {
         same("the other session", other.statuses(cluster, "/v1/me").await?, vec![401; 3])?;
         same("records", sessions(cluster, &own.access).await?, vec![own.id.clone()])?;
         own.refresh(cluster, 2).await?.ok(200)?;
-        same("the old password", sign_in(cluster, 0, &ada.email, PASSWORD).await?.status, 401)?;
-        sign_in(cluster, 0, &ada.email, "a newer password").await?.ok(201).map(drop)
+        same("the old password", sign_in(cluster, 0, &author.email, PASSWORD).await?.status, 401)?;
+        sign_in(cluster, 0, &author.email, "a newer password").await?.ok(201).map(drop)
     })
     .await;
 }
@@ -215,11 +222,11 @@ async fn a_changed_password_ends_all_sessions_but_the_own() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_user_leaves_no_record() {
     on_shared_nodes(async |cluster| {
-        let ada = Person::new(cluster, "viewer").await?;
-        let tokens = ada.sign_in(cluster).await?;
-        call(cluster, 1, &ada.home.key, "DELETE", &ada.path(), None).await?.ok(200)?;
+        let author = Person::new(cluster, "viewer").await?;
+        let tokens = author.sign_in(cluster).await?;
+        call(cluster, 1, &author.home.key, "DELETE", &author.path(), None).await?.ok(200)?;
         same("the token", tokens.statuses(cluster, "/v1/me").await?, vec![401; 3])?;
-        let export = format!("/v1/tenants/{}/records", ada.home.id);
+        let export = format!("/v1/tenants/{}/records", author.home.id);
         let export = operator(cluster, 0, "GET", &export, None).await?.ok(200)?;
         let records = export["data"].as_array().context("no records")?;
         same("records", records.iter().map(|it| text(it, "collection").ok()).collect(), vec![])

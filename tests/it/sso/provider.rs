@@ -124,8 +124,8 @@ impl Provider {
         let location = Url::parse(started.header("location").context("no location")?)?;
         let asked: BTreeMap<_, _> = location.query_pairs().into_owned().collect();
         let now = jsonwebtoken::get_current_timestamp();
-        let mut claims = json!({"iss": self.issuer(), "aud": CLIENT, "sub": "ann", "iat": now,
-            "exp": now + 300, "nonce": asked["nonce"], "email": "ann@id.example", "groups": ["staff"]});
+        let mut claims = json!({"iss": self.issuer(), "aud": CLIENT, "sub": "analyst", "iat": now,
+            "exp": now + 300, "nonce": asked["nonce"], "email": "analyst@id.example", "groups": ["staff"]});
         for (name, value) in grant.claims.as_object().into_iter().flatten() {
             claims[name] = value.clone();
         }

@@ -109,7 +109,7 @@ mod tests {
     }
 
     fn user() -> User {
-        User::new(RecordKey::constant("ada"), RecordKey::constant("viewer"), 1)
+        User::new(RecordKey::constant("author"), RecordKey::constant("viewer"), 1)
     }
 
     fn link() -> LinkToken {

@@ -11,8 +11,7 @@ use protocol::{TenantId, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::app::App;
-use crate::error::Problem;
-use crate::records::internal;
+use crate::error::{Code, Problem};
 
 /// Seconds for which an access token is valid.
 pub const ACCESS_TOKEN_S: u64 = 15 * 60;
@@ -80,7 +79,7 @@ pub fn issue(
     let mut header = Header::new(Algorithm::EdDSA);
     header.kid = Some(key.id());
     let private = EncodingKey::from_ed_der(&[&PKCS8_HEAD[..], &key.seed].concat());
-    jsonwebtoken::encode(&header, &claims, &private).map_err(internal)
+    jsonwebtoken::encode(&header, &claims, &private).map_err(|_| Code::Internal.into())
 }
 
 /// The claims of a token that this cluster has signed and that has not expired.

@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     fn check(changes: &Value) -> Result<Person, ClaimError> {
-        let mut claims = json!({"iss": GOOGLE.0, "aud": "skep", "nonce": "once", "sub": "ann",
+        let mut claims = json!({"iss": GOOGLE.0, "aud": "skep", "nonce": "once", "sub": "analyst",
             "iat": 1000, "exp": 1300});
         for (name, value) in changes.as_object().unwrap() {
             claims[name] = value.clone();
@@ -168,9 +168,11 @@ mod tests {
     #[test]
     fn an_unverified_address_is_left_out() {
         let email = |verified: Value| {
-            check(&json!({"email": "Ann@id.example", "email_verified": verified})).unwrap().email
+            check(&json!({"email": "Analyst@id.example", "email_verified": verified}))
+                .unwrap()
+                .email
         };
-        let kept = Some("ann@id.example".to_owned());
+        let kept = Some("analyst@id.example".to_owned());
         let flags = [json!(true), json!(null), json!(false), json!("false")];
         assert_eq!(flags.map(email), [kept.clone(), kept, None, None]);
     }

@@ -88,7 +88,7 @@ pub(super) async fn create(
 
 /// Reads the field `email` of a new user.
 pub(crate) fn address(item: Item<'_, '_>) -> Option<String> {
-    item.example("ada@example.com").parsed(parse_address)
+    item.example("author@example.com").parsed(parse_address)
 }
 
 /// The transaction that stores a new user with its entry in the index of addresses.
