@@ -16,12 +16,16 @@ WITH_HELPERS = {"jobs": "JobHelpers", "uploads": "UploadHelpers"}
 #: Writes without an Idempotency-Key of their own, which can be repeated all the same: the first
 #: accepts none, and the second is much faster without.
 UNKEYED = {"cluster_init", "limits_check"}
+#: Writes that take no Idempotency-Key and must not be applied twice.
+SENT_ONCE = {"passwords_confirm_reset", "sessions_refresh", "signup"}
+#: Groups that take the operations whose ids begin with their name. Otherwise the tag is the group.
+GROUPS_BY_ID = ("identity_provider", "passwords", "sessions")
 #: Paths whose `id` is a text in the document, and a number in the responses. Methods take both.
 NUMBERED = ("/v1/webhooks/{id}",)
 #: Released types of requests that no method takes any more. Programs may still name them.
-KEPT = {"DocumentText"}
-#: Routes for the clients of other systems, and URLs that responses name in whole.
-LEFT_OUT = ("/anno/", "/apfa/", "/redline/", "/smartcompute/", "/signed/")
+KEPT = {"DocumentText", "UserRole"}
+#: Routes for the clients of other systems and for browsers, and URLs that responses name in whole.
+LEFT_OUT = ("/anno/", "/apfa/", "/redline/", "/smartcompute/", "/signed/", "/v1/sso/")
 #: Names of queries that several operations have, by their parameters.
 SHARED_QUERIES = {
     ("consistency",): "ReadQuery",
@@ -91,6 +95,8 @@ class Operation:
     headers: set[str]
     #: Whether a write has an Idempotency-Key if the caller gives none.
     is_keyed: bool
+    #: Whether a try with an unknown outcome is the last one.
+    is_sent_once: bool
     #: Media type and schema of the body.
     body: tuple[str, Schema] | None
     needs_body: bool
@@ -119,7 +125,7 @@ class Document:
             if path.startswith(LEFT_OUT):
                 continue
             for method, described in item.items():
-                group = groups.setdefault(described["tags"][0], [])
+                group = groups.setdefault(group_of(described), [])
                 group += self.operations(method.upper(), path, described)
         self.groups = sorted(groups.items())
         operations = [each for group in groups.values() for each in group]
@@ -139,14 +145,15 @@ class Document:
         parameters = described.get("parameters", [])
         id = described["operationId"]
         operation = Operation(
-            name=id.removeprefix(described["tags"][0] + "_"),
+            name=id.removeprefix(group_of(described) + "_"),
             method=method,
             path=path,
             doc=f"{described['summary']}.\n\n{described.get('description', '')}",
             arguments=self.fields(parameters, "path"),
             query=self.query(id, self.fields(parameters, "query")),
             headers={each["name"] for each in parameters if each["in"] == "header"},
-            is_keyed=id not in UNKEYED,
+            is_keyed=id not in UNKEYED and "sign-in" not in described["tags"],
+            is_sent_once=id in SENT_ONCE,
             body=(media, sent.get("schema", {})) if body else None,
             needs_body=body.get("required", False),
         )
@@ -248,6 +255,11 @@ class Document:
                 model.variants.append(Model(name + pascal(kind), variant, fields_of(variant)))
         model.fields += merged(model.variants)
         return model
+
+
+def group_of(described: dict[str, Any]) -> str:
+    named = (group for group in GROUPS_BY_ID if described["operationId"].startswith(group + "_"))
+    return next(named, str(described["tags"][0]).replace("-", "_"))
 
 
 def reading_of(media: str) -> str:

@@ -204,6 +204,8 @@ def method(operation: Operation) -> str:
     if "Idempotency-Key" in operation.headers:
         options.append("idempotency_key: str | None = None")
         call.append("key=idempotency_key" + (" or new_key()" if operation.is_keyed else ""))
+    if operation.is_sent_once:
+        call.append("is_sent_once=True")
     if "If-Match" in operation.headers and operation.method != "GET":
         options.append("if_match: int | None = None")
         call.append("if_match=if_match")

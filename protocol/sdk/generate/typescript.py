@@ -140,6 +140,8 @@ def method(operation: Operation) -> str:
         call.append("query")
     if operation.method != "GET" and not operation.is_keyed:
         call.append("unkeyed: true")
+    if operation.is_sent_once:
+        call.append("sentOnce: true")
     if operation.accept:
         call.append(f"accept: '{operation.accept}'")
     item = type_of(operation.result)

@@ -27,12 +27,15 @@ from .types import (
     Backup,
     BatchResults,
     Begun,
+    ChangePassword,
     Checked,
     CheckLimits,
     CitedAnswer,
     Cluster,
     ClusterEvent,
     ClusterEventsQuery,
+    ConfigVersion,
+    ConfirmPasswordReset,
     ConversationTurn,
     CreateAccessToken,
     CreateAnalysis,
@@ -43,14 +46,17 @@ from .types import (
     CreateModel,
     CreateOperatorKey,
     CreateSchedule,
+    CreateSession,
     CreateTenant,
     CreateUpload,
+    CreateUser,
     CreateWatch,
     CreateWebhook,
     Dataset,
     DatasetsListQuery,
     DeletedRecord,
     DeletedWebhook,
+    DocumentAccess,
     DocumentBatch,
     DocumentDiff,
     DocumentResult,
@@ -72,7 +78,12 @@ from .types import (
     FeedbackListQuery,
     FileScan,
     FileScanStatus,
+    Flag,
+    FlagsEvaluateQuery,
+    FlagValues,
+    FlagVersion,
     Health,
+    IdentityProvider,
     IndexStatus,
     Initialised,
     Job,
@@ -109,11 +120,16 @@ from .types import (
     OperatorKey,
     OutboxListQuery,
     OutboxMessage,
+    PasswordSet,
     PlacementPlan,
     Plan,
     PutDataset,
+    PutDocumentAccess,
     PutDocumentText,
+    PutFlag,
     PutPlan,
+    PutRole,
+    PutTenantConfig,
     PutUser,
     QuarantinedDocument,
     QuarantineListQuery,
@@ -125,12 +141,17 @@ from .types import (
     RebuildIndex,
     Redline,
     RedlineResults,
+    RefreshSession,
+    RequestPasswordReset,
+    ResetAccepted,
     Restart,
     RestoreDocument,
+    RestoreTenantConfig,
     ResultSummary,
     Resumed,
     ReviewDocument,
     ReviewSummary,
+    Role,
     RotateKey,
     RotateWebhook,
     ScanAnswer,
@@ -139,18 +160,27 @@ from .types import (
     Schedule,
     ScheduleRun,
     SearchPassages,
+    Session,
+    SessionsListQuery,
+    SessionTokens,
     SetModelAlias,
     SetTenantPlan,
     ShardDigest,
     ShardsGetDigestQuery,
+    SignedUp,
+    SignInOptions,
+    SignUp,
     StoredDocument,
     SubmitCrawl,
     SubmitJob,
     Submitted,
     Task,
     Tenant,
+    TenantConfig,
     TenantDeleted,
+    TenantsConfigQuery,
     TenantsListQuery,
+    TokenKeys,
     Transfer,
     TransferShard,
     Trust,
@@ -349,6 +379,11 @@ class AsyncClusterApi(AsyncResource):
         call = Call("POST", "/admin/v1/keys", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(NewOperatorKey, call)
 
+    async def operator_keys_get(self, id: int, /) -> OperatorKey:
+        """One operator key."""
+        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
+        return await self._client.json(OperatorKey, call)
+
     async def operator_keys_revoke(
         self,
         id: int,
@@ -359,11 +394,6 @@ class AsyncClusterApi(AsyncResource):
         """Revoke an operator key; the last one that has all rights and does not expire stays."""
         call = Call("DELETE", f"/admin/v1/keys/{segment(id)}", key=idempotency_key or new_key())
         return await self._client.json(KeyDeleted, call)
-
-    async def operator_keys_get(self, id: int, /) -> OperatorKey:
-        """One operator key."""
-        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
-        return await self._client.json(OperatorKey, call)
 
     async def nodes_drain(self, id: str, /, *, idempotency_key: str | None = None) -> NodeChange:
         """Drain a node: move leadership and new work away from it; its replicas stay."""
@@ -460,6 +490,11 @@ class AsyncClusterApi(AsyncResource):
 
 
 class AsyncConversationsApi(AsyncResource):
+    def get(self, name: str, /) -> AsyncPages[ConversationTurn]:
+        """The last ten turns of a conversation."""
+        call = Call("GET", f"/v1/conversations/{segment(name)}")
+        return AsyncPages(self._client, ConversationTurn, call)
+
     async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
         """Delete a conversation."""
         call = Call(
@@ -469,34 +504,12 @@ class AsyncConversationsApi(AsyncResource):
         )
         return await self._client.json(DeletedRecord, call)
 
-    def get(self, name: str, /) -> AsyncPages[ConversationTurn]:
-        """The last ten turns of a conversation."""
-        call = Call("GET", f"/v1/conversations/{segment(name)}")
-        return AsyncPages(self._client, ConversationTurn, call)
-
 
 class AsyncDatasetsApi(AsyncResource):
     def list(self, **query: Unpack[DatasetsListQuery]) -> AsyncPages[Dataset]:
         """Data sets of the tenant, by name."""
         call = Call("GET", "/v1/datasets", query=query)
         return AsyncPages(self._client, Dataset, call)
-
-    async def delete(
-        self,
-        name: str,
-        /,
-        *,
-        idempotency_key: str | None = None,
-        if_match: int | None = None,
-    ) -> DeletedRecord:
-        """Delete a data set; its jobs stay."""
-        call = Call(
-            "DELETE",
-            f"/v1/datasets/{segment(name)}",
-            key=idempotency_key or new_key(),
-            if_match=if_match,
-        )
-        return await self._client.json(DeletedRecord, call)
 
     async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> Dataset:
         """One data set."""
@@ -521,6 +534,23 @@ class AsyncDatasetsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(Dataset, call)
+
+    async def delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a data set; its jobs stay."""
+        call = Call(
+            "DELETE",
+            f"/v1/datasets/{segment(name)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
 
 
 class AsyncDocumentsApi(AsyncResource):
@@ -574,6 +604,11 @@ class AsyncDocumentsApi(AsyncResource):
         call = Call("GET", "/v1/documents/search", query=query)
         return AsyncPages(self._client, Occurrence, call)
 
+    async def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
+        """One document."""
+        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
+        return await self._client.json(StoredDocument, call)
+
     async def delete(
         self,
         id: str,
@@ -590,11 +625,6 @@ class AsyncDocumentsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
-
-    async def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
-        """One document."""
-        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
-        return await self._client.json(StoredDocument, call)
 
     async def update(
         self,
@@ -614,6 +644,30 @@ class AsyncDocumentsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(StoredDocument, call)
+
+    async def access(self, id: str, /) -> DocumentAccess:
+        """Whether a document is restricted, and its grants."""
+        call = Call("GET", f"/v1/documents/{segment(id)}/access")
+        return await self._client.json(DocumentAccess, call)
+
+    async def put_access(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[PutDocumentAccess],
+    ) -> DocumentAccess:
+        """Restrict a document or open it, and replace its grants."""
+        call = Call(
+            "PUT",
+            f"/v1/documents/{segment(id)}/access",
+            body=given(body),
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DocumentAccess, call)
 
     async def diff(self, id: str, /, **query: Unpack[DocumentsDiffQuery]) -> DocumentDiff:
         """The redline that turns one version of a document into another."""
@@ -721,15 +775,6 @@ class AsyncFeedbackApi(AsyncResource):
         call = Call("GET", "/v1/answers/feedback", query=query)
         return AsyncPages(self._client, Feedback, call)
 
-    async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete the feedback on an answer."""
-        call = Call(
-            "DELETE",
-            f"/v1/answers/{segment(id)}/feedback",
-            key=idempotency_key or new_key(),
-        )
-        return await self._client.json(DeletedRecord, call)
-
     async def create(
         self,
         id: str,
@@ -746,6 +791,66 @@ class AsyncFeedbackApi(AsyncResource):
             key=idempotency_key or new_key(),
         )
         return await self._client.json(Feedback, call)
+
+    async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete the feedback on an answer."""
+        call = Call(
+            "DELETE",
+            f"/v1/answers/{segment(id)}/feedback",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(DeletedRecord, call)
+
+
+class AsyncFlagsApi(AsyncResource):
+    async def config(self, **query: Unpack[ReadQuery]) -> TenantConfig:
+        """The configuration of the caller's tenant."""
+        call = Call("GET", "/v1/config", query=query)
+        return await self._client.json(TenantConfig, call)
+
+    async def evaluate(self, **query: Unpack[FlagsEvaluateQuery]) -> FlagValues:
+        """Which flags of the caller's tenant are on for a subject."""
+        call = Call("GET", "/v1/features", query=query)
+        return await self._client.json(FlagValues, call)
+
+
+class AsyncIdentityProviderApi(AsyncResource):
+    async def get(self, **query: Unpack[ReadQuery]) -> IdentityProvider:
+        """The identity provider of the tenant."""
+        call = Call("GET", "/v1/identity-provider", query=query)
+        return await self._client.json(IdentityProvider, call)
+
+    async def put(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> IdentityProvider:
+        """Set the identity provider; another issuer ends the sessions that began through the former
+        one.
+        """
+        call = Call(
+            "PUT",
+            "/v1/identity-provider",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(IdentityProvider, call)
+
+    async def delete(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete the identity provider, and end the sessions that began through it."""
+        call = Call(
+            "DELETE",
+            "/v1/identity-provider",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
 
 
 class AsyncIndexesApi(AsyncResource):
@@ -791,15 +896,15 @@ class AsyncJobsApi(AsyncJobHelpers):
         call = Call("POST", "/v1/jobs", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Submitted, call)
 
-    async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete a job that has ended, with its documents and results."""
-        call = Call("DELETE", f"/v1/jobs/{segment(id)}", key=idempotency_key or new_key())
-        return await self._client.json(DeletedRecord, call)
-
     async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Job:
         """One job."""
         call = Call("GET", f"/v1/jobs/{segment(id)}", query=query)
         return await self._client.json(Job, call)
+
+    async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a job that has ended, with its documents and results."""
+        call = Call("DELETE", f"/v1/jobs/{segment(id)}", key=idempotency_key or new_key())
+        return await self._client.json(DeletedRecord, call)
 
     async def cancel(self, id: str, /, *, idempotency_key: str | None = None) -> Job:
         """Cancel a job; documents without a result are not billed."""
@@ -893,15 +998,15 @@ class AsyncKeysApi(AsyncResource):
         call = Call("GET", "/v1/keys/usage", query=query)
         return await self._client.json(KeyUsage, call)
 
-    async def revoke(self, id: int, /, *, idempotency_key: str | None = None) -> KeyDeleted:
-        """Revoke a key."""
-        call = Call("DELETE", f"/v1/keys/{segment(id)}", key=idempotency_key or new_key())
-        return await self._client.json(KeyDeleted, call)
-
     async def get(self, id: int, /, **query: Unpack[ReadQuery]) -> Key:
         """One key."""
         call = Call("GET", f"/v1/keys/{segment(id)}", query=query)
         return await self._client.json(Key, call)
+
+    async def revoke(self, id: int, /, *, idempotency_key: str | None = None) -> KeyDeleted:
+        """Revoke a key."""
+        call = Call("DELETE", f"/v1/keys/{segment(id)}", key=idempotency_key or new_key())
+        return await self._client.json(KeyDeleted, call)
 
     async def rotate(
         self,
@@ -1116,6 +1221,29 @@ class AsyncOutboxApi(AsyncResource):
         return await self._client.json(OutboxMessage, call)
 
 
+class AsyncPasswordsApi(AsyncResource):
+    async def change(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[ChangePassword],
+    ) -> PasswordSet:
+        """Change the own password; the other sessions of the user end."""
+        call = Call("PUT", "/v1/me/password", body=given(body), key=idempotency_key or new_key())
+        return await self._client.json(PasswordSet, call)
+
+    async def request_reset(self, **body: Unpack[RequestPasswordReset]) -> ResetAccepted:
+        """Mail a link that sets a new password, if the address has an account."""
+        call = Call("POST", "/v1/password-resets", body=given(body))
+        return await self._client.json(ResetAccepted, call)
+
+    async def confirm_reset(self, **body: Unpack[ConfirmPasswordReset]) -> PasswordSet:
+        """Set a password with the token of a reset or an invitation; the sessions of the user end.
+        """
+        call = Call("POST", "/v1/password-resets/confirm", body=given(body), is_sent_once=True)
+        return await self._client.json(PasswordSet, call)
+
+
 class AsyncPlansApi(AsyncResource):
     def list(self) -> AsyncPages[Plan]:
         """The plans, by name."""
@@ -1161,6 +1289,8 @@ class AsyncPlansApi(AsyncResource):
                 "retention_days",
                 "shadow",
                 "trial_days",
+                "user_burst",
+                "user_rate",
                 "weight",
             ),
             key=idempotency_key or new_key(),
@@ -1220,6 +1350,40 @@ class AsyncQuarantineApi(AsyncResource):
         """How many released and confirmed documents each threshold would keep in quarantine."""
         call = Call("GET", f"/v1/jobs/{segment(id)}/quarantine/summary")
         return await self._client.json(ReviewSummary, call)
+
+
+class AsyncRolesApi(AsyncResource):
+    def list(self) -> AsyncPages[Role]:
+        """The fixed roles, then those of the tenant by name."""
+        call = Call("GET", "/v1/roles")
+        return AsyncPages(self._client, Role, call)
+
+    async def get(self, name: str, /) -> Role:
+        """One role."""
+        call = Call("GET", f"/v1/roles/{segment(name)}")
+        return await self._client.json(Role, call)
+
+    async def put(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[PutRole],
+    ) -> Role:
+        """Define a role or change its scopes; the change holds at once for all its users."""
+        call = Call(
+            "PUT",
+            f"/v1/roles/{segment(name)}",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(Role, call)
+
+    async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a role that no user has."""
+        call = Call("DELETE", f"/v1/roles/{segment(name)}", key=idempotency_key or new_key())
+        return await self._client.json(DeletedRecord, call)
 
 
 class AsyncScanApi(AsyncResource):
@@ -1300,6 +1464,11 @@ class AsyncSchedulesApi(AsyncResource):
         call = Call("POST", "/v1/schedules", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Schedule, call)
 
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
+        """One schedule."""
+        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
+        return await self._client.json(Schedule, call)
+
     async def delete(
         self,
         id: str,
@@ -1316,11 +1485,6 @@ class AsyncSchedulesApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
-
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
-        """One schedule."""
-        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
-        return await self._client.json(Schedule, call)
 
     async def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Schedule:
         """Pause a schedule."""
@@ -1359,11 +1523,55 @@ class AsyncSearchApi(AsyncResource):
         return await self._client.json(List_PassageHit, call)
 
 
+class AsyncSessionsApi(AsyncResource):
+    async def keys(self) -> TokenKeys:
+        """The public keys that verify access tokens."""
+        call = Call("GET", "/.well-known/jwks.json")
+        return await self._client.json(TokenKeys, call)
+
+    def list(self, **query: Unpack[SessionsListQuery]) -> AsyncPages[Session]:
+        """Sessions by age: the own ones, or all for an admin and for a key with `keys:read`."""
+        call = Call("GET", "/v1/sessions", query=query)
+        return AsyncPages(self._client, Session, call)
+
+    async def create(self, **body: Unpack[CreateSession]) -> SessionTokens:
+        """Sign in with a password."""
+        call = Call("POST", "/v1/sessions", body=given(body))
+        return await self._client.json(SessionTokens, call)
+
+    async def refresh(self, **body: Unpack[RefreshSession]) -> SessionTokens:
+        """Exchange a refresh token for new tokens; its second use ends the session."""
+        call = Call("POST", "/v1/sessions/refresh", body=given(body), is_sent_once=True)
+        return await self._client.json(SessionTokens, call)
+
+    async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """End a session: an own one, or any with `keys:write`."""
+        call = Call("DELETE", f"/v1/sessions/{segment(id)}", key=idempotency_key or new_key())
+        return await self._client.json(DeletedRecord, call)
+
+
+class AsyncSignInApi(AsyncResource):
+    async def options(self) -> SignInOptions:
+        """Whether this cluster offers sign-up and sends mail."""
+        call = Call("GET", "/v1/sign-in")
+        return await self._client.json(SignInOptions, call)
+
+    async def signup(self, **body: Unpack[SignUp]) -> SignedUp:
+        """Create a trial tenant with an API key and an admin; 404 unless `auth.signup` is set."""
+        call = Call("POST", "/v1/signup", body=given(body), is_sent_once=True)
+        return await self._client.json(SignedUp, call)
+
+
 class AsyncSourcesApi(AsyncResource):
     def list(self, **query: Unpack[ListQuery]) -> AsyncPages[AnalysisSource]:
         """Sources of the tenant, by name."""
         call = Call("GET", "/v1/sources", query=query)
         return AsyncPages(self._client, AnalysisSource, call)
+
+    async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
+        """The baselines of a source."""
+        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
+        return await self._client.json(AnalysisSource, call)
 
     async def delete(
         self,
@@ -1382,11 +1590,6 @@ class AsyncSourcesApi(AsyncResource):
         )
         return await self._client.json(DeletedRecord, call)
 
-    async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
-        """The baselines of a source."""
-        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
-        return await self._client.json(AnalysisSource, call)
-
 
 class AsyncTenantsApi(AsyncResource):
     def list(self, **query: Unpack[TenantsListQuery]) -> AsyncPages[ListedTenant]:
@@ -1403,6 +1606,11 @@ class AsyncTenantsApi(AsyncResource):
         """Make a tenant and its first key."""
         call = Call("POST", "/v1/tenants", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(NewTenant, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
+        """One tenant."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
+        return await self._client.json(Tenant, call)
 
     async def delete(
         self,
@@ -1421,11 +1629,6 @@ class AsyncTenantsApi(AsyncResource):
         )
         return await self._client.json(TenantDeleted, call)
 
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
-        """One tenant."""
-        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
-        return await self._client.json(Tenant, call)
-
     async def update(
         self,
         id: str,
@@ -1439,11 +1642,123 @@ class AsyncTenantsApi(AsyncResource):
         call = Call(
             "PATCH",
             f"/v1/tenants/{segment(id)}",
-            body=given(body, "domain", "model", "region", "time_zone"),
+            body=given(body, "domain", "ip_allow", "model", "region", "time_zone"),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
         return await self._client.json(Tenant, call)
+
+    async def config(self, id: str, /, **query: Unpack[TenantsConfigQuery]) -> TenantConfig:
+        """The configuration of a tenant."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}/config", query=query)
+        return await self._client.json(TenantConfig, call)
+
+    async def put_config(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[PutTenantConfig],
+    ) -> TenantConfig:
+        """Replace the configuration of a tenant."""
+        call = Call(
+            "PUT",
+            f"/v1/tenants/{segment(id)}/config",
+            body=given(body),
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(TenantConfig, call)
+
+    async def restore_config(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[RestoreTenantConfig],
+    ) -> TenantConfig:
+        """Make the values of an earlier version of the configuration its new version."""
+        call = Call(
+            "POST",
+            f"/v1/tenants/{segment(id)}/config/restore",
+            body=given(body),
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(TenantConfig, call)
+
+    def config_versions(self, id: str, /, **query: Unpack[ListQuery]) -> AsyncPages[ConfigVersion]:
+        """The last 20 versions of the configuration of a tenant, the oldest first."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}/config/versions", query=query)
+        return AsyncPages(self._client, ConfigVersion, call)
+
+    def flags(self, id: str, /, **query: Unpack[ReadQuery]) -> AsyncPages[Flag]:
+        """The flags of a tenant, by name."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}/features", query=query)
+        return AsyncPages(self._client, Flag, call)
+
+    async def flag(self, id: str, flag: str, /, **query: Unpack[ReadQuery]) -> Flag:
+        """One flag of a tenant."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}/features/{segment(flag)}", query=query)
+        return await self._client.json(Flag, call)
+
+    async def put_flag(
+        self,
+        id: str,
+        flag: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[PutFlag],
+    ) -> Flag:
+        """Set a flag of a tenant; one with the name of a feature overrides the plan."""
+        call = Call(
+            "PUT",
+            f"/v1/tenants/{segment(id)}/features/{segment(flag)}",
+            body=given(body),
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(Flag, call)
+
+    async def delete_flag(
+        self,
+        id: str,
+        flag: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a flag of a tenant; its history stays."""
+        call = Call(
+            "DELETE",
+            f"/v1/tenants/{segment(id)}/features/{segment(flag)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
+
+    def flag_versions(
+        self,
+        id: str,
+        flag: str,
+        /,
+        **query: Unpack[ListQuery],
+    ) -> AsyncPages[FlagVersion]:
+        """The changes of a flag among the last 1,000 of all flags of the tenant, the oldest first.
+        """
+        call = Call(
+            "GET",
+            f"/v1/tenants/{segment(id)}/features/{segment(flag)}/versions",
+            query=query,
+        )
+        return AsyncPages(self._client, FlagVersion, call)
 
     async def set_plan(
         self,
@@ -1520,6 +1835,11 @@ class AsyncUploadsApi(AsyncUploadHelpers):
         call = Call("POST", "/v1/uploads", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Upload, call)
 
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
+        """One file."""
+        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
+        return await self._client.json(UploadedFile, call)
+
     async def delete(
         self,
         id: str,
@@ -1536,11 +1856,6 @@ class AsyncUploadsApi(AsyncUploadHelpers):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
-
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
-        """One file."""
-        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
-        return await self._client.json(UploadedFile, call)
 
     async def complete(self, id: str, /, *, idempotency_key: str | None = None) -> UploadedFile:
         """Complete a file, so that its content no longer changes."""
@@ -1566,10 +1881,20 @@ class AsyncUsersApi(AsyncResource):
         call = Call("GET", "/v1/users", query=query)
         return AsyncPages(self._client, User, call)
 
-    async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete a user; the tokens end at once."""
-        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
-        return await self._client.json(DeletedRecord, call)
+    async def create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreateUser],
+    ) -> User:
+        """Create a user with a password, or invite one by mail."""
+        call = Call("POST", "/v1/users", body=given(body), key=idempotency_key or new_key())
+        return await self._client.json(User, call)
+
+    async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> User:
+        """One user."""
+        call = Call("GET", f"/v1/users/{segment(name)}", query=query)
+        return await self._client.json(User, call)
 
     async def put(
         self,
@@ -1580,7 +1905,7 @@ class AsyncUsersApi(AsyncResource):
         if_match: int | None = None,
         **body: Unpack[PutUser],
     ) -> User:
-        """Create a user or change the role."""
+        """Create a user without an address, or change the role of a user."""
         call = Call(
             "PUT",
             f"/v1/users/{segment(name)}",
@@ -1589,6 +1914,11 @@ class AsyncUsersApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(User, call)
+
+    async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a user; the sessions and tokens end at once."""
+        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
+        return await self._client.json(DeletedRecord, call)
 
     async def create_token(
         self,
@@ -1624,6 +1954,11 @@ class AsyncWatchesApi(AsyncResource):
         call = Call("POST", "/v1/watches", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Watch, call)
 
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
+        """One watch."""
+        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
+        return await self._client.json(Watch, call)
+
     async def delete(
         self,
         id: str,
@@ -1640,11 +1975,6 @@ class AsyncWatchesApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
-
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
-        """One watch."""
-        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
-        return await self._client.json(Watch, call)
 
     def events(self, id: str, /, **query: Unpack[ListQuery]) -> AsyncPages[WatchEvent]:
         """The last 100 events of a watch."""
@@ -1693,6 +2023,11 @@ class AsyncWebhooksApi(AsyncResource):
         )
         return await self._client.json(WebhookDelivery, call)
 
+    async def get(self, id: str | int, /, **query: Unpack[ReadQuery]) -> Webhook:
+        """One webhook."""
+        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
+        return await self._client.json(Webhook, call)
+
     async def delete(
         self,
         id: str | int,
@@ -1709,11 +2044,6 @@ class AsyncWebhooksApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedWebhook, call)
-
-    async def get(self, id: str | int, /, **query: Unpack[ReadQuery]) -> Webhook:
-        """One webhook."""
-        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
-        return await self._client.json(Webhook, call)
 
     def deliveries(
         self,
@@ -1811,6 +2141,14 @@ class AsyncSkep(AsyncClient):
         return AsyncFeedbackApi(self)
 
     @property
+    def flags(self) -> AsyncFlagsApi:
+        return AsyncFlagsApi(self)
+
+    @property
+    def identity_provider(self) -> AsyncIdentityProviderApi:
+        return AsyncIdentityProviderApi(self)
+
+    @property
     def indexes(self) -> AsyncIndexesApi:
         return AsyncIndexesApi(self)
 
@@ -1839,12 +2177,20 @@ class AsyncSkep(AsyncClient):
         return AsyncOutboxApi(self)
 
     @property
+    def passwords(self) -> AsyncPasswordsApi:
+        return AsyncPasswordsApi(self)
+
+    @property
     def plans(self) -> AsyncPlansApi:
         return AsyncPlansApi(self)
 
     @property
     def quarantine(self) -> AsyncQuarantineApi:
         return AsyncQuarantineApi(self)
+
+    @property
+    def roles(self) -> AsyncRolesApi:
+        return AsyncRolesApi(self)
 
     @property
     def scan(self) -> AsyncScanApi:
@@ -1857,6 +2203,14 @@ class AsyncSkep(AsyncClient):
     @property
     def search(self) -> AsyncSearchApi:
         return AsyncSearchApi(self)
+
+    @property
+    def sessions(self) -> AsyncSessionsApi:
+        return AsyncSessionsApi(self)
+
+    @property
+    def sign_in(self) -> AsyncSignInApi:
+        return AsyncSignInApi(self)
 
     @property
     def sources(self) -> AsyncSourcesApi:

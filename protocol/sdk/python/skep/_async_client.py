@@ -24,7 +24,7 @@ Self = TypeVar("Self", bound="AsyncClient")
 class AsyncClient:
     """Sends calls to one node of a cluster, and to another if that does not answer.
 
-    `key` is an API key; the default is `SKEP_KEY` from the environment. `base_url` is the URL of a
+    `key` is an API key or an access token; the default is `SKEP_KEY`. `base_url` is the URL of a
     node, or of several; the default is `SKEP_NODE`, or `http://127.0.0.1:7700`. `tenant` is the
     tenant that an operator acts for. `timeout` is the longest silence of a node in seconds. A call
     that fails for a passing reason is repeated for `retry_for` seconds.
@@ -123,9 +123,13 @@ class AsyncClient:
 
     async def _send(self, call: Call, *, stream: bool = False) -> httpx.Response:
         """Sends a call until it succeeds or another try cannot help."""
-        return await self._repeat(lambda node: self._send_once(call, node, stream))
+        return await self._repeat(
+            lambda node: self._send_once(call, node, stream), is_sent_once=call.is_sent_once
+        )
 
-    async def _repeat(self, attempt: Callable[[str], Awaitable[T]]) -> T:
+    async def _repeat(
+        self, attempt: Callable[[str], Awaitable[T]], *, is_sent_once: bool = False
+    ) -> T:
         attempts = Attempts(self._retry_for, len(self._nodes))
         while True:
             node = self._preferred
@@ -137,6 +141,8 @@ class AsyncClient:
                     raise
                 if not isinstance(error, ApiError) or error.status >= 500:
                     self._preferred = (node + 1) % len(self._nodes)
+                if is_sent_once and _core.may_have_applied(error):
+                    raise
             await asyncio.sleep(pause)
 
     async def _send_once(self, call: Call, node: str, stream: bool) -> httpx.Response:

@@ -48,6 +48,8 @@ class Call:
     if_match: int | None = None
     last_event_id: int | str | None = None
     accept: str = "*/*"
+    #: A second use would do harm, so the call is repeated only if it has had no effect.
+    is_sent_once: bool = False
 
     def arguments(self) -> dict[str, Any]:
         """The arguments of `httpx.Client.build_request`, without the method and the URL."""
@@ -86,7 +88,7 @@ def nodes_of(urls: str | Sequence[str] | None) -> list[str]:
 
 
 class Attempts:
-    """The tries of one call. All calls can be repeated, because writes have an Idempotency-Key."""
+    """The tries of one call. A write can be repeated, because it has an Idempotency-Key."""
 
     def __init__(self, retry_for: float, nodes: int) -> None:
         self._deadline = time.monotonic() + retry_for
@@ -109,6 +111,13 @@ class Attempts:
             elif error.status != 408 and error.code != "idempotency_in_progress":
                 return None
         return pause if time.monotonic() + pause <= self._deadline else None
+
+
+def may_have_applied(error: SkepError) -> bool:
+    """Whether a call that has failed may have had its effect."""
+    if not isinstance(error, ApiError):
+        return True
+    return error.status >= 500 and error.outcome != "not-applied"
 
 
 def pauses(timeout: float | None) -> Iterator[float]:

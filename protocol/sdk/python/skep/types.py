@@ -15,6 +15,9 @@ Action = Literal["allow", "quarantine"]
 BackupState = Literal["running", "complete", "failed", "cut_off", "damaged"]
 Decider = Literal["model", "rules"]
 Depth = Literal["fast", "thorough"]
+#: The role of a user on a document: a viewer reads it, an editor also changes it, and an owner also
+#: deletes and shares it.
+DocumentRole = Literal["viewer", "editor", "owner"]
 DocumentStatus = Literal["done", "failed"]
 EntityType = Literal[
     "PERSON",
@@ -27,6 +30,7 @@ EntityType = Literal[
     "SECRET",
 ]
 FailureCode = Literal["worker_lost", "task_failed", "deadline_exceeded"]
+Feature = Literal["jobs", "documents", "answers", "extract", "analyses", "webhooks", "pipelines"]
 JobStatus = Literal["queued", "running", "paused", "completed", "failed", "cancelled"]
 LimitName = Literal[
     "rate",
@@ -37,10 +41,11 @@ LimitName = Literal[
     "concurrency",
     "budget",
     "stored_bytes",
+    "user_rate",
     "max_documents",
     "max_backlog",
 ]
-LimitScope = Literal["tenant", "key"]
+LimitScope = Literal["tenant", "key", "user"]
 ModelTask = Literal["encoder", "classifier", "detector", "reranker", "reader", "tagger"]
 MoveDirection = Literal["joining", "leaving"]
 NodeState = Literal["up", "draining", "drained", "removing", "down", "lost"]
@@ -59,6 +64,7 @@ Policy = Literal[
     "concurrency",
     "budget",
     "stored_bytes",
+    "user_rate",
 ]
 Priority = Literal["low", "normal", "high", "urgent"]
 #: Whether an answer has helped.
@@ -76,10 +82,15 @@ Scope = Literal[
 ]
 #: The class of a text: that of its most sensitive entity, whether or not this was replaced.
 Sensitivity = Literal["public", "internal", "sensitive", "restricted"]
+#: How a session has begun.
+SessionMethod = Literal["password", "sso"]
 Severity = Literal["low", "medium", "high", "critical"]
 TenantStatus = Literal["trial", "active", "suspended", "expired"]
-#: A role sets the permissions of a user.
+#: A role that every tenant has.
 UserRole = Literal["viewer", "editor", "admin"]
+#: How a user signs in. An `invited` user has not chosen a password yet; `none` has only tokens of
+#: an API key.
+UserSignIn = Literal["password", "sso", "invited", "none"]
 #: The effect of a request on a document.
 WriteStatus = Literal["created", "changed", "unchanged"]
 
@@ -300,6 +311,10 @@ class AuditRecord:
     """Number in the chain, from 1, without gaps."""
     status: int
     time: str
+    user_agent: str | None = None
+    """The header `User-Agent`, in lists only. The hash does not cover it, so an export leaves it
+    out.
+    """
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -419,6 +434,11 @@ class Canary:
     version: int
 
 
+class ChangePassword(TypedDict):
+    current_password: str
+    password: str
+
+
 @dataclass(frozen=True, kw_only=True)
 class Check:
     """One condition of readiness."""
@@ -432,7 +452,7 @@ class Check:
 
 
 class CheckLimits(TypedDict, total=False):
-    policy: Literal["rate", "key_rate", "per_minute", "per_day", "per_month"] | None
+    policy: Literal["rate", "key_rate", "user_rate", "per_minute", "per_day", "per_month"] | None
     units: int | None
 
 
@@ -564,6 +584,26 @@ class ClusterEventsQuery(TypedDict, total=False):
 
 
 @dataclass(frozen=True, kw_only=True)
+class ConfigVersion:
+    """An entry in the history of a configuration."""
+
+    author: str
+    """The operator key that made it, as the audit names it."""
+    bytes: int
+    """Size of the values as JSON."""
+    created_at: str
+    restored_from: int | None = None
+    """The earlier version whose values it has, if a restore made it."""
+    version: int
+
+
+class ConfirmPasswordReset(TypedDict):
+    password: str
+    token: str
+    """From the link of a reset or an invitation"""
+
+
+@dataclass(frozen=True, kw_only=True)
 class ContentNode:
     """A block of the content, as plain text."""
 
@@ -631,6 +671,8 @@ class CreateJoinToken(TypedDict, total=False):
 
 class CreateKey(TypedDict):
     expires_at: NotRequired[datetime | str | None]
+    ip_allow: NotRequired[Sequence[str] | None]
+    """Addresses and ranges from which requests are allowed; empty: all"""
     name: str
     overrides: NotRequired[KeyLimitOverrides | None]
     scopes: NotRequired[Sequence[Literal["scan", "jobs:read", "jobs:write", "keys:read", "keys:write", "usage:read", "audit:read"]] | None]
@@ -665,8 +707,18 @@ class CreateSchedule(TypedDict):
     """That of the tenant if absent"""
 
 
+class CreateSession(TypedDict):
+    email: str
+    password: str
+    tenant: NotRequired[str | None]
+    """Needed if the password fits in several tenants"""
+
+
 class CreateTenant(TypedDict):
     domain: NotRequired[str | None]
+    """A host name that no other tenant has; it leads to the single sign-on"""
+    ip_allow: NotRequired[Sequence[str] | None]
+    """Addresses and ranges from which requests are allowed; empty: all"""
     name: str
     overrides: NotRequired[LimitOverrides | None]
     """Limits that differ from those of the plan; `null` is unlimited"""
@@ -684,6 +736,16 @@ class CreateUpload(TypedDict):
     """Bytes of each file; without them a file has up to 64 MiB"""
     ttl_minutes: NotRequired[int | None]
     """Life of the URLs; 15 if absent"""
+
+
+class CreateUser(TypedDict):
+    email: str
+    name: NotRequired[str | None]
+    """The id in paths and in the audit; `usr_…` if it is absent"""
+    password: NotRequired[str | None]
+    """An invitation is mailed if it is absent"""
+    role: str
+    """`viewer`, `editor`, `admin` or a role of the tenant"""
 
 
 class CreateWatch(TypedDict):
@@ -766,6 +828,17 @@ class DiskReport:
     reserve_bytes: int
 
 
+@dataclass(frozen=True, kw_only=True)
+class DocumentAccess:
+    """The rights of users on a document."""
+
+    grants: list[DocumentGrant]
+    restricted: bool
+    """The document exists only for users with a grant, for admins and for API keys."""
+    version: int
+    """Counts from 1, independently of the versions of the text. It is the entity tag."""
+
+
 class DocumentBatch(TypedDict):
     documents: Sequence[BatchDocument]
 
@@ -786,6 +859,16 @@ class DocumentFile:
     sha256: str
     version: int
     """The version that was read from it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class DocumentGrant:
+    """The role of one user on a document."""
+
+    email: str | None = None
+    role: DocumentRole
+    user: str
+    """The name of the user."""
 
 
 class DocumentText(TypedDict):
@@ -1008,6 +1091,47 @@ class FileScanStatus:
     status: str
     """`pending`, `processing`, `completed` or `failed`."""
     updated_at: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Flag:
+    """A flag of a tenant."""
+
+    enabled: bool
+    name: str
+    per_mille: int | None = None
+    """The share of subjects for which an enabled flag is on; `null` is all."""
+    version: int
+    """Number of changes of all flags of the tenant; also the `ETag`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class FlagValues:
+    """Response of `GET /v1/features`."""
+
+    features: dict[str, bool]
+    """Whether each flag of the tenant is on for the subject."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class FlagVersion:
+    """An entry in the history of a flag."""
+
+    author: str
+    """The operator key that made the change, as the audit names it."""
+    created_at: str
+    enabled: bool | None = None
+    """`null` if the flag was deleted."""
+    per_mille: int | None = None
+    version: int
+
+
+class FlagsEvaluateQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"] | None
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    subject: str | None
+    """Any id, such as that of a customer; the name of the calling user if absent, else the tenant
+    """
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1242,6 +1366,8 @@ class Key:
 
     created_at: str
     expires_at: str | None = None
+    ip_allow: list[str] | None = None
+    """The addresses and ranges from which the key works; empty: from all that its tenant allows."""
     key_id: int
     key_prefix: str
     """The masked key."""
@@ -1314,7 +1440,7 @@ class Limit:
     reset_at: str
     """Time at which the full limit is available again, if no more requests come."""
     scope: LimitScope
-    """`tenant` or `key`."""
+    """`tenant`, `key` or `user`."""
     shadow: bool
     """Shadow mode: the limit counts requests and never rejects them."""
     used: int
@@ -1353,8 +1479,12 @@ class LimitOverrides(TypedDict, total=False):
     """Requests of the tenant per second"""
     retention_days: int | None
     """Days after which finished jobs and their results are deleted"""
-    shadow: Sequence[Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget", "stored_bytes"]] | None
+    shadow: Sequence[Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget", "stored_bytes", "user_rate"]] | None
     """Limits that count requests and never refuse them"""
+    user_burst: int | None
+    """Requests of all sessions of one user at once"""
+    user_rate: int | None
+    """Requests of all sessions of one user per second"""
     weight: int | None
     """Share of inference time, relative to other tenants"""
 
@@ -1368,7 +1498,7 @@ class LimitState:
     policy: Policy
     remaining: int | None = None
     scope: LimitScope
-    """`tenant` or `key`."""
+    """`tenant`, `key` or `user`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1396,6 +1526,9 @@ class Limits:
     """Days after which finished jobs and their results are deleted; `null` keeps them."""
     shadow: list[Policy] | None = None
     """Limits in shadow mode: they count requests and never reject them."""
+    user_burst: int | None = None
+    user_rate: int | None = None
+    """Shared by all sessions of one user."""
     weight: int | None = None
     """Weight of the tenant when inference time is shared; `null` is the weight of the built-in
     plan.
@@ -1550,6 +1683,7 @@ class Me:
     these two.
     """
     tenant: Tenant
+    user: MyUser | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1632,12 +1766,21 @@ class Move:
 
 @dataclass(frozen=True, kw_only=True)
 class MyKey:
-    """The API key of the request."""
+    """The API key of the request. A session has the id 0."""
 
     key_id: int
     key_prefix: str
     name: str
     scopes: list[Scope]
+
+
+@dataclass(frozen=True, kw_only=True)
+class MyUser:
+    """The user of the request."""
+
+    email: str | None = None
+    name: str
+    role: str
 
 
 class NewDocument(TypedDict):
@@ -1848,6 +1991,15 @@ class PassageHit:
 
 
 @dataclass(frozen=True, kw_only=True)
+class PasswordSet:
+    """The user whose password was set."""
+
+    email: str
+    name: str
+    tenant: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class PlacementPlan:
     """Response of `GET /admin/v1/plan` and `POST /admin/v1/rebalance`."""
 
@@ -1862,6 +2014,8 @@ class Plan(Limits):
     """Price of a unit that the result cache answers."""
     default_model: str | None = None
     """Model of requests that name none; `null` is the built-in one."""
+    disabled_features: list[Feature] | None = None
+    """The features that are closed to its tenants, but for reading and deleting."""
     features: list[str]
     models: list[str] | None = None
     """Models that its tenants may choose besides the built-in one; `null` is all models."""
@@ -1939,6 +2093,8 @@ class Problem:
     """Whether the same request, unchanged, may succeed later."""
     status: int
     """The HTTP status, repeated for readers that only have the body."""
+    tenants: list[str] | None = None
+    """The tenants in which the password of a sign-in fits (409)."""
     title: str
     """Short name of the code, the same for every occurrence."""
     type: str
@@ -2008,6 +2164,19 @@ class PutDataset(TypedDict, total=False):
     """`draft` if absent"""
 
 
+class PutDocumentAccess(TypedDict):
+    grants: Sequence[PutDocumentGrant]
+    """They replace all earlier grants"""
+    restricted: bool
+    """The document exists only for users with a grant, admins and API keys"""
+
+
+class PutDocumentGrant(TypedDict):
+    role: Literal["viewer", "editor", "owner"]
+    user: str
+    """The name or the mail address of a user"""
+
+
 class PutDocumentText(TypedDict, total=False):
     author: str | None
     """The name that exports show for the new version"""
@@ -2016,6 +2185,13 @@ class PutDocumentText(TypedDict, total=False):
     file_id: str | None
     """An uploaded file, instead of `text`"""
     text: str | None
+
+
+class PutFlag(TypedDict):
+    enabled: bool
+    """Off for all subjects if false"""
+    per_mille: NotRequired[int | None]
+    """The share of subjects for which it is on; all if absent"""
 
 
 class PutPlan(TypedDict, total=False):
@@ -2029,6 +2205,8 @@ class PutPlan(TypedDict, total=False):
     """Requests that run at the same time"""
     default_model: str | None
     """Model of jobs that name none; `null` is the built-in one"""
+    disabled_features: Sequence[Literal["jobs", "documents", "answers", "extract", "analyses", "webhooks", "pipelines"]] | None
+    """Features that are closed, but for reading and deleting"""
     features: Sequence[str] | None
     key_burst: int | None
     """Requests of one API key at once"""
@@ -2056,17 +2234,31 @@ class PutPlan(TypedDict, total=False):
     """Requests of the tenant per second"""
     retention_days: int | None
     """Days after which finished jobs and their results are deleted"""
-    shadow: Sequence[Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget", "stored_bytes"]] | None
+    shadow: Sequence[Literal["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "budget", "stored_bytes", "user_rate"]] | None
     """Limits that count requests and never refuse them"""
     trial_days: int | None
     unit_price_micros: int | None
     """Price of a document in millionths of a US dollar"""
+    user_burst: int | None
+    """Requests of all sessions of one user at once"""
+    user_rate: int | None
+    """Requests of all sessions of one user per second"""
     weight: int | None
     """Share of inference time, relative to other tenants"""
 
 
+class PutRole(TypedDict):
+    scopes: Sequence[Literal["scan", "jobs:read", "jobs:write", "keys:read", "keys:write", "usage:read", "audit:read"]]
+
+
+class PutTenantConfig(TypedDict):
+    values: dict[str, Any]
+    """Any JSON by name; at most 65,536 bytes without spaces"""
+
+
 class PutUser(TypedDict):
-    role: Literal["viewer", "editor", "admin"]
+    role: str
+    """`viewer`, `editor`, `admin` or a role of the tenant"""
 
 
 class QuarantineListQuery(TypedDict, total=False):
@@ -2239,7 +2431,7 @@ class RedlineResult:
     id: str
     reason: str | None = None
     """`not_found`, `target_missing`, `target_ambiguous`, `out_of_range`, `old_differs`, `overlap`,
-    `version_conflict`, `too_large` or `content_lost`.
+    `version_conflict`, `forbidden`, `too_large` or `content_lost`.
     """
     status: str
     """`changed`, `unchanged` or `refused`."""
@@ -2265,6 +2457,10 @@ class RedlineTarget(TypedDict):
     """Refuse the redline if there is a second occurrence"""
     whole_words: NotRequired[bool | None]
     """Neither begin nor end inside a word or a number"""
+
+
+class RefreshSession(TypedDict):
+    refresh_token: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2331,6 +2527,19 @@ class Report:
     """The protocol version that the cluster uses, if known, and those that this build supports."""
 
 
+class RequestPasswordReset(TypedDict):
+    email: str
+    tenant: NotRequired[str | None]
+    """Only the account in this tenant gets a link"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ResetAccepted:
+    """The response to every request for a reset. It does not say whether the address is known."""
+
+    accepted: bool
+
+
 @dataclass(frozen=True, kw_only=True)
 class Restart:
     """Response of `POST /admin/v1/nodes/{id}/restart`."""
@@ -2342,6 +2551,11 @@ class Restart:
 
 class RestoreDocument(TypedDict):
     version: int
+
+
+class RestoreTenantConfig(TypedDict):
+    version: int
+    """A version in the history"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2402,6 +2616,16 @@ class RiskBand:
     from_: int = field(metadata={"json": "from"})
     to: int
     """The highest risk of the band."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Role:
+    """A named set of scopes."""
+
+    fixed: bool
+    """Every tenant has this role, and none can change it."""
+    name: str
+    scopes: list[Scope]
 
 
 class RotateKey(TypedDict, total=False):
@@ -2520,6 +2744,35 @@ class SearchPassages(TypedDict):
     """Order the hits with the reranker; `limit` is then at most 50"""
 
 
+@dataclass(frozen=True, kw_only=True)
+class SessionTokens:
+    """The credentials of a session."""
+
+    access_token: str
+    """A JWT that is sent like an API key."""
+    expires_in: int
+    """Seconds for which the access token is valid."""
+    id: str
+    """The session."""
+    refresh_token: str
+    """Gets the next tokens, once and within 30 days."""
+    token_type: str
+    """Always `Bearer`."""
+
+
+class SessionsListQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"] | None
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    user: str | None
+    """Only sessions of the user with this name"""
+    limit: int | None
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"] | None
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str | None
+    """`next_cursor` of the page before"""
+
+
 class SetModelAlias(TypedDict):
     canary: NotRequired[ModelCanary | None]
     version: int
@@ -2581,6 +2834,23 @@ class ShardsGetDigestQuery(TypedDict, total=False):
 
 
 @dataclass(frozen=True, kw_only=True)
+class SignInOptions:
+    """The offers of a page for signing in."""
+
+    mail: bool
+    """Whether invitations and resets of passwords are mailed."""
+    signup: bool
+    """Whether `POST /v1/signup` creates tenants."""
+
+
+class SignUp(TypedDict):
+    email: str
+    name: str
+    """Of the tenant"""
+    password: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class Signals:
     """Strength of each detector, 0 to 1."""
 
@@ -2589,6 +2859,23 @@ class Signals:
     heuristic: float
     homoglyphs: float
     unicode: float
+
+
+@dataclass(frozen=True, kw_only=True)
+class SignedUp:
+    """A trial tenant with its first API key and its first admin."""
+
+    api_key: str
+    """It is shown only here."""
+    id: str
+    """The tenant."""
+    key_id: int
+    key_prefix: str
+    name: str
+    plan: str
+    status: str
+    trial_ends_at: str | None = None
+    user: User
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2630,9 +2917,12 @@ class StoredDocument:
     file: DocumentFile | None = None
     id: str
     metadata: Any
+    my_role: DocumentRole | None = None
     note: str | None = None
     """The guesses with which its file was read. Only in the response to the request with the file.
     """
+    restricted: bool | None = None
+    """The document exists only for users with a grant, for admins and for API keys."""
     sha256: str
     """Of the text in UTF-8."""
     text: str | None = None
@@ -2738,8 +3028,13 @@ class Tenant:
     """A tenant."""
 
     created_at: str
+    disabled_features: list[Feature] | None = None
+    """The features that its plan closes, unless a flag of the tenant opens them."""
     domain: str | None = None
     id: str
+    ip_allow: list[str] | None = None
+    """The addresses and ranges from which its API keys and sessions work; an empty list allows all.
+    """
     limits: Limits
     model: str | None = None
     """Model of requests that name none; `null` is that of the plan."""
@@ -2776,6 +3071,16 @@ class NewTenant(Tenant):
 
 
 @dataclass(frozen=True, kw_only=True)
+class TenantConfig:
+    """A version of the configuration of a tenant."""
+
+    values: dict[str, Any]
+    """A JSON object, as it was sent but for the spaces between its parts."""
+    version: int
+    """Number of changes; also the `ETag`. The empty configuration of a new tenant has 0."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class TenantDeleted:
     """Response to a deletion."""
 
@@ -2797,6 +3102,13 @@ class TenantQueue:
 
     documents_waiting: int
     """Documents of jobs without a result."""
+
+
+class TenantsConfigQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"] | None
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    version: int | None
+    """A version in the history instead of the current one"""
 
 
 class TenantsListQuery(TypedDict, total=False):
@@ -2835,6 +3147,25 @@ class TokenCounts:
     original: int
     reduction: float
     """1 - `extracted` / `original`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TokenKey:
+    """A public Ed25519 key as a JWK (RFC 8037)."""
+
+    alg: str
+    crv: str
+    kid: str
+    kty: str
+    use: str
+    x: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class TokenKeys:
+    """The keys that verify access tokens, as a JWK set (RFC 7517)."""
+
+    keys: list[TokenKey]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2898,6 +3229,9 @@ class UpdateDocument(TypedDict, total=False):
 
 class UpdateTenant(TypedDict, total=False):
     domain: str | None
+    """A host name that no other tenant has; it leads to the single sign-on"""
+    ip_allow: Sequence[str] | None
+    """Addresses and ranges from which requests are allowed; empty: all"""
     model: str | None
     """Model of jobs that name none; `null` is that of the plan"""
     name: str | None
@@ -3102,6 +3436,22 @@ class Feedback(Versioned):
 
 
 @dataclass(frozen=True, kw_only=True)
+class IdentityProvider(Versioned):
+    """The provider at which the people of a tenant sign in. The client secret is never shown."""
+
+    client_id: str
+    default_role: str | None = None
+    """The role of people in none of these groups. Without it they are refused."""
+    issuer: str
+    redirect_uri: str
+    """The URL to register at the provider."""
+    roles: dict[str, str]
+    """The role of each group of the claim `groups`."""
+    start_url: str
+    """The URL at which people begin to sign in."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Recurrence(Versioned):
     """The fields that schedules and watches share."""
 
@@ -3131,6 +3481,22 @@ class Schedule(Recurrence):
 
 
 @dataclass(frozen=True, kw_only=True)
+class Session(Versioned):
+    """One sign-in of a user."""
+
+    address: str
+    """The client of the last sign-in or refresh."""
+    current: bool
+    """Whether the request has a token of this session."""
+    expires_at: str
+    id: str
+    method: SessionMethod
+    user: str
+    """The name of the user."""
+    user_agent: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class UploadedFile(Versioned):
     """An uploaded file."""
 
@@ -3149,9 +3515,12 @@ class UploadedFile(Versioned):
 class User(Versioned):
     """A person who works for a tenant."""
 
+    email: str | None = None
     name: str
-    """Chosen by the tenant, such as the id in its own sign-in."""
-    role: UserRole
+    """The id in paths and in the audit."""
+    role: str
+    """`viewer`, `editor`, `admin` or a role that the tenant has defined."""
+    sign_in: UserSignIn
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -3239,7 +3608,11 @@ class Whoami:
     """`all`, or `read` with any of `tenants` and `cluster`."""
     scopes: list[Scope] | None = None
     tenant: TenantOfKey | None = None
-    role: UserRole | None = None
+    email: str | None = None
+    role: str | None = None
+    """`viewer`, `editor`, `admin` or a role that the tenant has defined."""
+    session: str | None = None
+    """The session of the token, unless an API key has issued it."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -20,12 +20,15 @@ import type {
   Backup,
   BatchResults,
   Begun,
+  ChangePassword,
   CheckLimits,
   Checked,
   CitedAnswer,
   Cluster,
   ClusterEvent,
   ClusterEventsQuery,
+  ConfigVersion,
+  ConfirmPasswordReset,
   ConversationTurn,
   CreateAccessToken,
   CreateAnalysis,
@@ -36,14 +39,17 @@ import type {
   CreateModel,
   CreateOperatorKey,
   CreateSchedule,
+  CreateSession,
   CreateTenant,
   CreateUpload,
+  CreateUser,
   CreateWatch,
   CreateWebhook,
   Dataset,
   DatasetsListQuery,
   DeletedRecord,
   DeletedWebhook,
+  DocumentAccess,
   DocumentBatch,
   DocumentDiff,
   DocumentResult,
@@ -65,7 +71,12 @@ import type {
   FeedbackListQuery,
   FileScan,
   FileScanStatus,
+  Flag,
+  FlagValues,
+  FlagVersion,
+  FlagsEvaluateQuery,
   Health,
+  IdentityProvider,
   IndexStatus,
   Initialised,
   Job,
@@ -102,11 +113,16 @@ import type {
   OperatorKey,
   OutboxListQuery,
   OutboxMessage,
+  PasswordSet,
   PlacementPlan,
   Plan,
   PutDataset,
+  PutDocumentAccess,
   PutDocumentText,
+  PutFlag,
   PutPlan,
+  PutRole,
+  PutTenantConfig,
   PutUser,
   QuarantineListQuery,
   QuarantinedDocument,
@@ -118,12 +134,17 @@ import type {
   RebuildIndex,
   Redline,
   RedlineResults,
+  RefreshSession,
+  RequestPasswordReset,
+  ResetAccepted,
   Restart,
   RestoreDocument,
+  RestoreTenantConfig,
   ResultSummary,
   Resumed,
   ReviewDocument,
   ReviewSummary,
+  Role,
   RotateKey,
   RotateWebhook,
   ScanAnswer,
@@ -132,18 +153,27 @@ import type {
   Schedule,
   ScheduleRun,
   SearchPassages,
+  Session,
+  SessionTokens,
+  SessionsListQuery,
   SetModelAlias,
   SetTenantPlan,
   ShardDigest,
   ShardsGetDigestQuery,
+  SignInOptions,
+  SignUp,
+  SignedUp,
   StoredDocument,
   SubmitCrawl,
   SubmitJob,
   Submitted,
   Task,
   Tenant,
+  TenantConfig,
   TenantDeleted,
+  TenantsConfigQuery,
   TenantsListQuery,
+  TokenKeys,
   Transfer,
   TransferShard,
   Trust,
@@ -294,14 +324,14 @@ export class ClusterApi extends Resource {
     return this.client.json({ method: 'POST', path: '/admin/v1/keys', body, options });
   }
 
-  /** Revoke an operator key; the last one that has all rights and does not expire stays. */
-  operatorKeysRevoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
-    return this.client.json({ method: 'DELETE', path: path`/admin/v1/keys/${id}`, options });
-  }
-
   /** One operator key. */
   operatorKeysGet(id: number, options?: CallOptions): Promise<OperatorKey> {
     return this.client.json({ method: 'GET', path: path`/admin/v1/keys/${id}`, options });
+  }
+
+  /** Revoke an operator key; the last one that has all rights and does not expire stays. */
+  operatorKeysRevoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
+    return this.client.json({ method: 'DELETE', path: path`/admin/v1/keys/${id}`, options });
   }
 
   /** Drain a node: move leadership and new work away from it; its replicas stay. */
@@ -370,14 +400,14 @@ export class ClusterApi extends Resource {
 }
 
 export class ConversationsApi extends Resource {
-  /** Delete a conversation. */
-  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/conversations/${name}`, options });
-  }
-
   /** The last ten turns of a conversation. */
   get(name: string, options?: CallOptions): List<ConversationTurn> {
     return new List(this.client, { method: 'GET', path: path`/v1/conversations/${name}`, options });
+  }
+
+  /** Delete a conversation. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/conversations/${name}`, options });
   }
 }
 
@@ -385,11 +415,6 @@ export class DatasetsApi extends Resource {
   /** Data sets of the tenant, by name. */
   list(query: DatasetsListQuery = {}, options?: CallOptions): List<Dataset> {
     return new List(this.client, { method: 'GET', path: '/v1/datasets', query, options });
-  }
-
-  /** Delete a data set; its jobs stay. */
-  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/datasets/${name}`, options });
   }
 
   /** One data set. */
@@ -400,6 +425,11 @@ export class DatasetsApi extends Resource {
   /** Create or replace a data set. */
   put(name: string, body: PutDataset = {}, options?: CallOptions): Promise<Dataset> {
     return this.client.json({ method: 'PUT', path: path`/v1/datasets/${name}`, body, options });
+  }
+
+  /** Delete a data set; its jobs stay. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/datasets/${name}`, options });
   }
 }
 
@@ -429,19 +459,34 @@ export class DocumentsApi extends Resource {
     return new List(this.client, { method: 'GET', path: '/v1/documents/search', query, options });
   }
 
-  /** Delete a document with all its versions. */
-  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/documents/${id}`, options });
-  }
-
   /** One document. */
   get(id: string, query: DocumentsGetQuery = {}, options?: CallOptions): Promise<StoredDocument> {
     return this.client.json({ method: 'GET', path: path`/v1/documents/${id}`, query, options });
   }
 
+  /** Delete a document with all its versions. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/documents/${id}`, options });
+  }
+
   /** Replace the title or the metadata of a document. */
   update(id: string, body: UpdateDocument = {}, options?: CallOptions): Promise<StoredDocument> {
     return this.client.json({ method: 'PATCH', path: path`/v1/documents/${id}`, body, options });
+  }
+
+  /** Whether a document is restricted, and its grants. */
+  access(id: string, options?: CallOptions): Promise<DocumentAccess> {
+    return this.client.json({ method: 'GET', path: path`/v1/documents/${id}/access`, options });
+  }
+
+  /** Restrict a document or open it, and replace its grants. */
+  putAccess(id: string, body: PutDocumentAccess, options?: CallOptions): Promise<DocumentAccess> {
+    return this.client.json({
+      method: 'PUT',
+      path: path`/v1/documents/${id}/access`,
+      body,
+      options,
+    });
   }
 
   /** The redline that turns one version of a document into another. */
@@ -537,11 +582,6 @@ export class FeedbackApi extends Resource {
     return new List(this.client, { method: 'GET', path: '/v1/answers/feedback', query, options });
   }
 
-  /** Delete the feedback on an answer. */
-  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/answers/${id}/feedback`, options });
-  }
-
   /** Rate an answer, or replace its rating. */
   create(id: string, body: NewFeedback, options?: CallOptions): Promise<Feedback> {
     return this.client.json({
@@ -550,6 +590,42 @@ export class FeedbackApi extends Resource {
       body,
       options,
     });
+  }
+
+  /** Delete the feedback on an answer. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/answers/${id}/feedback`, options });
+  }
+}
+
+export class FlagsApi extends Resource {
+  /** The configuration of the caller's tenant. */
+  config(query: ReadQuery = {}, options?: CallOptions): Promise<TenantConfig> {
+    return this.client.json({ method: 'GET', path: '/v1/config', query, options });
+  }
+
+  /** Which flags of the caller's tenant are on for a subject. */
+  evaluate(query: FlagsEvaluateQuery = {}, options?: CallOptions): Promise<FlagValues> {
+    return this.client.json({ method: 'GET', path: '/v1/features', query, options });
+  }
+}
+
+export class IdentityProviderApi extends Resource {
+  /** The identity provider of the tenant. */
+  get(query: ReadQuery = {}, options?: CallOptions): Promise<IdentityProvider> {
+    return this.client.json({ method: 'GET', path: '/v1/identity-provider', query, options });
+  }
+
+  /**
+   * Set the identity provider; another issuer ends the sessions that began through the former one.
+   */
+  put(options?: CallOptions): Promise<IdentityProvider> {
+    return this.client.json({ method: 'PUT', path: '/v1/identity-provider', options });
+  }
+
+  /** Delete the identity provider, and end the sessions that began through it. */
+  delete(options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: '/v1/identity-provider', options });
   }
 }
 
@@ -581,14 +657,14 @@ export class JobsApi extends JobHelpers {
     return this.client.json({ method: 'POST', path: '/v1/jobs', body, options });
   }
 
-  /** Delete a job that has ended, with its documents and results. */
-  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/jobs/${id}`, options });
-  }
-
   /** One job. */
   get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Job> {
     return this.client.json({ method: 'GET', path: path`/v1/jobs/${id}`, query, options });
+  }
+
+  /** Delete a job that has ended, with its documents and results. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/jobs/${id}`, options });
   }
 
   /** Cancel a job; documents without a result are not billed. */
@@ -693,14 +769,14 @@ export class KeysApi extends Resource {
     return this.client.json({ method: 'GET', path: '/v1/keys/usage', query, options });
   }
 
-  /** Revoke a key. */
-  revoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/keys/${id}`, options });
-  }
-
   /** One key. */
   get(id: number, query: ReadQuery = {}, options?: CallOptions): Promise<Key> {
     return this.client.json({ method: 'GET', path: path`/v1/keys/${id}`, query, options });
+  }
+
+  /** Revoke a key. */
+  revoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/keys/${id}`, options });
   }
 
   /** Replace a key by a new one. */
@@ -857,6 +933,36 @@ export class OutboxApi extends Resource {
   }
 }
 
+export class PasswordsApi extends Resource {
+  /** Change the own password; the other sessions of the user end. */
+  change(body: ChangePassword, options?: CallOptions): Promise<PasswordSet> {
+    return this.client.json({ method: 'PUT', path: '/v1/me/password', body, options });
+  }
+
+  /** Mail a link that sets a new password, if the address has an account. */
+  requestReset(body: RequestPasswordReset, options?: CallOptions): Promise<ResetAccepted> {
+    return this.client.json({
+      method: 'POST',
+      path: '/v1/password-resets',
+      body,
+      unkeyed: true,
+      options,
+    });
+  }
+
+  /** Set a password with the token of a reset or an invitation; the sessions of the user end. */
+  confirmReset(body: ConfirmPasswordReset, options?: CallOptions): Promise<PasswordSet> {
+    return this.client.json({
+      method: 'POST',
+      path: '/v1/password-resets/confirm',
+      body,
+      unkeyed: true,
+      sentOnce: true,
+      options,
+    });
+  }
+}
+
 export class PlansApi extends Resource {
   /** The plans, by name. */
   list(options?: CallOptions): List<Plan> {
@@ -929,6 +1035,28 @@ export class QuarantineApi extends Resource {
   }
 }
 
+export class RolesApi extends Resource {
+  /** The fixed roles, then those of the tenant by name. */
+  list(options?: CallOptions): List<Role> {
+    return new List(this.client, { method: 'GET', path: '/v1/roles', options });
+  }
+
+  /** One role. */
+  get(name: string, options?: CallOptions): Promise<Role> {
+    return this.client.json({ method: 'GET', path: path`/v1/roles/${name}`, options });
+  }
+
+  /** Define a role or change its scopes; the change holds at once for all its users. */
+  put(name: string, body: PutRole, options?: CallOptions): Promise<Role> {
+    return this.client.json({ method: 'PUT', path: path`/v1/roles/${name}`, body, options });
+  }
+
+  /** Delete a role that no user has. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/roles/${name}`, options });
+  }
+}
+
 export class ScanApi extends Resource {
   /** Score texts for attacks. */
   texts(body: AnalyzeTexts, options?: CallOptions): Promise<AnalyzeAnswer> {
@@ -977,14 +1105,14 @@ export class SchedulesApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/schedules', body, options });
   }
 
-  /** Delete a schedule and its runs. */
-  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/schedules/${id}`, options });
-  }
-
   /** One schedule. */
   get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Schedule> {
     return this.client.json({ method: 'GET', path: path`/v1/schedules/${id}`, query, options });
+  }
+
+  /** Delete a schedule and its runs. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/schedules/${id}`, options });
   }
 
   /** Pause a schedule. */
@@ -1020,20 +1148,73 @@ export class SearchApi extends Resource {
   }
 }
 
+export class SessionsApi extends Resource {
+  /** The public keys that verify access tokens. */
+  keys(options?: CallOptions): Promise<TokenKeys> {
+    return this.client.json({ method: 'GET', path: '/.well-known/jwks.json', options });
+  }
+
+  /** Sessions by age: the own ones, or all for an admin and for a key with `keys:read`. */
+  list(query: SessionsListQuery = {}, options?: CallOptions): List<Session> {
+    return new List(this.client, { method: 'GET', path: '/v1/sessions', query, options });
+  }
+
+  /** Sign in with a password. */
+  create(body: CreateSession, options?: CallOptions): Promise<SessionTokens> {
+    return this.client.json({ method: 'POST', path: '/v1/sessions', body, unkeyed: true, options });
+  }
+
+  /** Exchange a refresh token for new tokens; its second use ends the session. */
+  refresh(body: RefreshSession, options?: CallOptions): Promise<SessionTokens> {
+    return this.client.json({
+      method: 'POST',
+      path: '/v1/sessions/refresh',
+      body,
+      unkeyed: true,
+      sentOnce: true,
+      options,
+    });
+  }
+
+  /** End a session: an own one, or any with `keys:write`. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/sessions/${id}`, options });
+  }
+}
+
+export class SignInApi extends Resource {
+  /** Whether this cluster offers sign-up and sends mail. */
+  options(options?: CallOptions): Promise<SignInOptions> {
+    return this.client.json({ method: 'GET', path: '/v1/sign-in', options });
+  }
+
+  /** Create a trial tenant with an API key and an admin; 404 unless `auth.signup` is set. */
+  signup(body: SignUp, options?: CallOptions): Promise<SignedUp> {
+    return this.client.json({
+      method: 'POST',
+      path: '/v1/signup',
+      body,
+      unkeyed: true,
+      sentOnce: true,
+      options,
+    });
+  }
+}
+
 export class SourcesApi extends Resource {
   /** Sources of the tenant, by name. */
   list(query: ListQuery = {}, options?: CallOptions): List<AnalysisSource> {
     return new List(this.client, { method: 'GET', path: '/v1/sources', query, options });
   }
 
-  /** Delete the baselines of a source, so that it learns anew. */
-  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/sources/${name}`, options });
-  }
-
   /** The baselines of a source. */
   get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<AnalysisSource> {
     return this.client.json({ method: 'GET', path: path`/v1/sources/${name}`, query, options });
+  }
+
+  /** Delete the baselines of a source, so that it learns anew. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/sources/${name}`, options });
   }
 }
 
@@ -1048,19 +1229,112 @@ export class TenantsApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/tenants', body, options });
   }
 
-  /** Delete a tenant with its keys and jobs. */
-  delete(id: string, options?: CallOptions): Promise<TenantDeleted> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/tenants/${id}`, options });
-  }
-
   /** One tenant. */
   get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Tenant> {
     return this.client.json({ method: 'GET', path: path`/v1/tenants/${id}`, query, options });
   }
 
+  /** Delete a tenant with its keys and jobs. */
+  delete(id: string, options?: CallOptions): Promise<TenantDeleted> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/tenants/${id}`, options });
+  }
+
   /** Change a tenant. */
   update(id: string, body: UpdateTenant = {}, options?: CallOptions): Promise<Tenant> {
     return this.client.json({ method: 'PATCH', path: path`/v1/tenants/${id}`, body, options });
+  }
+
+  /** The configuration of a tenant. */
+  config(id: string, query: TenantsConfigQuery = {}, options?: CallOptions): Promise<TenantConfig> {
+    return this.client.json({
+      method: 'GET',
+      path: path`/v1/tenants/${id}/config`,
+      query,
+      options,
+    });
+  }
+
+  /** Replace the configuration of a tenant. */
+  putConfig(id: string, body: PutTenantConfig, options?: CallOptions): Promise<TenantConfig> {
+    return this.client.json({ method: 'PUT', path: path`/v1/tenants/${id}/config`, body, options });
+  }
+
+  /** Make the values of an earlier version of the configuration its new version. */
+  restoreConfig(
+    id: string,
+    body: RestoreTenantConfig,
+    options?: CallOptions,
+  ): Promise<TenantConfig> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/tenants/${id}/config/restore`,
+      body,
+      options,
+    });
+  }
+
+  /** The last 20 versions of the configuration of a tenant, the oldest first. */
+  configVersions(id: string, query: ListQuery = {}, options?: CallOptions): List<ConfigVersion> {
+    return new List(this.client, {
+      method: 'GET',
+      path: path`/v1/tenants/${id}/config/versions`,
+      query,
+      options,
+    });
+  }
+
+  /** The flags of a tenant, by name. */
+  flags(id: string, query: ReadQuery = {}, options?: CallOptions): List<Flag> {
+    return new List(this.client, {
+      method: 'GET',
+      path: path`/v1/tenants/${id}/features`,
+      query,
+      options,
+    });
+  }
+
+  /** One flag of a tenant. */
+  flag(id: string, flag: string, query: ReadQuery = {}, options?: CallOptions): Promise<Flag> {
+    return this.client.json({
+      method: 'GET',
+      path: path`/v1/tenants/${id}/features/${flag}`,
+      query,
+      options,
+    });
+  }
+
+  /** Set a flag of a tenant; one with the name of a feature overrides the plan. */
+  putFlag(id: string, flag: string, body: PutFlag, options?: CallOptions): Promise<Flag> {
+    return this.client.json({
+      method: 'PUT',
+      path: path`/v1/tenants/${id}/features/${flag}`,
+      body,
+      options,
+    });
+  }
+
+  /** Delete a flag of a tenant; its history stays. */
+  deleteFlag(id: string, flag: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({
+      method: 'DELETE',
+      path: path`/v1/tenants/${id}/features/${flag}`,
+      options,
+    });
+  }
+
+  /** The changes of a flag among the last 1,000 of all flags of the tenant, the oldest first. */
+  flagVersions(
+    id: string,
+    flag: string,
+    query: ListQuery = {},
+    options?: CallOptions,
+  ): List<FlagVersion> {
+    return new List(this.client, {
+      method: 'GET',
+      path: path`/v1/tenants/${id}/features/${flag}/versions`,
+      query,
+      options,
+    });
   }
 
   /** Change the plan of a tenant. */
@@ -1100,14 +1374,14 @@ export class UploadsApi extends UploadHelpers {
     return this.client.json({ method: 'POST', path: '/v1/uploads', body, options });
   }
 
-  /** Delete a file; jobs and documents keep their texts. */
-  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/uploads/${id}`, options });
-  }
-
   /** One file. */
   get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<UploadedFile> {
     return this.client.json({ method: 'GET', path: path`/v1/uploads/${id}`, query, options });
+  }
+
+  /** Delete a file; jobs and documents keep their texts. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/uploads/${id}`, options });
   }
 
   /** Complete a file, so that its content no longer changes. */
@@ -1134,14 +1408,24 @@ export class UsersApi extends Resource {
     return new List(this.client, { method: 'GET', path: '/v1/users', query, options });
   }
 
-  /** Delete a user; the tokens end at once. */
-  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/users/${name}`, options });
+  /** Create a user with a password, or invite one by mail. */
+  create(body: CreateUser, options?: CallOptions): Promise<User> {
+    return this.client.json({ method: 'POST', path: '/v1/users', body, options });
   }
 
-  /** Create a user or change the role. */
+  /** One user. */
+  get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<User> {
+    return this.client.json({ method: 'GET', path: path`/v1/users/${name}`, query, options });
+  }
+
+  /** Create a user without an address, or change the role of a user. */
   put(name: string, body: PutUser, options?: CallOptions): Promise<User> {
     return this.client.json({ method: 'PUT', path: path`/v1/users/${name}`, body, options });
+  }
+
+  /** Delete a user; the sessions and tokens end at once. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/users/${name}`, options });
   }
 
   /** Issue an access token; its requests count against the limits of the calling API key. */
@@ -1170,14 +1454,14 @@ export class WatchesApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/watches', body, options });
   }
 
-  /** Delete a watch and its events. */
-  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/watches/${id}`, options });
-  }
-
   /** One watch. */
   get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Watch> {
     return this.client.json({ method: 'GET', path: path`/v1/watches/${id}`, query, options });
+  }
+
+  /** Delete a watch and its events. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/watches/${id}`, options });
   }
 
   /** The last 100 events of a watch. */
@@ -1221,14 +1505,14 @@ export class WebhooksApi extends Resource {
     });
   }
 
-  /** Delete a webhook; its pending deliveries are dropped. */
-  delete(id: string | number, options?: CallOptions): Promise<DeletedWebhook> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/webhooks/${id}`, options });
-  }
-
   /** One webhook. */
   get(id: string | number, query: ReadQuery = {}, options?: CallOptions): Promise<Webhook> {
     return this.client.json({ method: 'GET', path: path`/v1/webhooks/${id}`, query, options });
+  }
+
+  /** Delete a webhook; its pending deliveries are dropped. */
+  delete(id: string | number, options?: CallOptions): Promise<DeletedWebhook> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/webhooks/${id}`, options });
   }
 
   /** Deliveries of a webhook, in the order of their events. */
@@ -1288,6 +1572,8 @@ export class Skep extends Client {
   readonly documents = new DocumentsApi(this);
   readonly extract = new ExtractApi(this);
   readonly feedback = new FeedbackApi(this);
+  readonly flags = new FlagsApi(this);
+  readonly identityProvider = new IdentityProviderApi(this);
   readonly indexes = new IndexesApi(this);
   readonly jobs = new JobsApi(this);
   readonly keys = new KeysApi(this);
@@ -1295,11 +1581,15 @@ export class Skep extends Client {
   readonly models = new ModelsApi(this);
   readonly operations = new OperationsApi(this);
   readonly outbox = new OutboxApi(this);
+  readonly passwords = new PasswordsApi(this);
   readonly plans = new PlansApi(this);
   readonly quarantine = new QuarantineApi(this);
+  readonly roles = new RolesApi(this);
   readonly scan = new ScanApi(this);
   readonly schedules = new SchedulesApi(this);
   readonly search = new SearchApi(this);
+  readonly sessions = new SessionsApi(this);
+  readonly signIn = new SignInApi(this);
   readonly sources = new SourcesApi(this);
   readonly tenants = new TenantsApi(this);
   readonly uploads = new UploadsApi(this);

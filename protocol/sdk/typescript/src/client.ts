@@ -17,7 +17,7 @@ const PAUSE_MAX_MS = 1000;
 export const STREAM_TIMEOUT_MS = 30_000;
 
 export interface ClientOptions {
-  /** API key. Default: `SKEP_KEY` from the environment. */
+  /** API key or access token. Default: `SKEP_KEY` from the environment. */
   key?: string;
   /** URL of a node, or of several. Default: `SKEP_NODE`, or `http://127.0.0.1:7700`. */
   baseUrl?: string | readonly string[];
@@ -55,6 +55,8 @@ export interface Call {
   signed?: { bucket: string | undefined; headers: Record<string, string> };
   /** A write without an `Idempotency-Key`, because a repetition does no harm. */
   unkeyed?: boolean;
+  /** A second use would do harm, so the call is repeated only if it has had no effect. */
+  sentOnce?: boolean;
   accept?: string;
   options?: CallOptions | undefined;
 }
@@ -159,10 +161,15 @@ export class Client {
         const wait = waitAfter(error, pause * (0.5 + Math.random() / 2), this.#nodes.length);
         if (wait === undefined || Date.now() + wait > deadline) throw error;
         if (!(error instanceof ApiError) || error.status >= 500) this.#preferred = index + 1;
+        if (call.sentOnce && mayHaveApplied(error)) throw error;
         await sleep(wait, options.signal);
       }
     }
   }
+}
+
+function mayHaveApplied(error: unknown): boolean {
+  return !(error instanceof ApiError) || (error.status >= 500 && error.outcome !== 'not-applied');
 }
 
 /** Milliseconds until the next try, or `undefined` if the error is final. */

@@ -221,6 +221,10 @@ export interface AuditRecord {
   seq: number;
   status: number;
   time: string;
+  /**
+   * The header `User-Agent`, in lists only. The hash does not cover it, so an export leaves it out.
+   */
+  user_agent?: string | null;
 }
 
 /** A backup. */
@@ -327,6 +331,11 @@ export interface Canary {
   version: number;
 }
 
+export interface ChangePassword {
+  current_password: string;
+  password: string;
+}
+
 /** One condition of readiness. */
 export interface Check {
   /** Details for people. */
@@ -338,7 +347,7 @@ export interface Check {
 }
 
 export interface CheckLimits {
-  policy?: 'rate' | 'key_rate' | 'per_minute' | 'per_day' | 'per_month';
+  policy?: 'rate' | 'key_rate' | 'user_rate' | 'per_minute' | 'per_day' | 'per_month';
   units?: number;
 }
 
@@ -463,6 +472,24 @@ export interface ClusterEventsQuery {
   since?: Date | string | null | undefined;
 }
 
+/** An entry in the history of a configuration. */
+export interface ConfigVersion {
+  /** The operator key that made it, as the audit names it. */
+  author: string;
+  /** Size of the values as JSON. */
+  bytes: number;
+  created_at: string;
+  /** The earlier version whose values it has, if a restore made it. */
+  restored_from?: number | null;
+  version: number;
+}
+
+export interface ConfirmPasswordReset {
+  password: string;
+  /** From the link of a reset or an invitation */
+  token: string;
+}
+
 /** A block of the content, as plain text. */
 export interface ContentNode {
   /** The level of a heading, from 1 to 6. */
@@ -525,6 +552,8 @@ export interface CreateJoinToken {
 
 export interface CreateKey {
   expires_at?: Date | string;
+  /** Addresses and ranges from which requests are allowed; empty: all */
+  ip_allow?: string[];
   name: string;
   overrides?: KeyLimitOverrides;
   /** Rights of the key; without them it has those of the caller */
@@ -559,8 +588,18 @@ export interface CreateSchedule {
   time_zone?: string;
 }
 
+export interface CreateSession {
+  email: string;
+  password: string;
+  /** Needed if the password fits in several tenants */
+  tenant?: string;
+}
+
 export interface CreateTenant {
+  /** A host name that no other tenant has; it leads to the single sign-on */
   domain?: string;
+  /** Addresses and ranges from which requests are allowed; empty: all */
+  ip_allow?: string[];
   name: string;
   /** Limits that differ from those of the plan; `null` is unlimited */
   overrides?: LimitOverrides;
@@ -578,6 +617,16 @@ export interface CreateUpload {
   sizes?: number[];
   /** Life of the URLs; 15 if absent */
   ttl_minutes?: number;
+}
+
+export interface CreateUser {
+  email: string;
+  /** The id in paths and in the audit; `usr_…` if it is absent */
+  name?: string;
+  /** An invitation is mailed if it is absent */
+  password?: string;
+  /** `viewer`, `editor`, `admin` or a role of the tenant */
+  role: string;
 }
 
 export interface CreateWatch {
@@ -669,6 +718,15 @@ export interface DiskReport {
   reserve_bytes: number;
 }
 
+/** The rights of users on a document. */
+export interface DocumentAccess {
+  grants: DocumentGrant[];
+  /** The document exists only for users with a grant, for admins and for API keys. */
+  restricted: boolean;
+  /** Counts from 1, independently of the versions of the text. It is the entity tag. */
+  version: number;
+}
+
 export interface DocumentBatch {
   documents: BatchDocument[];
 }
@@ -685,6 +743,14 @@ export interface DocumentFile {
   sha256: string;
   /** The version that was read from it. */
   version: number;
+}
+
+/** The role of one user on a document. */
+export interface DocumentGrant {
+  email?: string | null;
+  role: DocumentRole;
+  /** The name of the user. */
+  user: string;
 }
 
 /** Result of one document. */
@@ -725,6 +791,12 @@ export interface DocumentResult extends Provenance {
   /** The parts of its file or row that were left out. */
   unread?: Unread[];
 }
+
+/**
+ * The role of a user on a document: a viewer reads it, an editor also changes it, and an owner also
+ * deletes and shares it.
+ */
+export type DocumentRole = 'viewer' | 'editor' | 'owner';
 
 export type DocumentStatus = 'done' | 'failed';
 
@@ -923,6 +995,15 @@ export interface Failure {
 
 export type FailureCode = 'worker_lost' | 'task_failed' | 'deadline_exceeded';
 
+export type Feature =
+  | 'jobs'
+  | 'documents'
+  | 'answers'
+  | 'extract'
+  | 'analyses'
+  | 'webhooks'
+  | 'pipelines';
+
 /** The rating of an answer. */
 export interface Feedback extends Versioned {
   answer_id: string;
@@ -973,6 +1054,40 @@ export interface FileScanStatus {
   updated_at: string;
 }
 
+/** A flag of a tenant. */
+export interface Flag {
+  enabled: boolean;
+  name: string;
+  /** The share of subjects for which an enabled flag is on; `null` is all. */
+  per_mille?: number | null;
+  /** Number of changes of all flags of the tenant; also the `ETag`. */
+  version: number;
+}
+
+/** Response of `GET /v1/features`. */
+export interface FlagValues {
+  /** Whether each flag of the tenant is on for the subject. */
+  features: Record<string, boolean>;
+}
+
+/** An entry in the history of a flag. */
+export interface FlagVersion {
+  /** The operator key that made the change, as the audit names it. */
+  author: string;
+  created_at: string;
+  /** `null` if the flag was deleted. */
+  enabled?: boolean | null;
+  per_mille?: number | null;
+  version: number;
+}
+
+export interface FlagsEvaluateQuery {
+  /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
+  consistency?: 'linearizable' | 'stale' | null | undefined;
+  /** Any id, such as that of a customer; the name of the calling user if absent, else the tenant */
+  subject?: string | null | undefined;
+}
+
 /** State of a replica on this node. */
 export interface GroupReport {
   applied: number;
@@ -1010,6 +1125,20 @@ export interface HttpCertificate {
   expires_at: string;
   /** Why the files cannot be used; the node keeps the certificate from before. */
   problem?: string | null;
+}
+
+/** The provider at which the people of a tenant sign in. The client secret is never shown. */
+export interface IdentityProvider extends Versioned {
+  client_id: string;
+  /** The role of people in none of these groups. Without it they are refused. */
+  default_role?: string | null;
+  issuer: string;
+  /** The URL to register at the provider. */
+  redirect_uri: string;
+  /** The role of each group of the claim `groups`. */
+  roles: Record<string, string>;
+  /** The URL at which people begin to sign in. */
+  start_url: string;
 }
 
 /** One index of a tenant. */
@@ -1179,6 +1308,8 @@ export interface JoinToken {
 export interface Key {
   created_at: string;
   expires_at?: string | null;
+  /** The addresses and ranges from which the key works; empty: from all that its tenant allows. */
+  ip_allow?: string[];
   key_id: number;
   /** The masked key. */
   key_prefix: string;
@@ -1244,7 +1375,7 @@ export interface Limit {
   reserved: number;
   /** Time at which the full limit is available again, if no more requests come. */
   reset_at: string;
-  /** `tenant` or `key`. */
+  /** `tenant`, `key` or `user`. */
   scope: LimitScope;
   /** Shadow mode: the limit counts requests and never rejects them. */
   shadow: boolean;
@@ -1262,6 +1393,7 @@ export type LimitName =
   | 'concurrency'
   | 'budget'
   | 'stored_bytes'
+  | 'user_rate'
   | 'max_documents'
   | 'max_backlog';
 
@@ -1297,12 +1429,16 @@ export interface LimitOverrides {
   /** Days after which finished jobs and their results are deleted */
   retention_days?: number | null;
   /** Limits that count requests and never refuse them */
-  shadow?: ('rate' | 'key_rate' | 'per_minute' | 'per_day' | 'per_month' | 'concurrency' | 'budget' | 'stored_bytes')[] | null;
+  shadow?: ('rate' | 'key_rate' | 'per_minute' | 'per_day' | 'per_month' | 'concurrency' | 'budget' | 'stored_bytes' | 'user_rate')[] | null;
+  /** Requests of all sessions of one user at once */
+  user_burst?: number | null;
+  /** Requests of all sessions of one user per second */
+  user_rate?: number | null;
   /** Share of inference time, relative to other tenants */
   weight?: number | null;
 }
 
-export type LimitScope = 'tenant' | 'key';
+export type LimitScope = 'tenant' | 'key' | 'user';
 
 /** State of one limit. */
 export interface LimitState {
@@ -1310,7 +1446,7 @@ export interface LimitState {
   limit?: number | null;
   policy: Policy;
   remaining?: number | null;
-  /** `tenant` or `key`. */
+  /** `tenant`, `key` or `user`. */
   scope: LimitScope;
 }
 
@@ -1337,6 +1473,9 @@ export interface Limits {
   retention_days?: number | null;
   /** Limits in shadow mode: they count requests and never reject them. */
   shadow?: Policy[];
+  user_burst?: number | null;
+  /** Shared by all sessions of one user. */
+  user_rate?: number | null;
   /**
    * Weight of the tenant when inference time is shared; `null` is the weight of the built-in plan.
    */
@@ -1466,6 +1605,7 @@ export interface Me {
    */
   scopes: Scope[];
   tenant: Tenant;
+  user?: MyUser | null;
 }
 
 /** One mistake in a request, and its position. */
@@ -1539,12 +1679,19 @@ export interface Move {
 
 export type MoveDirection = 'joining' | 'leaving';
 
-/** The API key of the request. */
+/** The API key of the request. A session has the id 0. */
 export interface MyKey {
   key_id: number;
   key_prefix: string;
   name: string;
   scopes: Scope[];
+}
+
+/** The user of the request. */
+export interface MyUser {
+  email?: string | null;
+  name: string;
+  role: string;
 }
 
 export interface NewDocument {
@@ -1752,6 +1899,13 @@ export interface PassageHit {
   version: number;
 }
 
+/** The user whose password was set. */
+export interface PasswordSet {
+  email: string;
+  name: string;
+  tenant: string;
+}
+
 export type Period = 'current_month' | 'last_month' | 'ytd';
 
 export type PlacementChange = 'add_replica' | 'remove_replica' | 'lead' | 'remove_node';
@@ -1767,6 +1921,8 @@ export interface Plan extends Limits {
   cached_price_micros: number;
   /** Model of requests that name none; `null` is the built-in one. */
   default_model?: string | null;
+  /** The features that are closed to its tenants, but for reading and deleting. */
+  disabled_features?: Feature[];
   features: string[];
   /** Models that its tenants may choose besides the built-in one; `null` is all models. */
   models?: string[] | null;
@@ -1810,7 +1966,8 @@ export type Policy =
   | 'per_month'
   | 'concurrency'
   | 'budget'
-  | 'stored_bytes';
+  | 'stored_bytes'
+  | 'user_rate';
 
 export type Priority = 'low' | 'normal' | 'high' | 'urgent';
 
@@ -1855,6 +2012,8 @@ export interface Problem {
   retryable: boolean;
   /** The HTTP status, repeated for readers that only have the body. */
   status: number;
+  /** The tenants in which the password of a sign-in fits (409). */
+  tenants?: string[];
   /** Short name of the code, the same for every occurrence. */
   title: string;
   /** `/problems/{code}`: a page that every node serves, also offline. */
@@ -1882,6 +2041,19 @@ export interface PutDataset {
   status?: 'draft' | 'approved' | 'rejected';
 }
 
+export interface PutDocumentAccess {
+  /** They replace all earlier grants */
+  grants: PutDocumentGrant[];
+  /** The document exists only for users with a grant, admins and API keys */
+  restricted: boolean;
+}
+
+export interface PutDocumentGrant {
+  role: 'viewer' | 'editor' | 'owner';
+  /** The name or the mail address of a user */
+  user: string;
+}
+
 export interface PutDocumentText {
   /** The name that exports show for the new version */
   author?: string;
@@ -1890,6 +2062,13 @@ export interface PutDocumentText {
   /** An uploaded file, instead of `text` */
   file_id?: string;
   text?: string;
+}
+
+export interface PutFlag {
+  /** Off for all subjects if false */
+  enabled: boolean;
+  /** The share of subjects for which it is on; all if absent */
+  per_mille?: number;
 }
 
 export interface PutPlan {
@@ -1903,6 +2082,8 @@ export interface PutPlan {
   concurrency?: number | null;
   /** Model of jobs that name none; `null` is the built-in one */
   default_model?: string | null;
+  /** Features that are closed, but for reading and deleting */
+  disabled_features?: ('jobs' | 'documents' | 'answers' | 'extract' | 'analyses' | 'webhooks' | 'pipelines')[];
   features?: string[];
   /** Requests of one API key at once */
   key_burst?: number | null;
@@ -1931,16 +2112,30 @@ export interface PutPlan {
   /** Days after which finished jobs and their results are deleted */
   retention_days?: number | null;
   /** Limits that count requests and never refuse them */
-  shadow?: ('rate' | 'key_rate' | 'per_minute' | 'per_day' | 'per_month' | 'concurrency' | 'budget' | 'stored_bytes')[] | null;
+  shadow?: ('rate' | 'key_rate' | 'per_minute' | 'per_day' | 'per_month' | 'concurrency' | 'budget' | 'stored_bytes' | 'user_rate')[] | null;
   trial_days?: number | null;
   /** Price of a document in millionths of a US dollar */
   unit_price_micros?: number;
+  /** Requests of all sessions of one user at once */
+  user_burst?: number | null;
+  /** Requests of all sessions of one user per second */
+  user_rate?: number | null;
   /** Share of inference time, relative to other tenants */
   weight?: number | null;
 }
 
+export interface PutRole {
+  scopes: ('scan' | 'jobs:read' | 'jobs:write' | 'keys:read' | 'keys:write' | 'usage:read' | 'audit:read')[];
+}
+
+export interface PutTenantConfig {
+  /** Any JSON by name; at most 65,536 bytes without spaces */
+  values: Record<string, unknown>;
+}
+
 export interface PutUser {
-  role: 'viewer' | 'editor' | 'admin';
+  /** `viewer`, `editor`, `admin` or a role of the tenant */
+  role: string;
 }
 
 export interface QuarantineListQuery {
@@ -2117,7 +2312,7 @@ export interface RedlineResult {
   id: string;
   /**
    * `not_found`, `target_missing`, `target_ambiguous`, `out_of_range`, `old_differs`, `overlap`,
-   * `version_conflict`, `too_large` or `content_lost`.
+   * `version_conflict`, `forbidden`, `too_large` or `content_lost`.
    */
   reason?: string | null;
   /** `changed`, `unchanged` or `refused`. */
@@ -2142,6 +2337,10 @@ export interface RedlineTarget {
   unique?: boolean;
   /** Neither begin nor end inside a word or a number */
   whole_words?: boolean;
+}
+
+export interface RefreshSession {
+  refresh_token: string;
 }
 
 /** A piece of personal data or a secret that was replaced. */
@@ -2200,6 +2399,17 @@ export interface Report {
   wire: Spoken;
 }
 
+export interface RequestPasswordReset {
+  email: string;
+  /** Only the account in this tenant gets a link */
+  tenant?: string;
+}
+
+/** The response to every request for a reset. It does not say whether the address is known. */
+export interface ResetAccepted {
+  accepted: boolean;
+}
+
 /** Response of `POST /admin/v1/nodes/{id}/restart`. */
 export interface Restart {
   id: string;
@@ -2208,6 +2418,11 @@ export interface Restart {
 }
 
 export interface RestoreDocument {
+  version: number;
+}
+
+export interface RestoreTenantConfig {
+  /** A version in the history */
   version: number;
 }
 
@@ -2262,6 +2477,14 @@ export interface RiskBand {
   from: number;
   /** The highest risk of the band. */
   to: number;
+}
+
+/** A named set of scopes. */
+export interface Role {
+  /** Every tenant has this role, and none can change it. */
+  fixed: boolean;
+  name: string;
+  scopes: Scope[];
 }
 
 export interface RotateKey {
@@ -2412,6 +2635,50 @@ export interface SearchPassages {
 /** The class of a text: that of its most sensitive entity, whether or not this was replaced. */
 export type Sensitivity = 'public' | 'internal' | 'sensitive' | 'restricted';
 
+/** One sign-in of a user. */
+export interface Session extends Versioned {
+  /** The client of the last sign-in or refresh. */
+  address: string;
+  /** Whether the request has a token of this session. */
+  current: boolean;
+  expires_at: string;
+  id: string;
+  method: SessionMethod;
+  /** The name of the user. */
+  user: string;
+  user_agent: string;
+}
+
+/** How a session has begun. */
+export type SessionMethod = 'password' | 'sso';
+
+/** The credentials of a session. */
+export interface SessionTokens {
+  /** A JWT that is sent like an API key. */
+  access_token: string;
+  /** Seconds for which the access token is valid. */
+  expires_in: number;
+  /** The session. */
+  id: string;
+  /** Gets the next tokens, once and within 30 days. */
+  refresh_token: string;
+  /** Always `Bearer`. */
+  token_type: string;
+}
+
+export interface SessionsListQuery {
+  /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
+  consistency?: 'linearizable' | 'stale' | null | undefined;
+  /** Only sessions of the user with this name */
+  user?: string | null | undefined;
+  /** Most items on the page; 50 if absent */
+  limit?: number | null | undefined;
+  /** By age: `asc`, the default, begins with the oldest */
+  order?: 'asc' | 'desc' | null | undefined;
+  /** `next_cursor` of the page before */
+  cursor?: string | null | undefined;
+}
+
 export interface SetModelAlias {
   canary?: ModelCanary | null;
   version: number;
@@ -2469,6 +2736,21 @@ export interface ShardsGetDigestQuery {
   at?: number | null | undefined;
 }
 
+/** The offers of a page for signing in. */
+export interface SignInOptions {
+  /** Whether invitations and resets of passwords are mailed. */
+  mail: boolean;
+  /** Whether `POST /v1/signup` creates tenants. */
+  signup: boolean;
+}
+
+export interface SignUp {
+  email: string;
+  /** Of the tenant */
+  name: string;
+  password: string;
+}
+
 /** Strength of each detector, 0 to 1. */
 export interface Signals {
   compression_bomb: number;
@@ -2476,6 +2758,21 @@ export interface Signals {
   heuristic: number;
   homoglyphs: number;
   unicode: number;
+}
+
+/** A trial tenant with its first API key and its first admin. */
+export interface SignedUp {
+  /** It is shown only here. */
+  api_key: string;
+  /** The tenant. */
+  id: string;
+  key_id: number;
+  key_prefix: string;
+  name: string;
+  plan: string;
+  status: string;
+  trial_ends_at?: string | null;
+  user: User;
 }
 
 /** One finding and its position, in characters of the original text. */
@@ -2511,10 +2808,13 @@ export interface StoredDocument {
   file?: DocumentFile | null;
   id: string;
   metadata: any;
+  my_role?: DocumentRole | null;
   /**
    * The guesses with which its file was read. Only in the response to the request with the file.
    */
   note?: string | null;
+  /** The document exists only for users with a grant, for admins and for API keys. */
+  restricted?: boolean | null;
   /** Of the text in UTF-8. */
   sha256: string;
   /** Only with `text=true`. */
@@ -2614,8 +2914,14 @@ export interface Task {
 /** A tenant. */
 export interface Tenant {
   created_at: string;
+  /** The features that its plan closes, unless a flag of the tenant opens them. */
+  disabled_features?: Feature[];
   domain?: string | null;
   id: string;
+  /**
+   * The addresses and ranges from which its API keys and sessions work; an empty list allows all.
+   */
+  ip_allow?: string[];
   limits: Limits;
   /** Model of requests that name none; `null` is that of the plan. */
   model?: string | null;
@@ -2630,6 +2936,14 @@ export interface Tenant {
   trial_ends_at?: string | null;
   updated_at: string;
   /** Number of changes; also the `ETag`. */
+  version: number;
+}
+
+/** A version of the configuration of a tenant. */
+export interface TenantConfig {
+  /** A JSON object, as it was sent but for the spaces between its parts. */
+  values: Record<string, unknown>;
+  /** Number of changes; also the `ETag`. The empty configuration of a new tenant has 0. */
   version: number;
 }
 
@@ -2652,6 +2966,13 @@ export interface TenantQueue {
 }
 
 export type TenantStatus = 'trial' | 'active' | 'suspended' | 'expired';
+
+export interface TenantsConfigQuery {
+  /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
+  consistency?: 'linearizable' | 'stale' | null | undefined;
+  /** A version in the history instead of the current one */
+  version?: number | null | undefined;
+}
 
 export interface TenantsListQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
@@ -2685,6 +3006,21 @@ export interface TokenCounts {
   original: number;
   /** 1 - `extracted` / `original`. */
   reduction: number;
+}
+
+/** A public Ed25519 key as a JWK (RFC 8037). */
+export interface TokenKey {
+  alg: string;
+  crv: string;
+  kid: string;
+  kty: string;
+  use: string;
+  x: string;
+}
+
+/** The keys that verify access tokens, as a JWK set (RFC 7517). */
+export interface TokenKeys {
+  keys: TokenKey[];
 }
 
 /** Response of `POST /admin/v1/shards/{id}/transfer`. */
@@ -2740,7 +3076,10 @@ export interface UpdateDocument {
 }
 
 export interface UpdateTenant {
+  /** A host name that no other tenant has; it leads to the single sign-on */
   domain?: string | null;
+  /** Addresses and ranges from which requests are allowed; empty: all */
+  ip_allow?: string[] | null;
   /** Model of jobs that name none; `null` is that of the plan */
   model?: string | null;
   name?: string;
@@ -2826,13 +3165,22 @@ export interface UsageGetQuery {
 
 /** A person who works for a tenant. */
 export interface User extends Versioned {
-  /** Chosen by the tenant, such as the id in its own sign-in. */
+  email?: string | null;
+  /** The id in paths and in the audit. */
   name: string;
-  role: UserRole;
+  /** `viewer`, `editor`, `admin` or a role that the tenant has defined. */
+  role: string;
+  sign_in: UserSignIn;
 }
 
-/** A role sets the permissions of a user. */
+/** A role that every tenant has. */
 export type UserRole = 'viewer' | 'editor' | 'admin';
+
+/**
+ * How a user signs in. An `invited` user has not chosen a password yet; `none` has only tokens of
+ * an API key.
+ */
+export type UserSignIn = 'password' | 'sso' | 'invited' | 'none';
 
 /** The verdict on one document. */
 export interface Verdict {
@@ -2964,13 +3312,17 @@ export interface WhoamiApiKey {
 }
 
 export interface WhoamiUser {
+  email?: string | null;
   expires_at: string;
-  /** The API key that issued the token. */
+  /** The API key that issued the token; 0 for a session. */
   key_id: number;
   kind: 'user';
   name: string;
-  role: UserRole;
+  /** `viewer`, `editor`, `admin` or a role that the tenant has defined. */
+  role: string;
   scopes: Scope[];
+  /** The session of the token, unless an API key has issued it. */
+  session?: string | null;
   tenant: TenantOfKey;
 }
 
