@@ -13,7 +13,7 @@ pub enum Command {
     /// Change the password of the signed-in user; the other sessions end
     Change {
         /// A file with the current password, or `-` for stdin
-        #[arg(long, value_name = "FILE")]
+        #[arg(long, env = "SKEP_CURRENT_FILE", value_name = "FILE")]
         current_file: PathBuf,
         #[command(flatten)]
         password: PasswordFile,
@@ -26,7 +26,7 @@ pub enum Command {
     /// Set a password with the link of a reset or an invitation
     Set {
         /// A file with the link or its token, or `-` for stdin
-        #[arg(long, value_name = "FILE")]
+        #[arg(long, env = "SKEP_LINK_FILE", value_name = "FILE")]
         link_file: PathBuf,
         #[command(flatten)]
         password: PasswordFile,
@@ -37,7 +37,7 @@ pub enum Command {
 #[derive(Debug, clap::Args)]
 pub struct PasswordFile {
     /// A file with the password, or `-` for stdin
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, env = "SKEP_PASSWORD_FILE", value_name = "FILE")]
     password_file: PathBuf,
 }
 

@@ -10,7 +10,7 @@ pub enum Command {
         /// The role's name
         name: String,
         /// Its scopes, separated by commas; without any, its users have only their grants on documents
-        #[arg(long, value_name = "SCOPE", value_delimiter = ',')]
+        #[arg(long, env = "SKEP_SCOPES", value_name = "SCOPE", value_delimiter = ',')]
         scope: Vec<String>,
     },
     /// The fixed roles and those of the tenant

@@ -34,7 +34,7 @@ pub enum Command {
     /// The own sessions, or all for an admin or an API key
     List {
         /// Only those of the user with this name
-        #[arg(long, value_name = "NAME")]
+        #[arg(long, env = "SKEP_USER", value_name = "NAME")]
         user: Option<String>,
     },
     /// Print the next tokens of a session; the old refresh token is then used up

@@ -16,10 +16,10 @@ pub enum Command {
         /// viewer, editor, admin or a role of the tenant
         role: String,
         /// A file with the password, or `-` for stdin; without it an invitation is mailed
-        #[arg(long, value_name = "FILE")]
+        #[arg(long, env = "SKEP_PASSWORD_FILE", value_name = "FILE")]
         password_file: Option<PathBuf>,
         /// The name in paths and in the audit [default: a random one]
-        #[arg(long)]
+        #[arg(long, env = "SKEP_NAME")]
         name: Option<String>,
     },
     /// Change the role of a user, or create one without an address
