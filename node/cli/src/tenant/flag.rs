@@ -1,10 +1,15 @@
 //! `skep tenant flag`: the flags of a tenant and their history, for operators.
 
-use client::Client;
+use std::str::FromStr;
+
 use client::flags::{Flag, FlagFields, FlagVersion};
+use client::{Client, ClientError};
 
 use crate::failure::Failure;
 use crate::output::Output;
+
+/// Attempts to change a flag while others change the flags of its tenant, which share one version.
+const ATTEMPTS_MAX: usize = 5;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -21,9 +26,9 @@ pub enum Command {
         flag: Named,
         /// Whether the flag is enabled
         state: State,
-        /// The share of subjects for which it is on, 0 to 1000 [default: all]
+        /// The share of subjects for which it is on, 0 to 1000, or `all` [default: as it is; all for a new flag]
         #[arg(long, env = "SKEP_PER_MILLE", value_name = "N")]
-        per_mille: Option<u16>,
+        per_mille: Option<Share>,
         /// Change it only if this is its current version; 0 if it must be new
         #[arg(long, env = "SKEP_IF_VERSION", value_name = "N")]
         if_version: Option<u64>,
@@ -55,6 +60,21 @@ pub enum State {
     Off,
 }
 
+/// The value of `--per-mille`; `None` is all subjects.
+#[derive(Debug, Clone, Copy)]
+pub struct Share(Option<u16>);
+
+impl FromStr for Share {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text == "all" {
+            return Ok(Self(None));
+        }
+        text.parse().map(|share| Self(Some(share))).map_err(|_| "must be 0 to 1000, or `all`")
+    }
+}
+
 pub(super) async fn run(command: Command, client: &Client, output: Output) -> Result<(), Failure> {
     match command {
         Command::List { id } => print(&client.tenant_flags(&id).await?.body.data, output),
@@ -62,8 +82,15 @@ pub(super) async fn run(command: Command, client: &Client, output: Output) -> Re
             print(&[client.tenant_flag(&id, &name).await?.body], output)
         }
         Command::Set { flag: Named { id, name }, state, per_mille, if_version } => {
-            let fields = FlagFields { enabled: state == State::On, per_mille };
-            print(&[client.put_tenant_flag(&id, &name, fields, if_version).await?.body], output)
+            let enabled = state == State::On;
+            let flag = match per_mille {
+                Some(Share(per_mille)) => {
+                    let fields = FlagFields { enabled, per_mille };
+                    client.put_tenant_flag(&id, &name, fields, if_version).await?.body
+                }
+                None => switch(client, &Named { id, name }, enabled, if_version).await?,
+            };
+            print(&[flag], output)
         }
         Command::Delete(Named { id, name }) => {
             client.delete_tenant_flag(&id, &name).await?;
@@ -82,6 +109,31 @@ pub(super) async fn run(command: Command, client: &Client, output: Output) -> Re
             }
             let rows = values.features.into_iter().map(|(name, is_on)| vec![name, state(is_on)]);
             Ok(output.table(&["FLAG", "STATE"], rows.collect())?)
+        }
+    }
+}
+
+/// Turns a flag on or off, and keeps its share. The write is bound to the version from which the share was read.
+async fn switch(
+    client: &Client,
+    Named { id, name }: &Named,
+    enabled: bool,
+    if_version: Option<u64>,
+) -> Result<Flag, ClientError> {
+    let mut attempts_left = if if_version.is_some() { 1 } else { ATTEMPTS_MAX };
+    loop {
+        let current = match client.tenant_flag(id, name).await {
+            Ok(flag) => Some(flag.body),
+            Err(error) if error.status() == Some(404) => None,
+            Err(error) => return Err(error),
+        };
+        let per_mille = current.as_ref().and_then(|flag| flag.per_mille);
+        let version = if_version.unwrap_or_else(|| current.map_or(0, |flag| flag.version));
+        let fields = FlagFields { enabled, per_mille };
+        attempts_left -= 1;
+        match client.put_tenant_flag(id, name, fields, Some(version)).await {
+            Err(error) if error.status() == Some(412) && attempts_left > 0 => {}
+            outcome => return Ok(outcome?.body),
         }
     }
 }
