@@ -8,6 +8,7 @@ use tests::{Cluster, Options};
 use crate::stage::{call, on_three_nodes, same, text, unlimited_account};
 
 mod answers;
+mod commands;
 mod leaks;
 mod requests;
 mod roles;

@@ -1,5 +1,6 @@
 //! The table of the commands in this crate. The binary adds it to its own.
 
+use futures::TryFutureExt as _;
 use futures::future::LocalBoxFuture;
 
 use crate::failure::Failure;
@@ -109,7 +110,7 @@ pub enum Command {
 
 /// Runs a command. The future is boxed here, because the binary would otherwise compile it.
 pub fn run(command: Command, context: &Context) -> LocalBoxFuture<'_, Result<(), Failure>> {
-    Box::pin(dispatch(command, context))
+    Box::pin(dispatch(command, context).map_err(|failure| context.fitted(failure)))
 }
 
 async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {

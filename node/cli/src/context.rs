@@ -1,6 +1,8 @@
 //! The global flags, and the clients that are made from them.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use client::{Client, Credential, Tls};
 
@@ -20,6 +22,9 @@ const HEADING: &str = "Global options";
 
 /// The longest file with certificates: the authorities of a system take a quarter of it.
 const CERTIFICATES_BYTES_MAX: u64 = 1 << 20;
+
+/// The beginnings of a token that an API key has issued for a user, and of the token of a session.
+const USER_TOKEN_PREFIXES: [&str; 2] = ["sk_user_", "eyJ"];
 
 // A doc comment here would replace the description of the command.
 #[derive(Debug, Clone, clap::Args)]
@@ -88,6 +93,8 @@ pub struct Context {
     dev: Option<DevFile>,
     /// Which key of that file the command uses.
     caller: Caller,
+    /// Whether the key was a user's token. It is noted, because a key on stdin cannot be read again.
+    is_user: Arc<AtomicBool>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -107,7 +114,7 @@ impl Context {
             global.ca = global.ca.or_else(|| dev.ca.clone());
         }
         let caller = if global.tenant.is_some() { Caller::Operator } else { Caller::Tenant };
-        Self { global, output, dev, caller }
+        Self { global, output, dev, caller, is_user: Arc::default() }
     }
 
     /// The context of a command that needs an operator key.
@@ -172,7 +179,17 @@ impl Context {
             (None, _, Some(path)) => self.key_of_file(path)?,
             (None, _, None) => std::env::var("SKEP_KEY").unwrap_or_default().trim().to_owned(),
         };
+        let is_user = USER_TOKEN_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
+        self.is_user.store(is_user, Ordering::Relaxed);
         Ok(Some(key).filter(|key| !key.is_empty()))
+    }
+
+    /// Fits the hint of a failure to the kind of the caller.
+    pub(crate) fn fitted(&self, mut failure: Failure) -> Failure {
+        if self.is_user.load(Ordering::Relaxed) {
+            failure.hint = failure.hint.map(hints::for_user);
+        }
+        failure
     }
 
     fn key_of_file(&self, path: &Path) -> Result<String, Failure> {

@@ -262,7 +262,8 @@ impl Files {
     }
 }
 
-fn listed(mut mistakes: Vec<String>) -> String {
+/// The first of these mistakes, on one line.
+pub(super) fn listed(mut mistakes: Vec<String>) -> String {
     let more = mistakes.drain(MISTAKES_SHOWN.min(mistakes.len())..).count();
     mistakes.extend((more > 0).then(|| format!("and {more} more")));
     mistakes.join("; ")

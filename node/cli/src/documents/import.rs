@@ -1,10 +1,11 @@
 //! `skep documents import`: brings a collection into step with files. Invariant: nothing is sent before all files are
-//! read, and nothing is deleted before all documents are stored.
+//! read, and nothing is deleted before all documents are stored that the caller may change.
 
 mod known;
 mod names;
 mod plan;
 mod prune;
+mod refusal;
 mod report;
 mod send;
 
@@ -69,12 +70,16 @@ pub(super) async fn run(import: Import, client: &Client, output: Output) -> Resu
         output.note(&warning);
     }
     if import.dry_run {
+        Box::pin(prune::foresee(remote, &mut gone)).await?;
         plan.entries.append(&mut gone);
+        report::name_refused(&plan.entries, output);
         return Ok(report::dry_run(plan.entries, output)?);
     }
     let outcome = Box::pin(apply(remote, access, &mut plan, gone)).await;
+    let refused = report::refusals(&plan.entries, output);
     let printed = report::results(plan.entries, output);
     outcome?;
+    refused?;
     Ok(printed?)
 }
 

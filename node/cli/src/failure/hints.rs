@@ -11,6 +11,9 @@ const DEV_FILE: &str = ".skep/dev.json";
 /// The file of `skep init --out`, as the manual names it.
 const OPERATOR_FILE: &str = "admin.key";
 const GIVE_A_KEY: &str = "give a key with SKEP_KEY or --key-file";
+/// The name of a scope follows.
+const MAKE_A_KEY: &str =
+    "the first key of the tenant makes a key that has it:\nskep key create NAME --scope ";
 
 pub(super) fn of(error: &ClientError) -> Option<String> {
     match error {
@@ -32,6 +35,26 @@ pub(crate) fn without_key() -> String {
     format!("{GIVE_A_KEY}:\n{line}")
 }
 
+/// A hint as it applies to a user, whose rights come from a role and not from a key.
+pub(crate) fn for_user(hint: String) -> String {
+    let Some(scope) = hint.strip_prefix(MAKE_A_KEY) else { return hint };
+    let grant = if scope.starts_with("jobs:") { ", or a grant on a single document" } else { "" };
+    format!("an admin of the tenant can give you a role with the scope {scope}{grant}")
+}
+
+/// The scope for whose lack a request is refused.
+pub(crate) fn missing_scope(problem: &Problem) -> Option<&str> {
+    let (_, scope) = problem.detail.split_once("lacks the scope ")?;
+    (problem.code == "scope_missing").then_some(scope)
+}
+
+/// The role on a document for whose lack a request is refused.
+pub(crate) fn missing_role(problem: &Problem) -> Option<&str> {
+    let role =
+        problem.detail.strip_prefix("the role ")?.strip_suffix(" on the document is missing");
+    role.filter(|_| problem.code == "scope_missing")
+}
+
 fn of_transport(message: &str) -> &'static str {
     if message.contains("received corrupt message") {
         return "write http:// instead of https:// in --node";
@@ -47,7 +70,7 @@ fn of_transport(message: &str) -> &'static str {
 
 fn of_problem(problem: &Problem) -> Option<String> {
     if problem.code == "scope_missing" {
-        return of_missing_permission(&problem.detail);
+        return of_missing_permission(problem);
     }
     let hint = if problem.status == 401 {
         GIVE_A_KEY
@@ -61,15 +84,18 @@ fn of_problem(problem: &Problem) -> Option<String> {
     Some(hint.to_owned())
 }
 
-fn of_missing_permission(detail: &str) -> Option<String> {
-    if let Some((_, right)) = detail.split_once("lacks the right ") {
+fn of_missing_permission(problem: &Problem) -> Option<String> {
+    if let Some(role) = missing_role(problem) {
+        let line = format!("skep documents share ID USER {role}");
+        return Some(format!("an owner of the document or an admin can give it:\n{line}"));
+    }
+    if let Some((_, right)) = problem.detail.split_once("lacks the right ") {
         let line = format!("skep operator-key create NAME --right {right}");
         return Some(format!("an operator key with all rights makes a key that has it:\n{line}"));
     }
-    let (_, scope) = detail.split_once("lacks the scope ")?;
+    let scope = missing_scope(problem)?;
     if scope != "operator" {
-        let line = format!("skep key create NAME --scope {scope}");
-        return Some(format!("the first key of the tenant makes a key that has it:\n{line}"));
+        return Some(format!("{MAKE_A_KEY}{scope}"));
     }
     let (origin, file) = if Path::new(DEV_FILE).is_file() {
         ("of `skep dev`", DEV_FILE)

@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use client::Unread;
-use client::documents::StoredDocument;
+use client::documents::{DocumentRole, StoredDocument};
 use formats::title_of;
 use protocol::Digest;
 use protocol::documents::TEXT_CHARS_MAX;
@@ -16,6 +16,7 @@ use serde::Serialize;
 
 use super::known::Known;
 use super::names::with_row;
+use super::refusal::Refusal;
 use crate::failure::Failure;
 use crate::input::{self, Coverage, Files, Read};
 use crate::output::Output;
@@ -40,6 +41,8 @@ pub(super) enum Status {
     /// Changed or unchanged. A key that may not read cannot tell which.
     Existing,
     Deleted,
+    /// The access of the document does not allow its change or its deletion.
+    Refused,
 }
 
 /// A document of the input.
@@ -52,6 +55,8 @@ pub(super) struct Entry {
     pub(super) unread: Vec<Unread>,
     /// The expected effect, and after sending the real one.
     pub(super) status: Status,
+    /// The reason for [`Status::Refused`].
+    pub(super) refusal: Option<Refusal>,
     /// The content that has still to be sent.
     pub(super) pending: Option<Pending>,
     pub(super) id: Option<String>,
@@ -150,8 +155,10 @@ impl Plan {
                 if is_same { Status::Unchanged } else { Status::Changed }
             }
         };
+        let role = stored.as_ref().and_then(|stored| stored.my_role);
+        let is_refused = status == Status::Changed && role == Some(DocumentRole::Viewer);
         let mut pending = None;
-        if status != Status::Unchanged {
+        if status != Status::Unchanged && !is_refused {
             let offset = self.spool.push(&read.content).map_err(spool_failure)?;
             let docx = docx.map(|_| source.path.clone());
             pending = Some(Pending { offset, bytes: read.content.len(), docx });
@@ -161,7 +168,8 @@ impl Plan {
             title,
             sha256,
             unread,
-            status,
+            status: if is_refused { Status::Refused } else { status },
+            refusal: is_refused.then_some(Refusal::ReadOnly),
             pending,
             id: stored.as_ref().map(|stored| stored.id.clone()),
             version: stored.as_ref().map(|stored| stored.version),
@@ -180,11 +188,18 @@ impl Entry {
             sha256: document.sha256.clone(),
             unread: Vec::new(),
             status,
+            refusal: None,
             pending: None,
             id: Some(document.id.clone()),
             version: Some(document.version),
             document: Some(document),
         }
+    }
+
+    pub(super) fn refuse(&mut self, refusal: Refusal) {
+        self.status = Status::Refused;
+        self.refusal = Some(refusal);
+        self.pending = None;
     }
 }
 

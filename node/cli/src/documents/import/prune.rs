@@ -4,11 +4,14 @@ use std::collections::HashSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use client::ClientError;
+use client::documents::DocumentRole;
 use futures::future::join_all;
 
 use super::known::Remote;
 use super::names::{Names, file_of_row};
 use super::plan::{Entry, Plan, Status};
+use super::refusal::Refusal;
 use crate::documents::calls::patiently;
 use crate::failure::Failure;
 use crate::input::Coverage;
@@ -30,7 +33,44 @@ pub(super) fn gone(plan: &mut Plan, names: &Names, roots: &[PathBuf]) -> Vec<Ent
         }
     };
     let gone = plan.others.by_external_id.extract_if(.., |id, _| is_gone(id));
-    gone.map(|(_, document)| Entry::of(document, Status::Deleted)).collect()
+    let mut gone: Vec<_> = gone.map(|(_, document)| Entry::of(document, Status::Deleted)).collect();
+    for entry in gone.iter_mut().filter(|entry| has_role(entry, DocumentRole::Viewer)) {
+        entry.refuse(Refusal::Undeletable);
+    }
+    gone
+}
+
+fn has_role(entry: &Entry, role: DocumentRole) -> bool {
+    entry.document.as_ref().is_some_and(|document| document.my_role == Some(role))
+}
+
+/// Marks the deletions that a node would refuse to an editor. A user who edits by its role in the tenant may delete,
+/// and one who edits by a grant may not. `my_role` is the same for both, so only the grants can tell.
+pub(super) async fn foresee(remote: Remote<'_>, gone: &mut [Entry]) -> Result<(), ClientError> {
+    let Remote { client, output, .. } = remote;
+    let mut unsure: Vec<_> =
+        gone.iter_mut().filter(|entry| has_role(entry, DocumentRole::Editor)).collect();
+    if unsure.is_empty() {
+        return Ok(());
+    }
+    let name = patiently(output, || client.whoami()).await?.body.name;
+    let check = async |entry: &mut Entry| {
+        let id = entry.id.as_deref().unwrap_or_default();
+        let grants = match patiently(output, || client.document_access(id)).await {
+            Ok(access) => access.body.grants,
+            Err(error) if error.status() == Some(404) => Vec::new(),
+            Err(error) => return Err(error),
+        };
+        if grants.iter().any(|grant| grant.user == name) {
+            entry.refuse(Refusal::Undeletable);
+        }
+        Ok(())
+    };
+    for some in unsure.chunks_mut(DELETIONS_AT_ONCE) {
+        let checked = join_all(some.iter_mut().map(|entry| check(entry))).await;
+        checked.into_iter().collect::<Result<(), _>>()?;
+    }
+    Ok(())
 }
 
 /// Whether a file was below one of the roots and no longer exists. The walk through a folder leaves out hidden names and
@@ -51,7 +91,7 @@ fn is_missing(place: &Path, roots: &HashSet<&Path>) -> bool {
     false
 }
 
-/// Deletes documents and adds them to `done`. One that has changed since the list was read stays.
+/// Deletes documents and adds them to `done`, as it does the refused ones. One that has changed since the list was read stays.
 pub(super) async fn delete(
     remote: Remote<'_>,
     gone: Vec<Entry>,
@@ -60,19 +100,25 @@ pub(super) async fn delete(
     let Remote { client, output, .. } = remote;
     let bar = output.bar(gone.len() as u64, "deleting");
     let bar = bar.with_finish(indicatif::ProgressFinish::AndClear);
-    let delete = async |entry: Entry| {
+    let delete = async |mut entry: Entry| {
+        if entry.refusal.is_some() {
+            return Ok(Some(entry));
+        }
         let id = entry.id.as_deref().unwrap_or_default();
         match patiently(output, || client.delete_document(id, entry.version)).await {
             Err(error) if error.status() == Some(412) => {
                 output.note(&format!("{id} is not deleted, because it changed during the import"));
                 Ok(None)
             }
-            Err(error) if error.status() != Some(404) => Err(error),
+            Err(error) if error.status() != Some(404) => {
+                entry.refuse(Refusal::of_deletion(&error).ok_or(error)?);
+                Ok(Some(entry))
+            }
             Ok(_) | Err(_) => Ok(Some(entry)),
         }
     };
     let mut left = gone.into_iter();
-    let mut failure = None;
+    let mut failure: Option<ClientError> = None;
     while left.len() > 0 && failure.is_none() {
         for deleted in join_all(left.by_ref().take(DELETIONS_AT_ONCE).map(&delete)).await {
             bar.inc(1);

@@ -7,6 +7,9 @@ use client::documents::StoredDocument;
 use serde::Serialize;
 
 use super::plan::{Entry, Plan, Status};
+use super::refusal::Refusal;
+use crate::failure::{Exit, Failure};
+use crate::input;
 use crate::output::Output;
 
 /// A document in the output.
@@ -44,15 +47,37 @@ impl Row {
 
 /// Prints the documents that are stored or deleted, also after a failure.
 pub(super) fn results(mut entries: Vec<Entry>, output: Output) -> io::Result<()> {
-    let of_input = |all: &[Entry]| all.iter().filter(|it| it.status != Status::Deleted).count();
+    let is_gone =
+        |it: &Entry| it.status == Status::Deleted || it.refusal == Some(Refusal::Undeletable);
+    let of_input = |all: &[Entry]| all.iter().filter(|it| !is_gone(it)).count();
     let all = of_input(&entries);
     entries.retain(|entry| entry.pending.is_none());
-    let summary =
-        format!("{} of {all} documents are stored: {}", of_input(&entries), counts(&entries));
+    let counts = counts(&entries);
+    entries.retain(|entry| entry.refusal.is_none());
+    let summary = format!("{} of {all} documents are stored: {counts}", of_input(&entries));
     let rows: Vec<_> = entries.into_iter().map(Row::whole).collect();
     output.items(&rows, &["id", "version", "characters", "collection", "title", "status"])?;
     output.note(&summary);
     Ok(())
+}
+
+/// Prints the path and the reason of each refused document on stderr, and returns these lines.
+pub(super) fn name_refused(entries: &[Entry], output: Output) -> Vec<String> {
+    let line = |it: &Entry| Some(format!("{}: {}", it.external_id.as_ref()?, it.refusal?));
+    entries.iter().filter_map(line).inspect(|line| output.note(line)).collect()
+}
+
+/// Names the refused documents, and fails if there are any.
+pub(super) fn refusals(entries: &[Entry], output: Output) -> Result<(), Failure> {
+    let lines = name_refused(entries, output);
+    let message = match lines.len() {
+        0 => return Ok(()),
+        _ if output.is_quiet() => input::listed(lines),
+        1 => "1 document is refused".to_owned(),
+        count => format!("{count} documents are refused"),
+    };
+    Err(Failure::new(Exit::Refused, message)
+        .with_hint("an owner of a document or an admin can give you a grant on it"))
 }
 
 /// Prints the documents that an import would create, change or delete.
@@ -71,8 +96,12 @@ fn counts(entries: &[Entry]) -> String {
         0 => String::new(),
         existing => format!(", {existing} existing (changed or not)"),
     };
+    let refused = match count(Status::Refused) {
+        0 => String::new(),
+        refused => format!(", {refused} refused"),
+    };
     format!(
-        "{} created, {} changed, {} unchanged, {} deleted{existing}",
+        "{} created, {} changed, {} unchanged, {} deleted{existing}{refused}",
         count(Status::Created),
         count(Status::Changed),
         count(Status::Unchanged),

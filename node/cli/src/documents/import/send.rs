@@ -1,6 +1,7 @@
 //! Sends the documents of an import that differ: texts in batches, and each DOCX as an upload.
 
 use std::collections::HashMap;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use client::documents::{BatchResult, Content, DocumentWrite, StoredDocument, WriteStatus};
@@ -11,6 +12,7 @@ use protocol::documents::BATCH_DOCUMENTS_MAX;
 
 use super::known::{LOOKUPS_MAX, Remote};
 use super::plan::{Entry, Pending, Spool, Status};
+use super::refusal::Refusal;
 use crate::documents::calls::{needing, patiently, with_upload};
 use crate::documents::printable;
 use crate::failure::Failure;
@@ -33,6 +35,25 @@ struct Size {
     bytes: usize,
 }
 
+/// The reason for which a request has stored nothing.
+enum Unsent {
+    /// One document is the cause, so the import goes on.
+    Refused(Refusal),
+    Failed(Failure),
+}
+
+impl From<Failure> for Unsent {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+impl From<ClientError> for Unsent {
+    fn from(error: ClientError) -> Self {
+        Refusal::of_write(&error).map_or_else(|| needing(FEATURE, error).into(), Self::Refused)
+    }
+}
+
 /// Sends entries, and notes the result in each.
 pub(super) struct Sender<'a> {
     pub(super) remote: Remote<'a>,
@@ -48,13 +69,25 @@ impl Sender<'_> {
         let mut texts: Vec<_> = entries.iter_mut().filter(is_text).collect();
         let mut size = Size { documents: BATCH_DOCUMENTS_MAX, bytes: BATCH_BYTES_MAX };
         let mut paced = FIRST_BATCH_DOCUMENTS;
+        // A node does not say which document of a batch it refuses, so batches halve until that one is alone.
+        let mut narrowed = usize::MAX;
         let mut sent = 0;
         while sent < texts.len() {
-            let count = size.count(texts[sent..].iter().take(paced).map(|entry| bytes_of(entry)));
+            let next = texts[sent..].iter().take(paced.min(narrowed));
+            let count = size.count(next.map(|entry| bytes_of(entry)));
             let began = Instant::now();
-            let stored = self.batch(&mut texts[sent..sent + count], &mut size).await?;
-            if stored > 0 {
+            let stored = match self.batch(&mut texts[sent..sent + count], &mut size).await {
+                Ok(stored) => stored,
+                Err(Unsent::Refused(_)) => {
+                    narrowed = count / 2;
+                    continue;
+                }
+                Err(Unsent::Failed(failure)) => return Err(failure),
+            };
+            // Refused files are often neighbours, so batches grow only after a stored one.
+            if stored > 0 && texts[sent].refusal.is_none() {
                 paced = pace(stored, began.elapsed());
+                narrowed = narrowed.saturating_mul(2);
             }
             sent += stored;
         }
@@ -72,11 +105,13 @@ impl Sender<'_> {
         Ok(())
     }
 
-    /// Returns the number of stored documents, which is 0 if the batch must be smaller.
-    async fn batch(&self, entries: &mut [&mut Entry], size: &mut Size) -> Result<usize, Failure> {
+    /// Returns the number of settled documents, which is 0 if the batch must be smaller. Only a batch of several
+    /// documents is [`Unsent::Refused`].
+    async fn batch(&self, entries: &mut [&mut Entry], size: &mut Size) -> Result<usize, Unsent> {
         // A text alone may be larger than a batch, and the plan's `max_bytes` then counts it without its JSON.
         if let [only] = entries {
-            return Box::pin(self.single(only)).await.map(|()| 1);
+            Box::pin(self.single(only)).await?;
+            return Ok(1);
         }
         let mut documents = Vec::new();
         for entry in entries.iter() {
@@ -96,7 +131,7 @@ impl Sender<'_> {
                 );
                 return Ok(0);
             }
-            Err(error) => return Err(needing(FEATURE, error)),
+            Err(error) => return Err(error.into()),
         };
         for (entry, BatchResult { id, version, status }) in entries.iter_mut().zip(results) {
             entry.status = match status {
@@ -115,9 +150,18 @@ impl Sender<'_> {
 
     async fn single(&self, entry: &mut Entry) -> Result<(), Failure> {
         let Some(pending) = &entry.pending else { return Ok(()) };
-        let stored = match Box::pin(self.file(entry, pending)).await? {
-            Some(stored) => stored,
-            None => Box::pin(self.text(entry, pending)).await?,
+        let sent = match &pending.docx {
+            Some(path) => Box::pin(self.file(entry, pending, path)).await,
+            None => Box::pin(self.text(entry, pending)).await,
+        };
+        let stored = match sent {
+            Ok(stored) => stored,
+            Err(Unsent::Refused(refusal)) => {
+                entry.refuse(refusal);
+                self.bar.inc(1);
+                return Ok(());
+            }
+            Err(Unsent::Failed(failure)) => return Err(failure),
         };
         entry.status = match entry.version {
             _ if stored.meta.status == 201 => Status::Created,
@@ -133,25 +177,25 @@ impl Sender<'_> {
         Ok(())
     }
 
-    /// Stores a DOCX, or its text if the key or the plan refuses the upload. `None` for other files.
+    /// Stores a DOCX, or its text if the key or the plan refuses the upload.
     async fn file(
         &self,
         entry: &Entry,
         pending: &Pending,
-    ) -> Result<Option<Answer<StoredDocument>>, Failure> {
-        let Some(path) = &pending.docx else { return Ok(None) };
+        path: &Path,
+    ) -> Result<Answer<StoredDocument>, Unsent> {
         let Remote { client, output, .. } = self.remote;
         let store = async |id: &str| self.write(entry, Content::FileId(id.to_owned())).await;
         match with_upload(client, output, path, input::bytes(path)?.into(), store).await {
-            Ok(stored) => Ok(Some(stored)),
+            Ok(stored) => Ok(stored),
             Err(error) if matches!(error.status(), Some(402 | 403 | 413)) => {
                 let stored = Box::pin(self.text(entry, pending)).await?;
                 let note =
                     format!("{}: the file is not kept, only its text: {error}", path.display());
                 self.bar.suspend(|| output.note(&printable(&note)));
-                Ok(Some(stored))
+                Ok(stored)
             }
-            Err(error) => Err(needing(FEATURE, error)),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -159,9 +203,9 @@ impl Sender<'_> {
         &self,
         entry: &Entry,
         pending: &Pending,
-    ) -> Result<Answer<StoredDocument>, Failure> {
+    ) -> Result<Answer<StoredDocument>, Unsent> {
         let content = Content::Text(self.spool.text(pending)?);
-        self.write(entry, content).await.map_err(|error| needing(FEATURE, error))
+        Ok(self.write(entry, content).await?)
     }
 
     async fn write(
