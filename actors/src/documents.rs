@@ -124,16 +124,7 @@ impl DocumentStore {
                 Break(response) => return Ok(response),
             }
         }
-        let admission = match change {
-            // No limit refuses a deletion.
-            Change::Delete { .. } => Admission::Free,
-            Change::Create(_)
-            | Change::Batch(_)
-            | Change::Update { .. }
-            | Change::Redline { .. }
-            | Change::Share { .. }
-            | Change::ByUser(..) => Admission::Request { billing, units: 0 },
-        };
+        let is_deletion = matches!(change, Change::Delete { .. });
         let _external_locks = self.lock(owned, tenant, external_records(&change)).await?;
         let external_checks = resolve(&owned.group, tenant, &mut change)?;
         let _room = self.indexes.wait_for_room(&owned.group, tenant, &change).await?;
@@ -149,9 +140,12 @@ impl DocumentStore {
             user,
             now,
         };
-        let Decision { mut checks, mut writes, changed, current_version, is_unfit } =
+        let Decision { mut checks, mut writes, changed, current_version, is_unfit, is_revocation } =
             decider.decide(change).await?;
         checks.extend(external_checks);
+        let is_free = is_deletion || is_revocation;
+        let admission =
+            if is_free { Admission::Free } else { Admission::Request { billing, units: 0 } };
         let request_info = with_status(request_info, &changed);
 
         let json = serde_json::to_vec(&changed)?;

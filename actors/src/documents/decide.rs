@@ -92,6 +92,8 @@ pub(super) struct Decision {
     pub(super) current_version: u64,
     /// A replacement does not fit the text, and a [`Check::Unchanged`] fails on purpose.
     pub(super) is_unfit: bool,
+    /// The change only takes access away, so no limit refuses it.
+    pub(super) is_revocation: bool,
 }
 
 impl Decision {
@@ -375,6 +377,14 @@ impl Decider<'_> {
     }
 }
 
+/// Whether an access restricts a document that was open, or at least opens nothing and raises no grant.
+fn narrows(before: &Access, after: &Access) -> bool {
+    if before.is_restricted != after.is_restricted {
+        return after.is_restricted;
+    }
+    after.grants.iter().all(|grant| before.granted(&grant.user) >= Some(grant.role))
+}
+
 /// Replaces the access of a document, unless it stays the same.
 fn share(
     mut document: Document,
@@ -387,6 +397,7 @@ fn share(
         decision.checks.push((Document::record(document.id), Check::Version(0)));
         return Ok(());
     }
+    decision.is_revocation = narrows(&document.access, &access);
     if access != document.access {
         document.access = Access { changes: access.changes + 1, ..access };
         decision.writes.push(Write::put(&document)?);

@@ -283,3 +283,58 @@ async fn the_commands_change_one_part_of_the_access_each() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_limit_refuses_to_take_access_away() {
+    on_shared_nodes(async |cluster| {
+        let team = Team::on(cluster).await?;
+        team.user("author", "editor").await?;
+        let auditor = |scopes: &[&str]| json!({"scopes": scopes});
+        team.send(&team.key, "PUT /v1/roles/auditor", auditor(&["audit:read"])).await?.ok(200)?;
+        let id = team.create(&team.key, json!({"text": "a"})).await?;
+        let tenant = text(&team.get(&team.key, "/v1/me").await?.ok(200)?["tenant"], "id")?;
+        let limits =
+            json!({"plan": "enterprise", "overrides": {"concurrency": 0, "max_stored_bytes": 1}});
+        team.send(cluster.admin_key()?, &format!("PUT /v1/tenants/{tenant}/plan"), limits)
+            .await?
+            .ok(200)?;
+
+        let share = format!("PUT /v1/documents/{id}/access");
+        let restricted = |grants| json!({"restricted": true, "grants": grants});
+        for (line, body, status) in [
+            (share.as_str(), restricted(grant("author", "editor")), 200),
+            (&share, restricted(grant("author", "viewer")), 200),
+            (&share, restricted(grant("author", "editor")), 402),
+            (&share, restricted(json!([])), 200),
+            (&share, json!({"restricted": false, "grants": []}), 402),
+            ("PUT /v1/users/author", json!({"role": "viewer"}), 200),
+            ("PUT /v1/users/author", json!({"role": "editor"}), 402),
+            ("PUT /v1/roles/auditor", auditor(&[]), 200),
+            ("PUT /v1/roles/auditor", auditor(&["scan"]), 402),
+        ] {
+            let what = format!("{line} {body}");
+            same(&what, team.send(&team.key, line, body).await?.status, status)?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_dry_run_quotes_no_hidden_document() {
+    on_shared_nodes(async |cluster| {
+        let team = Team::on(cluster).await?;
+        let token = team.user("author", "editor").await?;
+        let id = team.create(&team.key, json!({"text": "merger"})).await?;
+        let change = json!({"range": {"start": 0, "end": 6}, "replacement": "b"});
+        let body = json!({"dry_run": true, "documents": [{"id": id, "changes": [change]}]});
+        let quotes = async || {
+            let response = team.post_once(&token, "/v1/documents/redline", &body).await?;
+            anyhow::Ok(response.text().contains("merger"))
+        };
+        same("at first", quotes().await?, true)?;
+        team.restrict(&id, json!([])).await?;
+        same("without a grant", quotes().await?, false)
+    })
+    .await;
+}

@@ -167,7 +167,11 @@ async fn redline(
 ) -> Result<Response, Problem> {
     let body = redliner.or_missing_scope(body)?;
     let Redliner(caller) = redliner;
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    let mut write = caller.idempotent_write(&idempotency, body.digests);
+    if body.value.is_dry_run && caller.user().is_some() {
+        // A stored response would quote the document also after the user has lost its grant.
+        write.key = None;
+    }
     caller.check_size(body.value.documents.len(), body.digests.bytes)?;
     let mut documents: Vec<Redline> = Vec::new();
     for (id, if_version, changes) in body.value.documents {
