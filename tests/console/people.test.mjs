@@ -147,6 +147,7 @@ test('a person signs up, and later chooses between two tenants', async () => {
   await press(tab, 'Sign out');
   tab.expectsErrors = true;
   await enter(tab, email);
+  await tab.getByRole('radio', { name: NASTY }).waitFor();
   await tab.getByRole('radio', { name: cluster.tenant.id }).check();
   await isFaultless(tab, 'signin-tenants');
   await press(tab, 'Sign in');

@@ -99,6 +99,19 @@ async fn the_highest_role_of_the_groups_wins_over_the_default() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_caller_without_the_scopes_of_its_roles_cannot_delete_the_provider() {
+    with_tenant(async |tenant| {
+        let narrow = json!({"name": "narrow", "scopes": ["keys:write"]});
+        let narrow =
+            call(tenant.cluster, 0, &tenant.account.key, "POST", "/v1/keys", Some(&narrow));
+        let narrow = text(&narrow.await?.ok(201)?, "api_key")?;
+        let deletion = call(tenant.cluster, 0, &narrow, "DELETE", "/v1/identity-provider", None);
+        deletion.await?.problem(403, "scope_missing").map(drop)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_person_without_a_role_is_refused_and_loses_the_sessions() {
     with_tenant(async |tenant| {
         let token = tenant.token(json!({})).await?;
@@ -242,12 +255,12 @@ async fn a_browser_is_sent_to_the_console_and_must_confirm_without_its_cookie() 
         let sent = tenant.begin(Grant::default()).await?;
         let refusal = format!("{}&error=access_denied&error_description=%3Cb%3E%0A", own.target());
         let refused = location(Request::get(&refusal)).await?;
-        ensure!(refused.starts_with("/console/#/sso?error="), "{refused}");
+        ensure!(refused.starts_with("/skep/console/#/sso?error="), "{refused}");
         ensure!(refused.ends_with("access_denied%3A+%3Cb%3E+"), "{refused}");
         for (granted, must_confirm) in [(&own, false), (&sent, true)] {
             let cookies = format!("other=1; {}", own.cookie);
             let url = location(Request::get(&granted.target()).header("Cookie", cookies)).await?;
-            ensure!(url.starts_with("/console/#/sso?refresh_token="), "{url}");
+            ensure!(url.starts_with("/skep/console/#/sso?refresh_token="), "{url}");
             same("confirm", url.ends_with("&confirm=1"), must_confirm)?;
         }
         Ok(())

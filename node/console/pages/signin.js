@@ -11,8 +11,9 @@ import { useEffect, useState } from '../vendor.js';
  * @property {{ signup?: boolean, mail?: boolean }} offers
  * @property {string} [note]
  * @property {string} [email] The address that was typed in the view before.
+ * @property {string} [tenant] The tenant in which a password was just set.
  * @property {(state: object) => void} go
- * @property {(note?: string, email?: unknown) => void} back
+ * @property {(note?: string, email?: unknown, tenant?: string) => void} back
  */
 
 const UNITS = Array.from({ length: 112 }, () => 'done');
@@ -22,19 +23,19 @@ const BEFORE_SSO = 'skep.sso';
 const ERROR_CHARACTERS_MAX = 300;
 
 export default function SignIn() {
-  const [{ view, note, email }, go] = useState({ view: 'start' });
+  const [{ view, note, email, tenant }, go] = useState({ view: 'start' });
   /** @type {Row} */
   const { value: offers = {} } = useData((/** @type {AbortSignal} */ abort) => call('signInOptions', { abort, key: null }));
   const link = arrival.value;
   /** @type {View['back']} */
-  const back = (text, address) => {
+  const back = (text, address, home) => {
     arrival.value = null;
-    go({ view: 'start', note: text, email: address });
+    go({ view: 'start', note: text, email: address, tenant: home });
   };
   const View = VIEWS[link?.view ?? view];
   return html`<div class="signin">
     <div aria-hidden="true"><${Dome} units=${UNITS} /></div>
-    <${View} key=${String(link?.query)} query=${link?.query} offers=${offers} note=${note} email=${email} go=${go} back=${back} /></div>`;
+    <${View} key=${String(link?.query)} query=${link?.query} offers=${offers} note=${note} email=${email} tenant=${tenant} go=${go} back=${back} /></div>`;
 }
 
 /** A form with its problem. `done` gets the form's data. @param {Row} props */
@@ -63,7 +64,9 @@ function inWords({ status, retry_after_ms: wait, errors, message }) {
 
 /** Gives a problem of this status other words. @type {(status: number, text: string) => (problem: Row) => Promise<never>} */
 const meaning = (status, text) => (problem) => Promise.reject(problem.status === status ? new Error(text) : problem);
-const Mail = (/** @type {object} */ props) => html`<${Field} label="Mail address" name="email" type="email" autocomplete="username" required ...${props} />`;
+// With `type="email"`, a browser would refuse some addresses and rewrite others.
+const Mail = (/** @type {object} */ props) => html`<${Field} label="Mail address" name="email" inputmode="email" autocapitalize="none" spellcheck=${false} autocomplete="username" required ...${props} />`;
+const Tenant = (/** @type {object} */ props) => html`<${Field} label="Tenant (optional)" name="named" autocomplete="off" placeholder="Its domain or id" ...${props} />`;
 const Keep = () => html`<label class="row"><input type="checkbox" name="keep" /><span>Stay signed in on this browser</span></label>`;
 
 /** @param {object} body @param {boolean} keep */
@@ -73,8 +76,9 @@ async function signInAs(body, keep) {
 }
 
 /** @param {View} props */
-function Start({ offers, note, email, go }) {
+function Start({ offers, note, email, tenant, go }) {
   const [tenants, setTenants] = useState([]);
+  const [asksTenant, setAsksTenant] = useState(Boolean(tenant));
   const done = async (/** @type {Row} */ form) => {
     const password = form.get('password');
     // A password manager may put a key that it has stored into the first field for passwords.
@@ -82,9 +86,12 @@ function Start({ offers, note, email, go }) {
     if (key && !KEY_FORM.test(key)) throw new Error('A key begins with sk_live_ or sk_admin_.');
     if (key) return signIn(key, form.has('keep')).catch(meaning(401, NOT_VALID));
     if (!form.get('email') || !password) throw new Error('Enter your mail address and your password, or a key.');
-    return signInAs({ email: form.get('email'), password, tenant: form.get('tenant') ?? undefined }, form.has('keep')).catch((problem) => {
+    const named = form.get('tenant') || form.get('named')?.trim() || undefined;
+    return signInAs({ email: form.get('email'), password, tenant: named }, form.has('keep')).catch((problem) => {
+      // The cluster does not find every tenant of an address by itself.
+      setAsksTenant(!problem.tenants);
       if (!problem.tenants) throw problem;
-      setTenants(problem.tenants);
+      setTenants(problem.tenants.map((/** @type {string} */ id, /** @type {number} */ i) => ({ id, name: problem.tenant_names?.[i] })));
     });
   };
   /** @type {(view: string) => (event: Row) => void} */
@@ -95,7 +102,8 @@ function Start({ offers, note, email, go }) {
     <${Mail} required=${false} defaultValue=${email} onInput=${() => setTenants([])} />
     <${Field} label="Password" name="password" type="password" autocomplete="current-password" onInput=${() => setTenants([])} />
     ${tenants.length > 0 && html`<fieldset><legend>This password opens several tenants. Choose one.</legend>${tenants.map(
-      (/** @type {string} */ id, /** @type {number} */ i) => html`<label class="row"><input type="radio" name="tenant" value=${id} defaultChecked=${i === 0} /><span class="id wrap">${id}</span></label>`)}</fieldset>`}
+      (/** @type {Row} */ { id, name }, /** @type {number} */ i) => html`<label class="row"><input type="radio" name="tenant" value=${id} defaultChecked=${i === 0} /><span class="wrap"><bdi>${name}</bdi> <span class="id small quiet">${id}</span></span></label>`)}</fieldset>`}
+    ${asksTenant && html`<${Tenant} defaultValue=${tenant} />`}
     ${offers.mail && html`<button type="button" class="link" onClick=${to('reset')}>Forgot your password?</button>`}
     <p class="or small quiet">or</p>
     <${Field} label="Key" name="key" class="field id" type="password" autocomplete="off" placeholder="sk_live_… or sk_admin_…" aria-describedby="why" />
@@ -105,10 +113,10 @@ function Start({ offers, note, email, go }) {
 /** @param {View} props */
 function Reset({ email, back }) {
   const done = async (/** @type {Row} */ form) => {
-    await call('resetPassword', { key: null, once: true, body: { email: form.get('email') } });
+    await call('resetPassword', { key: null, once: true, body: { email: form.get('email'), tenant: form.get('named').trim() || undefined } });
     back('If this address has an account, a mail with a link is on its way. The link works for an hour.', form.get('email'));
   };
-  return html`<${Form} title="Reset your password" act="Send a link" done=${done} back=${back}><${Mail} defaultValue=${email} /><//>`;
+  return html`<${Form} title="Reset your password" act="Send a link" done=${done} back=${back}><${Mail} defaultValue=${email} /><${Tenant} /><//>`;
 }
 
 /** The link of an invitation or a reset leads here. @param {View} props */
@@ -116,7 +124,7 @@ function Password({ query, back }) {
   const done = async (/** @type {Row} */ form) => {
     const body = { token: query?.get('token') ?? '', password: form.get('password') };
     const user = await call('confirmPassword', { key: null, once: true, body }).catch(meaning(401, 'This link was used already or has expired. Ask for a new one.'));
-    back('The password is set. Sign in with it.', user.email);
+    back('The password is set. Sign in with it.', user.email, user.tenant);
   };
   return html`<${Form} title="Choose a password" act="Set the password" done=${done} back=${back}><${NewPassword} /><//>`;
 }

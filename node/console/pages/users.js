@@ -57,7 +57,7 @@ export default function People({ rest: [asked] }) {
 
 async function create() {
   const [roles, { mail }] = await Promise.all([givableRoles(), call('signInOptions', { key: null })]);
-  ask('New user', html`<${Field} label="Mail address" name="email" type="email" required autofocus autocomplete="off" />
+  ask('New user', html`<${Field} label="Mail address" name="email" inputmode="email" autocapitalize="none" spellcheck=${false} required autofocus autocomplete="off" />
     <${Select} label="Role" name="role" options=${roles} />
     <${NewPassword} label="Password" required=${!mail} />
     <p class="quiet">${mail ? 'Leave the password empty to send an invitation, with which the user chooses one.' : 'This cluster sends no mail, so it cannot invite users.'}</p>`, {

@@ -40,6 +40,17 @@ pub fn parse(text: &str) -> Result<Name, BadDomain> {
     Name::parse(host).map_err(|_| BadDomain)
 }
 
+/// The form that all spellings of a mail address share. Browsers send a domain in ASCII, and people type it in Unicode.
+#[must_use]
+pub fn folded_address(address: &str) -> String {
+    let lower = address.trim().to_lowercase();
+    let normal = Name::parse(&lower).map_or(lower, |normal| normal.to_string());
+    let in_ascii = normal
+        .rsplit_once('@')
+        .and_then(|(local, domain)| Some(format!("{local}@{}", parse(domain).ok()?)));
+    in_ascii.unwrap_or(normal)
+}
+
 fn is_label(label: &str) -> bool {
     (1..=LABEL_BYTES_MAX).contains(&label.len())
         && label.trim_matches('-') == label

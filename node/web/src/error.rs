@@ -10,6 +10,7 @@ mod code;
 use actors::shares::Busy;
 pub use api::error::{InvalidField, Outcome};
 use api::limits::unit_parameter;
+use api::whoami::TenantOfKey;
 use axum::body::Body;
 use axum::http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
@@ -52,7 +53,8 @@ struct More {
     reason: Option<&'static str>,
     job_id: Option<String>,
     document_id: Option<DocumentId>,
-    tenants: Vec<String>,
+    /// Id and name of each.
+    tenants: Vec<TenantOfKey>,
     size: Option<(u64, u64)>,
     /// The limit that is smaller than the request.
     policy: Option<String>,
@@ -224,7 +226,7 @@ impl Problem {
 
     /// Names the tenants among which a sign-in must choose.
     #[must_use]
-    pub fn tenants(mut self, tenants: Vec<String>) -> Self {
+    pub fn tenants(mut self, tenants: Vec<TenantOfKey>) -> Self {
         self.more.tenants = tenants;
         self
     }
@@ -357,7 +359,8 @@ impl Problem {
             reason: self.more.reason.map(str::to_owned),
             job_id: self.more.job_id.clone(),
             document_id: self.more.document_id.map(|id| id.to_string()),
-            tenants: self.more.tenants.clone(),
+            tenants: self.more.tenants.iter().map(|tenant| tenant.id.clone()).collect(),
+            tenant_names: self.more.tenants.iter().map(|tenant| tenant.name.clone()).collect(),
             policy: policy.map(|policy| shorten(policy, POINTER_CHARS_MAX)),
             limit: limit.map(|limit| limit.limit).or(size_limit),
             got: size.map(|(_, got)| got),

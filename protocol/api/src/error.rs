@@ -81,4 +81,7 @@ pub struct Problem {
     /// The tenants in which the password of a sign-in fits (409).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tenants: Vec<String>,
+    /// The names of `tenants`, in the same order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tenant_names: Vec<String>,
 }

@@ -73,20 +73,34 @@ async fn wrong_current_passwords_count_as_failed_sign_ins() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_account_in_another_tenant_reveals_nothing_after_five_sign_ins() {
+async fn an_account_in_another_tenant_reveals_nothing_after_five_passwords() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
-        let other = author.join_another(cluster, "a wrong guess").await?;
-        same("guesses", at_once(cluster, 5, &author.email, "a wrong guess").await?, vec![201; 5])?;
+        let other = author.join_another(cluster, "a first guess").await?;
         let client = cluster.clients_of(&other.key)?;
-        client.delete_user(&client.people(None).await?.body.data[0].name).await?;
-        let right = json!({"email": author.email, "role": "viewer", "password": PASSWORD});
-        call(cluster, 0, &other.key, "POST", "/v1/users", Some(&right)).await?.ok(201)?;
-        let token = author.sign_in(cluster).await?.access;
-        let tenant = cluster.clients_of(&token)?.whoami().await?.body.tenant;
-        same("the tenant of the right guess", tenant.map(|tenant| tenant.id), Some(other.id))?;
+        let guess = async |password: &str| {
+            client.delete_user(&client.people(None).await?.body.data[0].name).await?;
+            let user = json!({"email": author.email, "role": "viewer", "password": password});
+            call(cluster, 0, &other.key, "POST", "/v1/users", Some(&user)).await?.ok(201)?;
+            anyhow::Ok(sign_in(cluster, 0, &author.email, password).await?.status)
+        };
+        for number in 0..5 {
+            same("an early guess", guess(&format!("wrong guess {number}")).await?, 201)?;
+        }
+        same("late guesses", [guess("a wrong guess").await?, guess(PASSWORD).await?], [401; 2])?;
         client.sign_in(&author.email, PASSWORD, Some(&author.home.id)).await?;
         Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_sign_ins_to_one_tenant_leave_the_other_open() {
+    on_shared_nodes(async |cluster| {
+        let author = Person::new(cluster, "viewer").await?;
+        author.join_another(cluster, "another password").await?;
+        same("the first", at_once(cluster, 6, &author.email, PASSWORD).await?, vec![201; 6])?;
+        same("the other", sign_in(cluster, 0, &author.email, "another password").await?.status, 201)
     })
     .await;
 }

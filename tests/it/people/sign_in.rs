@@ -75,6 +75,42 @@ async fn the_ninth_tenant_of_an_address_must_be_named_and_displaces_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn deleted_tenants_make_room_for_the_later_ones_of_an_address() {
+    on_shared_nodes(async |cluster| {
+        let author = Person::new(cluster, "viewer").await?;
+        let others = try_join_all((0..7).map(|_| author.join_another(cluster, PASSWORD))).await?;
+        let ninth = author.join_another(cluster, "the ninth password").await?;
+        for other in &others[..2] {
+            operator(cluster, 0, "DELETE", &format!("/v1/tenants/{}", other.id), None)
+                .await?
+                .ok(200)?;
+        }
+        author.join_another(cluster, "the tenth password").await?;
+        cluster.clients()?.sign_in(&author.email, "the ninth password", Some(&ninth.id)).await?;
+        for password in ["the ninth password", "the tenth password"] {
+            same(password, sign_in(cluster, 0, &author.email, password).await?.status, 201)?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_domain_names_the_tenant_and_both_spellings_of_an_address_sign_in() {
+    on_shared_nodes(async |cluster| {
+        let home = account(cluster, "shop", json!({"domain": "shop.example"})).await?;
+        let user =
+            json!({"email": " info@bücher.example ", "role": "viewer", "password": PASSWORD});
+        call(cluster, 0, &home.key, "POST", "/v1/users", Some(&user)).await?.ok(201)?;
+        for email in ["Info@BÜCHER.example", "info@xn--bcher-kva.example"] {
+            cluster.clients()?.sign_in(email, PASSWORD, Some("Shop.example")).await?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_refused_user_is_not_stored() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;

@@ -1,4 +1,4 @@
-//! A small OpenID Connect provider that issues whichever token a test asks for. Like a real one, it checks the client's
+//! A small OIDC provider that issues whichever token a test asks for. Like a real one, it checks the client's
 //! secret and the PKCE verifier; unlike one, it takes a code more than once.
 
 use std::collections::BTreeMap;
@@ -113,7 +113,8 @@ impl Provider {
 
     /// Replaces the key by a new one with this id.
     pub(super) fn rotate(&self, id: &str) -> Result<()> {
-        *self.key.lock().unwrap() = (id.to_owned(), KeyPair::generate()?);
+        *self.key.lock().expect("no test panics with the lock") =
+            (id.to_owned(), KeyPair::generate()?);
         Ok(())
     }
 
@@ -135,7 +136,7 @@ impl Provider {
             userinfo: grant.userinfo,
         };
         let code = client::new_idempotency_key();
-        self.codes.lock().unwrap().insert(code.clone(), issued);
+        self.codes.lock().expect("no test panics with the lock").insert(code.clone(), issued);
         let cookie = started.header("set-cookie").and_then(|line| line.split(';').next());
         Ok(Granted {
             state: asked["state"].clone(),
@@ -145,7 +146,7 @@ impl Provider {
     }
 
     fn sign(&self, claims: &Value, signature: Signature) -> Result<String> {
-        let (id, published) = &*self.key.lock().unwrap();
+        let (id, published) = &*self.key.lock().expect("no test panics with the lock");
         let mut header = Header::new(Algorithm::ES256);
         header.kid = Some(id.clone());
         let key = match signature {
@@ -182,7 +183,7 @@ async fn discovery(State(provider): State<Arc<Provider>>) -> Json<Value> {
 }
 
 async fn keys(State(provider): State<Arc<Provider>>) -> Json<Value> {
-    let (id, key) = &*provider.key.lock().unwrap();
+    let (id, key) = &*provider.key.lock().expect("no test panics with the lock");
     Json(json!({"keys": [
         {"kty": "RSA", "use": "enc", "alg": "RSA-OAEP", "kid": id, "n": "AQAB", "e": "AQAB"},
         {"kty": "AKP", "alg": "ML-DSA-44", "pub": "AQAB"},
@@ -199,7 +200,7 @@ async fn token(
     let form: BTreeMap<_, _> = form_urlencoded::parse(body.as_bytes()).into_owned().collect();
     let basic = format!("Basic {}", STANDARD.encode(format!("{CLIENT}:{SECRET}")));
     let challenge = BASE64.encode(Sha256::digest(&form["code_verifier"]));
-    let codes = provider.codes.lock().unwrap();
+    let codes = provider.codes.lock().expect("no test panics with the lock");
     let issued = codes.get(&form["code"]).filter(|issued| issued.challenge == challenge);
     let Some(issued) = issued.filter(|_| headers["authorization"] == basic) else {
         return (StatusCode::BAD_REQUEST, Json(json!({"error": "invalid_grant"})));
@@ -214,6 +215,7 @@ async fn userinfo(
     headers: HeaderMap,
 ) -> Result<Json<Value>, StatusCode> {
     let code = headers["authorization"].to_str().unwrap().trim_start_matches("Bearer ");
-    let userinfo = provider.codes.lock().unwrap()[code].userinfo.clone();
+    let userinfo =
+        provider.codes.lock().expect("no test panics with the lock")[code].userinfo.clone();
     userinfo.map(Json).ok_or(StatusCode::SERVICE_UNAVAILABLE)
 }

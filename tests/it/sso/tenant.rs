@@ -10,7 +10,7 @@ use tests::{Cluster, Options};
 use super::provider::{Grant, Granted, Provider};
 use crate::stage::{Account, NODES, Shared, call, text, unlimited_account};
 
-pub(super) const PUBLIC_URL: &str = "https://skep.example";
+pub(super) const PUBLIC_URL: &str = "https://skep.example/skep";
 
 pub(super) struct Tenant<'a> {
     pub(super) cluster: &'a Cluster,

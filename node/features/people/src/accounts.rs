@@ -8,8 +8,8 @@ use protocol::people::User;
 use protocol::records::{Collection, RecordId, RecordKey, RecordVersion};
 use protocol::{Digest, TenantId};
 use serde::{Deserialize, Serialize};
-use unicode_normalization::UnicodeNormalization as _;
 use web::app::App;
+use web::domains::folded_address;
 use web::error::{Code, Problem};
 use web::query::Consistency;
 use web::records::internal;
@@ -19,7 +19,11 @@ pub(crate) const ADDRESS_BYTES_MAX: usize = 254;
 
 /// Checks the address of a new user.
 pub(crate) fn parse_address(text: &str) -> Result<String, &'static str> {
-    let is_plain = !text.contains(|it: char| it.is_control() || it.is_whitespace());
+    let text = text.trim();
+    let is_invisible =
+        |it| matches!(it, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}');
+    let is_plain =
+        !text.contains(|it: char| it.is_control() || it.is_whitespace() || is_invisible(it));
     let is_valid = text.len() <= ADDRESS_BYTES_MAX && is_plain && Mail::is_address(text);
     is_valid.then(|| text.to_owned()).ok_or("must be a mail address of at most 254 bytes")
 }
@@ -30,8 +34,7 @@ pub(crate) struct AddressKey(pub(crate) Digest);
 
 impl AddressKey {
     pub(crate) fn of(app: &App, address: &str) -> Result<Self, Problem> {
-        let folded: String = address.trim().to_lowercase().nfc().collect();
-        app.digest("mail address", &[folded.as_bytes()]).map(Self)
+        app.digest("mail address", &[folded_address(address).as_bytes()]).map(Self)
     }
 
     pub(crate) fn record_key(self) -> RecordKey {

@@ -17,6 +17,8 @@ const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 /// A counter stays locked for this long after the attempt that has filled it.
 const LOCK_MS: u64 = HOUR_MS;
+/// Marks that a counter remembers, the newest ones.
+const MARKS_MAX: usize = 64;
 
 /// So many attempts within a window lock a counter.
 #[derive(Debug, Clone, Copy)]
@@ -29,7 +31,7 @@ pub(crate) struct Limit {
 /// Wrong passwords for one address from one client.
 pub(crate) const FAILURES: Limit =
     Limit { policy: "failed_sign_ins", most: 5, window_ms: 5 * MINUTE_MS };
-/// Passwords that were right in one tenant of an address and wrong in another.
+/// Different passwords that were right in one tenant of an address and wrong in another.
 pub(crate) const PARTIAL_MATCHES: Limit = Limit { policy: "partial_matches", ..FAILURES };
 /// Mails with links for one address.
 pub(crate) const RESETS: Limit = Limit { policy: "password_resets", most: 5, window_ms: HOUR_MS };
@@ -46,7 +48,7 @@ pub(crate) struct Counter {
 /// The effect of an attempt on a counter.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Attempt<'a> {
-    /// It counts. The counter remembers these tenants of the last attempt.
+    /// It counts, unless it has marks and the counter knows them all. The counter remembers them.
     Counted(&'a [String]),
     /// It does not count, but must come before the lock.
     Passed,
@@ -58,7 +60,7 @@ pub(crate) struct Attempts {
     key: RecordKey,
     times: Vec<Time>,
     ends_at: Time,
-    pub(crate) tenants: Vec<String>,
+    pub(crate) marks: Vec<String>,
 }
 
 impl Collection for Attempts {
@@ -78,6 +80,10 @@ impl Collection for Attempts {
 impl Attempts {
     fn is_locked(&self, limit: Limit, now: Time) -> bool {
         self.times.len() >= limit.most && now < self.ends_at
+    }
+
+    fn knows(&self, marks: &[String]) -> bool {
+        !marks.is_empty() && marks.iter().all(|mark| self.marks.contains(mark))
     }
 
     fn count(&mut self, limit: Limit, now: Time) {
@@ -127,9 +133,11 @@ impl Counter {
                 return Ok(Some(attempts));
             }
             match attempt {
-                Attempt::Counted(tenants) => {
+                Attempt::Counted(marks) if attempts.knows(marks) => return Ok(None),
+                Attempt::Counted(marks) => {
                     attempts.count(self.limit, now);
-                    attempts.tenants = tenants.to_vec();
+                    attempts.marks.splice(..0, marks.iter().cloned());
+                    attempts.marks.truncate(MARKS_MAX);
                 }
                 Attempt::Passed if version == 0 => return Ok(None),
                 Attempt::Passed => {}

@@ -1,17 +1,18 @@
 //! The tenants in which a mail address has a user, for requests that name no tenant.
 //!
-//! Invariants: an entry is written before its user, and is only a hint; the tenant's own index decides. A new entry
+//! Invariants: an entry is written after its tenant and before its user, and is only a hint; the tenant's own index decides. A new entry
 //! never displaces that of a user, so no tenant can hide the account of a person in another one.
 
 use actors::clock;
 use protocol::records::{Check, Collection, RecordId, RecordKey, Transaction, Write};
-use protocol::{TenantId, Time};
+use protocol::{Name, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use tracing::debug;
 use web::app::App;
-use web::error::Problem;
+use web::error::{Code, Problem};
 use web::optimistic::{ATTEMPTS_MAX, contended, replacing};
 use web::records::internal;
+use web::{domains, reads};
 
 use crate::accounts::{Account, AddressKey};
 
@@ -43,13 +44,36 @@ impl Collection for Tenants {
     }
 }
 
+/// A tenant as a person names it.
+#[derive(Debug)]
+pub(crate) enum NamedTenant {
+    Id(TenantId),
+    Domain(Name),
+}
+
+impl NamedTenant {
+    pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
+        let by_id = TenantId::parse(text).map(Self::Id).ok();
+        let named = by_id.or_else(|| domains::parse(text).map(Self::Domain).ok());
+        named.ok_or("must be the id or the domain of a tenant")
+    }
+
+    async fn find(&self, app: &App) -> Result<Option<TenantId>, Problem> {
+        match self {
+            Self::Id(id) => Ok(Some(*id)),
+            Self::Domain(domain) => domains::find(app, domain.as_str()).await,
+        }
+    }
+}
+
 /// The accounts of an address: that in the named tenant, or else those that the directory lists.
 pub(crate) async fn accounts(
     app: &App,
     address: AddressKey,
-    named: Option<TenantId>,
+    named: Option<&NamedTenant>,
 ) -> Result<Vec<Account>, Problem> {
-    if let Some(tenant) = named {
+    if let Some(named) = named {
+        let Some(tenant) = Box::pin(named.find(app)).await? else { return Ok(Vec::new()) };
         return Ok(Vec::from_iter(Account::with_address(app, tenant, address).await?));
     }
     let mut listing = Listing::read(app, address).await?;
@@ -80,6 +104,27 @@ pub(crate) async fn add(app: &App, address: AddressKey, tenant: TenantId) -> Res
         }
     }
     Err(contended())
+}
+
+/// Lists the tenant of an account that exists, if the directory was full at its creation or a backup has missed the
+/// entry. A failure leaves this to the next sign-in.
+pub(crate) async fn repair(app: &App, address: AddressKey, tenant: TenantId) {
+    let repaired = async {
+        let entries = Listing::read(app, address).await?.tenants.entries;
+        let is_listed = entries.iter().any(|entry| entry.tenant == tenant.to_string());
+        if is_listed { Ok(()) } else { add(app, address, tenant).await }
+    };
+    if let Err(problem) = repaired.await {
+        debug!(%tenant, reason = problem.message(), "an account stays unlisted in the directory");
+    }
+}
+
+async fn exists(app: &App, tenant: TenantId) -> Result<bool, Problem> {
+    match app.fetch(reads::tenant(tenant)).await {
+        Ok(_) => Ok(true),
+        Err(problem) if problem.code() == Code::NotFound => Ok(false),
+        Err(problem) => Err(problem),
+    }
 }
 
 /// The record of an address as it was read.
@@ -116,7 +161,8 @@ impl Listing {
         for entry in std::mem::take(&mut self.tenants.entries) {
             let tenant = TenantId::parse(&entry.tenant).map_err(internal)?;
             let account = Account::with_address(app, tenant, self.address).await?;
-            if account.is_some() || clock::wall().ms_since(entry.written_at) < GRACE_MS {
+            let is_recent = clock::wall().ms_since(entry.written_at) < GRACE_MS;
+            if account.is_some() || (is_recent && exists(app, tenant).await?) {
                 self.tenants.entries.push(entry);
             }
             accounts.extend(account);

@@ -104,7 +104,8 @@ impl Guess {
     }
 
     /// A tenant could give the address each guess as its password, and learn from a 409 that another tenant has it too,
-    /// without ever failing. So after five such sign-ins only the tenants of the last one can match.
+    /// without ever failing. So after five such passwords only those can match, and a person with two passwords never
+    /// fills the counter.
     async fn limit_partial_matches(
         &self,
         app: &App,
@@ -112,11 +113,14 @@ impl Guess {
         tried: usize,
     ) -> Result<(), Problem> {
         let counter = Counter::new(app, PARTIAL_MATCHES, &[&self.address.0.0, &self.client.0])?;
-        let tenants: Vec<_> = matched.iter().map(|account| account.tenant.to_string()).collect();
+        let mark = |account: &Account| {
+            Digest::of(account.user.password_hash.as_deref().unwrap_or_default()).to_string()
+        };
+        let marks: Vec<_> = matched.iter().map(mark).collect();
         let is_partial = matched.len() < tried;
-        let attempt = if is_partial { Attempt::Counted(&tenants) } else { Attempt::Passed };
+        let attempt = if is_partial { Attempt::Counted(&marks) } else { Attempt::Passed };
         if let Some(locked) = counter.record(app, attempt).await? {
-            matched.retain(|account| locked.tenants.contains(&account.tenant.to_string()));
+            matched.retain(|account| locked.marks.contains(&mark(account)));
         }
         Ok(())
     }

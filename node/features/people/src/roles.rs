@@ -7,17 +7,17 @@ use api::records::DeletedRecord;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
+use protocol::TenantId;
 use protocol::keys::{Scope, Scopes};
 use protocol::people::{FixedRole, Role, User};
 use protocol::records::{
     Check, Collection, IndexEntry, Query, Record, RecordId, RecordKey, Transaction, Write,
 };
 use protocol::versions::ProtocolRange;
-use protocol::{Refusal, TenantId};
 use serde::{Deserialize, Serialize};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
-use web::app::{App, refused};
+use web::app::App;
 use web::auth::users::role_scopes;
 use web::auth::{Caller, KEYS_READ, KEYS_WRITE};
 use web::error::{Code, Problem};
@@ -128,7 +128,8 @@ async fn put(
         let version = changeable(&app, &caller, &role.name).await?;
         Ok((replacing(&role, version)?, ()))
     };
-    let terms = (StatusCode::OK, Cost::Units(0));
+    let before = role_scopes(&app, caller.tenant, &role.name).await?;
+    let terms = (StatusCode::OK, cost_of_change(before, Some(role.scopes)));
     let (written, ()) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
     Ok(written.respond(StatusCode::OK, &shown(role.name.as_str(), role.scopes)))
 }
@@ -189,8 +190,20 @@ pub(crate) async fn check_within<const S: u8>(
     check_covers(caller, role_scopes(app, caller.tenant, &user.role).await?.unwrap_or_default())
 }
 
-fn check_covers<const S: u8>(caller: &Caller<S>, scopes: Scopes) -> Result<(), Problem> {
-    if caller.scopes().covers(scopes) { Ok(()) } else { Err(refused(Refusal::ScopesExceeded)) }
+/// A change that only takes scopes away is a revocation, which no limit refuses.
+pub(crate) fn cost_of_change(before: Option<Scopes>, after: Option<Scopes>) -> Cost {
+    let is_revocation =
+        before.zip(after).is_some_and(|(before, after)| before != after && before.covers(after));
+    if is_revocation { Cost::Free } else { Cost::Units(0) }
+}
+
+/// 403 if the caller lacks one of the scopes.
+pub(crate) fn check_covers<const S: u8>(caller: &Caller<S>, scopes: Scopes) -> Result<(), Problem> {
+    let Some(scope) = scopes.iter().find(|&scope| !caller.scopes().has(scope)) else {
+        return Ok(());
+    };
+    let detail = format!("the role has the scope {}, which the caller lacks", scope.name());
+    Err(Problem::new(Code::ScopeMissing).detail(detail))
 }
 
 /// The version of a role that the caller may change; 0 if there is none.

@@ -87,7 +87,6 @@ async fn create(app: App, body: SecretBody<SignUp>, hash: String) -> Result<Resp
     let mut admin = User::new(users::default_name(), role, rand::random());
     admin.email = Some(email);
     admin.password_hash = Some(hash);
-    Box::pin(directory::add(&app, address, id)).await?;
 
     let FirstKey { api_key, key } = FirstKey::new(&app, id)?;
     let built_in = BuiltInPlan::Trial.plan();
@@ -127,6 +126,7 @@ async fn add_admin(
     admin: &User,
     address: AddressKey,
 ) -> Result<CommittedWrite, Problem> {
+    Box::pin(directory::add(app, address, tenant.id)).await?;
     let mut transaction = users::insertion(admin, address)?;
     if app.feature::<Settings>()?.has_mail {
         transaction.writes.push(mail::send(app, tenant.id, &mail::welcome(app, tenant, admin)?)?);

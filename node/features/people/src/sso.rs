@@ -1,4 +1,4 @@
-//! Single sign-on by OpenID Connect: the identity provider of a tenant, and the code flow that ends in a session.
+//! Single sign-on by OIDC: the identity provider of a tenant, and the code flow that ends in a session.
 
 mod calls;
 mod discovery;

@@ -12,13 +12,14 @@ use protocol::records::{Check, RecordId, RecordKey, Transaction, Write};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
+use web::auth::users::role_scopes;
 use web::auth::{Caller, KEYS_READ, KEYS_WRITE};
 use web::conditions::{Conditions, tagged};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
-use web::optimistic::{ATTEMPTS_MAX, Cost, contended};
+use web::optimistic::{ATTEMPTS_MAX, contended};
 use web::query::{NoQuery, Page, Query, Read, Segments};
 use web::records::internal;
 
@@ -123,7 +124,12 @@ async fn put(
         roles::give(&app, &caller, &role, &mut transaction).await?;
         Ok((transaction, user))
     };
-    let terms = (StatusCode::OK, Cost::Units(0));
+    let before = match app.find::<User>(caller.tenant, name.clone()).await? {
+        Some((user, _)) => role_scopes(&app, caller.tenant, &user.role).await?,
+        None => None,
+    };
+    let after = role_scopes(&app, caller.tenant, &role).await?;
+    let terms = (StatusCode::OK, roles::cost_of_change(before, after));
     let (written, user) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
     let shown = user.show(written.versioned()?);
     Ok(tagged(written.respond(StatusCode::OK, &shown), shown.versioned.version))

@@ -21,6 +21,7 @@ use web::reads;
 
 use crate::accounts::{ADDRESS_BYTES_MAX, Account, AddressKey};
 use crate::attempts::{Attempt, Counter, RESETS};
+use crate::directory::NamedTenant;
 use crate::hashing::Password;
 use crate::secret_body::{BODY_BYTES_MAX, SecretBody};
 use crate::settings::Settings;
@@ -31,7 +32,7 @@ use crate::{anonymous, directory, gate, mail, sessions};
 #[derive(Debug)]
 pub(super) struct RequestReset {
     email: String,
-    tenant: Option<TenantId>,
+    tenant: Option<NamedTenant>,
 }
 
 /// Body of `POST /v1/password-resets/confirm`.
@@ -49,7 +50,8 @@ impl FromShape for RequestReset {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let email = object.required("email", |email| email.text(1..=ADDRESS_BYTES_MAX));
         let tenant = object.optional("tenant", |tenant| {
-            tenant.about("Only the account in this tenant gets a link").parsed(TenantId::parse)
+            let about = "The id or the domain of the only tenant that gets a link";
+            tenant.about(about).example("example.com").parsed(NamedTenant::parse)
         });
         Some(Self { email: email?, tenant })
     }
@@ -97,18 +99,18 @@ pub(super) async fn request(
 async fn send_links(app: &App, context: &Context, wanted: &RequestReset) -> Result<(), Problem> {
     let address = AddressKey::of(app, &wanted.email)?;
     let mut accounts = Vec::new();
-    for Account { tenant, user, .. } in directory::accounts(app, address, wanted.tenant).await? {
+    for Account { tenant, user, .. } in
+        directory::accounts(app, address, wanted.tenant.as_ref()).await?
+    {
         match app.fetch(reads::tenant(tenant)).await {
             Ok(fetched) => accounts.push((fetched.value.0, user)),
             Err(problem) if problem.code() == Code::NotFound => {}
             Err(problem) => return Err(problem),
         }
     }
-    if accounts.is_empty() {
-        return Ok(());
-    }
+    let Some((first, _)) = accounts.first() else { return Ok(()) };
     // Each named tenant has its own counter, so that mails without a link for another tenant cannot use up its limit.
-    let named = wanted.tenant.unwrap_or(TenantId::CLUSTER).0.to_be_bytes();
+    let named = wanted.tenant.as_ref().map_or(TenantId::CLUSTER, |_| first.id).0.to_be_bytes();
     let counter = Counter::new(app, RESETS, &[&address.0.0, &named])?;
     if counter.record(app, Attempt::Counted(&[])).await?.is_some() {
         return Ok(());

@@ -1,12 +1,12 @@
 //! Signing in with a password, and the two reads that a client needs before it has a credential.
 
 use api::people::{SessionTokens, SignInOptions, TokenKey, TokenKeys};
+use api::whoami::TenantOfKey;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::http::header::CACHE_CONTROL;
 use axum::response::{IntoResponse as _, Response};
-use protocol::TenantId;
 use protocol::people::{SignInMethod, User};
 use protocol::records::{Check, RecordId, Transaction};
 use web::app::App;
@@ -18,9 +18,10 @@ use web::json::{FromShape, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::optimistic::{ATTEMPTS_MAX, contended};
 use web::query::NoQuery;
+use web::reads;
 
 use crate::accounts::{ADDRESS_BYTES_MAX, Account, AddressKey};
-use crate::directory;
+use crate::directory::{self, NamedTenant};
 use crate::gate::Guess;
 use crate::hashing::Password;
 use crate::secret_body::{BODY_BYTES_MAX, SecretBody};
@@ -31,7 +32,7 @@ use crate::settings::Settings;
 pub(super) struct SignIn {
     email: String,
     password: Password,
-    tenant: Option<TenantId>,
+    tenant: Option<NamedTenant>,
 }
 
 request_schemas!(SignIn = "CreateSession");
@@ -43,7 +44,8 @@ impl FromShape for SignIn {
         let email = object.required("email", |email| email.text(1..=ADDRESS_BYTES_MAX));
         let password = object.required("password", Password::given);
         let tenant = object.optional("tenant", |tenant| {
-            tenant.about("Needed if the password fits in several tenants").parsed(TenantId::parse)
+            let about = "The id or the domain; needed if the password fits in several tenants";
+            tenant.about(about).example("example.com").parsed(NamedTenant::parse)
         });
         Some(Self { email: email?, password: password?, tenant })
     }
@@ -66,14 +68,21 @@ pub(super) async fn create(
     let SignIn { email, password, tenant } = body.value;
     let address = AddressKey::of(&app, &email)?;
     let guess = Guess::begin(&app, &body.context, address).await?;
-    let accounts = Box::pin(directory::accounts(&app, address, tenant)).await?;
+    let accounts = Box::pin(directory::accounts(&app, address, tenant.as_ref())).await?;
     let mut matched = Box::pin(guess.judge(&app, &password, accounts)).await?;
     if matched.len() > 1 {
-        let tenants = matched.iter().map(|account| account.tenant.to_string()).collect();
+        let mut tenants = Vec::new();
+        for account in matched {
+            let (stored, _) = app.fetch(reads::tenant(account.tenant)).await?.value;
+            tenants.push(TenantOfKey { id: stored.id.to_string(), name: stored.name.to_string() });
+        }
         let detail = "the password fits in several tenants: name one of `tenants` as `tenant`";
         return Err(Problem::new(Code::Conflict).detail(detail).tenants(tenants));
     }
     let account = matched.pop().ok_or_else(Problem::unauthenticated)?;
+    if tenant.is_some() {
+        Box::pin(directory::repair(&app, address, account.tenant)).await;
+    }
     let tokens = Box::pin(enter(&app, &body.context, account)).await?;
     Ok((StatusCode::CREATED, Json(tokens)).into_response())
 }

@@ -1,4 +1,4 @@
-//! Reads the endpoints and keys of a provider from its discovery document (OpenID Connect Discovery 1.0).
+//! Reads the endpoints and keys of a provider from its discovery document (OIDC Discovery 1.0).
 
 use actors::outbound::{self, Outbound, OutboundError, Request};
 use oauth2::AuthType;

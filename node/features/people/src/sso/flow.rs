@@ -11,7 +11,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
 use protocol::TenantId;
 use protocol::versions::ProtocolRange;
-use url::form_urlencoded;
+use url::{Url, form_urlencoded};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
@@ -19,6 +19,7 @@ use web::context::Context;
 use web::error::{Code, Problem};
 use web::openapi::ProblemResponse;
 use web::query::{FromQuery, NoQuery, Parameters, Query, Segments};
+use web::records::internal;
 use web::served::NotInLog;
 
 use super::calls::ProviderCalls;
@@ -84,7 +85,7 @@ async fn start(
         Err(problem) if accepts(&headers, "text/html") => {
             let is_unknown = problem.code() == Code::NotFound;
             let error = if is_unknown { NO_PROVIDER } else { problem.message() };
-            Ok(to_console(&[("error", error)]))
+            to_console(&app, &[("error", error)])
         }
         begun => begun,
     }
@@ -111,7 +112,7 @@ async fn callback(
     let Finished { tokens, cookie } = match finished {
         Ok(finished) => finished,
         Err(problem) => {
-            let mut response = to_console(&[("error", problem.message())]);
+            let mut response = to_console(&app, &[("error", problem.message())])?;
             // The audit would take a redirect for a success.
             response.extensions_mut().insert(problem.code());
             response.extensions_mut().insert(NotInLog);
@@ -123,7 +124,7 @@ async fn callback(
     if !has_cookie(&headers, &cookie) {
         fields.push(("confirm", "1"));
     }
-    Ok(to_console(&fields))
+    to_console(&app, &fields)
 }
 
 async fn begin(app: &App, context: &Context, named: &str) -> Result<Response, Problem> {
@@ -147,8 +148,9 @@ async fn begin(app: &App, context: &Context, named: &str) -> Result<Response, Pr
         CodeFlow { app, of: &of, discovered, sign_in, redirect_uri: redirect_uri(&public_url) };
     let secure = if public_url.starts_with("https:") { "; Secure" } else { "" };
     let cookie = format!(
-        "{COOKIE_NAME}={}; Path=/v1/sso; Max-Age={STATE_S}; HttpOnly; SameSite=Lax{secure}",
-        sign_in.cookie(&app.pepper()?)
+        "{COOKIE_NAME}={}; Path={}/v1/sso; Max-Age={STATE_S}; HttpOnly; SameSite=Lax{secure}",
+        sign_in.cookie(&app.pepper()?),
+        prefix(app)?
     );
     let headers = [(LOCATION, flow.authorization_url()?.into()), (SET_COOKIE, cookie)];
     Ok((StatusCode::FOUND, headers).into_response())
@@ -189,11 +191,17 @@ async fn finish(app: &App, context: &Context, callback: Callback) -> Result<Fini
 }
 
 /// A redirect to the console. The fields are in the fragment, which a browser sends to no server.
-fn to_console(fields: &[(&str, &str)]) -> Response {
+fn to_console(app: &App, fields: &[(&str, &str)]) -> Result<Response, Problem> {
     let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
-    let location = format!("/console/#/sso?{query}");
+    let location = format!("{}/console/#/sso?{query}", prefix(app)?);
     let headers = [(LOCATION, location.as_str()), (REFERRER_POLICY, "no-referrer")];
-    (StatusCode::SEE_OTHER, headers).into_response()
+    Ok((StatusCode::SEE_OTHER, headers).into_response())
+}
+
+/// The path below which a proxy serves the cluster; empty at the root.
+fn prefix(app: &App) -> Result<String, Problem> {
+    let url = Url::parse(&app.feature::<Settings>()?.public_url(app)?).map_err(internal)?;
+    Ok(url.path().trim_end_matches('/').to_owned())
 }
 
 fn accepts(headers: &HeaderMap, media_type: &str) -> bool {

@@ -1,4 +1,4 @@
-//! The claims of an ID token (OpenID Connect Core 1.0, section 3.1.3.7) and of a userinfo response.
+//! The claims of an ID token (OIDC Core 1.0, section 3.1.3.7) and of a userinfo response.
 
 use protocol::Time;
 use serde_json::Value;

@@ -9,11 +9,11 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
+use protocol::TenantId;
 use protocol::records::{RecordKey, Write};
-use protocol::{Refusal, TenantId};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
-use web::app::{App, refused};
+use web::app::App;
 use web::auth::users::role_scopes;
 use web::auth::{Caller, KEYS_READ, KEYS_WRITE};
 use web::conditions::{Conditions, tagged};
@@ -30,6 +30,7 @@ use super::calls::ProviderCalls;
 use super::discovery;
 use super::flow::redirect_uri;
 use super::provider::{Provider, TenantProvider, end_stale_sessions};
+use crate::roles;
 use crate::secret_body::SecretBody;
 use crate::settings::Settings;
 
@@ -130,6 +131,7 @@ async fn put(
     let sealed_secret = sealed.ok_or_else(|| internal(()))?;
     let provider = Provider { issuer, client_id, sealed_secret, roles, default_role };
     check_roles(&app, &caller, &provider).await?;
+    check_former(&app, &caller).await?;
     Box::pin(check_issuer(&app, tenant, &provider.issuer)).await?;
     let decide = || async {
         let former = TenantProvider::find(&app, tenant).await?;
@@ -162,6 +164,7 @@ async fn delete(
     idempotency: Idempotency,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    check_former(&app, &caller).await?;
     let deleted = app.delete_record(&caller, Provider::id(), &conditions, &write).await;
     // A 404 may answer the repetition of a request that was interrupted before the sessions had ended.
     if deleted.as_ref().err().is_none_or(|problem| problem.code() == Code::NotFound) {
@@ -188,9 +191,18 @@ async fn check_roles(
         let Some(scopes) = role_scopes(app, caller.tenant, role).await? else {
             return Err(Problem::invalid(pointer, "is not a role of this tenant"));
         };
-        if !caller.scopes().covers(scopes) {
-            return Err(refused(Refusal::ScopesExceeded));
-        }
+        roles::check_covers(caller, scopes)?;
+    }
+    Ok(())
+}
+
+/// Refuses a caller that lacks a scope which the current provider gives, because a change may end those sessions.
+async fn check_former(app: &App, caller: &Caller<KEYS_WRITE>) -> Result<(), Problem> {
+    let Some(former) = TenantProvider::find(app, caller.tenant).await? else { return Ok(()) };
+    let Provider { roles, default_role, .. } = former.provider;
+    for role in roles.into_values().chain(default_role).collect::<BTreeSet<_>>() {
+        let scopes = role_scopes(app, caller.tenant, &role).await?;
+        roles::check_covers(caller, scopes.unwrap_or_default())?;
     }
     Ok(())
 }

@@ -9,6 +9,7 @@ use protocol::documents::{DocumentRole, UserGrant};
 use protocol::people::{User, UserId};
 use protocol::records::{Record, RecordId, RecordKey};
 use web::app::App;
+use web::domains::folded_address;
 use web::error::{Code, Problem};
 use web::query::{Consistency, Order, PAGE_LIMIT_MAX};
 use web::reads;
@@ -59,13 +60,13 @@ pub(super) async fn resolve(
     let named = by_names(app, tenant, texts.clone()).await?;
     let others =
         texts.iter().zip(&named).filter(|(text, user)| user.is_none() && text.contains('@'));
-    let addresses = others.map(|(text, _)| text.to_lowercase()).collect();
+    let addresses = others.map(|(text, _)| folded_address(text)).collect();
     let addressed = by_addresses(app, tenant, addresses).await?;
     let mut seen = BTreeSet::new();
     let mut grantees = Vec::new();
     for (number, (text, user)) in texts.iter().zip(named).enumerate() {
         let wrong = |detail: &str| Problem::invalid(format!("/grants/{number}/user"), detail);
-        let user = match (user, addressed.get(&text.to_lowercase()).map(Vec::as_slice)) {
+        let user = match (user, addressed.get(&folded_address(text)).map(Vec::as_slice)) {
             (Some(user), _) => user,
             (None, Some([only])) => only.clone(),
             (None, Some(_)) => return Err(wrong("is the address of several users; give a name")),
@@ -97,7 +98,7 @@ async fn by_name(app: &App, tenant: TenantId, name: String) -> Result<Option<Gra
     }
 }
 
-/// The users of some addresses in lower case. An identity provider may give one address to several users, so all users
+/// The users of some folded addresses. An identity provider may give one address to several users, so all users
 /// are read, once for all addresses.
 async fn by_addresses(
     app: &App,
@@ -113,7 +114,7 @@ async fn by_addresses(
         for (id, record) in page.records {
             query.after = Some(id);
             let user = Grantee::of(&record)?;
-            let address = user.email.as_deref().map(str::to_lowercase);
+            let address = user.email.as_deref().map(folded_address);
             if let Some(address) = address.filter(|address| addresses.contains(address)) {
                 found.entry(address).or_default().push(user);
             }
