@@ -379,11 +379,6 @@ class ClusterApi(Resource):
         call = Call("POST", "/admin/v1/keys", body=given(body), key=idempotency_key or new_key())
         return self._client.json(NewOperatorKey, call)
 
-    def operator_keys_get(self, id: int, /) -> OperatorKey:
-        """One operator key."""
-        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
-        return self._client.json(OperatorKey, call)
-
     def operator_keys_revoke(
         self,
         id: int,
@@ -394,6 +389,11 @@ class ClusterApi(Resource):
         """Revoke an operator key; the last one that has all rights and does not expire stays."""
         call = Call("DELETE", f"/admin/v1/keys/{segment(id)}", key=idempotency_key or new_key())
         return self._client.json(KeyDeleted, call)
+
+    def operator_keys_get(self, id: int, /) -> OperatorKey:
+        """One operator key."""
+        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
+        return self._client.json(OperatorKey, call)
 
     def nodes_drain(self, id: str, /, *, idempotency_key: str | None = None) -> NodeChange:
         """Drain a node: move leadership and new work away from it; its replicas stay."""
@@ -490,11 +490,6 @@ class ClusterApi(Resource):
 
 
 class ConversationsApi(Resource):
-    def get(self, name: str, /) -> Pages[ConversationTurn]:
-        """The last ten turns of a conversation."""
-        call = Call("GET", f"/v1/conversations/{segment(name)}")
-        return Pages(self._client, ConversationTurn, call)
-
     def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
         """Delete a conversation."""
         call = Call(
@@ -504,12 +499,34 @@ class ConversationsApi(Resource):
         )
         return self._client.json(DeletedRecord, call)
 
+    def get(self, name: str, /) -> Pages[ConversationTurn]:
+        """The last ten turns of a conversation."""
+        call = Call("GET", f"/v1/conversations/{segment(name)}")
+        return Pages(self._client, ConversationTurn, call)
+
 
 class DatasetsApi(Resource):
     def list(self, **query: Unpack[DatasetsListQuery]) -> Pages[Dataset]:
         """Data sets of the tenant, by name."""
         call = Call("GET", "/v1/datasets", query=query)
         return Pages(self._client, Dataset, call)
+
+    def delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a data set; its jobs stay."""
+        call = Call(
+            "DELETE",
+            f"/v1/datasets/{segment(name)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(DeletedRecord, call)
 
     def get(self, name: str, /, **query: Unpack[ReadQuery]) -> Dataset:
         """One data set."""
@@ -534,23 +551,6 @@ class DatasetsApi(Resource):
             if_match=if_match,
         )
         return self._client.json(Dataset, call)
-
-    def delete(
-        self,
-        name: str,
-        /,
-        *,
-        idempotency_key: str | None = None,
-        if_match: int | None = None,
-    ) -> DeletedRecord:
-        """Delete a data set; its jobs stay."""
-        call = Call(
-            "DELETE",
-            f"/v1/datasets/{segment(name)}",
-            key=idempotency_key or new_key(),
-            if_match=if_match,
-        )
-        return self._client.json(DeletedRecord, call)
 
 
 class DocumentsApi(Resource):
@@ -604,11 +604,6 @@ class DocumentsApi(Resource):
         call = Call("GET", "/v1/documents/search", query=query)
         return Pages(self._client, Occurrence, call)
 
-    def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
-        """One document."""
-        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
-        return self._client.json(StoredDocument, call)
-
     def delete(
         self,
         id: str,
@@ -625,6 +620,11 @@ class DocumentsApi(Resource):
             if_match=if_match,
         )
         return self._client.json(DeletedRecord, call)
+
+    def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
+        """One document."""
+        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
+        return self._client.json(StoredDocument, call)
 
     def update(
         self,
@@ -775,6 +775,15 @@ class FeedbackApi(Resource):
         call = Call("GET", "/v1/answers/feedback", query=query)
         return Pages(self._client, Feedback, call)
 
+    def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete the feedback on an answer."""
+        call = Call(
+            "DELETE",
+            f"/v1/answers/{segment(id)}/feedback",
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(DeletedRecord, call)
+
     def create(
         self,
         id: str,
@@ -792,15 +801,6 @@ class FeedbackApi(Resource):
         )
         return self._client.json(Feedback, call)
 
-    def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete the feedback on an answer."""
-        call = Call(
-            "DELETE",
-            f"/v1/answers/{segment(id)}/feedback",
-            key=idempotency_key or new_key(),
-        )
-        return self._client.json(DeletedRecord, call)
-
 
 class FlagsApi(Resource):
     def config(self, **query: Unpack[ReadQuery]) -> TenantConfig:
@@ -815,6 +815,21 @@ class FlagsApi(Resource):
 
 
 class IdentityProviderApi(Resource):
+    def delete(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete the identity provider, and end the sessions that began through it."""
+        call = Call(
+            "DELETE",
+            "/v1/identity-provider",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(DeletedRecord, call)
+
     def get(self, **query: Unpack[ReadQuery]) -> IdentityProvider:
         """The identity provider of the tenant."""
         call = Call("GET", "/v1/identity-provider", query=query)
@@ -836,21 +851,6 @@ class IdentityProviderApi(Resource):
             if_match=if_match,
         )
         return self._client.json(IdentityProvider, call)
-
-    def delete(
-        self,
-        *,
-        idempotency_key: str | None = None,
-        if_match: int | None = None,
-    ) -> DeletedRecord:
-        """Delete the identity provider, and end the sessions that began through it."""
-        call = Call(
-            "DELETE",
-            "/v1/identity-provider",
-            key=idempotency_key or new_key(),
-            if_match=if_match,
-        )
-        return self._client.json(DeletedRecord, call)
 
 
 class IndexesApi(Resource):
@@ -896,15 +896,15 @@ class JobsApi(JobHelpers):
         call = Call("POST", "/v1/jobs", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Submitted, call)
 
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Job:
-        """One job."""
-        call = Call("GET", f"/v1/jobs/{segment(id)}", query=query)
-        return self._client.json(Job, call)
-
     def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
         """Delete a job that has ended, with its documents and results."""
         call = Call("DELETE", f"/v1/jobs/{segment(id)}", key=idempotency_key or new_key())
         return self._client.json(DeletedRecord, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Job:
+        """One job."""
+        call = Call("GET", f"/v1/jobs/{segment(id)}", query=query)
+        return self._client.json(Job, call)
 
     def cancel(self, id: str, /, *, idempotency_key: str | None = None) -> Job:
         """Cancel a job; documents without a result are not billed."""
@@ -998,15 +998,15 @@ class KeysApi(Resource):
         call = Call("GET", "/v1/keys/usage", query=query)
         return self._client.json(KeyUsage, call)
 
-    def get(self, id: int, /, **query: Unpack[ReadQuery]) -> Key:
-        """One key."""
-        call = Call("GET", f"/v1/keys/{segment(id)}", query=query)
-        return self._client.json(Key, call)
-
     def revoke(self, id: int, /, *, idempotency_key: str | None = None) -> KeyDeleted:
         """Revoke a key."""
         call = Call("DELETE", f"/v1/keys/{segment(id)}", key=idempotency_key or new_key())
         return self._client.json(KeyDeleted, call)
+
+    def get(self, id: int, /, **query: Unpack[ReadQuery]) -> Key:
+        """One key."""
+        call = Call("GET", f"/v1/keys/{segment(id)}", query=query)
+        return self._client.json(Key, call)
 
     def rotate(
         self,
@@ -1358,6 +1358,11 @@ class RolesApi(Resource):
         call = Call("GET", "/v1/roles")
         return Pages(self._client, Role, call)
 
+    def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a role that no user has."""
+        call = Call("DELETE", f"/v1/roles/{segment(name)}", key=idempotency_key or new_key())
+        return self._client.json(DeletedRecord, call)
+
     def get(self, name: str, /) -> Role:
         """One role."""
         call = Call("GET", f"/v1/roles/{segment(name)}")
@@ -1379,11 +1384,6 @@ class RolesApi(Resource):
             key=idempotency_key or new_key(),
         )
         return self._client.json(Role, call)
-
-    def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete a role that no user has."""
-        call = Call("DELETE", f"/v1/roles/{segment(name)}", key=idempotency_key or new_key())
-        return self._client.json(DeletedRecord, call)
 
 
 class ScanApi(Resource):
@@ -1464,11 +1464,6 @@ class SchedulesApi(Resource):
         call = Call("POST", "/v1/schedules", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Schedule, call)
 
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
-        """One schedule."""
-        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
-        return self._client.json(Schedule, call)
-
     def delete(
         self,
         id: str,
@@ -1485,6 +1480,11 @@ class SchedulesApi(Resource):
             if_match=if_match,
         )
         return self._client.json(DeletedRecord, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
+        """One schedule."""
+        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
+        return self._client.json(Schedule, call)
 
     def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Schedule:
         """Pause a schedule."""
@@ -1568,11 +1568,6 @@ class SourcesApi(Resource):
         call = Call("GET", "/v1/sources", query=query)
         return Pages(self._client, AnalysisSource, call)
 
-    def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
-        """The baselines of a source."""
-        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
-        return self._client.json(AnalysisSource, call)
-
     def delete(
         self,
         name: str,
@@ -1589,6 +1584,11 @@ class SourcesApi(Resource):
             if_match=if_match,
         )
         return self._client.json(DeletedRecord, call)
+
+    def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
+        """The baselines of a source."""
+        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
+        return self._client.json(AnalysisSource, call)
 
 
 class TenantsApi(Resource):
@@ -1607,11 +1607,6 @@ class TenantsApi(Resource):
         call = Call("POST", "/v1/tenants", body=given(body), key=idempotency_key or new_key())
         return self._client.json(NewTenant, call)
 
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
-        """One tenant."""
-        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
-        return self._client.json(Tenant, call)
-
     def delete(
         self,
         id: str,
@@ -1628,6 +1623,11 @@ class TenantsApi(Resource):
             if_match=if_match,
         )
         return self._client.json(TenantDeleted, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
+        """One tenant."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
+        return self._client.json(Tenant, call)
 
     def update(
         self,
@@ -1701,6 +1701,24 @@ class TenantsApi(Resource):
         call = Call("GET", f"/v1/tenants/{segment(id)}/features", query=query)
         return Pages(self._client, Flag, call)
 
+    def delete_flag(
+        self,
+        id: str,
+        flag: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a flag of a tenant; its history stays."""
+        call = Call(
+            "DELETE",
+            f"/v1/tenants/{segment(id)}/features/{segment(flag)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(DeletedRecord, call)
+
     def flag(self, id: str, flag: str, /, **query: Unpack[ReadQuery]) -> Flag:
         """One flag of a tenant."""
         call = Call("GET", f"/v1/tenants/{segment(id)}/features/{segment(flag)}", query=query)
@@ -1725,24 +1743,6 @@ class TenantsApi(Resource):
             if_match=if_match,
         )
         return self._client.json(Flag, call)
-
-    def delete_flag(
-        self,
-        id: str,
-        flag: str,
-        /,
-        *,
-        idempotency_key: str | None = None,
-        if_match: int | None = None,
-    ) -> DeletedRecord:
-        """Delete a flag of a tenant; its history stays."""
-        call = Call(
-            "DELETE",
-            f"/v1/tenants/{segment(id)}/features/{segment(flag)}",
-            key=idempotency_key or new_key(),
-            if_match=if_match,
-        )
-        return self._client.json(DeletedRecord, call)
 
     def flag_versions(
         self,
@@ -1835,11 +1835,6 @@ class UploadsApi(UploadHelpers):
         call = Call("POST", "/v1/uploads", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Upload, call)
 
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
-        """One file."""
-        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
-        return self._client.json(UploadedFile, call)
-
     def delete(
         self,
         id: str,
@@ -1856,6 +1851,11 @@ class UploadsApi(UploadHelpers):
             if_match=if_match,
         )
         return self._client.json(DeletedRecord, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
+        """One file."""
+        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
+        return self._client.json(UploadedFile, call)
 
     def complete(self, id: str, /, *, idempotency_key: str | None = None) -> UploadedFile:
         """Complete a file, so that its content no longer changes."""
@@ -1891,6 +1891,11 @@ class UsersApi(Resource):
         call = Call("POST", "/v1/users", body=given(body), key=idempotency_key or new_key())
         return self._client.json(User, call)
 
+    def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a user; the sessions and tokens end at once."""
+        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
+        return self._client.json(DeletedRecord, call)
+
     def get(self, name: str, /, **query: Unpack[ReadQuery]) -> User:
         """One user."""
         call = Call("GET", f"/v1/users/{segment(name)}", query=query)
@@ -1914,11 +1919,6 @@ class UsersApi(Resource):
             if_match=if_match,
         )
         return self._client.json(User, call)
-
-    def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete a user; the sessions and tokens end at once."""
-        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
-        return self._client.json(DeletedRecord, call)
 
     def create_token(
         self,
@@ -1954,11 +1954,6 @@ class WatchesApi(Resource):
         call = Call("POST", "/v1/watches", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Watch, call)
 
-    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
-        """One watch."""
-        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
-        return self._client.json(Watch, call)
-
     def delete(
         self,
         id: str,
@@ -1975,6 +1970,11 @@ class WatchesApi(Resource):
             if_match=if_match,
         )
         return self._client.json(DeletedRecord, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
+        """One watch."""
+        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
+        return self._client.json(Watch, call)
 
     def events(self, id: str, /, **query: Unpack[ListQuery]) -> Pages[WatchEvent]:
         """The last 100 events of a watch."""
@@ -2023,11 +2023,6 @@ class WebhooksApi(Resource):
         )
         return self._client.json(WebhookDelivery, call)
 
-    def get(self, id: str | int, /, **query: Unpack[ReadQuery]) -> Webhook:
-        """One webhook."""
-        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
-        return self._client.json(Webhook, call)
-
     def delete(
         self,
         id: str | int,
@@ -2044,6 +2039,11 @@ class WebhooksApi(Resource):
             if_match=if_match,
         )
         return self._client.json(DeletedWebhook, call)
+
+    def get(self, id: str | int, /, **query: Unpack[ReadQuery]) -> Webhook:
+        """One webhook."""
+        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
+        return self._client.json(Webhook, call)
 
     def deliveries(
         self,

@@ -379,11 +379,6 @@ class AsyncClusterApi(AsyncResource):
         call = Call("POST", "/admin/v1/keys", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(NewOperatorKey, call)
 
-    async def operator_keys_get(self, id: int, /) -> OperatorKey:
-        """One operator key."""
-        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
-        return await self._client.json(OperatorKey, call)
-
     async def operator_keys_revoke(
         self,
         id: int,
@@ -394,6 +389,11 @@ class AsyncClusterApi(AsyncResource):
         """Revoke an operator key; the last one that has all rights and does not expire stays."""
         call = Call("DELETE", f"/admin/v1/keys/{segment(id)}", key=idempotency_key or new_key())
         return await self._client.json(KeyDeleted, call)
+
+    async def operator_keys_get(self, id: int, /) -> OperatorKey:
+        """One operator key."""
+        call = Call("GET", f"/admin/v1/keys/{segment(id)}")
+        return await self._client.json(OperatorKey, call)
 
     async def nodes_drain(self, id: str, /, *, idempotency_key: str | None = None) -> NodeChange:
         """Drain a node: move leadership and new work away from it; its replicas stay."""
@@ -490,11 +490,6 @@ class AsyncClusterApi(AsyncResource):
 
 
 class AsyncConversationsApi(AsyncResource):
-    def get(self, name: str, /) -> AsyncPages[ConversationTurn]:
-        """The last ten turns of a conversation."""
-        call = Call("GET", f"/v1/conversations/{segment(name)}")
-        return AsyncPages(self._client, ConversationTurn, call)
-
     async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
         """Delete a conversation."""
         call = Call(
@@ -504,12 +499,34 @@ class AsyncConversationsApi(AsyncResource):
         )
         return await self._client.json(DeletedRecord, call)
 
+    def get(self, name: str, /) -> AsyncPages[ConversationTurn]:
+        """The last ten turns of a conversation."""
+        call = Call("GET", f"/v1/conversations/{segment(name)}")
+        return AsyncPages(self._client, ConversationTurn, call)
+
 
 class AsyncDatasetsApi(AsyncResource):
     def list(self, **query: Unpack[DatasetsListQuery]) -> AsyncPages[Dataset]:
         """Data sets of the tenant, by name."""
         call = Call("GET", "/v1/datasets", query=query)
         return AsyncPages(self._client, Dataset, call)
+
+    async def delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a data set; its jobs stay."""
+        call = Call(
+            "DELETE",
+            f"/v1/datasets/{segment(name)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
 
     async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> Dataset:
         """One data set."""
@@ -534,23 +551,6 @@ class AsyncDatasetsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(Dataset, call)
-
-    async def delete(
-        self,
-        name: str,
-        /,
-        *,
-        idempotency_key: str | None = None,
-        if_match: int | None = None,
-    ) -> DeletedRecord:
-        """Delete a data set; its jobs stay."""
-        call = Call(
-            "DELETE",
-            f"/v1/datasets/{segment(name)}",
-            key=idempotency_key or new_key(),
-            if_match=if_match,
-        )
-        return await self._client.json(DeletedRecord, call)
 
 
 class AsyncDocumentsApi(AsyncResource):
@@ -604,11 +604,6 @@ class AsyncDocumentsApi(AsyncResource):
         call = Call("GET", "/v1/documents/search", query=query)
         return AsyncPages(self._client, Occurrence, call)
 
-    async def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
-        """One document."""
-        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
-        return await self._client.json(StoredDocument, call)
-
     async def delete(
         self,
         id: str,
@@ -625,6 +620,11 @@ class AsyncDocumentsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
+
+    async def get(self, id: str, /, **query: Unpack[DocumentsGetQuery]) -> StoredDocument:
+        """One document."""
+        call = Call("GET", f"/v1/documents/{segment(id)}", query=query)
+        return await self._client.json(StoredDocument, call)
 
     async def update(
         self,
@@ -775,6 +775,15 @@ class AsyncFeedbackApi(AsyncResource):
         call = Call("GET", "/v1/answers/feedback", query=query)
         return AsyncPages(self._client, Feedback, call)
 
+    async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete the feedback on an answer."""
+        call = Call(
+            "DELETE",
+            f"/v1/answers/{segment(id)}/feedback",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(DeletedRecord, call)
+
     async def create(
         self,
         id: str,
@@ -792,15 +801,6 @@ class AsyncFeedbackApi(AsyncResource):
         )
         return await self._client.json(Feedback, call)
 
-    async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete the feedback on an answer."""
-        call = Call(
-            "DELETE",
-            f"/v1/answers/{segment(id)}/feedback",
-            key=idempotency_key or new_key(),
-        )
-        return await self._client.json(DeletedRecord, call)
-
 
 class AsyncFlagsApi(AsyncResource):
     async def config(self, **query: Unpack[ReadQuery]) -> TenantConfig:
@@ -815,6 +815,21 @@ class AsyncFlagsApi(AsyncResource):
 
 
 class AsyncIdentityProviderApi(AsyncResource):
+    async def delete(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete the identity provider, and end the sessions that began through it."""
+        call = Call(
+            "DELETE",
+            "/v1/identity-provider",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
+
     async def get(self, **query: Unpack[ReadQuery]) -> IdentityProvider:
         """The identity provider of the tenant."""
         call = Call("GET", "/v1/identity-provider", query=query)
@@ -836,21 +851,6 @@ class AsyncIdentityProviderApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(IdentityProvider, call)
-
-    async def delete(
-        self,
-        *,
-        idempotency_key: str | None = None,
-        if_match: int | None = None,
-    ) -> DeletedRecord:
-        """Delete the identity provider, and end the sessions that began through it."""
-        call = Call(
-            "DELETE",
-            "/v1/identity-provider",
-            key=idempotency_key or new_key(),
-            if_match=if_match,
-        )
-        return await self._client.json(DeletedRecord, call)
 
 
 class AsyncIndexesApi(AsyncResource):
@@ -896,15 +896,15 @@ class AsyncJobsApi(AsyncJobHelpers):
         call = Call("POST", "/v1/jobs", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Submitted, call)
 
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Job:
-        """One job."""
-        call = Call("GET", f"/v1/jobs/{segment(id)}", query=query)
-        return await self._client.json(Job, call)
-
     async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
         """Delete a job that has ended, with its documents and results."""
         call = Call("DELETE", f"/v1/jobs/{segment(id)}", key=idempotency_key or new_key())
         return await self._client.json(DeletedRecord, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Job:
+        """One job."""
+        call = Call("GET", f"/v1/jobs/{segment(id)}", query=query)
+        return await self._client.json(Job, call)
 
     async def cancel(self, id: str, /, *, idempotency_key: str | None = None) -> Job:
         """Cancel a job; documents without a result are not billed."""
@@ -998,15 +998,15 @@ class AsyncKeysApi(AsyncResource):
         call = Call("GET", "/v1/keys/usage", query=query)
         return await self._client.json(KeyUsage, call)
 
-    async def get(self, id: int, /, **query: Unpack[ReadQuery]) -> Key:
-        """One key."""
-        call = Call("GET", f"/v1/keys/{segment(id)}", query=query)
-        return await self._client.json(Key, call)
-
     async def revoke(self, id: int, /, *, idempotency_key: str | None = None) -> KeyDeleted:
         """Revoke a key."""
         call = Call("DELETE", f"/v1/keys/{segment(id)}", key=idempotency_key or new_key())
         return await self._client.json(KeyDeleted, call)
+
+    async def get(self, id: int, /, **query: Unpack[ReadQuery]) -> Key:
+        """One key."""
+        call = Call("GET", f"/v1/keys/{segment(id)}", query=query)
+        return await self._client.json(Key, call)
 
     async def rotate(
         self,
@@ -1358,6 +1358,11 @@ class AsyncRolesApi(AsyncResource):
         call = Call("GET", "/v1/roles")
         return AsyncPages(self._client, Role, call)
 
+    async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a role that no user has."""
+        call = Call("DELETE", f"/v1/roles/{segment(name)}", key=idempotency_key or new_key())
+        return await self._client.json(DeletedRecord, call)
+
     async def get(self, name: str, /) -> Role:
         """One role."""
         call = Call("GET", f"/v1/roles/{segment(name)}")
@@ -1379,11 +1384,6 @@ class AsyncRolesApi(AsyncResource):
             key=idempotency_key or new_key(),
         )
         return await self._client.json(Role, call)
-
-    async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete a role that no user has."""
-        call = Call("DELETE", f"/v1/roles/{segment(name)}", key=idempotency_key or new_key())
-        return await self._client.json(DeletedRecord, call)
 
 
 class AsyncScanApi(AsyncResource):
@@ -1464,11 +1464,6 @@ class AsyncSchedulesApi(AsyncResource):
         call = Call("POST", "/v1/schedules", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Schedule, call)
 
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
-        """One schedule."""
-        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
-        return await self._client.json(Schedule, call)
-
     async def delete(
         self,
         id: str,
@@ -1485,6 +1480,11 @@ class AsyncSchedulesApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
+        """One schedule."""
+        call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
+        return await self._client.json(Schedule, call)
 
     async def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Schedule:
         """Pause a schedule."""
@@ -1568,11 +1568,6 @@ class AsyncSourcesApi(AsyncResource):
         call = Call("GET", "/v1/sources", query=query)
         return AsyncPages(self._client, AnalysisSource, call)
 
-    async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
-        """The baselines of a source."""
-        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
-        return await self._client.json(AnalysisSource, call)
-
     async def delete(
         self,
         name: str,
@@ -1589,6 +1584,11 @@ class AsyncSourcesApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
+
+    async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> AnalysisSource:
+        """The baselines of a source."""
+        call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
+        return await self._client.json(AnalysisSource, call)
 
 
 class AsyncTenantsApi(AsyncResource):
@@ -1607,11 +1607,6 @@ class AsyncTenantsApi(AsyncResource):
         call = Call("POST", "/v1/tenants", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(NewTenant, call)
 
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
-        """One tenant."""
-        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
-        return await self._client.json(Tenant, call)
-
     async def delete(
         self,
         id: str,
@@ -1628,6 +1623,11 @@ class AsyncTenantsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(TenantDeleted, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Tenant:
+        """One tenant."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}", query=query)
+        return await self._client.json(Tenant, call)
 
     async def update(
         self,
@@ -1701,6 +1701,24 @@ class AsyncTenantsApi(AsyncResource):
         call = Call("GET", f"/v1/tenants/{segment(id)}/features", query=query)
         return AsyncPages(self._client, Flag, call)
 
+    async def delete_flag(
+        self,
+        id: str,
+        flag: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a flag of a tenant; its history stays."""
+        call = Call(
+            "DELETE",
+            f"/v1/tenants/{segment(id)}/features/{segment(flag)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
+
     async def flag(self, id: str, flag: str, /, **query: Unpack[ReadQuery]) -> Flag:
         """One flag of a tenant."""
         call = Call("GET", f"/v1/tenants/{segment(id)}/features/{segment(flag)}", query=query)
@@ -1725,24 +1743,6 @@ class AsyncTenantsApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(Flag, call)
-
-    async def delete_flag(
-        self,
-        id: str,
-        flag: str,
-        /,
-        *,
-        idempotency_key: str | None = None,
-        if_match: int | None = None,
-    ) -> DeletedRecord:
-        """Delete a flag of a tenant; its history stays."""
-        call = Call(
-            "DELETE",
-            f"/v1/tenants/{segment(id)}/features/{segment(flag)}",
-            key=idempotency_key or new_key(),
-            if_match=if_match,
-        )
-        return await self._client.json(DeletedRecord, call)
 
     def flag_versions(
         self,
@@ -1835,11 +1835,6 @@ class AsyncUploadsApi(AsyncUploadHelpers):
         call = Call("POST", "/v1/uploads", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Upload, call)
 
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
-        """One file."""
-        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
-        return await self._client.json(UploadedFile, call)
-
     async def delete(
         self,
         id: str,
@@ -1856,6 +1851,11 @@ class AsyncUploadsApi(AsyncUploadHelpers):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> UploadedFile:
+        """One file."""
+        call = Call("GET", f"/v1/uploads/{segment(id)}", query=query)
+        return await self._client.json(UploadedFile, call)
 
     async def complete(self, id: str, /, *, idempotency_key: str | None = None) -> UploadedFile:
         """Complete a file, so that its content no longer changes."""
@@ -1891,6 +1891,11 @@ class AsyncUsersApi(AsyncResource):
         call = Call("POST", "/v1/users", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(User, call)
 
+    async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a user; the sessions and tokens end at once."""
+        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
+        return await self._client.json(DeletedRecord, call)
+
     async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> User:
         """One user."""
         call = Call("GET", f"/v1/users/{segment(name)}", query=query)
@@ -1914,11 +1919,6 @@ class AsyncUsersApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(User, call)
-
-    async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
-        """Delete a user; the sessions and tokens end at once."""
-        call = Call("DELETE", f"/v1/users/{segment(name)}", key=idempotency_key or new_key())
-        return await self._client.json(DeletedRecord, call)
 
     async def create_token(
         self,
@@ -1954,11 +1954,6 @@ class AsyncWatchesApi(AsyncResource):
         call = Call("POST", "/v1/watches", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Watch, call)
 
-    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
-        """One watch."""
-        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
-        return await self._client.json(Watch, call)
-
     async def delete(
         self,
         id: str,
@@ -1975,6 +1970,11 @@ class AsyncWatchesApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedRecord, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Watch:
+        """One watch."""
+        call = Call("GET", f"/v1/watches/{segment(id)}", query=query)
+        return await self._client.json(Watch, call)
 
     def events(self, id: str, /, **query: Unpack[ListQuery]) -> AsyncPages[WatchEvent]:
         """The last 100 events of a watch."""
@@ -2023,11 +2023,6 @@ class AsyncWebhooksApi(AsyncResource):
         )
         return await self._client.json(WebhookDelivery, call)
 
-    async def get(self, id: str | int, /, **query: Unpack[ReadQuery]) -> Webhook:
-        """One webhook."""
-        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
-        return await self._client.json(Webhook, call)
-
     async def delete(
         self,
         id: str | int,
@@ -2044,6 +2039,11 @@ class AsyncWebhooksApi(AsyncResource):
             if_match=if_match,
         )
         return await self._client.json(DeletedWebhook, call)
+
+    async def get(self, id: str | int, /, **query: Unpack[ReadQuery]) -> Webhook:
+        """One webhook."""
+        call = Call("GET", f"/v1/webhooks/{segment(id)}", query=query)
+        return await self._client.json(Webhook, call)
 
     def deliveries(
         self,

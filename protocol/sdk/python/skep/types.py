@@ -711,7 +711,7 @@ class CreateSession(TypedDict):
     email: str
     password: str
     tenant: NotRequired[str | None]
-    """Needed if the password fits in several tenants"""
+    """The id or the domain; needed if the password fits in several tenants"""
 
 
 class CreateTenant(TypedDict):
@@ -2093,6 +2093,8 @@ class Problem:
     """Whether the same request, unchanged, may succeed later."""
     status: int
     """The HTTP status, repeated for readers that only have the body."""
+    tenant_names: list[str] | None = None
+    """The names of `tenants`, in the same order."""
     tenants: list[str] | None = None
     """The tenants in which the password of a sign-in fits (409)."""
     title: str
@@ -2530,7 +2532,7 @@ class Report:
 class RequestPasswordReset(TypedDict):
     email: str
     tenant: NotRequired[str | None]
-    """Only the account in this tenant gets a link"""
+    """The id or the domain of the only tenant that gets a link"""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -324,14 +324,14 @@ export class ClusterApi extends Resource {
     return this.client.json({ method: 'POST', path: '/admin/v1/keys', body, options });
   }
 
-  /** One operator key. */
-  operatorKeysGet(id: number, options?: CallOptions): Promise<OperatorKey> {
-    return this.client.json({ method: 'GET', path: path`/admin/v1/keys/${id}`, options });
-  }
-
   /** Revoke an operator key; the last one that has all rights and does not expire stays. */
   operatorKeysRevoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
     return this.client.json({ method: 'DELETE', path: path`/admin/v1/keys/${id}`, options });
+  }
+
+  /** One operator key. */
+  operatorKeysGet(id: number, options?: CallOptions): Promise<OperatorKey> {
+    return this.client.json({ method: 'GET', path: path`/admin/v1/keys/${id}`, options });
   }
 
   /** Drain a node: move leadership and new work away from it; its replicas stay. */
@@ -400,14 +400,14 @@ export class ClusterApi extends Resource {
 }
 
 export class ConversationsApi extends Resource {
-  /** The last ten turns of a conversation. */
-  get(name: string, options?: CallOptions): List<ConversationTurn> {
-    return new List(this.client, { method: 'GET', path: path`/v1/conversations/${name}`, options });
-  }
-
   /** Delete a conversation. */
   delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/conversations/${name}`, options });
+  }
+
+  /** The last ten turns of a conversation. */
+  get(name: string, options?: CallOptions): List<ConversationTurn> {
+    return new List(this.client, { method: 'GET', path: path`/v1/conversations/${name}`, options });
   }
 }
 
@@ -415,6 +415,11 @@ export class DatasetsApi extends Resource {
   /** Data sets of the tenant, by name. */
   list(query: DatasetsListQuery = {}, options?: CallOptions): List<Dataset> {
     return new List(this.client, { method: 'GET', path: '/v1/datasets', query, options });
+  }
+
+  /** Delete a data set; its jobs stay. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/datasets/${name}`, options });
   }
 
   /** One data set. */
@@ -425,11 +430,6 @@ export class DatasetsApi extends Resource {
   /** Create or replace a data set. */
   put(name: string, body: PutDataset = {}, options?: CallOptions): Promise<Dataset> {
     return this.client.json({ method: 'PUT', path: path`/v1/datasets/${name}`, body, options });
-  }
-
-  /** Delete a data set; its jobs stay. */
-  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/datasets/${name}`, options });
   }
 }
 
@@ -459,14 +459,14 @@ export class DocumentsApi extends Resource {
     return new List(this.client, { method: 'GET', path: '/v1/documents/search', query, options });
   }
 
-  /** One document. */
-  get(id: string, query: DocumentsGetQuery = {}, options?: CallOptions): Promise<StoredDocument> {
-    return this.client.json({ method: 'GET', path: path`/v1/documents/${id}`, query, options });
-  }
-
   /** Delete a document with all its versions. */
   delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/documents/${id}`, options });
+  }
+
+  /** One document. */
+  get(id: string, query: DocumentsGetQuery = {}, options?: CallOptions): Promise<StoredDocument> {
+    return this.client.json({ method: 'GET', path: path`/v1/documents/${id}`, query, options });
   }
 
   /** Replace the title or the metadata of a document. */
@@ -582,6 +582,11 @@ export class FeedbackApi extends Resource {
     return new List(this.client, { method: 'GET', path: '/v1/answers/feedback', query, options });
   }
 
+  /** Delete the feedback on an answer. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/answers/${id}/feedback`, options });
+  }
+
   /** Rate an answer, or replace its rating. */
   create(id: string, body: NewFeedback, options?: CallOptions): Promise<Feedback> {
     return this.client.json({
@@ -590,11 +595,6 @@ export class FeedbackApi extends Resource {
       body,
       options,
     });
-  }
-
-  /** Delete the feedback on an answer. */
-  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/answers/${id}/feedback`, options });
   }
 }
 
@@ -611,6 +611,11 @@ export class FlagsApi extends Resource {
 }
 
 export class IdentityProviderApi extends Resource {
+  /** Delete the identity provider, and end the sessions that began through it. */
+  delete(options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: '/v1/identity-provider', options });
+  }
+
   /** The identity provider of the tenant. */
   get(query: ReadQuery = {}, options?: CallOptions): Promise<IdentityProvider> {
     return this.client.json({ method: 'GET', path: '/v1/identity-provider', query, options });
@@ -621,11 +626,6 @@ export class IdentityProviderApi extends Resource {
    */
   put(options?: CallOptions): Promise<IdentityProvider> {
     return this.client.json({ method: 'PUT', path: '/v1/identity-provider', options });
-  }
-
-  /** Delete the identity provider, and end the sessions that began through it. */
-  delete(options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: '/v1/identity-provider', options });
   }
 }
 
@@ -657,14 +657,14 @@ export class JobsApi extends JobHelpers {
     return this.client.json({ method: 'POST', path: '/v1/jobs', body, options });
   }
 
-  /** One job. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Job> {
-    return this.client.json({ method: 'GET', path: path`/v1/jobs/${id}`, query, options });
-  }
-
   /** Delete a job that has ended, with its documents and results. */
   delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/jobs/${id}`, options });
+  }
+
+  /** One job. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Job> {
+    return this.client.json({ method: 'GET', path: path`/v1/jobs/${id}`, query, options });
   }
 
   /** Cancel a job; documents without a result are not billed. */
@@ -769,14 +769,14 @@ export class KeysApi extends Resource {
     return this.client.json({ method: 'GET', path: '/v1/keys/usage', query, options });
   }
 
-  /** One key. */
-  get(id: number, query: ReadQuery = {}, options?: CallOptions): Promise<Key> {
-    return this.client.json({ method: 'GET', path: path`/v1/keys/${id}`, query, options });
-  }
-
   /** Revoke a key. */
   revoke(id: number, options?: CallOptions): Promise<KeyDeleted> {
     return this.client.json({ method: 'DELETE', path: path`/v1/keys/${id}`, options });
+  }
+
+  /** One key. */
+  get(id: number, query: ReadQuery = {}, options?: CallOptions): Promise<Key> {
+    return this.client.json({ method: 'GET', path: path`/v1/keys/${id}`, query, options });
   }
 
   /** Replace a key by a new one. */
@@ -1041,6 +1041,11 @@ export class RolesApi extends Resource {
     return new List(this.client, { method: 'GET', path: '/v1/roles', options });
   }
 
+  /** Delete a role that no user has. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/roles/${name}`, options });
+  }
+
   /** One role. */
   get(name: string, options?: CallOptions): Promise<Role> {
     return this.client.json({ method: 'GET', path: path`/v1/roles/${name}`, options });
@@ -1049,11 +1054,6 @@ export class RolesApi extends Resource {
   /** Define a role or change its scopes; the change holds at once for all its users. */
   put(name: string, body: PutRole, options?: CallOptions): Promise<Role> {
     return this.client.json({ method: 'PUT', path: path`/v1/roles/${name}`, body, options });
-  }
-
-  /** Delete a role that no user has. */
-  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/roles/${name}`, options });
   }
 }
 
@@ -1105,14 +1105,14 @@ export class SchedulesApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/schedules', body, options });
   }
 
-  /** One schedule. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Schedule> {
-    return this.client.json({ method: 'GET', path: path`/v1/schedules/${id}`, query, options });
-  }
-
   /** Delete a schedule and its runs. */
   delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/schedules/${id}`, options });
+  }
+
+  /** One schedule. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Schedule> {
+    return this.client.json({ method: 'GET', path: path`/v1/schedules/${id}`, query, options });
   }
 
   /** Pause a schedule. */
@@ -1207,14 +1207,14 @@ export class SourcesApi extends Resource {
     return new List(this.client, { method: 'GET', path: '/v1/sources', query, options });
   }
 
-  /** The baselines of a source. */
-  get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<AnalysisSource> {
-    return this.client.json({ method: 'GET', path: path`/v1/sources/${name}`, query, options });
-  }
-
   /** Delete the baselines of a source, so that it learns anew. */
   delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/sources/${name}`, options });
+  }
+
+  /** The baselines of a source. */
+  get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<AnalysisSource> {
+    return this.client.json({ method: 'GET', path: path`/v1/sources/${name}`, query, options });
   }
 }
 
@@ -1229,14 +1229,14 @@ export class TenantsApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/tenants', body, options });
   }
 
-  /** One tenant. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Tenant> {
-    return this.client.json({ method: 'GET', path: path`/v1/tenants/${id}`, query, options });
-  }
-
   /** Delete a tenant with its keys and jobs. */
   delete(id: string, options?: CallOptions): Promise<TenantDeleted> {
     return this.client.json({ method: 'DELETE', path: path`/v1/tenants/${id}`, options });
+  }
+
+  /** One tenant. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Tenant> {
+    return this.client.json({ method: 'GET', path: path`/v1/tenants/${id}`, query, options });
   }
 
   /** Change a tenant. */
@@ -1293,6 +1293,15 @@ export class TenantsApi extends Resource {
     });
   }
 
+  /** Delete a flag of a tenant; its history stays. */
+  deleteFlag(id: string, flag: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({
+      method: 'DELETE',
+      path: path`/v1/tenants/${id}/features/${flag}`,
+      options,
+    });
+  }
+
   /** One flag of a tenant. */
   flag(id: string, flag: string, query: ReadQuery = {}, options?: CallOptions): Promise<Flag> {
     return this.client.json({
@@ -1309,15 +1318,6 @@ export class TenantsApi extends Resource {
       method: 'PUT',
       path: path`/v1/tenants/${id}/features/${flag}`,
       body,
-      options,
-    });
-  }
-
-  /** Delete a flag of a tenant; its history stays. */
-  deleteFlag(id: string, flag: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({
-      method: 'DELETE',
-      path: path`/v1/tenants/${id}/features/${flag}`,
       options,
     });
   }
@@ -1374,14 +1374,14 @@ export class UploadsApi extends UploadHelpers {
     return this.client.json({ method: 'POST', path: '/v1/uploads', body, options });
   }
 
-  /** One file. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<UploadedFile> {
-    return this.client.json({ method: 'GET', path: path`/v1/uploads/${id}`, query, options });
-  }
-
   /** Delete a file; jobs and documents keep their texts. */
   delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/uploads/${id}`, options });
+  }
+
+  /** One file. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<UploadedFile> {
+    return this.client.json({ method: 'GET', path: path`/v1/uploads/${id}`, query, options });
   }
 
   /** Complete a file, so that its content no longer changes. */
@@ -1413,6 +1413,11 @@ export class UsersApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/users', body, options });
   }
 
+  /** Delete a user; the sessions and tokens end at once. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/users/${name}`, options });
+  }
+
   /** One user. */
   get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<User> {
     return this.client.json({ method: 'GET', path: path`/v1/users/${name}`, query, options });
@@ -1421,11 +1426,6 @@ export class UsersApi extends Resource {
   /** Create a user without an address, or change the role of a user. */
   put(name: string, body: PutUser, options?: CallOptions): Promise<User> {
     return this.client.json({ method: 'PUT', path: path`/v1/users/${name}`, body, options });
-  }
-
-  /** Delete a user; the sessions and tokens end at once. */
-  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
-    return this.client.json({ method: 'DELETE', path: path`/v1/users/${name}`, options });
   }
 
   /** Issue an access token; its requests count against the limits of the calling API key. */
@@ -1454,14 +1454,14 @@ export class WatchesApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/watches', body, options });
   }
 
-  /** One watch. */
-  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Watch> {
-    return this.client.json({ method: 'GET', path: path`/v1/watches/${id}`, query, options });
-  }
-
   /** Delete a watch and its events. */
   delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
     return this.client.json({ method: 'DELETE', path: path`/v1/watches/${id}`, options });
+  }
+
+  /** One watch. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Watch> {
+    return this.client.json({ method: 'GET', path: path`/v1/watches/${id}`, query, options });
   }
 
   /** The last 100 events of a watch. */
@@ -1505,14 +1505,14 @@ export class WebhooksApi extends Resource {
     });
   }
 
-  /** One webhook. */
-  get(id: string | number, query: ReadQuery = {}, options?: CallOptions): Promise<Webhook> {
-    return this.client.json({ method: 'GET', path: path`/v1/webhooks/${id}`, query, options });
-  }
-
   /** Delete a webhook; its pending deliveries are dropped. */
   delete(id: string | number, options?: CallOptions): Promise<DeletedWebhook> {
     return this.client.json({ method: 'DELETE', path: path`/v1/webhooks/${id}`, options });
+  }
+
+  /** One webhook. */
+  get(id: string | number, query: ReadQuery = {}, options?: CallOptions): Promise<Webhook> {
+    return this.client.json({ method: 'GET', path: path`/v1/webhooks/${id}`, query, options });
   }
 
   /** Deliveries of a webhook, in the order of their events. */

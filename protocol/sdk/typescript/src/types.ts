@@ -591,7 +591,7 @@ export interface CreateSchedule {
 export interface CreateSession {
   email: string;
   password: string;
-  /** Needed if the password fits in several tenants */
+  /** The id or the domain; needed if the password fits in several tenants */
   tenant?: string;
 }
 
@@ -2012,6 +2012,8 @@ export interface Problem {
   retryable: boolean;
   /** The HTTP status, repeated for readers that only have the body. */
   status: number;
+  /** The names of `tenants`, in the same order. */
+  tenant_names?: string[];
   /** The tenants in which the password of a sign-in fits (409). */
   tenants?: string[];
   /** Short name of the code, the same for every occurrence. */
@@ -2401,7 +2403,7 @@ export interface Report {
 
 export interface RequestPasswordReset {
   email: string;
-  /** Only the account in this tenant gets a link */
+  /** The id or the domain of the only tenant that gets a link */
   tenant?: string;
 }
 
