@@ -214,7 +214,7 @@ async fn userinfo(
     State(provider): State<Arc<Provider>>,
     headers: HeaderMap,
 ) -> Result<Json<Value>, StatusCode> {
-    let code = headers["authorization"].to_str().unwrap().trim_start_matches("Bearer ");
+    let code = headers["authorization"].to_str().unwrap_or_default().trim_start_matches("Bearer ");
     let userinfo =
         provider.codes.lock().expect("no test panics with the lock")[code].userinfo.clone();
     userinfo.map(Json).ok_or(StatusCode::SERVICE_UNAVAILABLE)
