@@ -25,6 +25,8 @@ const ALLOWED: [&str; 13] = [
     "/v1/usage",
     "/v1/whoami",
 ];
+/// Parts of the paths below a tenant that show its content.
+const CONTENT: [&str; 3] = ["/records", "/config", "/features"];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_for_monitoring_reads_the_cluster_and_no_content() -> Result<()> {
@@ -44,7 +46,7 @@ async fn a_key_for_monitoring_reads_the_cluster_and_no_content() -> Result<()> {
         let response = request.header("X-Tenant-Id", &tenant.id).send(&url).await?;
         let is_allowed = operation.method == "GET"
             && ALLOWED.iter().any(|start| path.starts_with(start))
-            && !path.ends_with("/records");
+            && !CONTENT.iter().any(|part| path.contains(part));
         let seen =
             format!("{} {target}: {} {}", operation.method, response.status, response.text());
         ensure!((right == "monitor") == is_allowed, "the document says {right}: {seen}");
