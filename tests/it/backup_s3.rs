@@ -284,7 +284,11 @@ async fn nothing_tells_a_secret(setting: &Setting, cluster: &Cluster, reason: &s
     for node in 0..cluster.len() {
         let home = cluster.data(node).parent().context("a home")?.to_owned();
         for path in files_below(&home)? {
-            let content = std::fs::read(&path)?;
+            let content = match std::fs::read(&path) {
+                // The running node has removed a temporary file since the listing.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
+                read => read?,
+            };
             ensure!(no_secret(&content), "{} has a secret", path.display());
             files += 1;
         }

@@ -68,7 +68,13 @@ async fn only_reads_that_say_so_may_be_old() {
                 // A route for operators.
                 continue;
             }
-            if read.parameters("query").contains(&"consistency") {
+            if read.path == "/v1/identity-provider" {
+                // The tenant has none.
+                answer.problem(404, "not_found")?;
+            } else if read.path == "/v1/sso/callback" {
+                // It ignores the parameters that providers add.
+                answer.problem(400, "malformed")?;
+            } else if read.parameters("query").contains(&"consistency") {
                 answer.ok(200).with_context(|| target.clone())?;
                 staleness_ms(&answer).with_context(|| target.clone())?;
                 old += 1;
