@@ -185,7 +185,8 @@ pub fn reply_key<const S: u8>(
     idempotency: &Idempotency,
     body: BodyDigests,
 ) -> Result<Option<RecordKey>, Problem> {
-    let (Some(key), Some(parsed)) = (idempotency.key(), body.parsed) else { return Ok(None) };
+    let Some(key) = idempotency.key() else { return Ok(None) };
+    let Some(parsed) = body.parsed else { return Ok(None) };
     let shared = RecordKey::of_id(app.digest(purpose, &[key.as_bytes(), &parsed])?);
     let own = caller.user().map(|user| user_key(&user.id, shared.as_str()));
     Ok(Some(own.unwrap_or(shared)))

@@ -75,7 +75,7 @@ async fn sign_up(
     let counter = Counter::new(&app, SIGNUPS, &[&client_of(&body.context).0])?;
     counter.admit(&app, Attempt::Counted(&[])).await?;
     let hash = gate::hash(&app, &body.context, &body.value.password).await?;
-    // The writes go on if the client leaves, because a tenant without its admin would be of no use to anybody.
+    // The writes go on if the client leaves, because a tenant without its admin cannot be used.
     tokio::spawn(create(app, body, hash)).await.map_err(internal)?
 }
 
@@ -134,7 +134,7 @@ async fn add_admin(
     app.propose_transaction(tenant.id, transaction).await?.written()
 }
 
-/// Deletes a tenant whose key was shown to nobody.
+/// Deletes a tenant whose key was never returned to the client.
 async fn abandon(app: &App, tenant: TenantId) {
     let deleted = async {
         let command = Command::Tenant(tenant, tenants::Command::Delete);
