@@ -33,8 +33,8 @@ const NICENESS: i32 = 10;
 const IDLE: Duration = Duration::from_secs(60);
 
 /// A password in the normal form NFKC.
-#[derive(Clone)]
-pub(crate) struct Password(String);
+#[derive(Clone, PartialEq, Eq)]
+pub struct Password(String);
 
 impl std::fmt::Debug for Password {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -44,12 +44,12 @@ impl std::fmt::Debug for Password {
 
 impl Password {
     /// Reads a password that is to be stored.
-    pub(crate) fn chosen(item: Item<'_, '_>) -> Option<Self> {
+    pub fn chosen(item: Item<'_, '_>) -> Option<Self> {
         item.text(NEW_CHARS).map(|text| Self::of(&text))
     }
 
     /// Reads a password that is to be checked. A short one is wrong, not invalid.
-    pub(crate) fn given(item: Item<'_, '_>) -> Option<Self> {
+    pub fn given(item: Item<'_, '_>) -> Option<Self> {
         item.text(GIVEN_CHARS).map(|text| Self::of(&text))
     }
 

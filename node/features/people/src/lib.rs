@@ -22,8 +22,14 @@ mod tokens;
 mod users;
 
 pub use gate::Gate;
+pub use hashing::Password;
+pub use passwords::RequestReset;
+pub use secret_body::{BODY_BYTES_MAX, SecretBody};
+pub use sessions::{Renewal, SignIn, cookies};
 pub use settings::Settings;
+pub use signup::{SignUp, sign_up_without_password};
 pub use sso::ProviderCalls;
+pub use users::address;
 
 /// The routes of this crate.
 pub fn routes() -> OpenApiRouter<App> {

@@ -27,6 +27,8 @@ use crate::sessions;
 
 mod resets;
 
+pub use resets::RequestReset;
+
 /// The routes of this module.
 pub(crate) fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()

@@ -14,14 +14,14 @@ use web::json::{BodyDigests, FromShape, Json};
 /// Stands in the audit for a body that was not hashed.
 pub(crate) const NOT_HASHED: Digest = Digest([0; 32]);
 /// Largest body. Callers without a credential share the memory for bodies with the operators.
-pub(crate) const BODY_BYTES_MAX: usize = 256 << 10;
+pub const BODY_BYTES_MAX: usize = 256 << 10;
 
 /// Like [`Json`], for a route that needs the protocol version of people.
 #[derive(Debug)]
-pub(crate) struct SecretBody<T> {
-    pub(crate) value: T,
+pub struct SecretBody<T> {
+    pub value: T,
     pub(crate) digests: BodyDigests,
-    pub(crate) context: Arc<Context>,
+    pub context: Arc<Context>,
 }
 
 impl<T: FromShape> FromRequest<App> for SecretBody<T> {

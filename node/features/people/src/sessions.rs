@@ -21,13 +21,16 @@ use web::reads;
 use web::records::internal;
 
 use crate::anonymous;
-use crate::tokens::RefreshToken;
+use crate::tokens::{Carrier, RefreshToken};
 
+pub mod cookies;
 mod list;
 mod refresh;
 mod sign_in;
 
 pub(crate) use list::current;
+pub use refresh::Renewal;
+pub use sign_in::SignIn;
 
 /// A session ends if it is not refreshed for this long.
 const IDLE_MS: u64 = 30 * 24 * 3_600_000;
@@ -45,13 +48,14 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
 }
 
 /// Commits a new session together with the checks and writes of `with`, and ends the oldest sessions beyond the limit.
-/// Fails with [`Code::Conflict`] if a check does not hold.
+/// Fails with [`Code::Conflict`] if a check does not hold. The audit records `status` as that of the response.
 pub(crate) async fn start(
     app: &App,
     context: &Context,
     tenant: TenantId,
     user: &User,
     method: SignInMethod,
+    status: StatusCode,
     mut with: Transaction,
 ) -> Result<SessionTokens, Problem> {
     app.check_protocol(ProtocolRange::PEOPLE)?;
@@ -67,13 +71,9 @@ pub(crate) async fn start(
         user_agent: String::new(),
     };
     let session = renewed(session, context);
-    let issued = tokens_of(app, tenant, user, &session)?;
+    let issued = tokens_of(app, tenant, user, &session, Carrier::Body)?;
     with.writes.push(Write::put(&session).map_err(internal)?);
     with.writes.extend(evictions(records_of(app, tenant, &user.name).await?));
-    let status = match method {
-        SignInMethod::Password => StatusCode::CREATED,
-        SignInMethod::Sso => StatusCode::OK,
-    };
     let command = Command::Transact(tenant, Box::new(with));
     match anonymous::propose(app, context, command, status).await?.written() {
         Ok(_) => Ok(issued),
@@ -163,8 +163,10 @@ fn tokens_of(
     tenant: TenantId,
     user: &User,
     session: &Session,
+    carrier: Carrier,
 ) -> Result<SessionTokens, Problem> {
-    let refresh = RefreshToken { tenant, session: session.id.clone(), number: session.refreshes };
+    let refresh =
+        RefreshToken { tenant, session: session.id.clone(), number: session.refreshes, carrier };
     Ok(SessionTokens {
         id: session.id.to_string(),
         access_token: tokens::issue(app, tenant, user, session)?,

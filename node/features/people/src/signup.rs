@@ -1,5 +1,7 @@
 //! `POST /v1/signup`: a person creates a trial tenant and becomes its first admin, if the operator allows it.
 
+use std::sync::Arc;
+
 use api::people::SignedUp;
 use api::records::Resource as _;
 use axum::extract::State;
@@ -14,7 +16,8 @@ use tracing::warn;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::{App, CommittedWrite, Proposed};
-use web::error::Problem;
+use web::context::Context;
+use web::error::{Code, Problem};
 use web::first_key::FirstKey;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Object, request_schemas};
@@ -36,10 +39,11 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
 
 /// Body of `POST /v1/signup`.
 #[derive(Debug)]
-struct SignUp {
-    name: Name,
-    email: String,
-    password: Password,
+pub struct SignUp {
+    /// The name of the tenant.
+    pub name: Name,
+    pub email: String,
+    pub password: Password,
 }
 
 request_schemas!(SignUp = "SignUp");
@@ -68,25 +72,79 @@ async fn sign_up(
     _: Idempotency,
     body: SecretBody<SignUp>,
 ) -> Result<Response, Problem> {
+    let shown = body.value.carry_out(&app, &body.context).await?;
+    Ok((StatusCode::CREATED, axum::Json(shown)).into_response())
+}
+
+impl SignUp {
+    /// Creates the tenant, its key and its admin.
+    pub async fn carry_out(self, app: &App, context: &Arc<Context>) -> Result<SignedUp, Problem> {
+        admit(app, context).await?;
+        self.commit(app, context).await
+    }
+
+    /// Like [`Self::carry_out`], for a client that cannot name a tenant when it signs in: 409 if the address has the
+    /// password already. The check is a guess under the lock-out, so it tells no more than a sign-in.
+    pub async fn carry_out_once(
+        self,
+        app: &App,
+        context: &Arc<Context>,
+    ) -> Result<SignedUp, Problem> {
+        admit(app, context).await?;
+        let address = AddressKey::of(app, &self.email)?;
+        let guess = gate::Guess::begin(app, context, address).await?;
+        let accounts = Box::pin(directory::accounts(app, address, None)).await?;
+        if !Box::pin(guess.judge(app, &self.password, accounts)).await?.is_empty() {
+            let detail = "an account with this address and password exists: sign in";
+            return Err(Problem::new(Code::Conflict).detail(detail));
+        }
+        self.commit(app, context).await
+    }
+
+    async fn commit(self, app: &App, context: &Arc<Context>) -> Result<SignedUp, Problem> {
+        let hash = gate::hash(app, context, &self.password).await?;
+        // The writes go on if the client leaves, because a tenant without its admin cannot be used.
+        tokio::spawn(create(app.clone(), Arc::clone(context), self.name, self.email, Some(hash)))
+            .await
+            .map_err(internal)?
+    }
+}
+
+/// Like [`SignUp::carry_out`], but the admin is invited by mail to choose a password.
+pub async fn sign_up_without_password(
+    app: &App,
+    context: &Arc<Context>,
+    tenant: Name,
+    email: String,
+) -> Result<SignedUp, Problem> {
+    admit(app, context).await?;
+    tokio::spawn(create(app.clone(), Arc::clone(context), tenant, email, None))
+        .await
+        .map_err(internal)?
+}
+
+async fn admit(app: &App, context: &Context) -> Result<(), Problem> {
     if !app.feature::<Settings>()?.signup {
         return Err(Problem::not_found());
     }
     app.check_disk(1)?;
-    let counter = Counter::new(&app, SIGNUPS, &[&client_of(&body.context).0])?;
-    counter.admit(&app, Attempt::Counted(&[])).await?;
-    let hash = gate::hash(&app, &body.context, &body.value.password).await?;
-    // The writes go on if the client leaves, because a tenant without its admin cannot be used.
-    tokio::spawn(create(app, body, hash)).await.map_err(internal)?
+    let counter = Counter::new(app, SIGNUPS, &[&client_of(context).0])?;
+    counter.admit(app, Attempt::Counted(&[])).await
 }
 
-async fn create(app: App, body: SecretBody<SignUp>, hash: String) -> Result<Response, Problem> {
-    let SecretBody { value: SignUp { name, email, .. }, context, .. } = body;
+async fn create(
+    app: App,
+    context: Arc<Context>,
+    name: Name,
+    email: String,
+    hash: Option<String>,
+) -> Result<SignedUp, Problem> {
     let id = TenantId(uuid::Uuid::now_v7().as_u128());
     let address = AddressKey::of(&app, &email)?;
     let role = RecordKey::constant(FixedRole::Admin.name());
     let mut admin = User::new(users::default_name(), role, rand::random());
     admin.email = Some(email);
-    admin.password_hash = Some(hash);
+    admin.password_hash = hash;
 
     let FirstKey { api_key, key } = FirstKey::new(&app, id)?;
     let built_in = BuiltInPlan::Trial.plan();
@@ -106,7 +164,7 @@ async fn create(app: App, body: SecretBody<SignUp>, hash: String) -> Result<Resp
             return Err(problem);
         }
     };
-    let shown = SignedUp {
+    Ok(SignedUp {
         id: id.to_string(),
         name: tenant.name.to_string(),
         plan: tenant.plan.name().to_owned(),
@@ -116,8 +174,7 @@ async fn create(app: App, body: SecretBody<SignUp>, hash: String) -> Result<Resp
         key_id: key.id.0,
         key_prefix: key.prefix.clone(),
         user: admin.show(written.versioned()?),
-    };
-    Ok((StatusCode::CREATED, axum::Json(shown)).into_response())
+    })
 }
 
 async fn add_admin(
@@ -129,7 +186,8 @@ async fn add_admin(
     Box::pin(directory::add(app, address, tenant.id)).await?;
     let mut transaction = users::insertion(admin, address)?;
     if app.feature::<Settings>()?.has_mail {
-        transaction.writes.push(mail::send(app, tenant.id, &mail::welcome(app, tenant, admin)?)?);
+        let write = if admin.password_hash.is_some() { mail::welcome } else { mail::invitation };
+        transaction.writes.push(mail::send(app, tenant.id, &write(app, tenant, admin)?)?);
     }
     app.propose_transaction(tenant.id, transaction).await?.written()
 }

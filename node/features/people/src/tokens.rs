@@ -20,18 +20,30 @@ pub(crate) struct RefreshToken {
     pub(crate) session: RecordKey,
     /// The refreshes of the session before this token.
     pub(crate) number: u64,
+    pub(crate) carrier: Carrier,
+}
+
+/// The part of a request in which a refresh token travels. The digest of the token covers it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Carrier {
+    Body,
+    Cookie,
 }
 
 impl RefreshToken {
     pub(crate) fn text(&self, pepper: &Pepper) -> String {
         let claims = Claims { tenant: self.tenant, number: self.number, key: self.session.clone() };
-        claims.sign(pepper, REFRESH_PREFIX, &[])
+        let state: &[u8] = match self.carrier {
+            Carrier::Body => b"",
+            Carrier::Cookie => b"cookie",
+        };
+        claims.sign(pepper, REFRESH_PREFIX, state)
     }
 
     /// `None` for a text that this cluster has not made.
-    pub(crate) fn open(pepper: &Pepper, text: &str) -> Option<Self> {
+    pub(crate) fn open(pepper: &Pepper, text: &str, carrier: Carrier) -> Option<Self> {
         let Claims { tenant, number, key } = Claims::read(REFRESH_PREFIX, text)?;
-        let token = Self { tenant, session: key, number };
+        let token = Self { tenant, session: key, number, carrier };
         is_same(&token.text(pepper), text).then_some(token)
     }
 }
@@ -118,13 +130,19 @@ mod tests {
 
     #[test]
     fn a_refresh_token_with_any_changed_character_is_refused() {
-        let token = RefreshToken { tenant: TenantId(1), session: user().name, number: 3 };
+        let token = RefreshToken {
+            tenant: TenantId(1),
+            session: user().name,
+            number: 3,
+            carrier: Carrier::Body,
+        };
         let text = token.text(&pepper());
-        assert_eq!(RefreshToken::open(&pepper(), &text), Some(token));
+        assert_eq!(RefreshToken::open(&pepper(), &text, Carrier::Body), Some(token));
+        assert_eq!(RefreshToken::open(&pepper(), &text, Carrier::Cookie), None);
         for at in 0..text.len() {
             let mut forged = text.clone();
             forged.replace_range(at..=at, if &text[at..=at] == "A" { "B" } else { "A" });
-            assert_eq!(RefreshToken::open(&pepper(), &forged), None, "{forged}");
+            assert_eq!(RefreshToken::open(&pepper(), &forged, Carrier::Body), None, "{forged}");
         }
     }
 

@@ -30,7 +30,8 @@ use crate::{roles, sessions};
 mod create;
 mod issued_tokens;
 
-pub(crate) use create::{address, insertion};
+pub use create::address;
+pub(crate) use create::insertion;
 
 const ONE: &str = "/v1/users/{name}";
 

@@ -1,5 +1,7 @@
 //! `/v1/password-resets`: mails a link to an address, and sets the password of a link.
 
+use std::sync::Arc;
+
 use actors::clock;
 use api::people::{PasswordSet, ResetAccepted};
 use axum::Json;
@@ -30,7 +32,7 @@ use crate::{anonymous, directory, gate, mail, sessions};
 
 /// Body of `POST /v1/password-resets`.
 #[derive(Debug)]
-pub(super) struct RequestReset {
+pub struct RequestReset {
     email: String,
     tenant: Option<NamedTenant>,
 }
@@ -80,20 +82,29 @@ pub(super) async fn request(
     _: Idempotency,
     body: SecretBody<RequestReset>,
 ) -> Result<Response, Problem> {
-    if app.feature::<Settings>()?.has_mail {
-        let place = gate::queue_reset(&app, &body.context)?;
-        // The response does not wait, because its time would show whether the address is known.
+    body.value.queue(app, body.context)?;
+    Ok((StatusCode::ACCEPTED, Json(ResetAccepted { accepted: true })).into_response())
+}
+
+impl RequestReset {
+    /// Mails the links in the background. The response does not wait, because its time would show whether the address
+    /// is known.
+    pub fn queue(self, app: App, context: Arc<Context>) -> Result<(), Problem> {
+        if !app.feature::<Settings>()?.has_mail {
+            return Ok(());
+        }
+        let place = gate::queue_reset(&app, &context)?;
         tokio::spawn(async move {
             let sent = async {
                 let _turn = place.turn().await?;
-                Box::pin(send_links(&app, &body.context, &body.value)).await
+                Box::pin(send_links(&app, &context, &self)).await
             };
             if let Err(problem) = sent.await {
                 warn!(reason = problem.message(), "the mail of a password reset was not queued");
             }
         });
+        Ok(())
     }
-    Ok((StatusCode::ACCEPTED, Json(ResetAccepted { accepted: true })).into_response())
 }
 
 async fn send_links(app: &App, context: &Context, wanted: &RequestReset) -> Result<(), Problem> {

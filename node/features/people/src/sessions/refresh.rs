@@ -1,7 +1,8 @@
 //! The exchange of a refresh token for new tokens.
 //!
 //! Invariant: each exchange raises the number in the session's record on the condition that the record is unchanged. So
-//! of two uses of a token one fails, and ends the session, on whichever nodes they arrive.
+//! of two uses of a token one fails, and ends the session, on whichever nodes they arrive. Only a cookie may
+//! be used again for a few seconds, and gives no further refresh token then.
 
 use actors::clock;
 use api::people::SessionTokens;
@@ -12,7 +13,7 @@ use protocol::Command;
 use protocol::people::{Session, User};
 use protocol::records::{RecordId, Transaction, Write};
 use tracing::info;
-use web::app::App;
+use web::app::{App, CommittedWrite};
 use web::context::Context;
 use web::error::Problem;
 use web::idempotency::Idempotency;
@@ -23,7 +24,20 @@ use web::query::NoQuery;
 
 use crate::anonymous;
 use crate::secret_body::{BODY_BYTES_MAX, SecretBody};
-use crate::tokens::{RefreshToken, TOKEN_CHARS_MAX};
+use crate::tokens::{Carrier, RefreshToken, TOKEN_CHARS_MAX};
+
+/// Tabs that a browser opens together all send the same cookie. For this long, its second use is no sign of a theft.
+const SHARED_COOKIE_MS: u64 = 10_000;
+
+/// The result of a refresh.
+#[derive(Debug)]
+pub enum Renewal {
+    Exchanged(Box<CommittedWrite>, SessionTokens),
+    /// Another request has just exchanged the same cookie, and its response has the next one.
+    Shared {
+        access_token: String,
+    },
+}
 
 /// Body of `POST /v1/sessions/refresh`.
 #[derive(Debug)]
@@ -54,11 +68,22 @@ pub(super) async fn refresh(
     _: Idempotency,
     body: SecretBody<Refresh>,
 ) -> Result<Response, Problem> {
-    let token = RefreshToken::open(&app.pepper()?, &body.value.token);
+    let token = RefreshToken::open(&app.pepper()?, &body.value.token, Carrier::Body);
     let token = token.ok_or_else(Problem::unauthenticated)?;
+    match renew(&app, &body.context, &token).await? {
+        Renewal::Exchanged(written, tokens) => Ok(written.respond(StatusCode::OK, &tokens)),
+        Renewal::Shared { .. } => Err(Problem::unauthenticated()),
+    }
+}
+
+pub(super) async fn renew(
+    app: &App,
+    context: &Context,
+    token: &RefreshToken,
+) -> Result<Renewal, Problem> {
     for _ in 0..ATTEMPTS_MAX {
-        if let Some(response) = Box::pin(exchange(&app, &body.context, &token)).await? {
-            return Ok(response);
+        if let Some(renewal) = Box::pin(exchange(app, context, token)).await? {
+            return Ok(renewal);
         }
     }
     Err(contended())
@@ -69,12 +94,13 @@ async fn exchange(
     app: &App,
     context: &Context,
     token: &RefreshToken,
-) -> Result<Option<Response>, Problem> {
+) -> Result<Option<Renewal>, Problem> {
     let tenant = token.tenant;
     let found = app.find::<Session>(tenant, token.session.clone()).await?;
     let found = found.filter(|(session, _)| clock::wall() < session.expires_at);
     let (session, version) = found.ok_or_else(Problem::unauthenticated)?;
-    if session.refreshes != token.number {
+    let is_shared = is_just_exchanged(token, &session);
+    if session.refreshes != token.number && !is_shared {
         anonymous::identify(context, tenant, &session.user);
         let writes = vec![Write::Delete(RecordId::of::<Session>(session.id.clone()))];
         let deletion = Transaction { writes, ..Transaction::default() };
@@ -91,12 +117,24 @@ async fn exchange(
         return if has_changed { Ok(None) } else { Err(Problem::unauthenticated()) };
     }
     anonymous::admit(app, context, tenant, &user).await?;
+    if is_shared {
+        let access_token = web::auth::tokens::issue(app, tenant, &user, &session)?;
+        return Ok(Some(Renewal::Shared { access_token }));
+    }
     let session = super::renewed(Session { refreshes: token.number + 1, ..session }, context);
-    let tokens = super::tokens_of(app, tenant, &user, &session)?;
+    let tokens = super::tokens_of(app, tenant, &user, &session, token.carrier)?;
     let command = Command::Transact(tenant, Box::new(replacing(&session, version)?));
     let proposed = anonymous::propose(app, context, command, StatusCode::OK).await?;
     if proposed.is_changed() {
         return Ok(None);
     }
-    Ok(Some(proposed.written()?.respond(StatusCode::OK, &tokens)))
+    Ok(Some(Renewal::Exchanged(Box::new(proposed.written()?), tokens)))
+}
+
+/// Whether the token is the cookie that the last refresh of the session has used, a moment ago.
+fn is_just_exchanged(token: &RefreshToken, session: &Session) -> bool {
+    let refreshed_at_ms = session.expires_at.0.saturating_sub(super::IDLE_MS);
+    token.carrier == Carrier::Cookie
+        && session.refreshes.checked_sub(1) == Some(token.number)
+        && clock::wall().0 < refreshed_at_ms + SHARED_COOKIE_MS
 }

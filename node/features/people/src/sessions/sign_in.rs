@@ -20,6 +20,7 @@ use web::optimistic::{ATTEMPTS_MAX, contended};
 use web::query::NoQuery;
 use web::reads;
 
+use super::cookies::Entered;
 use crate::accounts::{ADDRESS_BYTES_MAX, Account, AddressKey};
 use crate::directory::{self, NamedTenant};
 use crate::gate::Guess;
@@ -29,7 +30,7 @@ use crate::settings::Settings;
 
 /// Body of `POST /v1/sessions`.
 #[derive(Debug)]
-pub(super) struct SignIn {
+pub struct SignIn {
     email: String,
     password: Password,
     tenant: Option<NamedTenant>,
@@ -41,13 +42,7 @@ impl FromShape for SignIn {
     const BODY_BYTES_MAX: usize = BODY_BYTES_MAX;
 
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
-        let email = object.required("email", |email| email.text(1..=ADDRESS_BYTES_MAX));
-        let password = object.required("password", Password::given);
-        let tenant = object.optional("tenant", |tenant| {
-            let about = "The id or the domain; needed if the password fits in several tenants";
-            tenant.about(about).example("example.com").parsed(NamedTenant::parse)
-        });
-        Some(Self { email: email?, password: password?, tenant })
+        Self::read(object, "email")
     }
 }
 
@@ -65,41 +60,67 @@ pub(super) async fn create(
     _: Idempotency,
     body: SecretBody<SignIn>,
 ) -> Result<Response, Problem> {
-    let SignIn { email, password, tenant } = body.value;
-    let address = AddressKey::of(&app, &email)?;
-    let guess = Guess::begin(&app, &body.context, address).await?;
-    let accounts = Box::pin(directory::accounts(&app, address, tenant.as_ref())).await?;
-    let mut matched = Box::pin(guess.judge(&app, &password, accounts)).await?;
-    if matched.len() > 1 {
-        let mut tenants = Vec::new();
-        for account in matched {
-            let (stored, _) = app.fetch(reads::tenant(account.tenant)).await?.value;
-            tenants.push(TenantOfKey { id: stored.id.to_string(), name: stored.name.to_string() });
+    let entered = body.value.enter(&app, &body.context, StatusCode::CREATED).await?;
+    Ok((StatusCode::CREATED, Json(entered.tokens)).into_response())
+}
+
+impl SignIn {
+    /// Reads the fields of a body that has the mail address under this name.
+    pub fn read(object: &mut Object<'_, '_>, address: &'static str) -> Option<Self> {
+        let email = object.required(address, |email| email.text(1..=ADDRESS_BYTES_MAX));
+        let password = object.required("password", Password::given);
+        let tenant = object.optional("tenant", |tenant| {
+            let about = "The id or the domain; needed if the password fits in several tenants";
+            tenant.about(about).example("example.com").parsed(NamedTenant::parse)
+        });
+        Some(Self { email: email?, password: password?, tenant })
+    }
+
+    /// Checks the password and starts a session. The audit records `status` as that of the response.
+    pub(super) async fn enter(
+        self,
+        app: &App,
+        context: &Context,
+        status: StatusCode,
+    ) -> Result<Entered, Problem> {
+        let Self { email, password, tenant } = self;
+        let address = AddressKey::of(app, &email)?;
+        let guess = Guess::begin(app, context, address).await?;
+        let accounts = Box::pin(directory::accounts(app, address, tenant.as_ref())).await?;
+        let mut matched = Box::pin(guess.judge(app, &password, accounts)).await?;
+        if matched.len() > 1 {
+            let mut tenants = Vec::new();
+            for account in matched {
+                let (stored, _) = app.fetch(reads::tenant(account.tenant)).await?.value;
+                tenants
+                    .push(TenantOfKey { id: stored.id.to_string(), name: stored.name.to_string() });
+            }
+            let detail = "the password fits in several tenants: name one of `tenants` as `tenant`";
+            return Err(Problem::new(Code::Conflict).detail(detail).tenants(tenants));
         }
-        let detail = "the password fits in several tenants: name one of `tenants` as `tenant`";
-        return Err(Problem::new(Code::Conflict).detail(detail).tenants(tenants));
+        let account = matched.pop().ok_or_else(Problem::unauthenticated)?;
+        if tenant.is_some() {
+            Box::pin(directory::repair(app, address, account.tenant)).await;
+        }
+        Box::pin(start_session(app, context, account, status)).await
     }
-    let account = matched.pop().ok_or_else(Problem::unauthenticated)?;
-    if tenant.is_some() {
-        Box::pin(directory::repair(&app, address, account.tenant)).await;
-    }
-    let tokens = Box::pin(enter(&app, &body.context, account)).await?;
-    Ok((StatusCode::CREATED, Json(tokens)).into_response())
 }
 
 /// Starts a session, as long as the account has the password that was checked.
-async fn enter(
+async fn start_session(
     app: &App,
     context: &Context,
     mut account: Account,
-) -> Result<SessionTokens, Problem> {
+    status: StatusCode,
+) -> Result<Entered, Problem> {
     for _ in 0..ATTEMPTS_MAX {
         let Account { tenant, user, stored } = account;
         let unchanged = (RecordId::of::<User>(user.name.clone()), Check::Unchanged(stored.version));
         let with = Transaction { checks: vec![unchanged], ..Transaction::default() };
-        match super::start(app, context, tenant, &user, SignInMethod::Password, with).await {
+        match super::start(app, context, tenant, &user, SignInMethod::Password, status, with).await
+        {
             Err(problem) if matches!(problem.code(), Code::Conflict | Code::NotFound) => {}
-            started => return started,
+            started => return Ok(Entered { tenant, user, tokens: started? }),
         }
         let now = Account::named(app, tenant, user.name).await?;
         let now = now.filter(|now| now.user.password_hash == user.password_hash);

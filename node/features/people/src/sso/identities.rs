@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use api::people::SessionTokens;
+use axum::http::StatusCode;
 use protocol::TenantId;
 use protocol::keys::{Scope, Scopes};
 use protocol::people::{Identity, SignInMethod, User};
@@ -103,7 +104,8 @@ async fn try_admit(
         return Err(Problem::new(Code::ScopeMissing).detail(detail));
     };
     let user = account.update(role, person, &mut transaction).map_err(internal)?;
-    sessions::start(app, context, of.tenant, &user, SignInMethod::Sso, transaction).await
+    sessions::start(app, context, of.tenant, &user, SignInMethod::Sso, StatusCode::OK, transaction)
+        .await
 }
 
 impl Account {

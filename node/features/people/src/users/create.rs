@@ -87,7 +87,8 @@ pub(super) async fn create(
 }
 
 /// Reads the field `email` of a new user.
-pub(crate) fn address(item: Item<'_, '_>) -> Option<String> {
+/// Reads a mail address that is to be stored.
+pub fn address(item: Item<'_, '_>) -> Option<String> {
     item.example("author@example.com").parsed(parse_address)
 }
 
