@@ -98,6 +98,37 @@ impl App {
         self.record_page(tenant, (Some(R::NAME), index), page, show).await
     }
 
+    /// All records of a collection, or those with an index entry, for clients that sort and count them. More than
+    /// 10,000 are refused.
+    pub async fn all_records<C: records::Collection>(
+        &self,
+        tenant: TenantId,
+        index: Option<IndexEntry>,
+    ) -> Result<Vec<(C, records::RecordVersion)>, Problem> {
+        const MAX: u64 = 10_000;
+        self.check_protocol(ProtocolRange::RECORDS)?;
+        let mut all = Vec::new();
+        let mut after = None;
+        while (all.len() as u64) < MAX {
+            let query = records::Query {
+                collection: Some(RecordKey::constant(C::NAME)),
+                index: index.clone(),
+                after: after.take(),
+                limit: crate::query::PAGE_LIMIT_MAX.min(MAX as usize - all.len()) as u32,
+                ascending: true,
+            };
+            let page = self.fetch(reads::records(tenant, query)).await?.value;
+            for (id, record) in page.records {
+                all.push((record.value().map_err(internal)?, record.version()));
+                after = Some(id);
+            }
+            if !page.has_more {
+                return Ok(all);
+            }
+        }
+        Err(Problem::too_large(MAX, MAX + 1).detail(format!("more than {MAX} {}", C::NAME)))
+    }
+
     /// Answers `PUT`: creates or replaces a record.
     pub async fn put_record<R: Resource, const SCOPE: u8>(
         &self,

@@ -35,7 +35,6 @@ use web::quoted::Quoted;
 use web::records::internal;
 use web::replies::{Keeper, Once, Step};
 
-use self::conversations::Turn;
 use self::events::AnswerEventData;
 use crate::search::{Retrieved, Search, question, tags};
 
@@ -48,6 +47,8 @@ mod model;
 mod prompt;
 mod write;
 
+pub use conversations::{Thread, Turn};
+pub use feedback::{RATINGS, rating_of, set_rating};
 pub use model::LanguageModel;
 
 pub const PASSAGES_DEFAULT: usize = 8;
@@ -274,6 +275,9 @@ impl Draft {
             let turn = Turn {
                 question: self.question.clone(),
                 answer: answer.answer.clone(),
+                id: Some(answer.id.clone()),
+                at: Some(actors::clock::wall()),
+                citations: answer.citations.clone(),
                 quoted: self.quoted_by(&answer),
             };
             let appended =

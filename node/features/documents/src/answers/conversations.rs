@@ -4,7 +4,7 @@
 use actors::admission::Grant;
 use api::List;
 use api::records::DeletedRecord;
-use api::search::ConversationTurn;
+use api::search::{Citation, ConversationTurn};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -13,20 +13,24 @@ use protocol::Time;
 use protocol::jobs::Blob;
 use protocol::people::UserId;
 use protocol::records::timers::Timer;
-use protocol::records::{Check, Collection, RecordId, RecordKey, Write};
+use protocol::records::{Collection, IndexEntry, RecordId, RecordKey};
 use serde::{Deserialize, Serialize};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::error::Problem;
-use web::grants::{Viewpoint, user_key};
+use web::grants::{Viewpoint, user_entry, user_key};
 use web::idempotency::Idempotency;
 use web::json::BodyDigests;
 use web::openapi::ProblemResponse;
 use web::optimistic::{contended, replacing};
 use web::query::{NoQuery, Segments};
 use web::quoted::Quoted;
+
+mod threads;
+
+pub use threads::Thread;
 
 const ONE: &str = "/v1/conversations/{name}";
 const TURNS_KEPT: usize = 10;
@@ -47,15 +51,24 @@ struct Conversation {
     name: RecordKey,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     user: Option<UserId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    title: Option<String>,
     turns: Blob,
     until: Time,
 }
 
 /// A stored question with its answer.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Turn {
-    pub(super) question: String,
-    pub(super) answer: String,
+pub struct Turn {
+    pub question: String,
+    pub answer: String,
+    /// The id of the answer. Turns of earlier builds lack it, the time and the citations.
+    #[serde(default)]
+    pub id: Option<String>,
+    #[serde(default)]
+    pub at: Option<Time>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub citations: Vec<Citation>,
     #[serde(default, skip_serializing_if = "Quoted::is_empty")]
     pub(super) quoted: Quoted,
 }
@@ -75,6 +88,10 @@ impl Collection for Conversation {
         key_of(self.user.as_ref(), &self.name)
     }
 
+    fn indexes(&self) -> Vec<IndexEntry> {
+        vec![of_owner(self.user.as_ref())]
+    }
+
     fn blobs(&self) -> Vec<Blob> {
         vec![self.turns]
     }
@@ -88,6 +105,15 @@ fn key_of(user: Option<&UserId>, name: &RecordKey) -> RecordKey {
     user.map_or_else(|| name.clone(), |user| user_key(user, name.as_str()))
 }
 
+/// Finds the conversations of a user, or those that the API keys share.
+fn of_owner(user: Option<&UserId>) -> IndexEntry {
+    let shared = RecordKey::constant("keys");
+    user.map_or_else(
+        || IndexEntry { index: shared.clone(), value: shared.clone() },
+        |user| user_entry(user, ""),
+    )
+}
+
 /// The documents that some turns quote.
 pub(super) fn quoted_in(turns: &[Turn]) -> Quoted {
     Quoted(turns.iter().flat_map(|turn| &turn.quoted.0).cloned().collect())
@@ -99,26 +125,30 @@ pub(super) async fn visible(
     viewpoint: &Viewpoint,
     name: &RecordKey,
 ) -> Result<Option<Vec<Turn>>, Problem> {
-    let (mut turns, version) = read(app, viewpoint, name).await?;
-    let hidden = viewpoint.hidden(app, quoted_in(&turns)).await?;
-    turns.retain(|turn| turn.quoted.0.is_disjoint(&hidden.0));
-    Ok((version != 0).then_some(turns))
+    let key = key_of(viewpoint.user_id().as_ref(), name);
+    let Some((conversation, _)) = app.find(viewpoint.tenant, key).await? else { return Ok(None) };
+    let turns = turns_of(app, viewpoint, &conversation).await?;
+    shown_to(app, viewpoint, turns).await.map(Some)
 }
 
-/// All turns of a conversation, and the version of its record.
-async fn read(
+async fn shown_to(
     app: &App,
     viewpoint: &Viewpoint,
-    name: &RecordKey,
-) -> Result<(Vec<Turn>, u64), Problem> {
-    let tenant = viewpoint.tenant;
-    let key = key_of(viewpoint.user_id().as_ref(), name);
-    let Some((Conversation { turns, .. }, version)) = app.find(tenant, key).await? else {
-        return Ok((Vec::new(), 0));
-    };
-    // With lost turns, the conversation begins again.
-    let turns = actors::indexes::unless_lost(app.system.blobs.of(tenant).json(turns).await)?;
-    Ok((turns.unwrap_or_default(), version))
+    mut turns: Vec<Turn>,
+) -> Result<Vec<Turn>, Problem> {
+    let hidden = viewpoint.hidden(app, quoted_in(&turns)).await?;
+    turns.retain(|turn| turn.quoted.0.is_disjoint(&hidden.0));
+    Ok(turns)
+}
+
+/// All turns of a conversation. With lost turns, it begins again.
+async fn turns_of(
+    app: &App,
+    viewpoint: &Viewpoint,
+    conversation: &Conversation,
+) -> Result<Vec<Turn>, Problem> {
+    let stored = app.system.blobs.of(viewpoint.tenant).json(conversation.turns).await;
+    Ok(actors::indexes::unless_lost(stored)?.unwrap_or_default())
 }
 
 pub(super) async fn append(
@@ -129,15 +159,22 @@ pub(super) async fn append(
     turn: Turn,
 ) -> Result<(), Problem> {
     let tenant = grant.tenant();
+    let key = key_of(viewpoint.user_id().as_ref(), name);
     for _ in 0..ATTEMPTS_MAX {
-        let (mut turns, version) = read(app, viewpoint, name).await?;
+        let found = app.find::<Conversation>(tenant, key.clone()).await?;
+        let mut turns = match &found {
+            Some((stored, _)) => turns_of(app, viewpoint, stored).await?,
+            None => Vec::new(),
+        };
+        let version = found.as_ref().map_or(0, |(_, version)| *version);
+        let title = found.and_then(|(stored, _)| stored.title);
         turns.push(turn.clone());
         let kept = &turns[turns.len().saturating_sub(TURNS_KEPT)..];
         let turns = app.system.blobs.put_json(grant, &kept).await?;
         let until = actors::clock::wall().plus_ms(KEPT_MS);
         let user = viewpoint.user_id();
         let transaction =
-            replacing(&Conversation { name: name.clone(), user, turns, until }, version)?;
+            replacing(&Conversation { name: name.clone(), user, title, turns, until }, version)?;
         let proposed = app.propose_transaction(tenant, transaction).await?;
         if !proposed.is_changed() {
             return proposed.written().map(drop);
@@ -177,9 +214,6 @@ async fn delete(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
     let Segments((name,)) = path?;
-    let user = caller.viewpoint(&app).await?.user_id();
-    let id = RecordId::of::<Conversation>(key_of(user.as_ref(), &name));
-    let checks = vec![(id.clone(), Check::Exists)];
-    let written = app.transact(&caller, checks, vec![Write::Delete(id)], &write).await?;
+    let written = Thread::delete(&app, &caller, &name, &write).await?;
     Ok(written.respond(StatusCode::OK, &DeletedRecord { id: name.to_string(), deleted: true }))
 }

@@ -10,23 +10,25 @@ use axum::response::Response;
 use protocol::id::AnswerId;
 use protocol::people::UserId;
 use protocol::records::timers::Timer;
-use protocol::records::{Collection, IndexEntry, RecordId, RecordKey};
+use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Write};
 use protocol::{TenantId, Time};
 use serde::{Deserialize, Serialize};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
-use web::app::App;
+use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::Conditions;
 use web::error::Problem;
 use web::grants::{Viewpoint, user_entry};
-use web::idempotency::Idempotency;
+use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::query::{FromQuery, NoQuery, Page, Parameters, Query, Read, Segments, key};
+use web::records::internal;
 
 const ONE: &str = "/v1/answers/{id}/feedback";
-const RATINGS: [(&str, Rating); 2] = [("up", Rating::Up), ("down", Rating::Down)];
+/// The ratings by name.
+pub const RATINGS: [(&str, Rating); 2] = [("up", Rating::Up), ("down", Rating::Down)];
 const COMMENT_CHARS_MAX: usize = 2_000;
 /// The time from an answer until its id and its feedback expire.
 const KEPT_MS: u64 = 90 * 24 * 3_600_000;
@@ -111,6 +113,40 @@ async fn check_reach(app: &App, viewpoint: &Viewpoint, id: AnswerId) -> Result<(
         return Err(Problem::not_found());
     }
     Ok(())
+}
+
+/// The rating of an answer, if it has one that the caller sees.
+pub async fn rating_of(
+    app: &App,
+    viewpoint: &Viewpoint,
+    id: AnswerId,
+) -> Result<Option<Rating>, Problem> {
+    let found = app.find::<Feedback>(viewpoint.tenant, RecordKey::of_id(id)).await?;
+    let seen = found.filter(|(feedback, _)| viewpoint.reaches(feedback.user.as_ref()));
+    Ok(seen.map(|(feedback, _)| feedback.rating))
+}
+
+/// Replaces the feedback on an answer by a rating without a comment; `None` deletes it.
+pub async fn set_rating(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    id: AnswerId,
+    rating: Option<Rating>,
+    write: &IdempotentWrite,
+) -> Result<CommittedWrite, Problem> {
+    let expires_at = expiry(app, caller.tenant, id)?;
+    let viewpoint = caller.viewpoint(app).await?;
+    check_reach(app, &viewpoint, id).await?;
+    let answer_id = RecordKey::of_id(id);
+    let user = viewpoint.user_id();
+    let change = match rating {
+        Some(rating) => {
+            Write::put(&Feedback { answer_id, rating, comment: None, expires_at, user })
+                .map_err(internal)?
+        }
+        None => Write::Delete(RecordId::of::<Feedback>(answer_id)),
+    };
+    app.transact(caller, Vec::new(), vec![change], write).await
 }
 
 impl Resource for Feedback {
