@@ -1,10 +1,11 @@
-//! The facade `/apfa` for clients of APFA: advice, documents, search and the status of the index.
+//! The facade `/apfa` for clients of APFA: advice, documents, search and the status of the index. Its modules have
+//! the other routes.
 
 use std::collections::{BTreeSet, HashSet};
 use std::ops::RangeInclusive;
 use std::time::Instant;
 
-use api::search::CitedAnswer;
+use api::search::{Citation, CitedAnswer};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
@@ -28,7 +29,15 @@ use web::query::{Consistency, FromQuery, NoQuery, Parameters, Query, time};
 use web::records::internal;
 use web::replies::Once;
 
+use self::listing::shown;
+
+mod account;
+mod admin;
 mod background;
+mod conversations;
+mod listing;
+mod probes;
+mod sign_in;
 mod upload;
 
 const QUERY_CHARS_MAX: usize = 500;
@@ -44,13 +53,18 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
         .routes(routes!(background::progress))
         .routes(routes!(upload::upload))
         .routes(routes!(upload::batch))
-        .routes(routes!(list))
+        .routes(routes!(listing::list))
         .routes(routes!(get))
         .routes(routes!(status))
         .routes(routes!(find))
         .routes(routes!(similar))
         .routes(routes!(semantic))
         .routes(routes!(index_status))
+        .merge(account::routes())
+        .merge(admin::routes())
+        .merge(conversations::routes())
+        .merge(probes::routes())
+        .merge(sign_in::routes())
 }
 
 request_schemas!(Advice = "ApfaAdvice", Semantic = "ApfaSearch");
@@ -92,58 +106,23 @@ async fn advice(
     once.respond(compute).await
 }
 
-fn advice_of(answer: CitedAnswer) -> Value {
-    let sources = answer.citations.iter().map(|it| {
+fn sources_of(citations: &[Citation]) -> Value {
+    let sources = citations.iter().map(|it| {
         json!({"document_id": it.document_id, "title": it.title, "excerpt": it.text, "relevance_score": it.score})
     });
+    sources.collect()
+}
+
+fn advice_of(answer: CitedAnswer) -> Value {
     let time = answer.timings;
     // There are no agents, no cache of answers and no detection of bias, so their fields are empty.
     json!({
-        "advice": answer.answer, "sources": sources.collect::<Value>(), "confidence_score": answer.confidence,
+        "advice": answer.answer, "sources": sources_of(&answer.citations), "confidence_score": answer.confidence,
         "processing_time_ms": time.total_ms, "was_cached": false, "cache_hit_rate": 0, "agent_trace": [],
         "performance_metrics": {"total_latency_ms": time.total_ms, "rag_retrieval_ms": time.retrieval_ms,
             "llm_inference_ms": time.model_ms, "cache_lookup_ms": 0, "agent_coordination_ms": 0},
         "bias_detection_results": {},
     })
-}
-
-/// Query of the list of documents.
-#[derive(Debug)]
-struct Listing {
-    page: usize,
-    size: usize,
-}
-
-impl FromQuery for Listing {
-    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
-        let page = parameters.integer("page", 1..=10_000).unwrap_or(1) as usize;
-        let size = parameters.integer("page_size", 1..=100).unwrap_or(25) as usize;
-        parameters.about("page", "Counts from 1");
-        parameters.about("page_size", "25 if absent");
-        Some(Self { page, size })
-    }
-}
-
-/// A document exists only after its file was read, so its processing is always completed.
-fn shown(document: &Document) -> Value {
-    let id = document.id.to_string();
-    json!({"id": id, "document_id": id, "filename": document.title, "file_size": document.text.blob.bytes,
-        "uploaded_at": document.created_at.to_string(), "processing_status": "completed", "tags": []})
-}
-
-/// APFA: documents, the newest first
-#[utoipa::path(get, path = "/apfa/documents", tag = "facades", operation_id = "apfa_documents", params(Query<Listing>),
-    responses((status = 200, description = "`documents` and `total_count`", body = Value)))]
-async fn list(
-    State(app): State<App>,
-    caller: Caller<JOBS_READ>,
-    Query(Listing { page, size }): Query<Listing>,
-) -> Result<axum::Json<Value>, Problem> {
-    let all = documents::all(&app, &caller).await?;
-    let documents: Value = all.iter().rev().skip((page - 1) * size).take(size).map(shown).collect();
-    Ok(axum::Json(
-        json!({"documents": documents, "total_count": all.len(), "page": page, "page_size": size}),
-    ))
 }
 
 /// APFA: one document
@@ -192,8 +171,7 @@ impl FromQuery for Wanted {
             _ => Err(format!("must have 1 to {QUERY_CHARS_MAX} characters")),
         });
         let least = parameters.parsed("similarity_threshold", threshold);
-        let from = parameters.parsed("date_from", |text| date_ms(text, "T00:00:00Z"));
-        let to = parameters.parsed("date_to", |text| date_ms(text, "T23:59:59.999Z"));
+        let created_ms = period_ms(parameters);
         let offset = parameters.integer("offset", 0..=PASSAGES_MAX as u64).unwrap_or(0) as usize;
         let limit = parameters.integer("limit", 1..=PASSAGES_MAX as u64).unwrap_or(10) as usize;
         let filter = ["document_type", "source"]
@@ -201,12 +179,10 @@ impl FromQuery for Wanted {
         for (name, about) in [
             ("query", "Words or a question"),
             ("similarity_threshold", "The lowest `relevance_score`; 0.5 if absent"),
-            ("date_from", "The earliest day or time of the upload"),
-            ("date_to", "The latest day or time of the upload"),
             ("offset", "Results that are left out"),
             ("limit", "10 if absent"),
-            ("document_type", "A field of the metadata"),
-            ("source", "A field of the metadata"),
+            ("document_type", "A field of the metadata; an upload has the extension of its file"),
+            ("source", "A field of the metadata; an upload has `manual`"),
         ] {
             parameters.about(name, about);
         }
@@ -216,7 +192,7 @@ impl FromQuery for Wanted {
             offset,
             limit,
             least: least.unwrap_or(0.5),
-            created_ms: from.unwrap_or(0)..=to.unwrap_or(u64::MAX),
+            created_ms,
         })
     }
 }
@@ -224,6 +200,15 @@ impl FromQuery for Wanted {
 fn threshold(text: &str) -> Result<f32, &'static str> {
     let least = text.parse::<f32>().ok();
     least.filter(|least| (0.0..=1.0).contains(least)).ok_or("must be a number from 0 to 1")
+}
+
+/// The period of `date_from` and `date_to`.
+fn period_ms(parameters: &mut Parameters<'_>) -> RangeInclusive<u64> {
+    let from = parameters.parsed("date_from", |text| date_ms(text, "T00:00:00Z"));
+    let to = parameters.parsed("date_to", |text| date_ms(text, "T23:59:59.999Z"));
+    parameters.about("date_from", "The earliest day or time");
+    parameters.about("date_to", "The latest day or time");
+    from.unwrap_or(0)..=to.unwrap_or(u64::MAX)
 }
 
 /// Reads a time or a day. Both are in UTC unless they have an offset.
@@ -343,10 +328,17 @@ impl FromShape for Semantic {
         object.optional("ranking_algorithm", |name| name.one_of(&[("relevance", ())]));
         let limit = object.optional("top_k", |k| k.integer(1..=PASSAGES_MAX)).unwrap_or(10);
         let tags = Tag::all(None, documents::metadata(object, "filters").as_ref());
-        let terms = object.required("search_terms", |all| {
-            all.list(1..=20, |term| term.text(1..=QUERY_CHARS_MAX))
-        })?;
-        Some(Self(Search::hybrid(terms.join(" "), tags, PASSAGES_MAX), limit))
+        let is_given = object.may_have("search_terms") || object.may_have("query");
+        let terms = object.optional("search_terms", |all| {
+            all.about("This or `query` is required")
+                .list(1..=20, |term| term.text(1..=QUERY_CHARS_MAX))
+        });
+        let query = object.optional("query", |text| text.text(1..=QUERY_CHARS_MAX));
+        if !is_given {
+            object.mistake("search_terms", "is required");
+        }
+        let words: Vec<_> = terms.into_iter().flatten().chain(query).collect();
+        Some(Self(Search::hybrid(words.join(" "), tags, PASSAGES_MAX), limit))
     }
 }
 

@@ -40,6 +40,12 @@ impl FromRequestParts<App> for Origin {
 }
 
 impl Origin {
+    /// The origin as a browser writes it.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
     /// The signed URL of a path.
     pub fn sign(
         &self,

@@ -51,12 +51,17 @@ async fn refused_writes_store_nothing() -> Result<()> {
         ("/v1/jobs", job.clone()),
         ("/v1/schedules", json!({"every_s": 60, "job": job})),
         ("/anno/v1/semantic/index", json!({"documents": [{"id": "a", "text": "anno"}]})),
-        ("/apfa/generate-advice/async", json!({"query": "What is due?"})),
     ] {
         let line = format!("POST {path}");
         send_as(&cluster, &key, &line, body.clone()).await?.problem(429, "quota_exceeded")?;
         once(&cluster, &key, path, &body).await?.problem(429, "quota_exceeded")?;
     }
+    let advice = json!({"query": "What is due?"});
+    let line = "POST /apfa/generate-advice/async";
+    send_as(&cluster, &key, line, advice.clone()).await?.problem(402, "plan_limit")?;
+    once(&cluster, &key, "/apfa/generate-advice/async", &advice)
+        .await?
+        .problem(402, "plan_limit")?;
     same("bytes of blobs", packed(&cluster)?, before)
 }
 
@@ -82,11 +87,11 @@ async fn a_spent_day_refuses_searches_and_repeated_uploads_on_every_route() -> R
     for (line, body) in [
         ("POST /v1/search", json!({"query": "rent"})),
         ("POST /v1/answers", json!({"question": "When is the rent due?"})),
-        ("GET /apfa/documents/search?query=rent", Value::Null),
     ] {
         send_as(&cluster, &key, line, body).await?.problem(429, "quota_exceeded")?;
     }
-    Ok(())
+    let line = "GET /apfa/documents/search?query=rent";
+    send_as(&cluster, &key, line, Value::Null).await?.problem(402, "plan_limit").map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

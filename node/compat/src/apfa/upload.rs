@@ -25,6 +25,8 @@ use web::json::BodyDigests;
 use web::query::NoQuery;
 use web::replies::Once;
 
+use super::listing::document_type;
+
 const BATCH_FILES_MAX: usize = 20;
 
 /// A file of a form.
@@ -164,7 +166,9 @@ impl Part {
         };
         let items = parsers::read(grant, Content::Memory(self.content.clone()), options);
         let (text, account) = uploads::whole_text(items, "/file").await?;
-        let metadata = Some(json!({"filename": title}));
+        let metadata = Some(
+            json!({"filename": title, "document_type": document_type(&title).unwrap_or_else(|| "unknown".to_owned()), "source": "manual"}),
+        );
         let new = NewDocument::new(documents::new_id(), text);
         let document = NewDocument { title: Some(title), metadata, ..new };
         Ok((document, account.unread))
