@@ -9,6 +9,7 @@ use protocol::nodes::ClusterMap;
 use protocol::owner::Owner;
 use protocol::peer::{Invalidation, OwnerRequest, OwnerResponse};
 use protocol::people::changes_rights;
+use protocol::records::Admission;
 use protocol::{Command, CommandTime, KeyId, Refusal, TenantId, keys, limits, tenants, usage};
 use raft::state_machine::StateMachine;
 use raft::{Group, ProposeError};
@@ -133,7 +134,13 @@ struct BilledKey {
 
 fn billed_key(command: &Command) -> Option<BilledKey> {
     use protocol::jobs::Command::{Enqueue, EnqueueWithDetails, Retry, Submit};
-    if let Command::Usage(tenant, usage::Command::Scan { billing, .. }) = command {
+    use usage::Command::{Approve, Scan};
+    if let Command::Usage(tenant, Scan { billing, .. } | Approve { billing }) = command {
+        return Some(BilledKey { tenant: *tenant, key: billing.key? });
+    }
+    if let Command::Transact(tenant, transaction) = command
+        && let Admission::Request { billing, .. } = &transaction.admission
+    {
         return Some(BilledKey { tenant: *tenant, key: billing.key? });
     }
     let (
