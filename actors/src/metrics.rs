@@ -64,6 +64,8 @@ pub struct ActorMetrics {
     pub auth_failures: IntCounter,
     /// Answers that the language model did not write, by cause.
     pub answer_fallbacks: IntCounterVec,
+    /// Metrics of the analyses that requests have run.
+    pub analyses: AnalysisMetrics,
     /// Metrics of the result cache.
     pub cache: ResultCacheMetrics,
     /// Metrics of the models of the registry.
@@ -72,6 +74,36 @@ pub struct ActorMetrics {
     pub key_cache: KeyCacheMetrics,
     /// Metrics of backups.
     pub backup: BackupMetrics,
+}
+
+/// Counters and timers of analyses.
+#[derive(Debug)]
+pub struct AnalysisMetrics {
+    completed: IntCounterVec,
+    seconds: HistogramVec,
+    /// Analyses with the verdict `threat`.
+    pub threats: IntCounter,
+    /// Scores of the analyses of the type `anomaly`.
+    pub anomaly_score: Histogram,
+}
+
+impl AnalysisMetrics {
+    fn new() -> Self {
+        let tenths = (1..=10).map(|tenth| f64::from(tenth) / 10.0).collect();
+        let scores = HistogramOpts::new("analysis_anomaly_score", "Scores of measurements");
+        Self {
+            completed: counters("analyses_total", "Analyses of requests", "type"),
+            seconds: timers("analysis_duration_seconds", "Time to run an analysis", "type"),
+            threats: counter("analysis_threats_total", "Analyses that found a threat"),
+            anomaly_score: sound(Histogram::with_opts(scores.buckets(tenths))),
+        }
+    }
+
+    /// Counts a stored analysis of a type.
+    pub fn completed(&self, kind: &str, took: Duration) {
+        self.completed.with_label_values(&[kind]).inc();
+        self.seconds.with_label_values(&[kind]).observe(took.as_secs_f64());
+    }
 }
 
 /// Metrics of the backups that this node made, and of the newest one that it saw.
@@ -298,6 +330,7 @@ impl ActorMetrics {
                 "Answers that the language model did not write",
                 "cause",
             ),
+            analyses: AnalysisMetrics::new(),
             cache: ResultCacheMetrics::new(),
             models: ModelMetrics::new(),
             key_cache: KeyCacheMetrics::new(),
@@ -330,6 +363,10 @@ impl ActorMetrics {
             Box::new(self.audit_signatures.clone()),
             Box::new(self.auth_failures.clone()),
             Box::new(self.answer_fallbacks.clone()),
+            Box::new(self.analyses.completed.clone()),
+            Box::new(self.analyses.seconds.clone()),
+            Box::new(self.analyses.threats.clone()),
+            Box::new(self.analyses.anomaly_score.clone()),
             Box::new(self.cache.hits.clone()),
             Box::new(self.cache.misses.clone()),
             Box::new(self.cache.rebuilds.clone()),

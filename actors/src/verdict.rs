@@ -3,7 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use api::scan::{Signals, Span, Verdict};
-use inference::{QUARANTINE_AT, Severity};
+pub use inference::QUARANTINE_AT;
+use inference::Severity;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A verdict. Its JSON is built once and reused, because building it is most of the work for a cached result.

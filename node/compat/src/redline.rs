@@ -5,7 +5,7 @@ use api::List;
 use api::documents::{DocumentVersion, RedlineResult, StoredDocument};
 use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
+use axum::response::{Redirect, Response};
 use documents::redline::{self as native, Asked, DOCUMENTS_MAX};
 use documents::search::occurrences::Find;
 use documents::{
@@ -34,6 +34,8 @@ const OFFSET_MAX: u64 = 5_000;
 /// The routes of this file.
 pub(crate) fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()
+        .routes(routes!(root))
+        .route("/redline/docs", axum::routing::get(async || Redirect::temporary("/docs/")))
         .routes(routes!(list, create))
         .routes(routes!(get, change, delete))
         .routes(routes!(append))
@@ -125,6 +127,14 @@ fn batch(
         }
     }
     Some(all)
+}
+
+/// Redlining: the name of the service
+#[utoipa::path(get, path = "/redline/", tag = "operations", operation_id = "operations_redline_root",
+    responses((status = 200, description = "`message`, `version` and `docs`", body = Value)))]
+async fn root(_: NoQuery) -> axum::Json<Value> {
+    let version = env!("CARGO_PKG_VERSION");
+    axum::Json(json!({"message": "Document Redlining API", "version": version, "docs": "/docs/"}))
 }
 
 /// Redlining: store a document

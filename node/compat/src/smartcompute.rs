@@ -2,10 +2,14 @@
 //! acknowledged, so the queue has only jobs of the type `analyze`.
 
 use actors::analyses::{FINDING, Kind, combined};
-use analyses::{Analyze, StoredAnalysis, data};
+use analyses::{Analyze, Method, Optimize, Preferences, StoredAnalysis, Tuning, data};
+use api::analyses::Analysis;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
+use axum::routing::any;
+use jiff::tz::Offset;
+use protocol::Time;
 use protocol::jobs::{JobType, Priority, Status};
 use protocol::peer::Filter;
 use protocol::records::{BadKey, Check, RecordId, RecordKey, Write};
@@ -15,16 +19,20 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
-use web::error::Problem;
+use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::query::{NoQuery, Segments};
 use web::reads::{self, JobRange};
 
+mod probes;
+
 /// Keeps the ids and sources of these clients apart from those of `/v1`.
 const PREFIX: &str = "smartcompute:";
 const THREAT: &str = "threat_analysis";
+const OPTIMIZATION: &str = "performance_optimization";
+const PAYMENTS: [&str; 4] = ["create-payment", "payment/{id}", "status/payments", "webhook"];
 const PRIORITIES: [(&str, Priority); 4] = [
     ("low", Priority::Low),
     ("normal", Priority::Normal),
@@ -38,22 +46,38 @@ type Named = Result<Segments<(String,)>, Problem>;
 
 /// The routes of this file.
 pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
+    let mut router = probes::routes();
+    for path in PAYMENTS {
+        router = router.route(&format!("/smartcompute/{path}"), any(payments));
+    }
+    router
         .routes(routes!(analyze))
         .routes(routes!(status))
         .routes(routes!(queue))
         .routes(routes!(delete))
 }
 
-struct Request(String, Analyze);
+async fn payments() -> Problem {
+    // A 404 has no detail.
+    Problem::new(Code::Gone).detail("payments are not part of this build")
+}
+
+struct Request {
+    id: String,
+    work: Work,
+}
+
+enum Work {
+    Analyze(Analyze),
+    Optimize(Optimize),
+}
 
 request_schemas!(Request = "SmartComputeRequest");
 
 impl FromShape for Request {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let id = object.required("id", |id| id.text(1..=128));
-        let types =
-            [THREAT, "anomaly_detection", "performance_optimization"].map(|name| (name, name));
+        let types = [THREAT, "anomaly_detection", OPTIMIZATION].map(|name| (name, name));
         let name = object.required("type", |name| name.one_of(&types));
         let data = data(object);
         let priority =
@@ -61,16 +85,53 @@ impl FromShape for Request {
         let metadata = object.optional("metadata", |metadata| {
             metadata.about("Its `source` names the baselines").json()
         });
+        let at = object.optional("timestamp", |at| {
+            at.about("The time of the event").example("2027-01-31T12:00:00Z").parsed(time)
+        });
         let name = name?;
         let mut data = data?;
         let metadata = metadata.unwrap_or_default();
         let source = format!("{PREFIX}{name}:{}", metadata["source"].as_str().unwrap_or("default"));
         let source = RecordKey::parse(&source)
             .map_err(|error| object.mistake("metadata", format!("source {error}")));
+        let source = source.ok()?;
+        if name == OPTIMIZATION {
+            let preferences = preferences(object, &data)?;
+            let work = Work::Optimize(Optimize { source, preferences, priority, at });
+            return Some(Self { id: id?, work });
+        }
+        if let Some(at) = at {
+            data.retain(|(name, _)| name != "at");
+            data.push(("at".to_owned(), at.to_string().into()));
+        }
         let kind = if name == THREAT { Kind::Threat } else { Kind::Anomaly };
         data.retain(|(name, value)| kind == Kind::Threat || value.is_number() || name == "at");
-        Some(Self(id?, Analyze { kind, source: source.ok()?, data, priority }))
+        Some(Self { id: id?, work: Work::Analyze(Analyze { kind, source, data, priority }) })
     }
+}
+
+/// The original writes its own times in UTC without an offset.
+fn time(text: &str) -> Result<Time, &'static str> {
+    let in_utc = || Offset::UTC.to_timestamp(text.parse().ok()?).ok();
+    let at = text.parse::<jiff::Timestamp>().ok().or_else(in_utc);
+    let unix_ms = at.and_then(|at| u64::try_from(at.as_millisecond()).ok());
+    unix_ms.map(Time).ok_or("must be a time like 2027-01-31T12:00:00Z")
+}
+
+/// Reads the preferences in `data`, with the defaults of the original.
+fn preferences(object: &Object<'_, '_>, data: &[(String, Value)]) -> Option<Preferences> {
+    let share = |name: &str, default: f64| {
+        let found = data.iter().find(|(field, value)| field == name && !value.is_null());
+        let number = found.map_or(Some(default), |(_, value)| value.as_f64());
+        let share = number.filter(|number| (0.0..=1.0).contains(number));
+        if share.is_none() {
+            object.mistake("data", format!("{name} must be a number, 0 to 1"));
+        }
+        share
+    };
+    let precision = share("precision_needed", 0.95);
+    let speed = share("speed_priority", 0.5);
+    Some(Preferences { precision: precision?, speed: speed? })
 }
 
 /// Submit an analysis; the same id replaces the earlier result
@@ -85,9 +146,12 @@ async fn analyze(
     body: Json<Request>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let Request(id, analyze) = body.value;
+    let Request { id, work } = body.value;
     let key = key(&id).map_err(|error| Problem::invalid("/id", error.to_string()))?;
-    let (written, _) = analyze.run(&app, &caller, key, &write, StatusCode::OK).await?;
+    let written = match work {
+        Work::Analyze(analyze) => analyze.run(&app, &caller, key, &write, StatusCode::OK).await?.0,
+        Work::Optimize(optimize) => optimize.run(&app, &caller, key, &write).await?,
+    };
     let message = format!("Analysis request {id} queued for processing");
     Ok(written.respond(
         StatusCode::OK,
@@ -109,25 +173,39 @@ async fn status(
 ) -> Result<Response, Problem> {
     let Segments((id,)) = path?;
     let found = app.find(caller.tenant, key(&id).map_err(|_| Problem::not_found())?).await?;
-    let (StoredAnalysis { analysis, processing_ms, .. }, _) =
+    let (StoredAnalysis { analysis, processing_ms, tuning, .. }, _) =
         found.ok_or_else(Problem::not_found)?;
-    let kind = analysis.kind;
-    let assessment = analysis.assessment;
+    let mut result = tuning.map_or_else(|| finding(&analysis), recommendation);
+    result["processing_time_ms"] = processing_ms.into();
+    let confidence = tuning.is_none().then_some(analysis.assessment.confidence);
+    let body = json!({
+        "request_id": id, "type": analysis.source.split(':').nth(1), "status": analysis.status, "result": result,
+        "processing_time_ms": processing_ms, "timestamp": analysis.at, "completed_at": analysis.created_at,
+        "confidence": confidence,
+    });
+    Ok(axum::Json(body).into_response())
+}
+
+fn finding(Analysis { kind, assessment, .. }: &Analysis) -> Value {
     let is_threat = kind == Kind::Threat.name();
     // These clients know no `learning`, and expect the weights of rules from the first event on.
     let score = if is_threat { combined(&assessment.indicators) } else { assessment.score };
     let reasons = assessment.indicators.iter().filter(|one| is_threat || one.weight >= FINDING);
     let names: Vec<_> = reasons.map(|indicator| &indicator.name).collect();
-    let result = json!({
+    json!({
         format!("{kind}_detected"): score >= FINDING, format!("{kind}_score"): score, "indicators": names,
         "analysis_type": format!("{kind}_detection"), "verdict": assessment.verdict,
-        "processing_time_ms": processing_ms,
-    });
-    let body = json!({
-        "request_id": id, "type": analysis.source.split(':').nth(1), "status": analysis.status, "result": result,
-        "processing_time_ms": processing_ms, "timestamp": analysis.created_at, "confidence": assessment.confidence,
-    });
-    Ok(axum::Json(body).into_response())
+    })
+}
+
+/// Speed and accuracy depend on the caller's texts, which this request lacks, so it has no figures for them.
+fn recommendation(Tuning { method, is_thorough, is_reranked }: Tuning) -> Value {
+    let depth = if is_thorough { "thorough" } else { "fast" };
+    let mode = if method == Method::FastApproximation { "text" } else { "hybrid" };
+    json!({
+        "method": method, "speedup": null, "accuracy": null, "optimization_applied": false,
+        "recommended": {"scan": {"options": {"depth": depth}}, "search": {"mode": mode, "rerank": is_reranked}},
+    })
 }
 
 /// The tenant's open jobs of the type `analyze`

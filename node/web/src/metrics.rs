@@ -26,6 +26,7 @@
 //! metrics keep their earlier names: `earlier`.
 
 mod earlier;
+mod foreign;
 
 use std::time::Duration;
 
@@ -34,6 +35,8 @@ use prometheus::{
     Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
     Registry, TextEncoder,
 };
+
+pub use self::foreign::Alias;
 
 /// Buckets from a cached limit check to a long scan.
 const SECONDS: [f64; 14] =
@@ -112,6 +115,12 @@ impl Metrics {
     /// The text that Prometheus reads.
     pub fn render(&self) -> Result<String, prometheus::Error> {
         TextEncoder::new().encode_to_string(&earlier::with_earlier_names(self.registry.gather()))
+    }
+
+    /// The current values, for an interface that has its own names for them.
+    #[must_use]
+    pub fn gather(&self) -> Vec<prometheus::proto::MetricFamily> {
+        self.registry.gather()
     }
 
     /// Registers a collector of another module, such as that of Raft.

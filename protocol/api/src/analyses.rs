@@ -11,7 +11,7 @@ pub struct Analysis {
     pub id: String,
     /// `completed`: an analysis runs while the client waits.
     pub status: String,
-    /// `threat` or `anomaly`.
+    /// `threat` or `anomaly`; `optimization` only from `/smartcompute`.
     #[serde(rename = "type")]
     pub kind: String,
     pub source: String,

@@ -32,6 +32,19 @@ pub struct NewKey {
     pub key: Key,
 }
 
+/// An API key with the additional fields of the published client.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PublishedKey {
+    /// The same as `key_id`.
+    pub id: u32,
+    /// Whether the key has not expired. A revoked key is not listed.
+    pub is_active: bool,
+    /// The `per_minute` of the key; `null` if it has none.
+    pub rate_limit_per_minute: Option<u64>,
+    #[serde(flatten)]
+    pub key: Key,
+}
+
 /// Response to a revocation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = KeyDeleted)]

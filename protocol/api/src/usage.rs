@@ -21,6 +21,12 @@ pub struct Usage {
     /// Units per month; `null` is unlimited.
     pub quota_limit: Option<u64>,
     pub quota_remaining: Option<u64>,
+    /// The same as `total_calls`.
+    #[serde(default)]
+    pub total_scans: u64,
+    /// The cost in US dollars, not rounded.
+    #[serde(default)]
+    pub cost_usd: f64,
 }
 
 impl Usage {
@@ -37,6 +43,8 @@ impl Usage {
             cost: Money::usd_of_micros(usage.cost_micros),
             quota_limit: *limit,
             quota_remaining: *remaining,
+            total_scans: usage.calls,
+            cost_usd: usage.cost_micros as f64 / 1e6,
         }
     }
 }

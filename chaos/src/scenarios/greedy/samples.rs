@@ -27,7 +27,7 @@ pub(super) fn sample(route: &str) -> Option<Value> {
     let page = "$site/page";
     let question = "When is the rent due…";
     let filter = json!({"tags": ["t#"]});
-    Some(match route {
+    Some(match route.replace("/sentineldf", "").as_str() {
         "POST /v1/documents" | "POST /redline/documents" => {
             json!({"title": "Lease…", "text": "The rent is due…"})
         }

@@ -7,13 +7,12 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use protocol::addresses::Addresses;
 use protocol::keys::{ApiKey, Command, Key, KeyOverrides, NewKey, RANDOM_BYTES, Scope, Scopes};
-use protocol::usage::{Period, Report};
 use protocol::versions::ProtocolRange;
 use protocol::{KeyId, Name, Refusal, Reply, TenantId, Time};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
-use web::auth::{ANY, Caller, KEYS_READ, KEYS_WRITE, USAGE_READ};
+use web::auth::{ANY, Caller, KEYS_READ, KEYS_WRITE};
 use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::fields::{future, ip_allow};
@@ -24,6 +23,8 @@ use web::reads::{self, Fetched};
 
 use crate::bodies::one_override;
 use crate::{limits, tenants};
+
+mod published;
 
 const LIST: &str = "/v1/keys";
 /// Longest time for which a replaced key works beside its successor: a day.
@@ -48,14 +49,20 @@ const OF_THE_TENANT: [&str; 14] = [
 
 /// The routes of this file.
 pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
+    published_routes()
         .routes(routes!(me))
         .routes(routes!(create, list))
-        .routes(routes!(create_named))
-        .routes(routes!(list_bare))
-        .routes(routes!(usage))
-        .routes(routes!(get, revoke))
+        .routes(routes!(get))
         .routes(routes!(rotate))
+}
+
+/// The routes that the published client calls.
+pub fn published_routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(create_named))
+        .routes(routes!(published::list_bare))
+        .routes(routes!(published::usage))
+        .routes(routes!(revoke))
 }
 
 /// Body of `POST /v1/keys`.
@@ -321,7 +328,8 @@ async fn list(
     // A tenant has at most a thousand keys, so for descending order all are read and reversed.
     let (asked, limit) = if ascending { (after, page.limit + 1) } else { (None, 1000) };
     let fetched = keys_with_use(&app, tenant, asked.map(KeyId), limit as u32, consistency).await?;
-    Ok(fetched.render(|mut keys, _| {
+    Ok(fetched.render(|keys, _| {
+        let mut keys = Vec::from_iter(keys.iter().map(UsedKey::shown));
         if !ascending {
             keys.reverse();
             keys.retain(|key| after.is_none_or(|after| key.key_id < after));
@@ -333,41 +341,6 @@ async fn list(
             .filter(|_| more)
             .map(|key| page.next(&cursors, &scope, LIST, &key.key_id.to_be_bytes()));
         List::new(keys, next)
-    }))
-}
-
-/// Keys of the tenant, in the form of the published client
-#[utoipa::path(get, path = "/v1/keys/me", tag = "keys",
-    operation_id = "keys_list_bare",
-    params(Query<Read<()>>),
-    responses((status = 200, description = "All keys", body = Vec<api::keys::Key>)))]
-async fn list_bare(
-    State(app): State<App>,
-    caller: Caller<KEYS_READ>,
-    Query(Read { query: (), consistency }): Query<Read<()>>,
-) -> Result<Response, Problem> {
-    let fetched = keys_with_use(&app, caller.tenant, None, 1000, consistency).await?;
-    Ok(fetched.render(|keys, _| keys))
-}
-
-/// Usage of the current month, in the form of the published client
-#[utoipa::path(get, path = "/v1/keys/usage", tag = "keys",
-    operation_id = "keys_usage",
-    params(Query<Read<()>>),
-    responses((status = 200, description = "Usage", body = api::keys::KeyUsage)))]
-async fn usage(
-    State(app): State<App>,
-    caller: Caller<USAGE_READ>,
-    Query(Read { query: (), consistency }): Query<Read<()>>,
-) -> Result<Response, Problem> {
-    let fetched =
-        app.fetch_with(reads::usage(caller.tenant, Period::CurrentMonth), consistency).await?;
-    Ok(fetched.render(|Report { usage, remaining, .. }, _| api::keys::KeyUsage {
-        total_calls: usage.calls,
-        documents_scanned: usage.documents,
-        tokens_used: usage.tokens,
-        cost_dollars: usage.cost_micros as f64 / 1e6,
-        quota_remaining: remaining.unwrap_or(api::keys::UNLIMITED),
     }))
 }
 
@@ -388,7 +361,7 @@ async fn get(
     let before = KeyId(key.0.saturating_sub(1));
     let Fetched { value: found, served, .. } =
         keys_with_use(&app, caller.tenant, Some(before), 1, consistency).await?;
-    let found = found.into_iter().find(|found| found.key_id == key.0);
+    let found = found.iter().find(|found| found.key.id == key).map(UsedKey::shown);
     let found = found.ok_or_else(|| Problem::not_found().served(served.clone()))?;
     Ok((Extension(served), axum::Json(found)).into_response())
 }
@@ -414,6 +387,18 @@ async fn revoke(
     Ok(written.respond(StatusCode::OK, &api::keys::Deleted { key_id: key.0, deleted: true }))
 }
 
+/// A key and the time of its last use.
+struct UsedKey {
+    key: Key,
+    used_at: Option<Time>,
+}
+
+impl UsedKey {
+    fn shown(&self) -> api::keys::Key {
+        api::keys::Key { last_used_at: self.used_at.map(|at| at.to_string()), ..shown(&self.key) }
+    }
+}
+
 /// Reads keys in order of id, with their last use.
 async fn keys_with_use(
     app: &App,
@@ -421,18 +406,16 @@ async fn keys_with_use(
     after: Option<KeyId>,
     limit: u32,
     consistency: Consistency,
-) -> Result<Fetched<Vec<api::keys::Key>>, Problem> {
+) -> Result<Fetched<Vec<UsedKey>>, Problem> {
     let knows_uses = app.map()?.protocol_version >= ProtocolRange::CALLERS;
     if !knows_uses {
         let fetched = app.fetch_with(reads::keys(tenant, after, limit), consistency).await?;
-        return Ok(fetched.map(|keys| keys.iter().map(shown).collect()));
+        let unused = |key| UsedKey { key, used_at: None };
+        return Ok(fetched.map(|keys| keys.into_iter().map(unused).collect()));
     }
-    let used = |(key, at): &(Key, Option<Time>)| api::keys::Key {
-        last_used_at: at.map(|at| at.to_string()),
-        ..shown(key)
-    };
+    let used = |(key, used_at)| UsedKey { key, used_at };
     let fetched = app.fetch_with(reads::keys_with_use(tenant, after, limit), consistency).await?;
-    Ok(fetched.map(|keys| keys.iter().map(used).collect()))
+    Ok(fetched.map(|keys| keys.into_iter().map(used).collect()))
 }
 
 fn shown(key: &Key) -> api::keys::Key {

@@ -15,6 +15,9 @@ mod usage;
 mod webhooks;
 mod whoami;
 
+pub use keys::published_routes as published_key_routes;
+pub use usage::UsageQuery;
+
 /// The routes of this crate.
 pub fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()

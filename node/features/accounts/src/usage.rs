@@ -20,7 +20,7 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
 
 /// Query of `GET /v1/usage`.
 #[derive(Debug)]
-struct UsageQuery(Period);
+pub struct UsageQuery(pub Period);
 
 impl FromQuery for UsageQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use actors::analyses::{BadField, FINDING, Kind, Observation, Source};
 use actors::clock;
+use actors::metrics::metrics;
 use api::List;
+use api::analyses::Assessment;
 use api::records::{DeletedRecord, Resource, Versioned};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -17,7 +19,7 @@ use protocol::id::AnalysisId;
 use protocol::jobs::Priority;
 use protocol::outbox::Event;
 use protocol::records::timers::Timer;
-use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Write};
+use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Transaction, Write};
 use protocol::webhooks::ANALYSIS_FINDING;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -36,6 +38,8 @@ use web::openapi::ProblemResponse;
 use web::optimistic::{Cost, contended, replacing};
 use web::query::{FromQuery, Keyed, NoQuery, Page, Parameters, Query, Read, key};
 use web::records::internal;
+
+use crate::tuning::{Preferences, Tuning};
 
 const FIELDS_MAX: usize = 64;
 const KEPT_MS: u64 = 7 * 86_400_000;
@@ -61,6 +65,9 @@ pub struct StoredAnalysis {
     pub analysis: api::analyses::Analysis,
     pub processing_ms: f64,
     expires_at: Time,
+    /// The result of an [`Optimize`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tuning: Option<Tuning>,
 }
 
 impl Collection for StoredAnalysis {
@@ -172,11 +179,85 @@ impl Analyze {
             }
             let processing_ms = began.elapsed().as_secs_f64() * 1e3;
             let expires_at = now.plus_ms(KEPT_MS);
-            let stored = StoredAnalysis { key: key.clone(), analysis, processing_ms, expires_at };
+            let stored = StoredAnalysis {
+                key: key.clone(),
+                analysis,
+                processing_ms,
+                expires_at,
+                tuning: None,
+            };
             transaction.writes.push(Write::put(&stored).map_err(internal)?);
             Ok((transaction, stored.analysis))
         };
-        app.commit_decision(caller, write, (status, Cost::Units(1)), decide).await
+        let (written, analysis) =
+            app.commit_decision(caller, write, (status, Cost::Units(1)), decide).await?;
+        count(&written, &analysis, began.elapsed());
+        Ok((written, analysis))
+    }
+}
+
+/// A request for a [`Tuning`]. It costs as much as an analysis and is stored like one, but changes no baseline.
+#[derive(Debug)]
+pub struct Optimize {
+    pub source: RecordKey,
+    pub preferences: Preferences,
+    pub priority: Priority,
+    pub at: Option<Time>,
+}
+
+impl Optimize {
+    /// Chooses the tuning and stores it under `key`.
+    pub async fn run(
+        self,
+        app: &App,
+        caller: &Caller<JOBS_WRITE>,
+        key: RecordKey,
+        write: &IdempotentWrite,
+    ) -> Result<CommittedWrite, Problem> {
+        let began = Instant::now();
+        let now = clock::wall();
+        let tuning = self.preferences.tuning(app, caller.key().map(|key| &key.tenant)).await?;
+        let verdict = "normal".to_owned();
+        let analysis = api::analyses::Analysis {
+            id: key.to_string(),
+            status: "completed".to_owned(),
+            kind: "optimization".to_owned(),
+            source: self.source.to_string(),
+            priority: self.priority.name().to_owned(),
+            at: self.at.map_or(now, |at| at.min(now)).to_string(),
+            assessment: Assessment { score: 0.0, verdict, indicators: Vec::new(), confidence: 0.0 },
+            created_at: now.to_string(),
+        };
+        let stored = StoredAnalysis {
+            key,
+            analysis,
+            processing_ms: began.elapsed().as_secs_f64() * 1e3,
+            expires_at: now.plus_ms(KEPT_MS),
+            tuning: Some(tuning),
+        };
+        let decide = || async {
+            let writes = vec![Write::put(&stored).map_err(internal)?];
+            Ok((Transaction { writes, ..Transaction::default() }, ()))
+        };
+        let (written, ()) =
+            app.commit_decision(caller, write, (StatusCode::OK, Cost::Units(1)), decide).await?;
+        count(&written, &stored.analysis, began.elapsed());
+        Ok(written)
+    }
+}
+
+/// Adds an analysis to the metrics, unless its request repeats an earlier one.
+fn count(written: &CommittedWrite, analysis: &api::analyses::Analysis, took: Duration) {
+    if written.replayed.is_some() {
+        return;
+    }
+    let counters = &metrics().analyses;
+    counters.completed(&analysis.kind, took);
+    if analysis.kind == Kind::Anomaly.name() {
+        counters.anomaly_score.observe(analysis.assessment.score);
+    }
+    if analysis.assessment.verdict == Kind::Threat.name() {
+        counters.threats.inc();
     }
 }
 

@@ -6,9 +6,9 @@ use web::app::App;
 mod anonymize;
 mod datasets;
 mod jobs;
-mod mbom;
+pub mod mbom;
 pub mod recurring;
-mod scan;
+pub mod scan;
 pub mod schedules;
 pub mod uploads;
 

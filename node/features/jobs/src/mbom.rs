@@ -15,11 +15,11 @@ use protocol::versions::ProtocolRange;
 use protocol::{Digest, Name, Reply, TenantId};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
-use web::app::App;
+use web::app::{App, CommittedWrite};
 use web::auth::{ANY, Caller, SCAN};
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
-use web::json::{FromShape, Json, Object, request_schemas};
+use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::query::NoQuery;
 
 use crate::jobs::submission::unread_parts;
@@ -48,10 +48,10 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
 
 /// Body of `POST /v1/mbom`.
 #[derive(Debug)]
-struct Approve {
+pub struct Approve {
     approved_by: Name,
     batch_id: Option<Name>,
-    results: Vec<api::mbom::MbomResult>,
+    pub results: Vec<api::mbom::MbomResult>,
 }
 
 request_schemas!(Approve = "CreateMbom");
@@ -60,10 +60,17 @@ impl FromShape for Approve {
     const BODY_BYTES_MAX: usize = 16 << 20;
 
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        Self::read(object, 1)
+    }
+}
+
+impl Approve {
+    /// Reads a body with at least so many results.
+    pub fn read(object: &mut Object<'_, '_>, results_min: usize) -> Option<Self> {
         let approved_by = object.required("approved_by", |by| by.parsed(Name::parse));
         let batch_id = object.optional("batch_id", |id| id.parsed(Name::parse));
         let results = object.required("results", |results| {
-            let lengths = 1..=JOB_DOCUMENTS_MAX as usize;
+            let lengths = results_min..=JOB_DOCUMENTS_MAX as usize;
             results.excess_is_413().list(lengths, |one| one.named("ApprovedResult").object(result))
         });
         Some(Self { approved_by: approved_by?, batch_id, results: results? })
@@ -113,30 +120,45 @@ async fn create(
     idempotency: Idempotency,
     body: Json<Approve>,
 ) -> Result<Response, Problem> {
-    app.check_protocol(ProtocolRange::DETECTION)?;
-    let write = caller.idempotent_write(&idempotency, body.digests);
-    let Approve { approved_by, batch_id, results } = body.value;
-    let tenant = caller.tenant;
-    let key = signing_key(&app, caller.tenant)?;
-    let (billing, _held) = caller.billing(&app);
-    let command = protocol::Command::Usage(tenant, Command::Approve { billing });
-    let written = app.propose(tenant, command, &write, None, StatusCode::OK).await?.written()?;
-    let Reply::Approved(at) = written.reply else { return Err(Problem::new(Code::Internal)) };
-    let manifest = api::mbom::Mbom {
-        mbom_id: String::new(),
-        batch_id: batch_id.map(|id| id.to_string()).unwrap_or_default(),
-        tenant_id: tenant.to_string(),
-        approved_by: approved_by.to_string(),
-        timestamp: at.to_string(),
-        audit_index: written.index,
-        summary: summary(&results),
-        results,
-        key_id: key_id(key.verifying_key().as_bytes()),
-        signature: String::new(),
-    };
-    match compute(body.digests.bytes as usize, move || sign(manifest, &key)).await {
-        Ok(Ok(json)) => Ok(written.respond_written(StatusCode::OK, json)),
-        Ok(Err(_)) | Err(_) => Err(Problem::new(Code::Internal)),
+    let (written, json) = body.value.run(&app, &caller, &idempotency, body.digests).await?;
+    Ok(written.respond_written(StatusCode::OK, json))
+}
+
+impl Approve {
+    /// Records the approval, and returns the JSON of its signed manifest.
+    pub async fn run(
+        self,
+        app: &App,
+        caller: &Caller<SCAN>,
+        idempotency: &Idempotency,
+        body: BodyDigests,
+    ) -> Result<(CommittedWrite, Vec<u8>), Problem> {
+        app.check_protocol(ProtocolRange::DETECTION)?;
+        let write = caller.idempotent_write(idempotency, body);
+        let Approve { approved_by, batch_id, results } = self;
+        let tenant = caller.tenant;
+        let key = signing_key(app, caller.tenant)?;
+        let (billing, _held) = caller.billing(app);
+        let command = protocol::Command::Usage(tenant, Command::Approve { billing });
+        let written =
+            app.propose(tenant, command, &write, None, StatusCode::OK).await?.written()?;
+        let Reply::Approved(at) = written.reply else { return Err(Problem::new(Code::Internal)) };
+        let manifest = api::mbom::Mbom {
+            mbom_id: String::new(),
+            batch_id: batch_id.map(|id| id.to_string()).unwrap_or_default(),
+            tenant_id: tenant.to_string(),
+            approved_by: approved_by.to_string(),
+            timestamp: at.to_string(),
+            audit_index: written.index,
+            summary: summary(&results),
+            results,
+            key_id: key_id(key.verifying_key().as_bytes()),
+            signature: String::new(),
+        };
+        match compute(body.bytes as usize, move || sign(manifest, &key)).await {
+            Ok(Ok(json)) => Ok((written, json)),
+            Ok(Err(_)) | Err(_) => Err(Problem::new(Code::Internal)),
+        }
     }
 }
 

@@ -30,15 +30,17 @@ use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
 use web::error::{Code, Outcome, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
-use web::json::{FromShape, Json, Object, request_schemas};
+use web::json::{BodyDigests, Json, Object};
 use web::query::NoQuery;
 use web::served::PlacementReasons;
 
+mod bodies;
 mod depth;
 mod options;
 #[cfg(test)]
 mod tests;
 
+pub use bodies::{Analyze, Scan};
 pub(crate) use depth::Depth;
 pub(crate) use options::ScanOptions;
 
@@ -79,20 +81,6 @@ pub(crate) fn document(object: &mut Object<'_, '_>) -> Option<Document> {
     Some(Document::new(id?, content?))
 }
 
-/// Reads a document of a scan. A missing id is empty.
-fn document_with_metadata(object: &mut Object<'_, '_>) -> Option<Document> {
-    let id = object.optional("id", |id| {
-        id.about("`doc_N` by default, with N from 0").text(1..=ID_CHARACTERS_MAX)
-    });
-    // A folder may have an empty file, and the other files need their verdicts.
-    let content = object.required("content", |text| text.excess_is_413().text(0..=CHARACTERS_MAX));
-    // The published client sends it.
-    object.optional("metadata", |metadata| {
-        metadata.about("For the caller's own use; it has no effect").json()
-    });
-    Some(Document::new(id.unwrap_or_default(), content?))
-}
-
 /// Reports a validation error on the field `list` for every document that repeats an id.
 pub(crate) fn note_repeated(object: &Object<'_, '_>, list: &str, documents: &[Document]) {
     // Most clients number their documents. Ids in ascending order have no repetition.
@@ -107,72 +95,6 @@ pub(crate) fn note_repeated(object: &Object<'_, '_>, list: &str, documents: &[Do
     }
 }
 
-/// Body of `POST /v1/scan`.
-#[derive(Debug)]
-struct Scan {
-    docs: Vec<Document>,
-    page: usize,
-    page_size: usize,
-    options: ScanOptions,
-}
-
-request_schemas!(Scan = "ScanDocuments");
-
-impl FromShape for Scan {
-    const BODY_BYTES_MAX: usize = BODY_BYTES_MAX;
-
-    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
-        let mut docs = object.required("docs", |docs| {
-            docs.excess_is_413().list(1..=DOCUMENTS_MAX, |doc| {
-                doc.named("ScanDocument").object(document_with_metadata)
-            })
-        });
-        if let Some(docs) = &mut docs {
-            for (number, doc) in docs.iter_mut().enumerate().filter(|(_, doc)| doc.id.is_empty()) {
-                doc.id = format!("doc_{number}");
-            }
-            note_repeated(object, "docs", docs);
-        }
-        let page = object.optional("page", |page| page.integer(1..=1_000_000usize));
-        let size = object.optional("page_size", |size| size.integer(1..=1_000usize));
-        let options = ScanOptions::of_scan(object);
-        object.optional("dataset", |name| {
-            name.about("For the caller's own use; it has no effect").json()
-        });
-        let docs = docs?;
-        let page = page.unwrap_or(1);
-        // The published client always asks for the first page of this size, and takes it for all verdicts.
-        let page_size = match size.unwrap_or(PAGE_SIZE) {
-            PAGE_SIZE if page == 1 => docs.len().max(PAGE_SIZE),
-            size => size,
-        };
-        Some(Self { docs, options, page, page_size })
-    }
-}
-
-/// Body of `POST /v1/analyze`.
-#[derive(Debug)]
-struct Analyze {
-    texts: Vec<String>,
-    options: ScanOptions,
-}
-
-request_schemas!(Analyze = "AnalyzeTexts");
-
-impl FromShape for Analyze {
-    const BODY_BYTES_MAX: usize = BODY_BYTES_MAX;
-
-    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
-        let texts = object.required("texts", |texts| {
-            texts
-                .excess_is_413()
-                .list(1..=DOCUMENTS_MAX, |text| text.excess_is_413().text(1..=CHARACTERS_MAX))
-        });
-        let options = ScanOptions::of_scan(object);
-        Some(Self { texts: texts?, options })
-    }
-}
-
 /// Score documents for attacks
 #[utoipa::path(post, path = "/v1/scan", tag = "scan",
     operation_id = "scan_documents",
@@ -184,17 +106,31 @@ async fn scan(
     idempotency: Idempotency,
     body: Json<Scan>,
 ) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
-    let Scan { docs, page, page_size, options } = body.value;
-    let (ids, texts): (Vec<_>, Vec<_>) = docs.into_iter().map(|doc| (doc.id, doc.content)).unzip();
-    let empty: Vec<_> = (0..texts.len()).filter(|&at| texts[at].is_empty()).collect();
-    let (written, Scores { mut results, nodes, model }) =
-        admit_and_scan(&app, &caller, &write, body.digests.bytes, texts, options).await?;
-    for at in empty {
-        results[at].rendered = Arc::new(RenderedVerdict::of_empty_text());
+    body.value.respond(&app, &caller, &idempotency, body.digests).await
+}
+
+impl Scan {
+    /// Admits and scores the documents, and answers with their verdicts.
+    pub async fn respond(
+        self,
+        app: &App,
+        caller: &Caller<SCAN>,
+        idempotency: &Idempotency,
+        body: BodyDigests,
+    ) -> Result<Response, Problem> {
+        let write = caller.idempotent_write(idempotency, body);
+        let Scan { docs, page, page_size, options } = self;
+        let (ids, texts): (Vec<_>, Vec<_>) =
+            docs.into_iter().map(|doc| (doc.id, doc.content)).unzip();
+        let empty: Vec<_> = (0..texts.len()).filter(|&at| texts[at].is_empty()).collect();
+        let (written, Scores { mut results, nodes, model }) =
+            admit_and_scan(app, caller, &write, body.bytes, texts, options).await?;
+        for at in empty {
+            results[at].rendered = Arc::new(RenderedVerdict::of_empty_text());
+        }
+        let answer = scanned(result_source(app, model.as_deref()), &ids, &results, page, page_size);
+        Ok(scored_by(nodes, written.respond_written(StatusCode::OK, answer)))
     }
-    let answer = scanned(result_source(&app, model.as_deref()), &ids, &results, page, page_size);
-    Ok(scored_by(nodes, written.respond_written(StatusCode::OK, answer)))
 }
 
 /// Score texts for attacks
@@ -208,20 +144,26 @@ async fn analyze(
     idempotency: Idempotency,
     body: Json<Analyze>,
 ) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
-    let (written, Scores { results, nodes, model }) = admit_and_scan(
-        &app,
-        &caller,
-        &write,
-        body.digests.bytes,
-        body.value.texts,
-        body.value.options,
-    )
-    .await?;
-    let mut answer =
-        listed(result_source(&app, model.as_deref()), "text_id", results.iter().enumerate());
-    answer.push(b'}');
-    Ok(scored_by(nodes, written.respond_written(StatusCode::OK, answer)))
+    body.value.respond(&app, &caller, &idempotency, body.digests).await
+}
+
+impl Analyze {
+    /// Admits and scores the texts, and answers with their verdicts.
+    pub async fn respond(
+        self,
+        app: &App,
+        caller: &Caller<SCAN>,
+        idempotency: &Idempotency,
+        body: BodyDigests,
+    ) -> Result<Response, Problem> {
+        let write = caller.idempotent_write(idempotency, body);
+        let (written, Scores { results, nodes, model }) =
+            admit_and_scan(app, caller, &write, body.bytes, self.texts, self.options).await?;
+        let mut answer =
+            listed(result_source(app, model.as_deref()), "text_id", results.iter().enumerate());
+        answer.push(b'}');
+        Ok(scored_by(nodes, written.respond_written(StatusCode::OK, answer)))
+    }
 }
 
 /// The result of a document, as the response shows it.

@@ -60,12 +60,17 @@ type Named = Result<Segments<(FileId,)>, Problem>;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(announce::announce, list))
+    announcement_route()
+        .routes(routes!(list))
         .routes(routes!(get, delete))
         .routes(routes!(complete))
         .routes(routes!(put))
         .route(SIGNED, signed::refusing(MethodFilter::GET))
+}
+
+/// The route that announces files.
+pub fn announcement_route() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(announce::announce))
 }
 
 /// Send the content of a file to its `upload_url`; a repetition replaces it

@@ -1,0 +1,121 @@
+//! Scans and manifests below `/sentineldf`. Each route answers with and without `/v1`, because the servers of the
+//! original differ in that.
+
+use api::mbom::Mbom;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use jobs::mbom::Approve;
+use jobs::scan::{Analyze, Scan};
+use serde_json::{Value, json};
+use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, SCAN};
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Json, Object, request_schemas};
+use web::query::NoQuery;
+use web::records::internal;
+
+/// The routes of this file.
+pub(super) fn routes() -> OpenApiRouter<App> {
+    let all: [UtoipaMethodRouter<App>; 3] = [routes!(scan), routes!(analyze), routes!(mbom)];
+    let mut router = OpenApiRouter::new();
+    for route in all {
+        let (_, described, handler) = &route;
+        for path in described.paths.keys() {
+            router = router.route(&path.replace("/v1/", "/"), handler.clone());
+        }
+        router = router.routes(route);
+    }
+    router
+}
+
+request_schemas!(Texts = "SentinelDfTexts", Results = "SentinelDfResults");
+
+/// The body of an analysis. Its list may be empty, because the original refuses that with 400.
+struct Texts(Analyze);
+/// The body of an approval, likewise.
+struct Results(Approve);
+
+impl FromShape for Texts {
+    const BODY_BYTES_MAX: usize = <Analyze as FromShape>::BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        Analyze::read(object, 0).map(Self)
+    }
+}
+
+impl FromShape for Results {
+    const BODY_BYTES_MAX: usize = <Approve as FromShape>::BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        Approve::read(object, 0).map(Self)
+    }
+}
+
+/// Score documents for attacks, for clients of `SentinelDF`
+#[utoipa::path(post, path = "/sentineldf/v1/scan", tag = "facades", operation_id = "sentineldf_scan",
+    responses((status = 200, description = "A verdict per document", body = api::scan::ScanAnswer)))]
+async fn scan(
+    State(app): State<App>,
+    caller: Caller<SCAN>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Scan>,
+) -> Result<Response, Problem> {
+    if !body.value.has_page() {
+        return Err(Problem::malformed("the page is out of range"));
+    }
+    body.value.respond(&app, &caller, &idempotency, body.digests).await
+}
+
+/// Score texts for attacks, for clients of `SentinelDF`
+#[utoipa::path(post, path = "/sentineldf/v1/analyze", tag = "facades", operation_id = "sentineldf_analyze",
+    responses((status = 200, description = "A verdict per text", body = api::scan::AnalyzeAnswer)))]
+async fn analyze(
+    State(app): State<App>,
+    caller: Caller<SCAN>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Texts>,
+) -> Result<Response, Problem> {
+    let Texts(analyze) = body.value;
+    if analyze.texts.is_empty() {
+        return Err(Problem::malformed("the list of texts cannot be empty"));
+    }
+    analyze.respond(&app, &caller, &idempotency, body.digests).await
+}
+
+/// Approve results, for clients of `SentinelDF`
+#[utoipa::path(post, path = "/sentineldf/v1/mbom", tag = "facades", operation_id = "sentineldf_mbom",
+    responses((status = 200, description = "The fields of the original, and the signed `manifest`", body = Value)))]
+async fn mbom(
+    State(app): State<App>,
+    caller: Caller<SCAN>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Results>,
+) -> Result<Response, Problem> {
+    let Results(approve) = body.value;
+    if approve.results.is_empty() {
+        return Err(Problem::malformed("the list of results cannot be empty"));
+    }
+    let (written, signed) = approve.run(&app, &caller, &idempotency, body.digests).await?;
+    let manifest: Mbom = serde_json::from_slice(&signed).map_err(internal)?;
+    Ok(written.respond(StatusCode::OK, &approval(&manifest)))
+}
+
+/// The signature covers the names of the fields, so the manifest stays whole beside those of the original.
+fn approval(manifest: &Mbom) -> Value {
+    let risks: f64 = manifest.results.iter().map(|result| f64::from(result.risk)).sum();
+    let totals = &manifest.summary;
+    let mut fields = json!(manifest);
+    fields["summary"] = json!({
+        "total_docs": totals.total_docs, "quarantined": totals.quarantined_count, "allowed": totals.allowed_count,
+        "avg_risk": risks / totals.total_docs as f64,
+    });
+    fields["manifest"] = json!(manifest);
+    fields
+}

@@ -1,0 +1,60 @@
+//! Usage for the dashboard and the examples of `SentinelDF`. They compute with the quota, so it is always a number.
+
+use api::keys::UNLIMITED;
+use axum::extract::State;
+use axum::response::Response;
+use protocol::usage::{Period, Report};
+use serde_json::json;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, USAGE_READ};
+use web::error::Problem;
+use web::query::{NoQuery, Query};
+use web::reads;
+
+/// The routes of this file.
+pub(super) fn routes() -> OpenApiRouter<App> {
+    dashboard_route().routes(routes!(of_period))
+}
+
+/// The route that is the same with and without the prefix.
+pub(super) fn dashboard_route() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(dashboard))
+}
+
+/// Usage of the current month, in the form of the published dashboard
+#[utoipa::path(get, path = "/v1/usage/me", tag = "facades", operation_id = "usage_dashboard",
+    responses((status = 200, description = "Calls, documents, quota and cost", body = Value)))]
+async fn dashboard(
+    State(app): State<App>,
+    caller: Caller<USAGE_READ>,
+    _: NoQuery,
+) -> Result<Response, Problem> {
+    let fetched = app.fetch(reads::usage(caller.tenant, Period::CurrentMonth)).await?;
+    Ok(fetched.render(|Report { usage, limit, remaining, .. }, _| {
+        let used = limit.map_or(0.0, |limit| usage.units as f64 / limit.max(1) as f64);
+        json!({
+            "total_calls": usage.calls, "documents_scanned": usage.documents, "quarantined_documents": null,
+            "quota_limit": limit.unwrap_or(UNLIMITED), "quota_remaining": remaining.unwrap_or(UNLIMITED),
+            "quota_percentage_used": used * 100.0, "cost_dollars": usage.cost_micros as f64 / 1e6,
+        })
+    }))
+}
+
+/// Usage of a period, with a quota that is never `null`
+#[utoipa::path(get, path = "/sentineldf/v1/usage", tag = "facades", operation_id = "sentineldf_usage",
+    params(Query<accounts::UsageQuery>),
+    responses((status = 200, description = "Usage", body = api::usage::Usage)))]
+async fn of_period(
+    State(app): State<App>,
+    caller: Caller<USAGE_READ>,
+    Query(accounts::UsageQuery(period)): Query<accounts::UsageQuery>,
+) -> Result<Response, Problem> {
+    let fetched = app.fetch(reads::usage(caller.tenant, period)).await?;
+    Ok(fetched.render(|mut report, _| {
+        report.limit.get_or_insert(UNLIMITED);
+        report.remaining.get_or_insert(UNLIMITED);
+        api::usage::Usage::of(&report, period.name())
+    }))
+}

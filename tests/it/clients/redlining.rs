@@ -1,0 +1,40 @@
+//! Requests in the form of the clients of the Document Redlining API.
+
+use serde_json::json;
+use tests::raw::Request;
+
+use crate::stage::{account, call, on_shared_nodes, same};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_probes_answer_without_a_credential() {
+    on_shared_nodes(async |cluster| {
+        let url = cluster.url(0);
+        let root = Request::get("/redline/").send(&url).await?.ok(200)?;
+        same("message", &root["message"], &json!("Document Redlining API"))?;
+        let docs = Request::get("/redline/docs").send(&url).await?;
+        same("location", docs.header("location"), Some("/docs/"))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_searches_and_questions_report_what_is_left_of_the_limits() {
+    on_shared_nodes(async |cluster| {
+        let key = &account(cluster, "redlining", json!({"plan": "starter"})).await?.key;
+        for (target, body) in [
+            ("/redline/documents", json!({"text": "The rent is due."})),
+            ("/v1/search", json!({"query": "rent"})),
+            ("/v1/answers", json!({"question": "What is due?"})),
+            ("/anno/v1/semantic/index", json!({"documents": [{"id": "a", "text": "A note."}]})),
+        ] {
+            let response = call(cluster, 0, key, "POST", target, Some(&body)).await?;
+            same(
+                target,
+                (response.status < 300, response.header("ratelimit").is_some()),
+                (true, true),
+            )?;
+        }
+        Ok(())
+    })
+    .await;
+}
