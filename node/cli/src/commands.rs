@@ -6,7 +6,7 @@ use futures::future::LocalBoxFuture;
 use crate::failure::Failure;
 use crate::{
     Context, analysis, anonymize, audit, dataset, documents, extract, feedback, file, init, job,
-    key, limits, mbom, model, operator_key, outbox, password, plan, quarantine, role, scan,
+    key, limits, mbom, model, operator_key, outbox, password, plan, proxy, quarantine, role, scan,
     schedule, search, session, sso, tenant, usage, user, watch, webhook,
 };
 
@@ -61,6 +61,8 @@ pub enum Command {
     /// Sign and verify manifests of approved batches
     #[command(subcommand)]
     Mbom(mbom::Command),
+    /// Add the key for clients that cannot send one, on loopback
+    Proxy(proxy::Args),
     /// Manage tenants (operator)
     #[command(subcommand)]
     Tenant(tenant::Command),
@@ -133,6 +135,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Search(command) => search::run(command, context).await,
         Command::Feedback(command) => feedback::run(command, context).await,
         Command::Mbom(command) => mbom::run(command, context).await,
+        Command::Proxy(args) => proxy::run(args, context).await,
         Command::Tenant(command) => tenant::run(command, &context.for_operator()).await,
         Command::User(command) => user::run(command, context).await,
         Command::Role(command) => role::run(command, context).await,

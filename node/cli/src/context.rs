@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use client::relay::Relay;
 use client::{Client, Credential, Tls};
 
 use crate::failure::{Exit, Failure, hints};
@@ -133,14 +134,16 @@ impl Context {
 
     /// A client with the key of the caller.
     pub fn client(&self) -> Result<Client, Failure> {
-        let key = self.key()?.ok_or_else(|| {
-            Failure::new(Exit::Authentication, "no key is given").with_hint(hints::without_key())
-        })?;
-        let client = self.connect(self.nodes(), Credential::key(key))?;
+        let client = self.connect(self.nodes(), self.credential()?)?;
         match &self.global.tenant {
             Some(tenant) => Ok(client.for_tenant(tenant)?),
             None => Ok(client),
         }
+    }
+
+    /// A relay with the key of the caller.
+    pub(crate) fn relay(&self) -> Result<Relay, Failure> {
+        Ok(Relay::new(&self.nodes(), self.credential()?, &self.tls()?)?)
     }
 
     /// A client of one node with the key of the caller.
@@ -155,6 +158,16 @@ impl Context {
     }
 
     pub fn connect(&self, nodes: Vec<String>, credential: Credential) -> Result<Client, Failure> {
+        Ok(Client::with_tls(nodes, credential, &self.tls()?)?)
+    }
+
+    fn credential(&self) -> Result<Credential, Failure> {
+        self.key()?.map(Credential::key).ok_or_else(|| {
+            Failure::new(Exit::Authentication, "no key is given").with_hint(hints::without_key())
+        })
+    }
+
+    fn tls(&self) -> Result<Tls, Failure> {
         let read = |file: &Option<PathBuf>| {
             let Some(file) = file else { return Ok(None) };
             let failed = |error| format!("{}: {error}", file.display());
@@ -168,7 +181,7 @@ impl Context {
         if let Some(pem) = read(&self.global.client_cert)? {
             tls = tls.with_certificate(pem);
         }
-        Ok(Client::with_tls(nodes, credential, &tls)?)
+        Ok(tls)
     }
 
     /// The key of the caller. It is never an argument, because every user of a machine can read the command line.

@@ -25,6 +25,7 @@ pub mod output;
 pub mod password;
 pub mod plain;
 pub mod plan;
+pub mod proxy;
 pub mod quarantine;
 pub mod role;
 pub mod scan;

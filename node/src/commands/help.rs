@@ -3,7 +3,7 @@
 use clap::Command;
 
 /// Every command that the help shows, under its heading.
-const GROUPS: [(&str, &[&str]); 7] = [
+const GROUPS: [(&str, &[&str]); 8] = [
     ("Get started", &["dev", "demo", "whoami", "completions"]),
     (
         "Documents",
@@ -14,6 +14,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
         &["scan", "anonymize", "file", "quarantine", "dataset", "mbom", "analysis"],
     ),
     ("Background work", &["job", "schedule", "webhook", "outbox"]),
+    ("Other programs", &["proxy"]),
     ("Accounts", &["tenant", "plan", "key", "limits", "usage", "audit"]),
     ("People", &["user", "role", "sso", "signup", "login", "logout", "session", "password"]),
     (

@@ -42,6 +42,11 @@ impl Credential {
     pub fn is_none(&self) -> bool {
         self.0.is_none()
     }
+
+    /// The value of `Authorization`.
+    pub(crate) fn header(self) -> Result<Option<HeaderValue>, ClientError> {
+        self.0.map(|key| secret_header(&key)).transpose()
+    }
 }
 
 impl fmt::Debug for Credential {
@@ -75,23 +80,13 @@ impl Client {
         credential: Credential,
         tls: &Tls,
     ) -> Result<Client, ClientError> {
-        let nodes = base_urls.iter().map(|url| parse_base(url)).collect::<Result<Arc<[_]>, _>>()?;
-        if nodes.is_empty() {
-            return Err(ClientError::Setup("no node is given".to_owned()));
-        }
-        let mut http = reqwest::Client::builder()
-            .connect_timeout(CONNECT_TIMEOUT)
-            .tls_backend_preconfigured(tls.config(&nodes)?)
-            .redirect(Policy::custom(follow));
-        if nodes.iter().all(is_local) {
-            // A proxy that the environment sets cannot reach the loopback address of this machine.
-            http = http.no_proxy();
-        }
+        let nodes = parse_bases(&base_urls)?;
+        let http = builder(&nodes, tls)?.redirect(Policy::custom(follow));
         let http = http.build().map_err(|error| ClientError::Setup(error.to_string()))?;
-        let authorization = credential.0.map(|key| secret_header(&key)).transpose()?;
+        let authorization = credential.header()?;
         Ok(Client {
             http,
-            nodes,
+            nodes: nodes.into(),
             preferred: Arc::default(),
             authorization,
             tenant: None,
@@ -237,6 +232,15 @@ impl Stream {
     }
 }
 
+/// The settings of all connections to these nodes.
+pub(crate) fn builder(nodes: &[Url], tls: &Tls) -> Result<reqwest::ClientBuilder, ClientError> {
+    let http = reqwest::Client::builder()
+        .connect_timeout(CONNECT_TIMEOUT)
+        .tls_backend_preconfigured(tls.config(nodes)?);
+    // A proxy that the environment sets cannot reach the loopback address of this machine.
+    Ok(if nodes.iter().all(is_local) { http.no_proxy() } else { http })
+}
+
 /// Follows redirects except from HTTP to HTTPS: the credential would cross the network in clear text each time.
 fn follow(attempt: Attempt<'_>) -> Action {
     let changes = |last: &Url| last.scheme() != attempt.url().scheme();
@@ -249,7 +253,7 @@ fn follow(attempt: Attempt<'_>) -> Action {
     attempt.follow()
 }
 
-fn transport(base: &Url, source: reqwest::Error) -> ClientError {
+pub(crate) fn transport(base: &Url, source: reqwest::Error) -> ClientError {
     let node = base.as_str().trim_end_matches('/').to_owned();
     let why = innermost(&source);
     if why.starts_with("invalid peer certificate") {
@@ -259,6 +263,14 @@ fn transport(base: &Url, source: reqwest::Error) -> ClientError {
     // Only a failed connection attempt proves that nothing was sent.
     let sent = !source.is_connect();
     ClientError::Transport { node, sent, source: source.without_url() }
+}
+
+/// Parses the addresses of at least one node.
+pub(crate) fn parse_bases(urls: &[String]) -> Result<Vec<Url>, ClientError> {
+    if urls.is_empty() {
+        return Err(ClientError::Setup("no node is given".to_owned()));
+    }
+    urls.iter().map(|url| parse_base(url)).collect()
 }
 
 fn parse_base(text: &str) -> Result<Url, ClientError> {

@@ -33,6 +33,7 @@ pub mod outbox;
 pub mod people;
 pub mod plans;
 pub mod quarantine;
+pub mod relay;
 pub mod scan;
 pub mod schedules;
 pub mod search;
