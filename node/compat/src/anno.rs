@@ -7,6 +7,7 @@ use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
+use axum::routing::post;
 use futures::StreamExt as _;
 use pages::extract;
 use protocol::Digest;
@@ -16,21 +17,42 @@ use utoipa_axum::routes;
 use web::admission::pages;
 use web::app::App;
 use web::auth::{Caller, SCAN};
-use web::error::Problem;
-use web::health;
+use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::query::NoQuery;
 use web::replies::Once;
 
+mod crawl_status;
 mod jobs;
+mod probes;
+mod tenant;
+mod watches;
 
 const NDJSON: &str = "application/x-ndjson";
+/// The routes that drive a browser. They only refuse, so the API document leaves them out.
+const BROWSER_ROUTES: [&str; 8] = [
+    "/anno/v1/interact",
+    "/anno/v1/interact/observe",
+    "/anno/v1/interact/page-state",
+    "/anno/v1/interact/screenshot",
+    "/anno/v1/session/auth",
+    "/anno/v1/workflow",
+    "/anno/v1/workflow/parse",
+    "/anno/v1/workflow/validate",
+];
+const NO_BROWSER: &str = "skep does no browser automation: it fetches pages without running them";
 
 /// The routes of this module.
 pub(crate) fn routes() -> OpenApiRouter<App> {
-    let own = OpenApiRouter::new().routes(routes!(fetch)).routes(routes!(batch));
-    own.routes(routes!(status)).merge(jobs::routes())
+    let mut own = OpenApiRouter::new().routes(routes!(fetch)).routes(routes!(batch));
+    for path in BROWSER_ROUTES {
+        own = own.route(path, post(|| async { Problem::new(Code::Validation).detail(NO_BROWSER) }));
+    }
+    own.merge(jobs::routes())
+        .merge(probes::routes())
+        .merge(tenant::routes())
+        .merge(watches::routes())
 }
 
 /// The body that fetches one page, read as a batch of one.
@@ -63,18 +85,17 @@ impl FromShape for Batch {
 
 impl Batch {
     fn with_options(urls: Option<Vec<String>>, object: &mut Object<'_, '_>) -> Option<Self> {
-        let options = object.optional("options", |options| {
-            options.named("AnnoFetchOptions").object(|options| {
-                options.optional("useCache", |flag| {
-                    flag.about("Either way, the server is asked whether the page changed").boolean()
-                });
-                only(options, "render", false);
-                let nodes = options.optional("maxNodes", |nodes| nodes.integer(1..=100));
-                Some((nodes, options.optional("parallel", |pages| pages.integer(1..=5))))
-            })
+        let inner = object.optional("options", |options| {
+            options.named("AnnoFetchOptions").object(|options| Some(FetchOptions::read(options)))
         });
-        let (nodes, parallel) = options.unwrap_or_default();
-        Some(Self { urls: urls?, max_nodes: nodes.unwrap_or(60), parallel: parallel.unwrap_or(3) })
+        let inner = inner.unwrap_or_default();
+        // The command line of Anno puts the options beside the URL.
+        let outer = FetchOptions::read(object);
+        Some(Self {
+            urls: urls?,
+            max_nodes: inner.max_nodes.or(outer.max_nodes).unwrap_or(60),
+            parallel: inner.parallel.or(outer.parallel).unwrap_or(3),
+        })
     }
 
     /// Fetches and charges the pages. `arrange` turns the events of each page into the lines of the response.
@@ -115,6 +136,30 @@ impl Batch {
         let mut response = written.respond_written(StatusCode::OK, lines.into());
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(NDJSON));
         Ok(response)
+    }
+}
+
+/// The options of a fetch that a request has given.
+#[derive(Debug, Default)]
+struct FetchOptions {
+    max_nodes: Option<usize>,
+    parallel: Option<usize>,
+}
+
+impl FetchOptions {
+    fn read(object: &mut Object<'_, '_>) -> Self {
+        object.optional("useCache", |flag| {
+            flag.about("Either way, the server is asked whether the page changed").boolean()
+        });
+        if object.optional("render", |flag| flag.boolean()) == Some(true) {
+            object.mistake("render", NO_BROWSER);
+        }
+        object.unsupported("headers", "skep sends its own headers");
+        object.unsupported("userAgent", "skep sends its own headers");
+        Self {
+            max_nodes: object.optional("maxNodes", |nodes| nodes.integer(1..=100)),
+            parallel: object.optional("parallel", |pages| pages.integer(1..=5)),
+        }
     }
 }
 
@@ -173,13 +218,6 @@ async fn batch(
     body.value.answer((&app, &caller), (&idempotency, body.digests), arrange).await
 }
 
-/// How is this node, for clients of Anno
-#[utoipa::path(get, path = "/anno/health", tag = "operations", operation_id = "operations_anno_health",
-    responses((status = 200, description = "The same as `/health`", body = health::Health)))]
-async fn status(State(app): State<App>, query: NoQuery) -> axum::Json<health::Health> {
-    health::health(State(app.http_state.clone()), query).await
-}
-
 fn event(kind: &str, payload: &Value) -> Value {
     json!({"type": kind, "payload": payload})
 }
@@ -223,6 +261,6 @@ fn node((order, ContentNode { kind, level, text }): (usize, &ContentNode)) -> Va
     let hash = Digest::of(text).to_string();
     event(
         "node",
-        &json!({"id": id, "hash": hash, "order": order, "kind": kind, "tag": tag, "text": text}),
+        &json!({"id": id, "hash": hash, "order": order, "kind": kind, "type": kind, "tag": tag, "text": text}),
     )
 }

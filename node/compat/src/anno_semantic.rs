@@ -3,17 +3,19 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use api::search::Citation;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use documents::answers::{Ask, conversation};
-use documents::search::{PASSAGES_MAX, Search, question};
+use documents::search::{Hit, PASSAGES_MAX, Search, question};
 use documents::{change_documents, redline};
 use protocol::Digest;
 use protocol::documents::search::Tag;
-use protocol::documents::{Change, NewDocument};
+use protocol::documents::{Change, NewDocument, TEXT_CHARS_MAX};
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
+use search::passages::sentences;
 use serde_json::{Value, json};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -26,6 +28,19 @@ use web::query::NoQuery;
 use web::replies::Once;
 
 const COLLECTION: &str = "anno";
+/// The levels of summaries. The first two are the default.
+const LEVELS: [Level; 3] = [
+    Level { name: "headline", sentences: 1 },
+    Level { name: "paragraph", sentences: 3 },
+    Level { name: "detailed", sentences: 8 },
+];
+
+/// The length of a summary.
+#[derive(Clone, Copy, Debug)]
+struct Level {
+    name: &'static str,
+    sentences: usize,
+}
 
 /// The routes of this file.
 pub(crate) fn routes() -> OpenApiRouter<App> {
@@ -46,12 +61,23 @@ impl FromShape for Index {
             let name = object.required("id", redline::id);
             let text = object.required("text", documents::text);
             documents::check_title(object, "id", name.as_deref());
-            object.unsupported("content", "results have passages of `text`");
+            let content = object.optional("content", |content| {
+                documents::text(content.about("Is stored after `text`, and searched with it"))
+            });
             let metadata = documents::metadata(object, "metadata");
             let name = name?;
             let id = DocumentId(u128::from_be_bytes(*Digest::blake3(&name).0.first_chunk()?));
             let collection = Some(RecordKey::constant(COLLECTION));
-            let new = NewDocument::new(id, text?);
+            let mut text = text?;
+            if let Some(content) = content.filter(|content| *content != text) {
+                text = format!("{text}\n\n{content}");
+                if text.chars().count() > TEXT_CHARS_MAX {
+                    let detail =
+                        format!("must have at most {TEXT_CHARS_MAX} characters with `text`");
+                    object.mistake("content", detail);
+                }
+            }
+            let new = NewDocument::new(id, text);
             Some((id, NewDocument { title: Some(name), collection, metadata, ..new }))
         };
         let all = object.required("documents", |all| {
@@ -87,17 +113,26 @@ impl Semantic {
     }
 }
 
-/// A question, and the lowest score of a hit.
+/// The body of a question.
 #[derive(Debug)]
-struct Rag(Ask, f32);
+struct Rag {
+    ask: Ask,
+    /// The lowest score of a hit.
+    least: f32,
+    levels: Vec<Level>,
+}
 
 impl FromShape for Rag {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let conversation = object.optional("sessionId", conversation);
         object.optional("skipCache", |flag| flag.about("Answers are never cached").boolean());
-        object.unsupported("summaryLevels", "answers have one length");
-        Semantic::read(object)
-            .map(|Semantic(search, least)| Self(Ask { search, conversation }, least))
+        let words = LEVELS.map(|level| (level.name, level));
+        let levels = object.optional("summaryLevels", |levels| {
+            levels.list(0..=LEVELS.len(), |level| level.one_of(&words))
+        });
+        let levels = levels.unwrap_or_else(|| LEVELS[..2].to_vec());
+        let Semantic(search, least) = Semantic::read(object)?;
+        Some(Self { ask: Ask { search, conversation }, least, levels })
     }
 }
 
@@ -156,7 +191,7 @@ async fn find(
 
 /// Anno: answer a question
 #[utoipa::path(post, path = "/anno/v1/semantic/rag", tag = "facades", operation_id = "anno_semantic_rag",
-    responses((status = 200, description = "`answer` and `citations`", body = Value)))]
+    responses((status = 200, description = "`answer`, `citations` and `summaries`", body = Value)))]
 async fn rag(
     State(app): State<App>,
     caller: Caller<JOBS_READ>,
@@ -164,20 +199,40 @@ async fn rag(
     idempotency: Idempotency,
     body: Json<Rag>,
 ) -> Result<Response, Problem> {
-    let Rag(ask, least) = body.value;
+    let Rag { ask, least, levels } = body.value;
     let once = Once::new(&app, &caller, &idempotency, body.digests).demand(ask.demand(&caller)?);
     let compute = async |grant| {
         let (admitted, mut draft) =
             Box::pin(ask.retrieve(&app, &caller, grant, &idempotency, body.digests)).await?;
         draft.found.hits.retain(|hit| hit.score >= least);
+        let summaries = summaries(&draft.found.hits, &levels);
+        let urls: BTreeMap<String, String> = draft.found.hits.iter().filter_map(url_of).collect();
         let answer = Box::pin(draft.finish(|_| {})).await;
-        let citations: Value = answer
-            .citations
-            .iter()
-            .map(|it| json!({"id": it.title, "score": it.score, "text": it.text}))
-            .collect();
-        let body = json!({"answer": answer.answer, "citations": citations, "summaries": {}, "_cached": false});
+        let cite = |it: &Citation| {
+            json!({"id": it.title, "score": it.score, "text": it.text, "excerpt": it.text,
+                "url": urls.get(&it.document_id)})
+        };
+        let citations: Value = answer.citations.iter().map(cite).collect();
+        let body = json!({"answer": answer.answer, "citations": citations, "summaries": summaries, "_cached": false});
         Ok(admitted.respond(StatusCode::OK, &body))
     };
     once.respond(compute).await
+}
+
+/// For each level, the first sentences of the best passages. A quarantined passage is left out, as in an answer.
+fn summaries(hits: &[Hit], levels: &[Level]) -> BTreeMap<&'static str, String> {
+    let mut seen = HashSet::new();
+    let mut all = Vec::new();
+    for hit in hits.iter().filter(|hit| !hit.quarantined) {
+        let own = sentences(&hit.text).map(|bytes| &hit.text[bytes]);
+        all.extend(own.filter(|sentence| seen.insert(*sentence)));
+    }
+    let summary = |level: &Level| (level.name, all[..level.sentences.min(all.len())].join(" "));
+    levels.iter().map(summary).collect()
+}
+
+/// The document of a hit, and the `url` in its metadata.
+fn url_of(hit: &Hit) -> Option<(String, String)> {
+    let metadata: Value = serde_json::from_str(hit.metadata.get()).ok()?;
+    Some((hit.document_id.clone(), metadata.get("url")?.as_str()?.to_owned()))
 }

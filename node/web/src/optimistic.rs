@@ -54,6 +54,19 @@ impl App {
         cost: Cost,
         change: impl Fn(&mut R),
     ) -> Result<Response, Problem> {
+        let (written, shown) = self.commit_change(caller, key, write, cost, change).await?;
+        Ok(written.respond(StatusCode::OK, &shown))
+    }
+
+    /// Changes a record and returns it.
+    pub async fn commit_change<R: Resource, const SCOPE: u8>(
+        &self,
+        caller: &Caller<SCOPE>,
+        key: RecordKey,
+        write: &IdempotentWrite,
+        cost: Cost,
+        change: impl Fn(&mut R),
+    ) -> Result<(CommittedWrite, R::Shown), Problem> {
         let decide = || async {
             let found = self.find::<R>(caller.tenant, key.clone()).await?;
             let (mut value, version) = found.ok_or_else(Problem::not_found)?;
@@ -63,7 +76,7 @@ impl App {
         let (written, value) =
             self.commit_decision(caller, write, (StatusCode::OK, cost), decide).await?;
         let shown = value.show(written.versioned()?);
-        Ok(written.respond(StatusCode::OK, &shown))
+        Ok((written, shown))
     }
 
     /// Commits the transaction of `decide` at a cost, unless it has an admission of its own. The

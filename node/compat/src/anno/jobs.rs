@@ -23,7 +23,7 @@ use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::query::{FromQuery, NoQuery, Parameters, Query, Segments};
 use web::reads::{self, JobRange};
 
-use super::only;
+use super::{crawl_status, only};
 
 const TYPES: [(&str, &str); 3] = [("fetch", "fetch"), ("extract", "extract"), ("crawl", "crawl")];
 /// Jobs of each native type in a list. The lists of Anno have no pages.
@@ -58,7 +58,9 @@ impl FromShape for NewCrawl {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let url = object.required("url", extract::url);
         let rules = object.optional("options", |item| item.named("AnnoCrawlOptions").object(rules));
-        Some(Self(Rules { url: url?, ..rules.unwrap_or_default() }))
+        // The command line of Anno puts the bounds beside the URL.
+        let outer = crawls::bounds(object, "maxDepth", "maxPages");
+        Some(Self(Rules { url: url?, ..rules.unwrap_or(outer) }))
     }
 }
 
@@ -150,7 +152,10 @@ async fn submit_crawl(
 ) -> Result<Response, Problem> {
     let job = Submit::new(JobType::Crawl, vec![body.value.0.document()]);
     let written = crawls::submit(&app, &caller, &idempotency, body.digests, job).await?;
-    respond(written, StatusCode::ACCEPTED)
+    let Reply::Job(job) = &written.reply else { return Err(Code::Internal.into()) };
+    let mut shown = shown(job);
+    shown["startUrl"] = body.value.0.url.into();
+    Ok(written.respond(StatusCode::ACCEPTED, &shown))
 }
 
 /// Submit a job
@@ -206,7 +211,15 @@ async fn list(
     params(("id" = String, Path, description = "The crawl")),
     responses((status = 200, description = "The crawl", body = Value)))]
 async fn get_crawl(app: State<App>, caller: Caller<JOBS_READ>, path: Named, _: NoQuery) -> Answer {
-    Ok(shown(&find(&app, caller.tenant, path).await?).into())
+    let job = find(&app, caller.tenant, path).await?;
+    let mut shown = shown(&job);
+    shown["startUrl"] = crawl_status::start_url(&app, caller.tenant, &job).await.into();
+    if job.status.is_terminal() {
+        // The status must stay readable if the results are too large or gone.
+        let records = jobs::pages::all(&app, caller.tenant, &job).await.ok();
+        shown["stats"] = records.map(|records| crawl_status::stats(&job, &records)).into();
+    }
+    Ok(shown.into())
 }
 
 /// One job
@@ -218,7 +231,8 @@ async fn get(app: State<App>, caller: Caller<JOBS_READ>, path: Named, _: NoQuery
     let job = find(&app, caller.tenant, path).await?;
     let mut shown = shown(&job);
     if job.status.is_terminal() {
-        shown["result"] = json!({"pages": pages(&app, caller.tenant, &job).await?});
+        let records = jobs::pages::all(&app, caller.tenant, &job).await?;
+        shown["result"] = json!({"pages": pages(&records)});
     }
     Ok(shown.into())
 }
@@ -234,7 +248,10 @@ async fn results(app: State<App>, caller: Caller<JOBS_READ>, path: Named, _: NoQ
         return Err(Problem::new(Code::Conflict).detail("the crawl is still running"));
     }
     let mut shown = shown(&job);
-    let pages = pages(&app, caller.tenant, &job).await?;
+    let records = jobs::pages::all(&app, caller.tenant, &job).await?;
+    shown["startUrl"] = crawl_status::start_url(&app, caller.tenant, &job).await.into();
+    shown["stats"] = crawl_status::stats(&job, &records);
+    let pages = pages(&records);
     // The API document of Anno has the first name, its server the second.
     shown["results"] = pages.clone();
     shown["pages"] = pages;
@@ -309,31 +326,34 @@ fn type_of(job: &Job) -> &'static str {
 }
 
 fn shown(job: &Job) -> Value {
-    // The clients of Anno poll a crawl while it is `running`.
-    let is_early = job.status == Status::Queued && type_of(job) == "crawl";
-    let status = if is_early { Status::Running } else { job.status };
+    let completed_at = job.status.is_terminal().then(|| job.updated_at.to_string());
+    let percent = (job.progress() * 100.0).floor();
     let id = job.id.to_string();
     let priority = [2, 5, 8, 10][job.priority() as usize];
-    json!({
-        "jobId": id, "id": id, "type": type_of(job), "status": status.name(), "priority": priority,
+    let mut shown = json!({
+        "jobId": id, "id": id, "type": type_of(job), "status": job.status.name(), "priority": priority,
+        "progress": percent, "startedAt": job.created_at.to_string(), "completedAt": completed_at,
         "pagesFound": job.counts.total, "pagesCrawled": job.counts.done,
         "createdAt": job.created_at.to_string(), "updatedAt": job.updated_at.to_string(),
         "error": job.lifecycle.failure.as_ref().map(ToString::to_string),
-    })
+    });
+    if type_of(job) == "crawl" {
+        crawl_status::add_progress(&mut shown, job);
+    }
+    shown
 }
 
-async fn pages(app: &App, tenant: TenantId, job: &Job) -> Result<Value, Problem> {
-    let page = |Record { doc_id, extraction, error, .. }| match extraction {
+fn pages(records: &[Record]) -> Value {
+    let page = |record: &Record| match &record.extraction {
         Some(page) => json!({
-            "url": doc_id, "status": "success", "title": page.title, "content": page.content,
+            "url": record.doc_id, "status": "success", "title": page.title, "content": page.content,
             "links": page.links.iter().map(|link| link.url.as_str()).collect::<Value>(),
             "tokenCount": page.tokens.extracted, "rawTokenCount": page.tokens.original,
         }),
         None => {
-            let is_blocked = error.as_ref().is_some_and(|error| error.starts_with("robots"));
-            let status = if is_blocked { "robots_blocked" } else { "error" };
-            json!({"url": doc_id, "status": status, "error": error, "links": []})
+            let status = if crawl_status::is_blocked(record) { "robots_blocked" } else { "error" };
+            json!({"url": record.doc_id, "status": status, "error": record.error, "links": []})
         }
     };
-    Ok(jobs::pages::all(app, tenant, job).await?.into_iter().map(page).collect())
+    records.iter().map(page).collect()
 }

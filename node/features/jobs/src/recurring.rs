@@ -12,7 +12,10 @@ use axum::response::Response;
 use protocol::jobs::Blob;
 use protocol::limits::BillingContext;
 use protocol::records::timers::{Action, Queue, Timer};
-use protocol::records::{Check, Collection, IndexEntry, RecordId, RecordKey, Transaction, Write};
+use protocol::records::{
+    Check, Collection, IndexEntry, Query, Record, RecordId, RecordKey, Transaction, Write,
+};
+use protocol::versions::ProtocolRange;
 use protocol::{KeyId, TenantId, Time};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -22,7 +25,8 @@ use web::conditions::Conditions;
 use web::error::Problem;
 use web::idempotency::IdempotentWrite;
 use web::optimistic::{Cost, replacing};
-use web::query::{Page, Read};
+use web::query::{Consistency, Page, Read};
+use web::reads;
 use web::records::internal;
 
 mod runner;
@@ -141,7 +145,7 @@ impl<R: Routine> Recurring<R> {
         Ok((written, shown))
     }
 
-    /// Answers `DELETE`. The history goes in the same entry.
+    /// Answers `DELETE`.
     pub async fn delete(
         app: &App,
         caller: &Caller<JOBS_WRITE>,
@@ -150,22 +154,56 @@ impl<R: Routine> Recurring<R> {
         write: &IdempotentWrite,
     ) -> Result<Response, Problem> {
         let id = RecordId::of::<Self>(key.clone());
-        let mut checks = vec![(id.clone(), Check::Exists)];
-        checks.extend(app.checks(caller.tenant, id.clone(), conditions).await?);
+        let checks = app.checks(caller.tenant, id, conditions).await?;
+        let written = Self::remove(app, caller, &key, checks, write).await?;
+        Ok(written.respond(StatusCode::OK, &DeletedRecord { id: key.to_string(), deleted: true }))
+    }
+
+    /// Deletes a record if `checks` hold. The history goes in the same entry.
+    pub async fn remove(
+        app: &App,
+        caller: &Caller<JOBS_WRITE>,
+        key: &RecordKey,
+        mut checks: Vec<(RecordId, Check)>,
+        write: &IdempotentWrite,
+    ) -> Result<CommittedWrite, Problem> {
+        let id = RecordId::of::<Self>(key.clone());
+        checks.insert(0, (id.clone(), Check::Exists));
         let decide = || async {
             // A missing record is refused by the check, after the Idempotency-Key was looked up.
             let found = app.find::<Self>(caller.tenant, key.clone()).await?;
             let (entries, version) =
                 found.map_or((0, 0), |(record, version)| (record.entries, version));
             let history = (entries.saturating_sub(HISTORY_MAX)..entries)
-                .map(|number| Entry::<R>::id(&key, number));
+                .map(|number| Entry::<R>::id(key, number));
             let writes = history.chain([id.clone()]).map(Write::Delete).collect();
             let checks = [&checks[..], &[(id.clone(), Check::Unchanged(version))]].concat();
             Ok((Transaction { checks, writes, ..Transaction::default() }, ()))
         };
         let (written, ()) =
             app.commit_decision(caller, write, (StatusCode::OK, Cost::Units(0)), decide).await?;
-        Ok(written.respond(StatusCode::OK, &DeletedRecord { id: key.to_string(), deleted: true }))
+        Ok(written)
+    }
+
+    /// One record; 404 if there is none.
+    pub async fn one(app: &App, tenant: TenantId, key: RecordKey) -> Result<R::Shown, Problem> {
+        let id = RecordId::of::<Self>(key);
+        let (record, _) = app.record(tenant, id, Consistency::Linearizable).await?;
+        Ok(record.value::<Self>().map_err(internal)?.show(record.version().into()))
+    }
+
+    /// All records of a tenant, the newest first.
+    pub async fn all(app: &App, tenant: TenantId) -> Result<Vec<R::Shown>, Problem> {
+        newest_first::<Self>(app, tenant, None).await
+    }
+
+    /// The whole history of a record, the newest entry first.
+    pub async fn entries(
+        app: &App,
+        tenant: TenantId,
+        key: RecordKey,
+    ) -> Result<Vec<R::Entry>, Problem> {
+        newest_first::<Entry<R>>(app, tenant, Some(by_parent(key))).await
     }
 
     /// Answers `GET` for the history.
@@ -244,6 +282,30 @@ impl<R: Routine> Resource for Entry<R> {
     fn show(self, _: Versioned) -> R::Entry {
         self.value
     }
+}
+
+/// Reads all pages of a list that [`Routine::RECORDS_MAX`] or [`HISTORY_MAX`] bounds.
+async fn newest_first<C: Resource>(
+    app: &App,
+    tenant: TenantId,
+    index: Option<IndexEntry>,
+) -> Result<Vec<C::Shown>, Problem> {
+    app.check_protocol(ProtocolRange::RECORDS)?;
+    let collection = Some(RecordKey::constant(C::NAME));
+    let mut query = Query { collection, index, after: None, limit: 100, ascending: false };
+    let mut records = Vec::new();
+    loop {
+        let page = app.fetch(reads::records(tenant, query.clone())).await?.value;
+        query.after = page.records.last().map(|(id, _)| id.clone());
+        records.extend(page.records.into_iter().map(|(_, record)| record));
+        if !page.has_more || query.after.is_none() {
+            break;
+        }
+    }
+    let show = |record: Record| -> Result<C::Shown, Problem> {
+        Ok(record.value::<C>().map_err(internal)?.show(record.version().into()))
+    };
+    records.into_iter().map(show).collect()
 }
 
 fn by_parent(value: RecordKey) -> IndexEntry {

@@ -12,12 +12,12 @@ use protocol::id::WatchId;
 use protocol::records::RecordKey;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
-use web::app::App;
+use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::closed;
 use web::conditions::Conditions;
 use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::optimistic::Cost;
@@ -29,9 +29,11 @@ mod segments;
 
 pub use check::Watch;
 
-const EVERY_S: std::ops::RangeInclusive<u64> = 60..=366 * 86_400;
+/// The seconds between two checks.
+pub const EVERY_S: std::ops::RangeInclusive<u64> = 60..=366 * 86_400;
 
-type Stored = Recurring<Watch>;
+/// A watch as it is stored.
+pub type Stored = Recurring<Watch>;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<App> {
@@ -58,13 +60,16 @@ impl FromShape for Watch {
         let threshold = object.optional("threshold", |share| {
             share.about("Least share of changed words; any change if absent").number(0.0..=1.0)
         });
-        Some(Self {
-            url: url?.into(),
-            every_s: every_s?,
-            callback_url: callback_url.map(String::from),
-            threshold: threshold.unwrap_or_default(),
-            progress: check::Progress::default(),
-        })
+        let callback_url = callback_url.map(String::from);
+        Some(Self::new(url?.into(), every_s?, callback_url, threshold.unwrap_or_default()))
+    }
+}
+
+impl Watch {
+    /// A watch before its first check. `threshold` is a share of the words, 0 to 1.
+    #[must_use]
+    pub fn new(url: String, every_s: u64, callback_url: Option<String>, threshold: f64) -> Self {
+        Self { url, every_s, callback_url, threshold, progress: check::Progress::default() }
     }
 }
 
@@ -80,16 +85,27 @@ async fn create(
     body: Json<Watch>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let watch = body.value;
+    let (written, shown) = add(&app, &caller, &write, body.value, "/callback_url").await?;
+    Ok(written.respond(StatusCode::CREATED, &shown))
+}
+
+/// Stores a new watch, unless one of its URLs may not be called. `callback_pointer` is a place in the request.
+pub async fn add(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    write: &IdempotentWrite,
+    watch: Watch,
+    callback_pointer: &'static str,
+) -> Result<(CommittedWrite, api::watches::Watch), Problem> {
     closed::check(caller.key(), watch.needs())?;
     app.check_url("/url", &watch.url).await?;
     if let Some(url) = &watch.callback_url {
-        app.check_url("/callback_url", url).await?;
+        app.check_url(callback_pointer, url).await?;
     }
     let callback_secret = app.callback_secret(caller.tenant, watch.callback_url.as_deref())?;
     let id = RecordKey::of_id(WatchId(uuid::Uuid::now_v7().as_u128()));
-    let (written, shown) = Stored::create(&app, &caller, &write, id, watch).await?;
-    Ok(written.respond(StatusCode::CREATED, &api::watches::Watch { callback_secret, ..shown }))
+    let (written, shown) = Stored::create(app, caller, write, id, watch).await?;
+    Ok((written, api::watches::Watch { callback_secret, ..shown }))
 }
 
 /// Watches of the tenant

@@ -1,0 +1,102 @@
+//! Requests in the form of Anno's command line, MCP server, SDKs and examples.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use tests::raw::{Request, Response};
+use tests::{Cluster, Options};
+
+use crate::backup::site::Site;
+use crate::stage::{account, call, eventually, on_nodes, on_shared_nodes, same, text};
+
+const WITHIN: Duration = Duration::from_secs(30);
+
+/// A tenant that calls routes below `/anno/v1`.
+struct Anno<'a> {
+    cluster: &'a Cluster,
+    key: String,
+}
+
+impl<'a> Anno<'a> {
+    async fn on(cluster: &'a Cluster) -> Result<Self> {
+        Ok(Self { cluster, key: account(cluster, "anno", json!({})).await?.key })
+    }
+
+    async fn send(&self, method: &str, path: &str, body: Option<Value>) -> Result<Response> {
+        call(self.cluster, 0, &self.key, method, &format!("/anno/v1/{path}"), body.as_ref()).await
+    }
+
+    async fn get(&self, path: &str) -> Result<Value> {
+        self.send("GET", path, None).await?.ok(200)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_are_fetched_crawled_and_watched_in_the_shapes_of_anno() {
+    let site = Site::start().await.unwrap();
+    on_nodes(1, Options::default().set(&site.allowed()), async |cluster| {
+        let anno = Anno::on(cluster).await?;
+        let url = site.url("/page");
+        let body = json!({"url": url, "render": false, "maxNodes": 1});
+        let fetched = anno.send("POST", "content/fetch", Some(body)).await?;
+        same("nodes", fetched.text().matches(r#""order":"#).count(), 1)?;
+        let metrics = Request::get("/anno/metrics").send(&cluster.url(0)).await?.text();
+        ensure!(metrics.contains("\nanno_fetch_total 1\n"), "{metrics}");
+        crawls(&anno, &url).await?;
+        watches(&anno, &url).await
+    })
+    .await;
+}
+
+async fn crawls(anno: &Anno<'_>, url: &str) -> Result<()> {
+    let body = json!({"url": url, "maxDepth": 0, "maxPages": 1});
+    let id = text(&anno.send("POST", "crawl", Some(body)).await?.ok(202)?, "jobId")?;
+    eventually("the crawl", WITHIN, async || {
+        let crawl = anno.get(&format!("crawl/{id}")).await?;
+        let seen = json!([crawl["startUrl"], crawl["progress"], crawl["stats"]["successPages"]]);
+        same("crawl", seen, json!([url, {"pagesCompleted": 1, "pagesTotal": 1}, 1]))
+    })
+    .await
+}
+
+async fn watches(anno: &Anno<'_>, url: &str) -> Result<()> {
+    let body = json!({"url": url, "changeThreshold": 7});
+    let made = anno.send("POST", "watch", Some(body)).await?.ok(201)?;
+    same("watch", json!([made["interval"], made["changeThreshold"]]), json!([3600, 7.0]))?;
+    let path = format!("watch/{}", text(&made, "id")?);
+    for (verb, status) in [("pause", "paused"), ("resume", "active")] {
+        let watch = anno.send("PUT", &format!("{path}/{verb}"), None).await?.ok(200)?;
+        same(verb, &watch["status"], &json!(status))?;
+    }
+    same("list", &anno.get("watch").await?["total"], &json!(1))?;
+    same("events", &anno.get(&path).await?["recentEvents"], &json!([]))?;
+    Anno::on(anno.cluster).await?.send("GET", &path, None).await?.problem(404, "not_found")?;
+    anno.send("DELETE", &path, None).await?.ok(200)?;
+    anno.send("GET", &format!("{path}/events"), None).await?.problem(404, "not_found").map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_question_gets_summaries_and_a_browser_is_refused() {
+    on_shared_nodes(async |cluster| {
+        let anno = Anno::on(cluster).await?;
+        let document = json!({"id": "ferry", "text": "The ferry leaves at nine.",
+            "content": "Tickets are sold on board.", "metadata": {"url": "u"}});
+        anno.send("POST", "semantic/index", Some(json!({"documents": [document]})))
+            .await?
+            .ok(202)?;
+        let question =
+            json!({"query": "When does the ferry leave?", "summaryLevels": ["headline"]});
+        let answer = anno.send("POST", "semantic/rag", Some(question)).await?.ok(200)?;
+        let seen = json!([answer["summaries"], answer["citations"][0]["url"]]);
+        same("answer", seen, json!([{"headline": "The ferry leaves at nine."}, "u"]))?;
+        let search = json!({"query": "tickets"});
+        let found = anno.send("POST", "semantic/search", Some(search)).await?.ok(200)?;
+        same("content", &found["results"][0]["id"], &json!("ferry"))?;
+        same("plan", &anno.get("tenant/info").await?["plan"], &json!("enterprise"))?;
+        let refused = anno.send("POST", "interact", None).await?.problem(422, "validation")?;
+        ensure!(text(&refused, "message")?.contains("no browser automation"), "{refused}");
+        Ok(())
+    })
+    .await;
+}
