@@ -15,6 +15,7 @@ mod callbacks;
 mod callers;
 mod checkpoints;
 mod cli;
+mod clients;
 mod cluster;
 mod cluster_events;
 mod conditions;

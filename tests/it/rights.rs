@@ -86,7 +86,7 @@ fn probe(operation: &Operation, right: Right) -> Request {
         operation.path.split('/').map(|part| if part.starts_with('{') { "0" } else { part });
     let path = segments.collect::<Vec<_>>().join("/");
     // The own records depend on the query, so the server reads it first.
-    let query = if matches!(right, Right::Own(_)) { "" } else { "?surprise=1" };
+    let query = if matches!(right, Right::Own(_)) { "" } else { "?surprise=%ff" };
     Request::new(&operation.method, &format!("{path}{query}"))
 }
 

@@ -31,6 +31,7 @@ use protocol::{Digest, KeyId, TenantId};
 use tracing::{Level, enabled, error, info};
 
 use crate::error::{Code, InLog, Problem};
+use crate::foreign::{Ignored, Interface};
 use crate::front_door::{Client, FrontDoor, secrets};
 use crate::headers::{self, IDEMPOTENCY_KEY, SKEP_NODE, TRACEPARENT, Trace, X_REQUEST_ID};
 use crate::metrics::Metrics;
@@ -88,6 +89,8 @@ pub struct Context {
     caller: OnceLock<CallerIdentity>,
     /// SHA-256 of the body, once it is read.
     pub body: OnceLock<Digest>,
+    /// Present if unknown fields and parameters are ignored instead of refused.
+    pub ignored: Option<Ignored>,
 }
 
 /// The caller, as far as the credential check has identified it.
@@ -114,6 +117,7 @@ impl Context {
             is_excused: AtomicBool::new(false),
             caller: OnceLock::new(),
             body: OnceLock::new(),
+            ignored: Interface::of(request.uri().path()).map(|_| Ignored::default()),
         }
     }
 
@@ -348,7 +352,7 @@ fn rendered(mut response: Response, path: &str, request_id: &str, method: &Metho
     let problem = response.extensions_mut().remove::<Problem>();
     let status = response.status();
     let problem = match problem {
-        Some(problem) => problem,
+        Some(problem) => problem.for_path(path),
         None if status.is_client_error() || status.is_server_error() => {
             Problem::new(Code::of_status(status))
         }
@@ -382,6 +386,9 @@ fn decorate(response: &mut Response, http_state: &HttpState, context: &Context) 
     let served = response.extensions_mut().remove::<Served>().unwrap_or_default();
     let headers = response.headers_mut();
     served.write(headers);
+    if let Some(ignored) = &context.ignored {
+        ignored.announce(headers);
+    }
     headers.entry(CACHE_CONTROL).or_insert(headers::NOT_STORED);
     headers.append(VARY, headers::BY_CALLER);
     if let Ok(id) = HeaderValue::from_str(&context.request_id) {

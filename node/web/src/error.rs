@@ -20,6 +20,7 @@ use protocol::limits::Policy;
 
 pub use self::blobs::unstored;
 pub use self::code::{Code, Meaning};
+use crate::foreign::Interface;
 use crate::limit_headers::Tightest;
 use crate::served::Served;
 use crate::served::{IDEMPOTENT_REPLAYED, NotInLog};
@@ -323,6 +324,16 @@ impl Problem {
         self.code
     }
 
+    /// Clients of APFA repeat a 429, and take 402 for a plan that is used up.
+    pub(crate) fn for_path(mut self, path: &str) -> Self {
+        let policy = self.more.limit.as_ref().and_then(|limit| Policy::of_name(&limit.policy));
+        let is_used_up = matches!(policy, Some(Policy::PerDay | Policy::PerMonth));
+        if is_used_up && Interface::of(path) == Some(Interface::Apfa) {
+            self.code = Code::PlanLimit;
+        }
+        self
+    }
+
     fn listing(code: Code, mistakes: Vec<InvalidField>) -> Self {
         let mut problem = Self::new(code);
         if let [only] = mistakes.as_slice() {
@@ -375,10 +386,9 @@ impl Problem {
         let mut body = self.body(instance, request_id);
         loop {
             // A struct of strings and integers always serializes; an empty body beats a panic.
-            let bytes = if instance.starts_with("/anno/") {
-                for_anno(&body)
-            } else {
-                serde_json::to_vec(&body).unwrap_or_default()
+            let bytes = match Interface::of(instance) {
+                Some(interface) => interface.problem(&body).to_string().into_bytes(),
+                None => serde_json::to_vec(&body).unwrap_or_default(),
             };
             if bytes.len() < BODY_BYTES_MAX || body.errors.pop().is_none() {
                 return self.with_report(&body, bytes);
@@ -433,15 +443,6 @@ impl Problem {
 /// Response extension of a refusal that has an audit record in the log.
 #[derive(Debug, Clone, Copy)]
 pub struct InLog;
-
-/// A problem with the additional fields that clients of Anno read.
-fn for_anno(body: &api::error::Problem) -> Vec<u8> {
-    let mut fields = serde_json::json!(body);
-    fields["error"] = body.code.as_str().into();
-    fields["message"] = body.detail.as_str().into();
-    fields["retryAfter"] = body.retry_after_ms.map(|ms| ms.div_ceil(1000)).into();
-    fields.to_string().into()
-}
 
 impl From<Code> for Problem {
     fn from(code: Code) -> Self {

@@ -24,7 +24,8 @@
 //! ```
 //!
 //! `required`, `optional` and `nullable` say whether a field may be absent; the closure reads its value. Fields
-//! that `from_shape` does not read are mistakes. `about` describes a field where its name does not say enough.
+//! that `from_shape` does not read are mistakes, except in [`crate::foreign`] requests. `about` describes a field where
+//! its name does not say enough.
 
 pub mod fields;
 pub mod readers;
@@ -51,6 +52,7 @@ use self::tree::Unreadable;
 use crate::body;
 use crate::context::Context;
 use crate::error::{Code, InvalidField, Problem};
+use crate::foreign::Ignored;
 use crate::headers::IDEMPOTENCY_KEY;
 
 /// Larger bodies are parsed on a blocking thread, so that they do not hold up an executor thread.
@@ -134,12 +136,13 @@ impl<S: Sync, T: FromShape> FromRequest<S> for Json<T> {
         // The closure holds the permits, because its thread goes on when the client has gone.
         let parse = move || {
             let sha256 = Digest::of(&bytes).0;
-            if let Some(context) = context {
+            if let Some(context) = &context {
                 // Set once: a second reader would read the same bytes.
                 let _ = context.body.set(Digest(sha256));
             }
             let digests = BodyDigests { parsed: None, sha256, bytes: bytes.len() as u64 };
-            let (value, digests) = parse(&bytes, digest_wanted, digests)?;
+            let ignored = context.as_ref().and_then(|context| context.ignored.as_ref());
+            let (value, digests) = parse(&bytes, digest_wanted, digests, ignored)?;
             Ok(Self { value, digests, permit: [permit, tree] })
         };
         if length <= INLINE_BYTES_MAX {
@@ -172,11 +175,12 @@ impl<T> WithStored<T> {
     }
 }
 
-/// Parses and reads a whole body.
+/// Parses and reads a whole body. With `ignored`, unknown fields are noted there and are no mistakes.
 fn parse<T: FromShape>(
     bytes: &Bytes,
     digest: bool,
     digests: BodyDigests,
+    ignored: Option<&Ignored>,
 ) -> Result<(T, BodyDigests), Problem> {
     let text: &[u8] = if bytes.is_empty() { b"{}" } else { bytes };
     let tree = tree::parse(text).map_err(|unreadable| match unreadable {
@@ -197,8 +201,11 @@ fn parse<T: FromShape>(
         tree.hash_into(&mut hasher);
         hasher.finish().0
     });
-    let findings = ValidationErrors::default();
+    let findings = ValidationErrors::new(ignored.is_some());
     let value = shape::read::<T>(tree, &findings);
+    if let Some(ignored) = ignored {
+        findings.take_unknown().iter().for_each(|pointer| ignored.note(pointer));
+    }
     findings.conclude()?;
     // A reader that returns `None` normally records an error, which was returned above. This is the fallback.
     let value = value.ok_or_else(|| Problem::new(Code::Validation))?;

@@ -13,6 +13,7 @@ pub mod domains;
 pub mod error;
 pub mod event_stream;
 pub mod first_key;
+pub mod foreign;
 pub mod front_door;
 pub mod grants;
 pub mod headers;

@@ -10,6 +10,7 @@ mod cursor;
 mod segments;
 
 use std::fmt::Display;
+use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -21,6 +22,7 @@ use utoipa::{IntoParams, PartialSchema as _};
 
 pub use self::cursor::{Cursor, CursorKey};
 pub use self::segments::{FromSegment, Keyed, Segments, key};
+use crate::context::Context;
 use crate::error::{InvalidField, MISTAKES_MAX, Problem};
 use crate::json::schema::{of_integer, of_text, of_words};
 
@@ -57,6 +59,10 @@ impl<S: Sync, T: FromQuery> FromRequestParts<S> for Query<T> {
     async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Problem> {
         let mut parameters = Parameters::split(parts.uri.query().unwrap_or_default());
         let value = T::from_query(&mut parameters);
+        let context = parts.extensions.get::<Arc<Context>>();
+        if let Some(ignored) = context.and_then(|context| context.ignored.as_ref()) {
+            parameters.pairs.drain(..).for_each(|(name, _)| ignored.note(&format!("?{name}")));
+        }
         parameters.finish()?;
         // Fallback for a `from_query` that returned `None` without recording an error.
         value.map(Self).ok_or_else(|| Problem::malformed("the query is not valid"))

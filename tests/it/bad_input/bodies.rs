@@ -91,6 +91,9 @@ pub(super) fn cases(route: &Route) -> Vec<Case> {
         ("gzip", request().header("Content-Encoding", "gzip").json("{}")),
         ("two codings", request().header("Content-Encoding", "identity, gzip").json("{}")),
     ] {
+        if what == "a form" && route.operation.path == "/apfa/token" {
+            continue;
+        }
         let claim = format!("{name}: content of {what}");
         cases.push(Case::new(claim, request, 415, "unsupported_media_type"));
     }

@@ -24,7 +24,11 @@ const SEARCHES: [&str; 7] = [
 const DOCUMENTS: [&str; 5] =
     ["/v1/documents", "/v1/indexes", "/v1/conversations", "/redline/", "/apfa/"];
 /// Writes without a credential.
-const SIGN_IN: [&str; 5] = [
+const SIGN_IN: [&str; 9] = [
+    "/v1/keys/users",
+    "/apfa/auth/reset-password",
+    "/apfa/register",
+    "/apfa/token",
     "/v1/sessions",
     "/v1/sessions/refresh",
     "/v1/password-resets",
@@ -85,13 +89,13 @@ pub(super) struct Route {
 
 impl Route {
     pub(super) fn of(operation: Operation, keys: &Keys) -> Result<Route> {
-        let guard = guard(&operation.method, &operation.path)?;
+        let guard = guard(&operation.method, unprefixed(&operation.path))?;
         let missing = match operation.path.split('/').nth(2) {
             Some("tenants") => TenantId(u128::MAX >> 3).to_string(),
             Some("jobs") => JobId(u128::MAX >> 3).to_string(),
             _ => "999999".to_owned(),
         };
-        let query = match operation.path.as_str() {
+        let query = match unprefixed(&operation.path) {
             // An empty name is invalid, so no key is created even if the rest is accepted.
             "/v1/keys/create" => "?name=".to_owned(),
             "/apfa/documents/search" => "?query=a".to_owned(),
@@ -179,7 +183,7 @@ impl Route {
     }
 
     pub(super) fn body_bytes_max(&self) -> usize {
-        match self.operation.path.as_str() {
+        match unprefixed(&self.operation.path) {
             "/v1/scan" | "/v1/analyze" | "/v1/jobs" => 64 << 20,
             "/v1/mbom" | "/v1/extract" | "/v1/anonymize" => 16 << 20,
             "/v1/documents" | "/v1/documents/{id}/text" => 64 << 20,
@@ -193,6 +197,11 @@ impl Route {
     }
 }
 
+/// The routes of `SentinelDF` have the same policies with and without their prefix.
+fn unprefixed(path: &str) -> &str {
+    path.strip_prefix("/sentineldf").unwrap_or(path)
+}
+
 /// The credential that a route needs. A route that is missing here fails the test.
 fn guard(method: &str, path: &str) -> Result<Guard> {
     Ok(match (method, path) {
@@ -201,6 +210,15 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         (_, path) if OPERATORS.iter().any(|own| path.starts_with(own)) => Guard::Operator,
         (_, path) if path.starts_with("/v1/audit") => Guard::Tenant(Some("audit:read")),
         (_, path) if path.starts_with("/v1/limits") => Guard::Tenant(None),
+        (_, "/apfa/health" | "/apfa/metrics" | "/apfa/agents/status") => Guard::Open,
+        (_, "/apfa/register" | "/apfa/auth/reset-password") => Guard::Open,
+        (_, path) if path.starts_with("/apfa/token") => Guard::Open,
+        (_, "/apfa/users/me" | "/apfa/api/billing/status") => Guard::Tenant(None),
+        (_, "/apfa/admin/users") => Guard::Tenant(Some("keys:read")),
+        (_, "/apfa/admin/audit-logs") => Guard::Tenant(Some("audit:read")),
+        (_, "/redline/" | "/smartcompute/health" | "/smartcompute/metrics") => Guard::Open,
+        (_, "/v1/keys/users") => Guard::Open,
+        (_, "/v1/usage/me") => Guard::Tenant(Some("usage:read")),
         (_, path) if SEARCHES.contains(&path) => Guard::Tenant(Some("jobs:read")),
         (_, path) if DOCUMENTS.iter().any(|own| path.starts_with(own)) => {
             Guard::Tenant(Some(if method == "GET" { "jobs:read" } else { "jobs:write" }))
@@ -210,6 +228,8 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         (_, "/v1/me" | "/v1/mbom/key") => Guard::Tenant(None),
         (_, "/v1/config" | "/v1/features") => Guard::Tenant(None),
         (_, "/anno/health") => Guard::Open,
+        (_, "/anno/metrics") => Guard::Open,
+        (_, path) if path.starts_with("/anno/v1/tenant/") => Guard::Tenant(Some("usage:read")),
         (_, path) if path.starts_with("/anno/v1/content/") => Guard::Tenant(Some("scan")),
         ("GET", path) if path.starts_with("/anno/") => Guard::Tenant(Some("jobs:read")),
         (_, path) if path.starts_with("/anno/") => Guard::Tenant(Some("jobs:write")),

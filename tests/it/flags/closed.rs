@@ -76,6 +76,7 @@ async fn the_routes_of_the_table_exist_and_are_all_the_writes_of_their_features(
             let target = path.replace(['{', '}'], "");
             let response = call(cluster, 1, &home.key, &operation.method, &target, None).await?;
             let is_open = ["GET", "DELETE"].contains(&operation.method.as_str())
+                || operation.described["security"] == json!([])
                 || OPEN.iter().any(|end| path.ends_with(end));
             same(&format!("{} {path} is open", operation.method), response.status != 402, is_open)?;
             if !is_open {

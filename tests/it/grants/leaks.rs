@@ -142,6 +142,7 @@ impl<'a> Scene<'a> {
 fn additions(document: &str, file: &str) -> Value {
     let change = json!({"target": {"text": ASKED}, "replacement": "a"});
     json!({
+        "POST /apfa/documents/semantic-search": {"search_terms": [ASKED]},
         "POST /v1/documents": {"text": "a"},
         "POST /redline/documents": {"text": "a"},
         "PUT /v1/documents/{id}/text": {"text": "a"},

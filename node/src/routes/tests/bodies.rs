@@ -16,7 +16,8 @@ fn mistakes(reader: Reader, body: &Value) -> Vec<String> {
 }
 
 /// An object with all fields of such a set needs exactly one of them. Its schema says so only in words.
-const ALTERNATIVES: [&[&str]; 2] = [&["documents", "inputs"], &["url", "html", "file_id"]];
+const ALTERNATIVES: [&[&str]; 3] =
+    [&["search_terms", "query"], &["documents", "inputs"], &["url", "html", "file_id"]];
 
 fn alternatives(schema: &Value) -> &'static [&'static str] {
     let has_all = |names: &&[&str]| names.iter().all(|name| !schema["properties"][name].is_null());

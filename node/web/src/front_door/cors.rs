@@ -18,7 +18,7 @@ const PREFLIGHT_S: u32 = 600;
 const EXPOSED: HeaderValue = HeaderValue::from_static(
     "Accept-Ranges, Allow, Content-Disposition, Content-Range, Deprecation, ETag, \
      Idempotent-Replayed, Link, Location, RateLimit, RateLimit-Policy, Retry-After, Skep-Complete, \
-     Skep-Formatting, Skep-Index, Skep-Node, Skep-Note, Skep-Owner, Skep-Scored-By, \
+     Skep-Formatting, Skep-Ignored, Skep-Index, Skep-Node, Skep-Note, Skep-Owner, Skep-Scored-By, \
      Skep-Staleness-Ms, traceparent, WWW-Authenticate, X-RateLimit-Limit, X-RateLimit-Remaining, \
      X-RateLimit-Reset, X-Request-Id",
 );

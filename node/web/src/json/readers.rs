@@ -30,7 +30,7 @@ pub fn note<T: FromShape>(name: &'static str) {
     NOTED.with_borrow_mut(|noted| {
         if let Some(readers) = noted {
             readers
-                .insert(name, |body| parse::<T>(body, false, BodyDigests::of_nothing()).map(drop));
+                .insert(name, |body| parse::<T>(body, false, BodyDigests::of_nothing(), None).map(drop));
         }
     });
 }

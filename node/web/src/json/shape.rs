@@ -7,16 +7,19 @@
 //! they must call the same methods whatever the values are.
 
 use std::borrow::Cow;
-use std::cell::{Cell, RefCell};
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 
 use super::schema::{Draft, Presence};
 use super::tree::Value;
 use crate::body;
-use crate::error::{InvalidField, MISTAKES_MAX, Problem};
+use crate::error::{MISTAKES_MAX, Problem};
 
+mod findings;
 mod free;
+
+use findings::Pointer;
+pub(super) use findings::{ValidationErrors, escape};
 
 /// A type that a JSON object can be read into.
 pub trait FromShape: Sized + Send + 'static {
@@ -36,71 +39,6 @@ pub trait FromShape: Sized + Send + 'static {
 pub(super) fn read<T: FromShape>(value: Value<'_>, findings: &ValidationErrors) -> Option<T> {
     let body = Item { value, at: Pointer::Root, findings, excess_is_413: false, draft: None };
     body.object(T::from_shape)
-}
-
-/// The mistakes so far.
-#[derive(Debug, Default)]
-pub(super) struct ValidationErrors {
-    mistakes: RefCell<Vec<InvalidField>>,
-    /// Values that are too long, which become a 413. The pair is the maximum and the length of the first.
-    excess: RefCell<Vec<InvalidField>>,
-    first_excess: Cell<Option<(u64, u64)>>,
-}
-
-impl ValidationErrors {
-    fn add(&self, at: Pointer<'_>, detail: impl Display) {
-        list(&self.mistakes, at, detail);
-    }
-
-    fn note_excess(&self, at: Pointer<'_>, (high, got): (usize, usize), detail: String) {
-        let first = self.first_excess.get().or(Some((high as u64, got as u64)));
-        self.first_excess.set(first);
-        list(&self.excess, at, detail);
-    }
-
-    /// Reports 413 before 422: sizes are checked before content.
-    pub(super) fn conclude(self) -> Result<(), Problem> {
-        if let Some((limit, got)) = self.first_excess.get() {
-            return Err(Problem::parts_too_large(limit, got, self.excess.into_inner()));
-        }
-        match self.mistakes.into_inner() {
-            none if none.is_empty() => Ok(()),
-            mistakes => Err(Problem::validation(mistakes)),
-        }
-    }
-}
-
-fn list(mistakes: &RefCell<Vec<InvalidField>>, at: Pointer<'_>, detail: impl Display) {
-    let mut mistakes = mistakes.borrow_mut();
-    if mistakes.len() < MISTAKES_MAX {
-        mistakes.push(InvalidField { pointer: at.render(), detail: detail.to_string() });
-    }
-}
-
-/// Position in the tree. It is a chain on the stack, so that a path costs nothing until a mistake needs it.
-#[derive(Clone, Copy)]
-enum Pointer<'a> {
-    Root,
-    Key(&'a Pointer<'a>, &'a str),
-    Index(&'a Pointer<'a>, usize),
-}
-
-impl Pointer<'_> {
-    fn render(self) -> String {
-        match self {
-            Self::Root => String::new(),
-            Self::Key(parent, key) => format!("{}/{}", parent.render(), escape(key)),
-            Self::Index(parent, index) => format!("{}/{index}", parent.render()),
-        }
-    }
-}
-
-/// Escapes a key for a JSON pointer.
-pub(super) fn escape(key: &str) -> Cow<'_, str> {
-    if key.contains(['~', '/']) {
-        return key.replace('~', "~0").replace('/', "~1").into();
-    }
-    key.into()
 }
 
 /// A JSON object whose fields are being read.
@@ -214,7 +152,7 @@ impl<'v> Object<'_, 'v> {
 
     fn finish(self) {
         for (name, _) in self.fields.iter().take(MISTAKES_MAX) {
-            self.mistake(name, "is not a field of this request");
+            self.findings.add_unknown(Pointer::Key(&self.at, name));
         }
     }
 }

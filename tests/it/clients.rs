@@ -1,0 +1,8 @@
+//! Requests in the form of other programs' clients.
+
+mod anno;
+mod apfa;
+mod proxy;
+mod redlining;
+mod sentineldf;
+mod smartcompute;
