@@ -6,8 +6,8 @@ use futures::future::LocalBoxFuture;
 use crate::failure::Failure;
 use crate::{
     Context, analysis, anonymize, audit, dataset, documents, extract, feedback, file, init, job,
-    key, limits, mbom, model, operator_key, outbox, password, plan, proxy, quarantine, role, scan,
-    schedule, search, session, sso, tenant, usage, user, watch, webhook,
+    key, limits, mbom, mcp, model, operator_key, outbox, password, plan, proxy, quarantine, role,
+    scan, schedule, search, session, sso, tenant, usage, user, watch, webhook,
 };
 
 // A doc comment here would replace the description of the binary.
@@ -61,6 +61,8 @@ pub enum Command {
     /// Sign and verify manifests of approved batches
     #[command(subcommand)]
     Mbom(mbom::Command),
+    /// Serve the tools of the Model Context Protocol over stdin and stdout
+    Mcp,
     /// Add the key for clients that cannot send one, on loopback
     Proxy(proxy::Args),
     /// Manage tenants (operator)
@@ -135,6 +137,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Search(command) => search::run(command, context).await,
         Command::Feedback(command) => feedback::run(command, context).await,
         Command::Mbom(command) => mbom::run(command, context).await,
+        Command::Mcp => mcp::run(context).await,
         Command::Proxy(args) => proxy::run(args, context).await,
         Command::Tenant(command) => tenant::run(command, &context.for_operator()).await,
         Command::User(command) => user::run(command, context).await,

@@ -18,6 +18,7 @@ pub mod job;
 pub mod key;
 pub mod limits;
 pub mod mbom;
+pub mod mcp;
 pub mod model;
 pub mod operator_key;
 pub mod outbox;

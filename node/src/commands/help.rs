@@ -14,7 +14,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
         &["scan", "anonymize", "file", "quarantine", "dataset", "mbom", "analysis"],
     ),
     ("Background work", &["job", "schedule", "webhook", "outbox"]),
-    ("Other programs", &["proxy"]),
+    ("Other programs", &["mcp", "proxy"]),
     ("Accounts", &["tenant", "plan", "key", "limits", "usage", "audit"]),
     ("People", &["user", "role", "sso", "signup", "login", "logout", "session", "password"]),
     (
