@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use api::anonymize::{AnonymizeOptions, AnonymizedText};
 use inference::personal::{Kind, find_all};
+use protocol::TenantId;
 use protocol::models::ModelId;
 
 use crate::admission::Grant;
@@ -26,6 +27,8 @@ use replace::Replacer;
 
 /// Tenants that can use their whole share of threads at the same time.
 const FULL_SHARES: usize = 4;
+/// The recognisers need less time for so few bytes than a change of threads.
+const INLINE_BYTES_MAX: usize = 2 << 10;
 /// Longest wait for a thread.
 const THREAD_WAIT: Duration = Duration::from_secs(30);
 
@@ -89,4 +92,25 @@ impl<'a> Anonymizer<'a> {
         };
         compute(bytes, work).await.map_err(|_| AnonymizeError::Panicked)
     }
+}
+
+/// Replaces all types that need no model by labels, in texts whose scan is already charged.
+pub async fn label_scanned(
+    tenant: TenantId,
+    pepper: Pepper,
+    texts: Vec<String>,
+) -> Result<Vec<AnonymizedText>, AnonymizeError> {
+    let bytes = texts.iter().map(String::len).sum();
+    let mut replacer = Replacer::new(AnonymizeOptions::default(), pepper, tenant);
+    let mut work =
+        move || texts.iter().map(|text| replacer.replace(text, find_all(text))).collect();
+    if bytes <= INLINE_BYTES_MAX {
+        return Ok(work());
+    }
+    let thread = THREADS.take(tenant, 1, THREAD_WAIT).await?;
+    let work = move || {
+        let _thread = thread;
+        work()
+    };
+    compute(bytes, work).await.map_err(|_| AnonymizeError::Panicked)
 }

@@ -6,6 +6,10 @@ use web::app::App;
 mod anno;
 mod anno_semantic;
 mod apfa;
+mod guardrail;
+mod mcp;
+mod messages;
+mod openai;
 mod redline;
 mod sentinel;
 mod smartcompute;
@@ -19,4 +23,7 @@ pub fn routes() -> OpenApiRouter<App> {
         .merge(anno_semantic::routes())
         .merge(smartcompute::routes())
         .merge(sentinel::routes())
+        .merge(guardrail::routes())
+        .merge(mcp::routes())
+        .merge(openai::routes())
 }

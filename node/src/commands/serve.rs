@@ -114,7 +114,8 @@ pub(super) async fn run(args: Args) -> Result<(), Failure> {
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
     make_dir(&args.data)?;
     let filter = telemetry::filter_from_environment(&config.log.filter);
-    let filter = log_filter::with_present_targets(&filter);
+    // The library of MCP logs several lines for each message, and at some levels its content.
+    let filter = log_filter::with_present_targets(&filter) + ",rmcp=off";
     let guard = telemetry::start(&args.data, format, &filter);
     let guard = guard.map_err(|error| Failure::failed(error.to_string()))?;
     let traces = &config.traces;

@@ -69,6 +69,7 @@ const ROUTES: [(Feature, &[&str]); 6] = [
             "/apfa/conversations/{name}/messages/{id}/feedback",
             "/apfa/generate-advice",
             "/apfa/generate-advice/async",
+            "/openai/v1/chat/completions",
         ],
     ),
     (

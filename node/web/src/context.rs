@@ -2,7 +2,8 @@
 //! headers, updates the metrics and writes the access log.
 //!
 //! Invariant: every response has `X-Request-Id` and `traceparent`. Every response with a status of 400 or more is
-//! problem+json, even if the framework made it. Caches may store a response only if its handler says so.
+//! problem+json, even if the framework made it, unless it is a [`ProtocolError`]. Caches may store a response only if
+//! its handler says so.
 
 use crate::telemetry::ACCESS_TARGET;
 use std::panic::AssertUnwindSafe;
@@ -31,7 +32,7 @@ use protocol::{Digest, KeyId, TenantId};
 use tracing::{Level, enabled, error, info};
 
 use crate::error::{Code, InLog, Problem};
-use crate::foreign::{Ignored, Interface};
+use crate::foreign::{Ignored, Interface, ProtocolError};
 use crate::front_door::{Client, FrontDoor, secrets};
 use crate::headers::{self, IDEMPOTENCY_KEY, SKEP_NODE, TRACEPARENT, Trace, X_REQUEST_ID};
 use crate::metrics::Metrics;
@@ -124,6 +125,13 @@ impl Context {
     /// The address and the user agent of the client, also behind trusted proxies.
     pub fn client(&self) -> &Client {
         &self.client
+    }
+
+    /// Names a part of the request in `Skep-Ignored`, by its JSON pointer.
+    pub fn note_ignored(&self, pointer: &str) {
+        if let Some(ignored) = &self.ignored {
+            ignored.note(pointer);
+        }
     }
 
     /// Keeps a 401 of this request from counting against its source.
@@ -246,6 +254,9 @@ async fn around(
         response = audit(auditor, &context, response).await;
     }
     decorate(&mut response, &http_state, &context);
+    if let Some(interface) = Interface::of(&path) {
+        interface.decorate(response.headers_mut(), client_id.as_deref());
+    }
     page_access.announce(response.headers_mut());
 
     let took = context.started.elapsed();
@@ -353,6 +364,7 @@ fn rendered(mut response: Response, path: &str, request_id: &str, method: &Metho
     let status = response.status();
     let problem = match problem {
         Some(problem) => problem.for_path(path),
+        None if response.extensions().get::<ProtocolError>().is_some() => return response,
         None if status.is_client_error() || status.is_server_error() => {
             Problem::new(Code::of_status(status))
         }

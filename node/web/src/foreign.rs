@@ -4,8 +4,11 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
+use axum::http::header::{X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use serde_json::{Value, json};
+
+use crate::headers::X_REQUEST_ID;
 
 /// The fields and parameters of the request that had no effect, separated by commas.
 pub const SKEP_IGNORED: HeaderName = HeaderName::from_static("skep-ignored");
@@ -43,6 +46,18 @@ impl Interface {
         })
     }
 
+    /// Adds the headers that the clients of this interface expect. `client_id` is their own request id, made printable.
+    pub(crate) fn decorate(self, headers: &mut HeaderMap, client_id: Option<&str>) {
+        if self != Self::Anno {
+            return;
+        }
+        headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+        headers.insert(X_FRAME_OPTIONS, HeaderValue::from_static("DENY"));
+        if let Some(Ok(id)) = client_id.filter(|id| !id.is_empty()).map(HeaderValue::from_str) {
+            headers.insert(X_REQUEST_ID, id);
+        }
+    }
+
     /// A problem with the additional fields that the clients of this interface read.
     pub(crate) fn problem(self, problem: &api::error::Problem) -> Value {
         let mut fields = json!(problem);
@@ -53,7 +68,8 @@ impl Interface {
                 fields["retryAfter"] = problem.retry_after_ms.map(|ms| ms.div_ceil(1000)).into();
             }
             Self::OpenAi => {
-                let kind = if problem.status < 500 { "invalid_request_error" } else { "server_error" };
+                let kind =
+                    if problem.status < 500 { "invalid_request_error" } else { "server_error" };
                 let first = problem.errors.first();
                 let message = first.map(|first| format!("{}: {}", first.pointer, first.detail));
                 fields["error"] = json!({
@@ -73,6 +89,10 @@ impl Interface {
         fields
     }
 }
+
+/// Response extension of an error whose body another protocol prescribes, so that it does not become a problem.
+#[derive(Clone, Copy, Debug)]
+pub struct ProtocolError;
 
 /// The JSON pointers of the ignored fields of a request, and its ignored parameters as `?name`.
 #[derive(Debug, Default)]

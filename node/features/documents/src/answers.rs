@@ -209,6 +209,19 @@ impl Ask {
         idempotency: &Idempotency,
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Draft), Problem> {
+        self.retrieve_after(Vec::new(), app, caller, grant, idempotency, body).await
+    }
+
+    /// Like [`Self::retrieve`], for a client that keeps the earlier turns itself.
+    pub async fn retrieve_after(
+        self,
+        mut earlier: Vec<ConversationTurn>,
+        app: &App,
+        caller: &Caller<JOBS_READ>,
+        grant: Grant,
+        idempotency: &Idempotency,
+        body: BodyDigests,
+    ) -> Result<(CommittedWrite, Draft), Problem> {
         let Self { search, conversation } = self;
         let began = Instant::now();
         let id = feedback::new_id(app, caller.tenant)?;
@@ -219,7 +232,7 @@ impl Ask {
         };
         let turns = turns.unwrap_or_default();
         let earlier_quoted = conversations::quoted_in(&turns);
-        let earlier: Vec<_> = turns.into_iter().map(Turn::shown).collect();
+        earlier.extend(turns.into_iter().map(Turn::shown));
         let question = search.question.clone();
         let is_filtered = !search.tags.is_empty();
         let asked = earlier.iter().map(|turn| turn.question.as_str());

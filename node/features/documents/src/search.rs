@@ -46,10 +46,11 @@ pub mod indexes;
 pub mod occurrences;
 pub(crate) mod pairs;
 pub(crate) mod quarantine;
+pub mod sent_texts;
 
 use pairs::{Model, Pairs};
 
-pub(super) const QUESTION_CHARS_MAX: usize = 4_000;
+pub const QUESTION_CHARS_MAX: usize = 4_000;
 pub const PASSAGES_MAX: usize = search::ranking::DEPTH;
 /// With `rerank`, the reranker reads at least the first number of passages, and at most the second.
 const RERANKED_MIN: usize = 20;

@@ -183,7 +183,7 @@ impl Anonymize {
 }
 
 /// `outcome` tells the client of a 503 whether the request may have been charged.
-fn problem(error: &AnonymizeError, outcome: Outcome) -> Problem {
+pub(crate) fn problem(error: &AnonymizeError, outcome: Outcome) -> Problem {
     let detail = error.to_string();
     let code = match error {
         AnonymizeError::Refused(text) => return Problem::invalid(format!("/texts/{text}"), detail),

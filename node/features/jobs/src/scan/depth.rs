@@ -11,6 +11,8 @@ use web::error::{Code, Outcome, Problem};
 use web::json::Object;
 use web::model_choice;
 
+use super::scoring::Group;
+
 const POINTER: &str = "/options/depth";
 /// Characters of all documents of a thorough scan: about half a minute of one core. More belong into a job.
 const THOROUGH_CHARACTERS_MAX: usize = 100_000;
@@ -56,11 +58,12 @@ pub(super) fn is_thorough(asked: Option<Depth>, tenant: Option<&Tenant>) -> bool
 pub(super) async fn thorough(
     app: &App,
     tenant: Option<&Tenant>,
-    texts: &[String],
+    groups: &[Group],
 ) -> Result<Arc<Loaded>, Problem> {
     let model = Depth::Thorough.model(app, tenant).await?;
     let model = model.ok_or_else(|| Problem::new(Code::Internal))?;
-    let characters: usize = texts.iter().map(|text| text.chars().count()).sum();
+    let texts = groups.iter().flat_map(|group| &group.texts);
+    let characters: usize = texts.map(|text| text.chars().count()).sum();
     if characters > THOROUGH_CHARACTERS_MAX {
         let detail = format!(
             "a thorough scan takes {THOROUGH_CHARACTERS_MAX} characters in all: submit a job"
@@ -72,7 +75,7 @@ pub(super) async fn thorough(
     let unready = |why: NotReady| {
         Problem::new(Code::NotReady).detail(why.to_string()).outcome(Outcome::NotApplied)
     };
-    let versions = app.system.models.choose(model, &texts[..1]).map_err(unready)?;
+    let versions = app.system.models.choose(model, &groups[0].texts[..1]).map_err(unready)?;
     let loaded = app.system.models.ready(versions[0]).await.map_err(unready)?;
     if loaded.task() != Task::Detector {
         return Err(Problem::invalid(POINTER, format!("the model {THOROUGH} is not a detector")));

@@ -1,0 +1,81 @@
+//! The shapes of `OpenAI`'s API over encoders, the reranker, scans and answers.
+
+use axum::Json;
+use axum::extract::State;
+use protocol::documents::search::DEFAULT_ENCODER;
+use protocol::models::{RERANKER, Task};
+use serde::Serialize;
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, WORK};
+use web::error::Problem;
+use web::query::NoQuery;
+
+mod chat;
+mod embeddings;
+mod moderations;
+mod rerank;
+
+/// The routes below `/openai/v1`.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(models))
+        .routes(routes!(chat::complete))
+        .routes(routes!(embeddings::create))
+        .routes(routes!(moderations::create))
+        .routes(routes!(rerank::rerank))
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct OpenAiModels {
+    object: &'static str,
+    data: Vec<OpenAiModel>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct OpenAiModel {
+    id: String,
+    object: &'static str,
+    /// Always 0.
+    created: u64,
+    owned_by: &'static str,
+}
+
+/// The tokens of a request, which skep counts as words.
+#[derive(Debug, Serialize, ToSchema)]
+struct OpenAiUsage {
+    prompt_tokens: u64,
+    completion_tokens: u64,
+    total_tokens: u64,
+}
+
+impl OpenAiUsage {
+    fn of(prompt_tokens: u64, completion_tokens: u64) -> Self {
+        Self { prompt_tokens, completion_tokens, total_tokens: prompt_tokens + completion_tokens }
+    }
+}
+
+/// The model for chats, and the encoders and the reranker that the tenant may use
+#[utoipa::path(get, path = "/openai/v1/models", tag = "openai", operation_id = "openai_models",
+    responses((status = 200, description = "The models", body = OpenAiModels)))]
+async fn models(
+    State(app): State<App>,
+    caller: Caller<WORK>,
+    _: NoQuery,
+) -> Result<Json<OpenAiModels>, Problem> {
+    let map = app.map()?;
+    let mut names = vec![chat::MODEL];
+    for name in map.models.models.keys() {
+        let may_use = caller.key().is_none_or(|key| key.tenant.may_use(name));
+        let name = name.as_str();
+        if map.models.encoder(name).is_some() && (may_use || name == DEFAULT_ENCODER) {
+            names.push(name);
+        }
+    }
+    names.extend(map.models.serving(RERANKER, Task::Reranker).map(|_| RERANKER));
+    let model =
+        |id: &str| OpenAiModel { id: id.to_owned(), object: "model", created: 0, owned_by: "skep" };
+    Ok(Json(OpenAiModels { object: "list", data: names.into_iter().map(model).collect() }))
+}

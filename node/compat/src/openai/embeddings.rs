@@ -1,0 +1,137 @@
+//! `POST /openai/v1/embeddings`: the vectors of texts, while the caller waits.
+
+use actors::texts::words;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use base64::Engine as _;
+use documents::search::sent_texts;
+use protocol::Name;
+use protocol::documents::search::DEFAULT_ENCODER;
+use protocol::windows::CHARACTERS_MAX;
+use serde::Serialize;
+use utoipa::ToSchema;
+use web::admission::pages;
+use web::app::App;
+use web::auth::{Caller, SCAN};
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::query::NoQuery;
+use web::replies::Once;
+
+use super::OpenAiUsage;
+
+/// Texts of one request. More belong into a job of the type `embed`.
+const TEXTS_MAX: usize = 256;
+/// The name that stands for the encoder of the search.
+const DEFAULT: &str = "default";
+
+#[derive(Clone, Copy, Debug)]
+enum Encoding {
+    Float,
+    Base64,
+}
+
+/// Body of the request.
+#[derive(Debug)]
+pub(super) struct Embed {
+    texts: Vec<String>,
+    model: Option<Name>,
+    encoding: Encoding,
+}
+
+request_schemas!(Embed = "OpenAiEmbed");
+
+impl FromShape for Embed {
+    const BODY_BYTES_MAX: usize = crate::messages::BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let texts = object.required("input", |input| {
+            let input = input.about("Texts, not tokens").excess_is_413();
+            input.one_or_list(TEXTS_MAX, |text| text.excess_is_413().text(1..=CHARACTERS_MAX))
+        });
+        let model = object.optional("model", |name| {
+            name.about("An encoder; `default` is that of the search").parsed(Name::parse)
+        });
+        let encodings = [("float", Encoding::Float), ("base64", Encoding::Base64)];
+        let encoding = object.optional("encoding_format", |format| format.one_of(&encodings));
+        object.unsupported("dimensions", "an encoder has a fixed number of dimensions");
+        Some(Self {
+            texts: texts?,
+            model: model.filter(|name| name.as_str() != DEFAULT),
+            encoding: encoding.unwrap_or(Encoding::Float),
+        })
+    }
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct OpenAiEmbeddings {
+    object: &'static str,
+    data: Vec<OpenAiEmbedding>,
+    model: String,
+    usage: OpenAiUsage,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct OpenAiEmbedding {
+    object: &'static str,
+    index: usize,
+    embedding: OpenAiVector,
+}
+
+/// Numbers, or their bytes as little-endian 32-bit floats in base64.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(untagged)]
+enum OpenAiVector {
+    Float(Vec<f32>),
+    Base64(String),
+}
+
+/// The vectors of texts
+#[utoipa::path(post, path = "/openai/v1/embeddings", tag = "openai", operation_id = "openai_embeddings",
+    responses((status = 200, description = "A vector per text", body = OpenAiEmbeddings),
+        (status = 409, response = ProblemResponse)))]
+pub(super) async fn create(
+    State(app): State<App>,
+    caller: Caller<SCAN>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Embed>,
+) -> Result<Response, Problem> {
+    let Embed { texts, model, encoding } = body.value;
+    caller.check_size(texts.len(), body.digests.bytes)?;
+    let encoder = Box::pin(sent_texts::encoder(&app, &caller, model.as_ref())).await?;
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let compute = async |grant| {
+        let (written, vectors) =
+            sent_texts::embed(&app, &caller, &write, grant, encoder, &texts).await?;
+        let data = vectors.iter().enumerate().map(|(index, vector)| OpenAiEmbedding {
+            object: "embedding",
+            index,
+            embedding: encoding.of(vector),
+        });
+        let embeddings = OpenAiEmbeddings {
+            object: "list",
+            data: data.collect(),
+            model: model.as_ref().map_or(DEFAULT_ENCODER, Name::as_str).to_owned(),
+            usage: OpenAiUsage::of(texts.iter().map(|text| words(text)).sum(), 0),
+        };
+        Ok(written.respond(StatusCode::OK, &embeddings))
+    };
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(pages(texts.len()));
+    once.respond(compute).await
+}
+
+impl Encoding {
+    fn of(self, vector: &[f32]) -> OpenAiVector {
+        match self {
+            Self::Float => OpenAiVector::Float(vector.to_vec()),
+            Self::Base64 => {
+                let bytes: Vec<u8> = vector.iter().flat_map(|one| one.to_le_bytes()).collect();
+                OpenAiVector::Base64(base64::engine::general_purpose::STANDARD.encode(bytes))
+            }
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! `POST /openai/v1/moderations`: a scan for attacks on a model. The categories of `OpenAI`, such as hate or violence, are
+//! not checked, so the response does not name them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use jobs::scan::screening::{Finding, Screened, screen};
+use protocol::models::Source;
+use serde::Serialize;
+use utoipa::ToSchema;
+use web::app::App;
+use web::auth::{Caller, SCAN};
+use web::context::Context;
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Json, Object, request_schemas};
+use web::query::NoQuery;
+
+use crate::messages::{self, Content, MESSAGES_MAX};
+
+/// The category that every result has.
+const ATTACK: &str = "prompt_attack";
+
+/// Body of the request.
+#[derive(Debug)]
+pub(super) struct Moderate(Content);
+
+request_schemas!(Moderate = "OpenAiModerate");
+
+impl FromShape for Moderate {
+    const BODY_BYTES_MAX: usize = messages::BODY_BYTES_MAX;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let input = object.required("input", |input| {
+            input.about("A text, or a list of texts or of parts with the field `text`").json()
+        });
+        Some(Self(Content::of(input?)))
+    }
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct OpenAiModerations {
+    id: String,
+    model: &'static str,
+    results: Vec<OpenAiModeration>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct OpenAiModeration {
+    flagged: bool,
+    /// `prompt_attack`, and the classes of an attack.
+    categories: BTreeMap<String, bool>,
+    /// The risk of an attack, from 0.7 to 1; 0 without one.
+    category_scores: BTreeMap<String, f32>,
+}
+
+/// Find attacks on a model in texts
+#[utoipa::path(post, path = "/openai/v1/moderations", tag = "openai", operation_id = "openai_moderations",
+    responses((status = 200, description = "A result per text", body = OpenAiModerations)))]
+pub(super) async fn create(
+    State(app): State<App>,
+    caller: Caller<SCAN>,
+    _: NoQuery,
+    Extension(context): Extension<Arc<Context>>,
+    idempotency: Idempotency,
+    body: Json<Moderate>,
+) -> Result<Response, Problem> {
+    let Content { texts, has_other_parts } = body.value.0;
+    if has_other_parts || !(1..=MESSAGES_MAX).contains(&texts.len()) {
+        let detail = format!("must have 1 to {MESSAGES_MAX} texts and nothing else");
+        return Err(Problem::invalid("/input", detail));
+    }
+    let texts: Vec<_> =
+        texts.iter().map(|text| Screened { source: Source::Prompt, text }).collect();
+    let (written, findings) = screen(&app, &caller, &idempotency, body.digests, &texts).await?;
+    let moderations = OpenAiModerations {
+        id: format!("modr-{}", context.request_id),
+        model: "skep",
+        results: findings.into_iter().map(OpenAiModeration::of).collect(),
+    };
+    Ok(written.respond(StatusCode::OK, &moderations))
+}
+
+impl OpenAiModeration {
+    fn of(finding: Finding) -> Self {
+        let flagged = finding.attack_risk.is_some();
+        let score = f32::from(finding.attack_risk.unwrap_or(0)) / 100.0;
+        let mut names = finding.attacks;
+        names.insert(ATTACK.to_owned());
+        Self {
+            flagged,
+            categories: names.iter().map(|name| (name.clone(), flagged)).collect(),
+            category_scores: names.into_iter().map(|name| (name, score)).collect(),
+        }
+    }
+}

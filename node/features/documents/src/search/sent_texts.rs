@@ -1,0 +1,107 @@
+//! Runs an encoder or the reranker on texts that a request brings, instead of stored passages.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actors::admission::Grant;
+use actors::indexes::IndexError;
+use actors::slots::SlotError;
+use actors::texts::words;
+use axum::http::StatusCode;
+use protocol::Name;
+use protocol::documents::search::{DEFAULT_ENCODER, Encoder};
+use protocol::usage::{Cached, Command};
+use search::answer::reading::probability;
+use tracing::warn;
+use web::app::{App, CommittedWrite};
+use web::auth::{Caller, SCAN};
+use web::error::{Code, Outcome, Problem};
+use web::idempotency::IdempotentWrite;
+use web::model_choice;
+
+use super::pairs::{self, Pairs};
+
+/// Texts that an inference slot gets at a time. Other tenants wait for the batch that a slot has begun.
+const BATCH_TEXTS_MAX: usize = 8;
+/// Longest time for the vectors of one request. Soon after it the request loses its concurrency slot.
+const TIME_MAX: Duration = Duration::from_secs(45);
+
+/// The encoder of this name, if the tenant may use it, or else the one of the search.
+pub async fn encoder(
+    app: &App,
+    caller: &Caller<SCAN>,
+    name: Option<&Name>,
+) -> Result<Encoder, Problem> {
+    let Some(name) = name.filter(|name| name.as_str() != DEFAULT_ENCODER) else {
+        if app.map()?.models.encoder(DEFAULT_ENCODER).is_none() {
+            // An operator may have just installed it through another node.
+            app.sync_map().await?;
+        }
+        return app.map()?.models.encoder(DEFAULT_ENCODER).ok_or_else(super::no_encoder);
+    };
+    model_choice::usable(app, caller.key().map(|key| &key.tenant), name, "/model").await?;
+    let encoder = app.map()?.models.encoder(name.as_str());
+    encoder.ok_or_else(|| Problem::invalid("/model", "must name an encoder"))
+}
+
+/// Charges each text as a document, and returns its vector. The request holds a concurrency slot meanwhile.
+pub async fn embed(
+    app: &App,
+    caller: &Caller<SCAN>,
+    write: &IdempotentWrite,
+    grant: Grant,
+    encoder: Encoder,
+    texts: &[String],
+) -> Result<(CommittedWrite, Vec<Arc<[f32]>>), Problem> {
+    let (billing, _held) = caller.billing(app);
+    let documents = texts.len() as u32;
+    let tokens = texts.iter().map(|text| words(text)).sum();
+    let command = Command::Scan { documents, cached: Cached::default(), tokens, billing };
+    let command = protocol::Command::Usage(caller.tenant, command);
+    let written =
+        app.propose(caller.tenant, command, write, None, StatusCode::OK).await?.written()?;
+    let vectors = tokio::time::timeout(TIME_MAX, vectors(app, grant, encoder, texts)).await;
+    let vectors = vectors.unwrap_or_else(|_| Err(Code::Deadline.into()));
+    Ok((written, vectors.map_err(|problem| problem.outcome(Outcome::Unknown))?))
+}
+
+async fn vectors(
+    app: &App,
+    grant: Grant,
+    encoder: Encoder,
+    texts: &[String],
+) -> Result<Vec<Arc<[f32]>>, Problem> {
+    let mut vectors = Vec::with_capacity(texts.len());
+    for batch in texts.chunks(BATCH_TEXTS_MAX) {
+        let batch: Vec<_> = batch.iter().map(String::as_str).collect();
+        match Box::pin(app.system.indexes.encoders.embed(grant, encoder, &batch)).await {
+            Ok(made) => vectors.extend(made),
+            Err(IndexError::Slot(SlotError::Overloaded)) => return Err(Code::Overloaded.into()),
+            Err(error) => {
+                warn!(model = %encoder.0, %error, "an encoder failed");
+                return Err(Problem::new(Code::NotReady).detail("the encoder failed"));
+            }
+        }
+    }
+    match vectors.iter().position(|vector| vector.is_empty()) {
+        Some(at) => {
+            Err(Problem::invalid(format!("/input/{at}"), "the encoder cannot read this text"))
+        }
+        None => Ok(vectors),
+    }
+}
+
+/// How well each text fits a question, from 0 to 1. Like a search, it counts as a request if it succeeds.
+pub async fn rerank(
+    app: &App,
+    caller: &Caller<SCAN>,
+    write: &IdempotentWrite,
+    grant: Grant,
+    question: &str,
+    texts: &[String],
+) -> Result<(CommittedWrite, Vec<f32>), Problem> {
+    let reranker = pairs::reranker(app).await?;
+    let logits = Pairs::new(app, grant).rank(reranker, question, texts).await?;
+    let written = Box::pin(app.transact(caller, Vec::new(), Vec::new(), write)).await?;
+    Ok((written, logits.into_iter().map(probability).collect()))
+}
