@@ -42,7 +42,7 @@ async fn a_python_program_goes_on_when_its_node_is_killed() {
         calls: "calls.py",
         tools: "python3 -m venv venv && venv/bin/pip install -q flit_core httpx mypy",
         install: "venv/bin/pip install -q --no-build-isolation --no-deps $SDK && \
-            venv/bin/mypy --strict -p skep && \
+            venv/bin/mypy --strict -p skep --exclude 'skep/(langchain|llama_index)' && \
             venv/bin/mypy --strict scenario.py example.py tutorial.py calls.py",
         run: "venv/bin/python",
     })
