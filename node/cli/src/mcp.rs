@@ -21,6 +21,7 @@ use message::{Code, Message};
 
 /// While so many calls are open, further lines wait.
 const CALLS_MAX: usize = 16;
+/// More than a node takes, because only the refusal of a line that was read can have its id.
 const LINE_BYTES_MAX: usize = 32 << 20;
 const REPLY_BYTES_MAX: usize = 256 << 20;
 
