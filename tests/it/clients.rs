@@ -3,6 +3,7 @@
 mod anno;
 mod apfa;
 mod proxy;
+mod published;
 mod redlining;
 mod sentineldf;
 mod smartcompute;
