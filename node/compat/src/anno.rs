@@ -151,7 +151,8 @@ impl FetchOptions {
         object.optional("useCache", |flag| {
             flag.about("Either way, the server is asked whether the page changed").boolean()
         });
-        if object.optional("render", |flag| flag.boolean()) == Some(true) {
+        let render = object.optional("render", |flag| flag.about("Only `false` works").boolean());
+        if render == Some(true) {
             object.mistake("render", NO_BROWSER);
         }
         object.unsupported("headers", "skep sends its own headers");

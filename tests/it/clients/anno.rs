@@ -96,7 +96,10 @@ async fn a_question_gets_summaries_and_a_browser_is_refused() {
         same("plan", &anno.get("tenant/info").await?["plan"], &json!("enterprise"))?;
         let refused = anno.send("POST", "interact", None).await?.problem(422, "validation")?;
         ensure!(text(&refused, "message")?.contains("no browser automation"), "{refused}");
-        Ok(())
+        let health = Request::get("/anno/health").header("X-Request-Id", "mine");
+        let health = health.send(&cluster.url(0)).await?;
+        let seen = ["x-request-id", "x-content-type-options", "x-frame-options"];
+        same("headers", seen.map(|name| health.header(name)), ["mine", "nosniff", "DENY"].map(Some))
     })
     .await;
 }

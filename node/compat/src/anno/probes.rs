@@ -1,7 +1,9 @@
 //! The health and the metrics of a node under the names of Anno. No credential, no data of tenants.
 
 use axum::extract::State;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
+use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
@@ -10,9 +12,28 @@ use web::health;
 use web::query::NoQuery;
 use web::records::internal;
 
-/// The sections of Anno's health with figures that skep does not measure.
-const UNMEASURED: [&str; 6] = ["metrics", "cache", "robots", "rateLimit", "http", "summary"];
 const REQUESTS: &str = "skep_api_requests_total";
+
+/// The fields of `/health`, and those of Anno.
+#[derive(Serialize, ToSchema)]
+struct AnnoHealth {
+    #[serde(flatten)]
+    native: health::Health,
+    #[serde(flatten)]
+    unmeasured: AnnoStatistics,
+}
+
+/// The sections of Anno's health with figures that skep does not measure. All are `null`.
+#[derive(Default, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct AnnoStatistics {
+    metrics: Value,
+    cache: Value,
+    robots: Value,
+    rate_limit: Value,
+    http: Value,
+    summary: Value,
+}
 
 /// A counter of Anno that is the sum of series of a native counter.
 struct Counter {
@@ -56,14 +77,10 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 
 /// How is this node, for clients of Anno
 #[utoipa::path(get, path = "/anno/health", tag = "operations", operation_id = "operations_anno_health",
-    responses((status = 200, description = "The fields of `/health`, and those of Anno as `null`", body = health::Health)))]
-async fn status(State(app): State<App>, query: NoQuery) -> axum::Json<Value> {
+    responses((status = 200, description = "The fields of `/health`, and those of Anno as `null`", body = AnnoHealth)))]
+async fn status(State(app): State<App>, query: NoQuery) -> axum::Json<AnnoHealth> {
     let native = health::health(State(app.http_state.clone()), query).await.0;
-    let mut fields = json!(native);
-    for name in UNMEASURED {
-        fields[name] = Value::Null;
-    }
-    fields.into()
+    AnnoHealth { native, unmeasured: AnnoStatistics::default() }.into()
 }
 
 /// Metrics of this node under the names of Anno
