@@ -4,6 +4,7 @@
 mod bodies;
 mod fields;
 mod heads;
+mod ignored;
 mod lines;
 mod routes;
 
@@ -51,7 +52,8 @@ async fn bad_input_gets_the_answer_of_the_catalogue_and_changes_nothing() {
         ensure!(after == before, "bad input changed something:\n{before}\n{after}");
         let more = changes(cluster, &keys).await.context("the audit after")?;
         ensure!(more == text, "bad input is told as a change:\n{text:#?}\n{more:#?}");
-        cluster.digests().await.context("replicas agree after").map(drop)
+        cluster.digests().await.context("replicas agree after")?;
+        ignored::try_all(cluster, &routes).await
     })
     .await;
 }

@@ -120,13 +120,17 @@ async fn every_listed_route_answers() {
             ensure!(answer.status != 405, "{route} answers 405");
             // Without a credential, a request must reveal nothing and change nothing.
             let open = answer.status == 200 && operation.method == "GET";
+            // Without a cookie it has no session to end.
+            let is_idle = answer.status == 200 && operation.path == "/apfa/token/revoke";
             let lacks_input =
                 operation.is_for_signing_in() && matches!(answer.status, 400 | 404 | 422);
             let guarded = answer.status == 401 || operation.path == "/admin/v1/init" || lacks_input;
-            ensure!(open || guarded, "{route} answers {} without a key", answer.status);
+            ensure!(open || is_idle || guarded, "{route} answers {} without a key", answer.status);
             let asks =
                 operation.described["security"].as_array().is_some_and(|keys| !keys.is_empty());
-            same(&format!("{route}: asks for a key"), asks, answer.status == 401)?;
+            // Its credential is a cookie.
+            let is_refresh = operation.path == "/apfa/token/refresh";
+            same(&format!("{route}: asks for a key"), asks || is_refresh, answer.status == 401)?;
             if open {
                 let head = Request::new("HEAD", &target).send(&cluster.url(1)).await?;
                 same(&format!("HEAD {target}"), (head.status, head.body.len()), (200, 0))?;

@@ -60,21 +60,34 @@ fn every_operation_says_which_credentials_it_takes() {
         let security = operation["security"].as_array();
         let security = security.unwrap_or_else(|| panic!("{route} has no security"));
         let (_, path) = route.split_once(' ').unwrap();
-        let guarded = ["/v1/", "/admin/", "/anno/", "/apfa/", "/redline/", "/smartcompute/"];
+        let guarded = [
+            "/v1/",
+            "/admin/",
+            "/anno/",
+            "/apfa/",
+            "/lakera/",
+            "/litellm/",
+            "/mcp",
+            "/openai/",
+            "/redline/",
+            "/smartcompute/",
+        ];
         let signs_in = ["/v1/sign-in", "/v1/signup", "/v1/password-resets", "/v1/sso/"];
-        let open_in_apfa =
-            ["agents/", "auth/", "health", "metrics", "register", "token"].map(|it| format!("/apfa/{it}"));
+        let open_in_apfa = ["agents/", "auth/", "health", "metrics", "register", "token"]
+            .map(|it| format!("/apfa/{it}"));
         let path = path.strip_prefix("/sentineldf").unwrap_or(path);
         let is_open = !guarded.iter().any(|prefix| path.starts_with(prefix))
             || open_in_apfa.iter().any(|prefix| path.starts_with(prefix))
-            || ["/v1/keys/users", "/redline/", "/smartcompute/health", "/smartcompute/metrics"].contains(&path)
+            || ["/v1/keys/users", "/redline/", "/smartcompute/health", "/smartcompute/metrics"]
+                .contains(&path)
             || signs_in.iter().any(|prefix| path.starts_with(prefix))
             || ["POST /v1/sessions", "POST /v1/sessions/refresh"].contains(&route.as_str());
-        let wanted = if is_open || ["/admin/v1/init", "/anno/health", "/anno/metrics"].contains(&path) {
-            0
-        } else {
-            schemes.len()
-        };
+        let wanted =
+            if is_open || ["/admin/v1/init", "/anno/health", "/anno/metrics"].contains(&path) {
+                0
+            } else {
+                schemes.len()
+            };
         assert_eq!(security.len(), wanted, "{route}");
         let mut names = security.iter().flat_map(|one| one.as_object().unwrap().keys());
         assert!(names.all(|name| schemes.contains_key(name)), "{route}");

@@ -20,6 +20,7 @@ use utoipa::openapi::{
 use utoipa::{PartialSchema, ToResponse, ToSchema};
 
 use crate::error::PROBLEM_JSON;
+use crate::foreign::Interface;
 use crate::json::Empty;
 use crate::query::NoQuery;
 use crate::rights;
@@ -131,6 +132,9 @@ pub fn document(mut openapi: OpenApi) -> OpenApi {
             let Some(operation) = operation else { continue };
             guard(&method, path, operation);
             settle_body(operation, &components);
+            if Interface::of(path).is_some() {
+                describe_as_lenient(operation);
+            }
             let shared = RefOr::Ref(Ref::from_response_name("Problem"));
             let responses = &mut operation.responses.responses;
             responses.entry("default".to_owned()).or_insert(shared);
@@ -167,6 +171,17 @@ fn settle_body(operation: &mut Operation, components: &Components) {
     }
     if object.properties.is_empty() {
         operation.request_body = None;
+    }
+}
+
+/// Says that the body may have unknown fields. Its schema cannot say so, because native routes share some schemas.
+fn describe_as_lenient(operation: &mut Operation) {
+    let Some(RefOr::T(body)) = &mut operation.request_body else { return };
+    let note = "`additionalProperties: false` does not apply here: unknown fields are ignored, and the \
+                response names them in `Skep-Ignored`.";
+    if body.content.contains_key("application/json") {
+        let own = body.description.take().map(|own| format!("{own}\n\n"));
+        body.description = Some(own.unwrap_or_default() + note);
     }
 }
 

@@ -4,7 +4,7 @@ use axum::http::Method;
 use protocol::operators::Right;
 
 /// The reads that the right `monitor` allows. None of them shows content of a tenant.
-const MONITORED: [&str; 19] = [
+const MONITORED: [&str; 20] = [
     "/admin/v1/backups",
     "/admin/v1/backups/{id}",
     "/admin/v1/cluster",
@@ -23,6 +23,7 @@ const MONITORED: [&str; 19] = [
     "/v1/tenants/{id}",
     "/v1/usage",
     "/v1/usage/days",
+    "/v1/usage/me",
     "/v1/whoami",
 ];
 /// Routes that change nothing although their method is that of a write.

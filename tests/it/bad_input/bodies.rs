@@ -36,17 +36,14 @@ fn unreadable() -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
-/// Valid JSON that is not an object with fields of the route.
-const MEANINGLESS: [(&str, &str); 9] = [
-    ("null", ""),
-    ("[]", ""),
-    ("\"text\"", ""),
-    ("5", ""),
-    ("true", ""),
+/// Valid JSON that is not an object.
+const NO_OBJECTS: [&str; 5] = ["null", "[]", "\"text\"", "5", "true"];
+
+/// Objects with fields that no route has, and the pointer of one of them.
+const UNKNOWN: [(&str, &str); 3] = [
     (r#"{"surprise":1}"#, "/surprise"),
     (r#"{"sur/pr~ise":null}"#, "/sur~1pr~0ise"),
     (r#"{"tenant_id":"x","is_admin":"admin","balance":1}"#, "/is_admin"),
-    (r#"{"surprise":1e400}"#, "/surprise"),
 ];
 
 pub(super) fn cases(route: &Route) -> Vec<Case> {
@@ -60,13 +57,16 @@ pub(super) fn cases(route: &Route) -> Vec<Case> {
         let claim = format!("{name}: a body of {what}");
         cases.push(Case::new(claim, request().json(body), 400, "malformed"));
     }
-    for (body, pointer) in MEANINGLESS {
-        let case = Case::new(format!("{name}: {body}"), request().json(body), 422, "validation");
-        cases.push(case.at(pointer));
+    let invalid =
+        |body: &str| Case::new(format!("{name}: {body}"), request().json(body), 422, "validation");
+    cases.extend(NO_OBJECTS.map(|body| invalid(body).at("")));
+    // The parser refuses this number before any field is read.
+    cases.push(invalid(r#"{"surprise":1e400}"#).at("/surprise"));
+    if !route.ignores_the_unknown() {
+        cases.extend(UNKNOWN.map(|(body, pointer)| invalid(body).at(pointer)));
+        let many: Vec<String> = (0..30).map(|n| format!("\"f{n}\":1")).collect();
+        cases.push(invalid(&format!("{{{}}}", many.join(","))));
     }
-    let many: Vec<String> = (0..30).map(|n| format!("\"f{n}\":1")).collect();
-    let many = request().json(format!("{{{}}}", many.join(",")));
-    cases.push(Case::new(format!("{name}: 30 mistakes"), many, 422, "validation"));
 
     let nonsense = request().json(vec![b'x'; 10 << 20]);
     let (status, code) =

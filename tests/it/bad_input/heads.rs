@@ -46,7 +46,7 @@ fn credentials(route: &Route, keys: &Keys, cases: &mut Vec<Case>) {
     }
     // A mistake in the query shows that the credential was accepted.
     let of_operator =
-        |key: &str| route.bare("surprise=1").bearer(key).header("X-Tenant-Id", &keys.id);
+        |key: &str| route.bare("surprise=%ff").bearer(key).header("X-Tenant-Id", &keys.id);
     let claim = format!("{name}: an operator with all rights");
     cases.push(Case::new(claim, of_operator(&keys.admin), 400, "malformed").at("?surprise"));
     let claim = format!("{name}: an operator who may only read");
@@ -95,7 +95,7 @@ fn queries(route: &Route, cases: &mut Vec<Case>) {
         cases.push(Case::new(claim, route.request(query), 400, "malformed").at(pointer));
     };
     // Identity providers add parameters of their own to the callback.
-    if route.operation.path != "/v1/sso/callback" {
+    if route.operation.path != "/v1/sso/callback" && !route.ignores_the_unknown() {
         refused("surprise=1", "?surprise");
         refused("%73urprise", "?surprise");
     }
@@ -111,17 +111,22 @@ fn queries(route: &Route, cases: &mut Vec<Case>) {
         for number in NUMBERS {
             refused(&format!("limit={number}"), "?limit");
         }
-        refused("order=sideways", "?order");
+        let checks = |parameter| known.contains(&parameter) || !route.ignores_the_unknown();
+        if checks("order") {
+            refused("order=sideways", "?order");
+        }
         for cursor in ["", "x", "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA", "%00"] {
             // A cursor is checked only after the list was found.
-            if !route.target.contains("999999") && !route.operation.path.contains("{id}") {
+            let is_found =
+                !route.target.contains("999999") && !route.operation.path.contains("{id}");
+            if is_found && checks("cursor") {
                 refused(&format!("cursor={cursor}"), "?cursor");
             }
         }
         let every = "limit=0&order=sideways&surprise=1";
-        refused(every, "?limit");
-        refused(every, "?order");
-        refused(every, "?surprise");
+        for parameter in ["limit", "order", "surprise"].into_iter().filter(|name| checks(name)) {
+            refused(every, &format!("?{parameter}"));
+        }
     }
 }
 

@@ -12,7 +12,8 @@ const UPLOAD: &str = "/v1/models/{name}/versions";
 /// Beginning of the routes that take a form.
 const FORM: &str = "/apfa/documents/upload";
 /// Routes that read documents although their method is that of a write.
-const SEARCHES: [&str; 7] = [
+const SEARCHES: [&str; 8] = [
+    "/openai/v1/chat/completions",
     "/v1/search",
     "/v1/answers",
     "/apfa/generate-advice",
@@ -34,6 +35,17 @@ const SIGN_IN: [&str; 9] = [
     "/v1/password-resets",
     "/v1/password-resets/confirm",
     "/v1/signup",
+];
+/// Prefixes of the interfaces of other programs.
+const FOREIGN: [&str; 8] = [
+    "/anno/",
+    "/apfa/",
+    "/lakera/",
+    "/litellm/",
+    "/openai/",
+    "/redline/",
+    "/sentineldf/",
+    "/smartcompute/",
 ];
 /// Routes for operators outside of `/admin/v1`.
 const OPERATORS: [&str; 3] = ["/v1/tenants", "/v1/plans", "/v1/models"];
@@ -159,6 +171,11 @@ impl Route {
         known.clone().count() == asked.clone().count() && known.zip(asked).all(alike)
     }
 
+    /// Whether unknown fields and parameters are ignored. `ignored.rs` has the cases for that.
+    pub(super) fn ignores_the_unknown(&self) -> bool {
+        FOREIGN.iter().any(|prefix| self.operation.path.starts_with(prefix))
+    }
+
     pub(super) fn writes(&self) -> bool {
         self.operation.method != "GET"
     }
@@ -188,6 +205,10 @@ impl Route {
             "/v1/mbom" | "/v1/extract" | "/v1/anonymize" => 16 << 20,
             "/v1/documents" | "/v1/documents/{id}/text" => 64 << 20,
             "/redline/documents" | "/redline/documents/{id}/append" => 64 << 20,
+            "/mcp" => 4 << 20,
+            path if ["/lakera/", "/litellm/", "/openai/"].iter().any(|it| path.starts_with(it)) => {
+                16 << 20
+            }
             "/v1/documents/batch" => 24 << 20,
             "/v1/users" | "/v1/me/password" => 256 << 10,
             path if SIGN_IN.contains(&path) => 256 << 10,
@@ -218,8 +239,13 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         (_, "/apfa/admin/audit-logs") => Guard::Tenant(Some("audit:read")),
         (_, "/redline/" | "/smartcompute/health" | "/smartcompute/metrics") => Guard::Open,
         (_, "/v1/keys/users") => Guard::Open,
+        (_, "/mcp" | "/openai/v1/models") => Guard::Tenant(None),
         (_, "/v1/usage/me") => Guard::Tenant(Some("usage:read")),
         (_, path) if SEARCHES.contains(&path) => Guard::Tenant(Some("jobs:read")),
+        (_, path) if path.starts_with("/openai/") => Guard::Tenant(Some("scan")),
+        (_, "/litellm/beta/litellm_basic_guardrail_api" | "/lakera/v2/guard") => {
+            Guard::Tenant(Some("scan"))
+        }
         (_, path) if DOCUMENTS.iter().any(|own| path.starts_with(own)) => {
             Guard::Tenant(Some(if method == "GET" { "jobs:read" } else { "jobs:write" }))
         }

@@ -23,7 +23,7 @@ const EXTERNAL_ID: &str = "plan";
 const CONVERSATION: &str = "plans";
 
 /// Operations that show the secret to the owner. They prove that the requests reach the document.
-const REVEALING: [&str; 17] = [
+const REVEALING: [&str; 19] = [
     "GET /v1/documents",
     "GET /v1/documents/search",
     "GET /v1/documents/{id}",
@@ -41,6 +41,8 @@ const REVEALING: [&str; 17] = [
     "POST /v1/answers",
     "POST /v1/extract",
     "POST /anno/v1/semantic/search",
+    "POST /openai/v1/chat/completions",
+    "POST /mcp",
 ];
 
 /// A restricted document, and all that its owner has made of it.
@@ -141,7 +143,13 @@ impl<'a> Scene<'a> {
 
 fn additions(document: &str, file: &str) -> Value {
     let change = json!({"target": {"text": ASKED}, "replacement": "a"});
+    let question = format!("What is the {ASKED} project called?");
     json!({
+        "POST /mcp": {"id": 1, "method": "tools/call", "params": {"name": "search", "arguments": {"query": ASKED}}},
+        "POST /openai/v1/chat/completions": {"messages": [{"role": "user", "content": question}]},
+        "POST /openai/v1/embeddings": {"input": "a"},
+        "POST /openai/v1/moderations": {"input": "a"},
+        "POST /openai/v1/rerank": {"documents": ["a"]},
         "POST /apfa/documents/semantic-search": {"search_terms": [ASKED]},
         "POST /v1/documents": {"text": "a"},
         "POST /redline/documents": {"text": "a"},

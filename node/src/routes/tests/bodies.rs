@@ -19,6 +19,9 @@ fn mistakes(reader: Reader, body: &Value) -> Vec<String> {
 const ALTERNATIVES: [&[&str]; 3] =
     [&["search_terms", "query"], &["documents", "inputs"], &["url", "html", "file_id"]];
 
+/// Begins the description of a flag that must not be `true`. Its schema says so only in words.
+const ONLY_FALSE: &str = "Only `false`";
+
 fn alternatives(schema: &Value) -> &'static [&'static str] {
     let has_all = |names: &&[&str]| names.iter().all(|name| !schema["properties"][name].is_null());
     ALTERNATIVES.into_iter().find(has_all).unwrap_or_default()
@@ -57,7 +60,10 @@ impl Schemas {
             }
             "array" => Value::Array(vec![self.least(&schema["items"]); size("minItems")]),
             "integer" | "number" => schema["minimum"].clone(),
-            "boolean" => true.into(),
+            "boolean" => {
+                let about = schema["description"].as_str().unwrap_or_default();
+                (!about.starts_with(ONLY_FALSE)).into()
+            }
             "string" if schema["format"] == "date-time" => {
                 let soon = actors::clock::wall().plus_ms(3_600_000);
                 soon.to_string().into()

@@ -40,7 +40,7 @@ fn media_types(code: &str) -> BTreeSet<String> {
     if !SIGNS.iter().any(|sign| code.contains(sign)) {
         return BTreeSet::new();
     }
-    let texts = code.split('"').filter_map(|text| text.split([';', ' ']).next());
+    let texts = code.split('"').filter_map(|text| text.split([';', ',', ' ']).next());
     let mut found: BTreeSet<String> = texts
         .filter(|text| TOP_LEVEL_TYPES.iter().any(|top| text.starts_with(top)))
         .map(str::to_owned)
