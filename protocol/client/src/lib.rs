@@ -26,6 +26,7 @@ pub mod jobs;
 pub mod keys;
 pub mod limits;
 pub mod mbom;
+pub mod mcp;
 pub mod models;
 pub mod operations;
 pub mod operators;

@@ -1,8 +1,8 @@
 //! Messages of JSON-RPC: the headers that one needs over HTTP, and the reply that a response of a node stands for.
 
 use bytes::Bytes;
-use hyper::StatusCode;
-use hyper::header::{HeaderMap, HeaderValue};
+use reqwest::StatusCode;
+use reqwest::header::{HeaderMap, HeaderValue};
 use serde_json::{Value, json};
 
 /// Since revision 2026-07-28, each request names its revision in this field of `params._meta`.
