@@ -25,7 +25,19 @@ NUMBERED = ("/v1/webhooks/{id}",)
 #: Released types of requests that no method takes any more. Programs may still name them.
 KEPT = {"DocumentText", "UserRole"}
 #: Routes for the clients of other systems and for browsers, and URLs that responses name in whole.
-LEFT_OUT = ("/anno/", "/apfa/", "/redline/", "/smartcompute/", "/signed/", "/v1/sso/")
+LEFT_OUT = (
+    "/anno/",
+    "/apfa/",
+    "/lakera/",
+    "/litellm/",
+    "/mcp",
+    "/openai/",
+    "/redline/",
+    "/sentineldf/",
+    "/signed/",
+    "/smartcompute/",
+    "/v1/sso/",
+)
 #: Names of queries that several operations have, by their parameters.
 SHARED_QUERIES = {
     ("consistency",): "ReadQuery",

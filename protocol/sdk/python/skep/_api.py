@@ -123,6 +123,7 @@ from .types import (
     PasswordSet,
     PlacementPlan,
     Plan,
+    PublishedKey,
     PutDataset,
     PutDocumentAccess,
     PutDocumentText,
@@ -170,6 +171,7 @@ from .types import (
     SignedUp,
     SignInOptions,
     SignUp,
+    SignUpForKey,
     StoredDocument,
     SubmitCrawl,
     SubmitJob,
@@ -769,6 +771,13 @@ class ExtractApi(Resource):
         return self._client.json(Extraction, call)
 
 
+class FacadesApi(Resource):
+    def usage_dashboard(self) -> Any:
+        """Usage of the current month, in the form of the published dashboard."""
+        call = Call("GET", "/v1/usage/me")
+        return self._client.json(Any, call)
+
+
 class FeedbackApi(Resource):
     def list(self, **query: Unpack[FeedbackListQuery]) -> Pages[Feedback]:
         """The feedback of the tenant, by the time of the answer."""
@@ -988,10 +997,10 @@ class KeysApi(Resource):
         call = Call("POST", "/v1/keys/create", query=query, key=idempotency_key or new_key())
         return self._client.json(NewKey, call)
 
-    def list_bare(self, **query: Unpack[ReadQuery]) -> Sequence[Key]:
+    def list_bare(self, **query: Unpack[ReadQuery]) -> Sequence[PublishedKey]:
         """Keys of the tenant, in the form of the published client."""
         call = Call("GET", "/v1/keys/me", query=query)
-        return self._client.json(list[Key], call)
+        return self._client.json(list[PublishedKey], call)
 
     def usage(self, **query: Unpack[ReadQuery]) -> KeyUsage:
         """Usage of the current month, in the form of the published client."""
@@ -1551,6 +1560,13 @@ class SessionsApi(Resource):
 
 
 class SignInApi(Resource):
+    def signup_for_key(self, **body: Unpack[SignUpForKey]) -> Any:
+        """Create a trial tenant with an API key, in the form of the published client; 404 unless
+        `auth.signup` is set.
+        """
+        call = Call("POST", "/v1/keys/users", body=given(body))
+        return self._client.json(Any, call)
+
     def options(self) -> SignInOptions:
         """Whether this cluster offers sign-up and sends mail."""
         call = Call("GET", "/v1/sign-in")
@@ -2135,6 +2151,10 @@ class Skep(Client):
     @property
     def extract(self) -> ExtractApi:
         return ExtractApi(self)
+
+    @property
+    def facades(self) -> FacadesApi:
+        return FacadesApi(self)
 
     @property
     def feedback(self) -> FeedbackApi:

@@ -231,7 +231,7 @@ class Analysis(Assessment):
     status: str
     """`completed`: an analysis runs while the client waits."""
     type: str
-    """`threat` or `anomaly`."""
+    """`threat` or `anomaly`; `optimization` only from `/smartcompute`."""
 
 
 class AuditClusterListQuery(TypedDict, total=False):
@@ -2157,6 +2157,18 @@ class DocumentResult(Provenance):
     """The parts of its file or row that were left out."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class PublishedKey(Key):
+    """An API key with the additional fields of the published client."""
+
+    id: int
+    """The same as `key_id`."""
+    is_active: bool
+    """Whether the key has not expired. A revoked key is not listed."""
+    rate_limit_per_minute: int | None = None
+    """The `per_minute` of the key; `null` if it has none."""
+
+
 class PutDataset(TypedDict, total=False):
     description: str | None
     expires_at: datetime | str | None
@@ -2852,6 +2864,13 @@ class SignUp(TypedDict):
     password: str
 
 
+class SignUpForKey(TypedDict):
+    company: NotRequired[str | None]
+    """Names the tenant; else `name` does"""
+    email: str
+    name: str
+
+
 @dataclass(frozen=True, kw_only=True)
 class Signals:
     """Strength of each detector, 0 to 1."""
@@ -3271,6 +3290,8 @@ class Usage:
     """Response of `GET /v1/usage`."""
 
     cost: Money
+    cost_usd: float | None = None
+    """The cost in US dollars, not rounded."""
     documents_cached: int
     documents_scanned: int
     period: Period
@@ -3280,6 +3301,8 @@ class Usage:
     quota_remaining: int | None = None
     tokens_processed: int
     total_calls: int
+    total_scans: int | None = None
+    """The same as `total_calls`."""
 
 
 @dataclass(frozen=True, kw_only=True)

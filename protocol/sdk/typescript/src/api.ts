@@ -116,6 +116,7 @@ import type {
   PasswordSet,
   PlacementPlan,
   Plan,
+  PublishedKey,
   PutDataset,
   PutDocumentAccess,
   PutDocumentText,
@@ -162,6 +163,7 @@ import type {
   ShardsGetDigestQuery,
   SignInOptions,
   SignUp,
+  SignUpForKey,
   SignedUp,
   StoredDocument,
   SubmitCrawl,
@@ -576,6 +578,13 @@ export class ExtractApi extends Resource {
   }
 }
 
+export class FacadesApi extends Resource {
+  /** Usage of the current month, in the form of the published dashboard. */
+  usageDashboard(options?: CallOptions): Promise<unknown> {
+    return this.client.json({ method: 'GET', path: '/v1/usage/me', options });
+  }
+}
+
 export class FeedbackApi extends Resource {
   /** The feedback of the tenant, by the time of the answer. */
   list(query: FeedbackListQuery = {}, options?: CallOptions): List<Feedback> {
@@ -760,7 +769,7 @@ export class KeysApi extends Resource {
   }
 
   /** Keys of the tenant, in the form of the published client. */
-  listBare(query: ReadQuery = {}, options?: CallOptions): Promise<Key[]> {
+  listBare(query: ReadQuery = {}, options?: CallOptions): Promise<PublishedKey[]> {
     return this.client.json({ method: 'GET', path: '/v1/keys/me', query, options });
   }
 
@@ -1183,6 +1192,20 @@ export class SessionsApi extends Resource {
 }
 
 export class SignInApi extends Resource {
+  /**
+   * Create a trial tenant with an API key, in the form of the published client; 404 unless
+   * `auth.signup` is set.
+   */
+  signupForKey(body: SignUpForKey, options?: CallOptions): Promise<unknown> {
+    return this.client.json({
+      method: 'POST',
+      path: '/v1/keys/users',
+      body,
+      unkeyed: true,
+      options,
+    });
+  }
+
   /** Whether this cluster offers sign-up and sends mail. */
   options(options?: CallOptions): Promise<SignInOptions> {
     return this.client.json({ method: 'GET', path: '/v1/sign-in', options });
@@ -1571,6 +1594,7 @@ export class Skep extends Client {
   readonly datasets = new DatasetsApi(this);
   readonly documents = new DocumentsApi(this);
   readonly extract = new ExtractApi(this);
+  readonly facades = new FacadesApi(this);
   readonly feedback = new FeedbackApi(this);
   readonly flags = new FlagsApi(this);
   readonly identityProvider = new IdentityProviderApi(this);

@@ -37,7 +37,7 @@ export interface Analysis extends Assessment {
   source: string;
   /** `completed`: an analysis runs while the client waits. */
   status: string;
-  /** `threat` or `anomaly`. */
+  /** `threat` or `anomaly`; `optimization` only from `/smartcompute`. */
   type: string;
 }
 
@@ -2034,6 +2034,16 @@ export interface Provenance {
   sha256: string;
 }
 
+/** An API key with the additional fields of the published client. */
+export interface PublishedKey extends Key {
+  /** The same as `key_id`. */
+  id: number;
+  /** Whether the key has not expired. A revoked key is not listed. */
+  is_active: boolean;
+  /** The `per_minute` of the key; `null` if it has none. */
+  rate_limit_per_minute?: number | null;
+}
+
 export interface PutDataset {
   description?: string;
   /** When the entry is deleted */
@@ -2753,6 +2763,13 @@ export interface SignUp {
   password: string;
 }
 
+export interface SignUpForKey {
+  /** Names the tenant; else `name` does */
+  company?: string;
+  email: string;
+  name: string;
+}
+
 /** Strength of each detector, 0 to 1. */
 export interface Signals {
   compression_bomb: number;
@@ -3127,6 +3144,8 @@ export interface UploadedFile extends Versioned {
 /** Response of `GET /v1/usage`. */
 export interface Usage {
   cost: Money;
+  /** The cost in US dollars, not rounded. */
+  cost_usd?: number;
   documents_cached: number;
   documents_scanned: number;
   /** `current_month`, `last_month` or `ytd`. */
@@ -3136,6 +3155,8 @@ export interface Usage {
   quota_remaining?: number | null;
   tokens_processed: number;
   total_calls: number;
+  /** The same as `total_calls`. */
+  total_scans?: number;
 }
 
 /** Response of `GET /v1/usage/days`. */
