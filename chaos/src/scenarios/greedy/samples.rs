@@ -26,6 +26,7 @@ pub(super) fn sample(route: &str) -> Option<Value> {
     let range = json!({"start": 0, "end": 1});
     let page = "$site/page";
     let question = "When is the rent due…";
+    let messages = json!([{"role": "user", "content": question}]);
     let filter = json!({"tags": ["t#"]});
     Some(match route.replace("/sentineldf", "").as_str() {
         "POST /v1/documents" | "POST /redline/documents" => {
@@ -35,6 +36,9 @@ pub(super) fn sample(route: &str) -> Option<Value> {
             json!({"text": "The rent is due…"})
         }
         "PATCH /v1/documents/{id}" => json!({"title": "Lease…", "metadata": {"note": "A note…"}}),
+        "POST /v1/documents/batch" => json!({"documents": [{"text": "The rent # is due…"}]}),
+        "PUT /v1/documents/{id}/access" => json!({"restricted": false}),
+        "POST /v1/answers/{id}/feedback" => json!({"rating": "up", "comment": "Fine…"}),
         "POST /v1/documents/{id}/restore" => json!({"version": 1}),
         "POST /v1/documents/redline" => json!({"documents": [{"id": "$documents",
             "changes": [{"range": range, "replacement": "The…"}]}]}),
@@ -59,6 +63,17 @@ pub(super) fn sample(route: &str) -> Option<Value> {
         "POST /anno/v1/semantic/index" => json!({"documents": [{"id": "d#", "text": "The rent…"}]}),
         "POST /v1/scan" => json!({"docs": documents}),
         "POST /v1/analyze" | "POST /v1/anonymize" => json!({"texts": ["Text #…"]}),
+        "POST /openai/v1/embeddings" | "POST /openai/v1/moderations" => {
+            json!({"input": ["Text #…"]})
+        }
+        "POST /openai/v1/rerank" => json!({"query": question, "documents": ["Text #…"]}),
+        "POST /openai/v1/chat/completions" => json!({"model": "documents", "messages": messages}),
+        "POST /lakera/v2/guard" => json!({"messages": messages}),
+        "POST /litellm/beta/litellm_basic_guardrail_api" => {
+            json!({"input_type": "request", "texts": ["Text #…"]})
+        }
+        "POST /mcp" => json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call",
+            "params": {"name": "search", "arguments": {"query": question}}}),
         "POST /v1/jobs" => job,
         "POST /v1/schedules" => json!({"every_s": 5, "job": job}),
         "POST /v1/scan/async" => json!({"job_id": "$upload", "file_ids": ["$uploads"]}),
@@ -72,6 +87,10 @@ pub(super) fn sample(route: &str) -> Option<Value> {
         "POST /v1/crawls" | "POST /anno/v1/crawl" => json!({"url": page}),
         "POST /anno/v1/jobs" => json!({"type": "fetch", "payload": {"url": page}}),
         "POST /v1/watches" => json!({"url": page, "every_s": 600}),
+        "POST /anno/v1/watch" => json!({"url": page, "interval": 600}),
+        "POST /apfa/conversations" | "PATCH /apfa/conversations/{name}" => {
+            json!({"title": "Rent…"})
+        }
         "POST /v1/webhooks" => json!({"url": "$site/callback", "events": ["job.completed"]}),
         "POST /v1/analyses" => {
             json!({"type": "threat", "source": "web", "data": {"payload": "A…"}})
