@@ -14,6 +14,7 @@ mod etcd;
 mod extract;
 mod figures;
 mod growth;
+mod guardrail;
 mod history;
 mod http;
 mod idle;
@@ -67,6 +68,8 @@ enum Command {
     Limits(limits::Plan),
     /// Requests with an access token beside those with a key, and latency while 200 users sign in
     Sessions(sessions::Plan),
+    /// Guardrail calls for a short prompt, compared with a scan
+    Guardrail(guardrail::Plan),
     /// Documents that were scored before: in scans, in jobs, and for other tenants
     Cache(cache::Plan),
     /// Cost of many tenants and keys: creation, memory, decisions, restarts
@@ -137,6 +140,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Proposals(plan) => proposals::run(&plan).await,
         Command::Http(plan) => http::run(&plan).await,
         Command::Limits(plan) => limits::run(&plan).await,
+        Command::Guardrail(plan) => guardrail::run(&plan).await,
         Command::Sessions(plan) => sessions::run(&plan).await,
         Command::Cache(plan) => cache::run(&plan).await,
         Command::Scale(plan) => scale::run(&plan).await,

@@ -2,8 +2,12 @@
 
 mod anno;
 mod apfa;
+mod guardrails;
+mod mcp;
+mod openai;
 mod proxy;
 mod published;
 mod redlining;
 mod sentineldf;
 mod smartcompute;
+mod twins;

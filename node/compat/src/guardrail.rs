@@ -2,18 +2,65 @@
 
 use std::collections::BTreeSet;
 
-use jobs::scan::screening::Finding;
+use api::anonymize::AnonymizedText;
+use jobs::scan::screening::{self, Finding, Screened};
+use protocol::models::Source;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
-use web::app::App;
+use web::app::{App, CommittedWrite};
+use web::auth::{Caller, SCAN};
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::BodyDigests;
 
+use crate::messages::{Message, Role};
+
+mod json_text;
 mod lakera;
 mod litellm;
-mod tool_calls;
 
 /// The routes of both interfaces.
 pub(crate) fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new().routes(routes!(litellm::check)).routes(routes!(lakera::guard))
+}
+
+/// How the message at a position is scanned, if at all.
+///
+/// The application writes the system messages, and 44 % of published ones look like attacks. So does a model's refusal,
+/// which would block the rest of its chat.
+fn source(messages: &[Message], at: usize) -> Option<Source> {
+    match messages[at].role {
+        Role::System => None,
+        Role::Assistant => (at + 1 == messages.len()).then_some(Source::Auto),
+        Role::User => Some(Source::Prompt),
+        Role::Other => Some(Source::Document),
+    }
+}
+
+/// Admits and charges a request, and scans its texts as a model or a tool reads them.
+async fn screen(
+    app: &App,
+    caller: &Caller<SCAN>,
+    idempotency: &Idempotency,
+    body: BodyDigests,
+    texts: &[Screened<'_>],
+) -> Result<(CommittedWrite, Vec<Finding>), Problem> {
+    screening::check_characters(texts)?;
+    let decoded: Vec<_> = texts.iter().map(|one| json_text::decoded(one.text)).collect();
+    let both = texts.iter().zip(&decoded);
+    let texts: Vec<_> = both.map(|(one, text)| Screened { source: one.source, text }).collect();
+    screening::screen(app, caller, idempotency, body, &texts).await
+}
+
+/// Masks texts together, so that equal values get equal labels.
+async fn mask(
+    app: &App,
+    caller: &Caller<SCAN>,
+    texts: &[&str],
+) -> Result<Vec<AnonymizedText>, Problem> {
+    let decoded = texts.iter().map(|text| json_text::decoded(text).into_owned()).collect();
+    let masked = screening::mask(app, caller, decoded).await?;
+    Ok(texts.iter().zip(masked).map(|(text, masked)| json_text::restored(text, masked)).collect())
 }
 
 /// Why a request is blocked, if it has an attack. The reason quotes no text.

@@ -1,6 +1,5 @@
 //! The messages of a chat, as `OpenAI` defines them and gateways pass them on.
 
-use protocol::models::Source;
 use serde_json::Value;
 use web::json::{Item, Object};
 
@@ -41,15 +40,6 @@ impl Role {
             "user" => Self::User,
             "assistant" => Self::Assistant,
             _ => Self::Other,
-        }
-    }
-
-    /// A person may give orders to a model, and the result of a tool may not.
-    pub(crate) fn source(self) -> Source {
-        match self {
-            Self::System | Self::Assistant => Source::Auto,
-            Self::User => Source::Prompt,
-            Self::Other => Source::Document,
         }
     }
 }

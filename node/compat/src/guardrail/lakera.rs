@@ -8,7 +8,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use jobs::scan::screening::{Finding, Screened, mask, screen};
+use jobs::scan::screening::{Finding, Screened};
 use serde::Serialize;
 use utoipa::ToSchema;
 use web::app::App;
@@ -19,6 +19,7 @@ use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::query::NoQuery;
 
+use super::{mask, screen};
 use crate::messages::{self, Message};
 
 const ATTACK: &str = "prompt_attack";
@@ -99,27 +100,28 @@ pub(super) async fn guard(
     if messages.iter().any(|message| message.content.has_other_parts) {
         context.note_ignored("/messages/*/content/*");
     }
-    let texts: Vec<_> = messages.iter().map(|message| message.content.joined()).collect();
-    let screened: Vec<_> = (messages.iter().zip(&texts))
-        .map(|(message, text)| Screened { source: message.role.source(), text })
+    let joined: Vec<_> = messages.iter().map(|message| message.content.joined()).collect();
+    let texts: Vec<_> = joined.iter().map(String::as_str).collect();
+    let screened: Vec<_> = (texts.iter().enumerate())
+        .map(|(at, text)| Screened { source: super::source(&messages, at), text })
         .collect();
     let (written, findings) = screen(&app, &caller, &idempotency, body.digests, &screened).await?;
     // A gateway that does not ask for positions cannot mask, and would block the request instead.
     let payload = match wants_payload {
-        true => matches(&texts, &mask(&app, &caller, texts.clone()).await?),
+        true => matches(&texts, &mask(&app, &caller, &texts).await?),
         false => Vec::new(),
     };
     let has_attack = findings.iter().any(|finding| finding.attack_risk.is_some());
     let result = LakeraResult {
         flagged: has_attack || !payload.is_empty(),
-        breakdown: wants_breakdown.then(|| breakdown(&findings, &payload)),
+        breakdown: wants_breakdown.then(|| breakdown(&screened, &findings, &payload)),
         payload,
         metadata: LakeraMetadata { request_uuid: context.request_id.to_string() },
     };
     Ok(written.respond(StatusCode::OK, &result))
 }
 
-fn matches(texts: &[String], masked: &[AnonymizedText]) -> Vec<LakeraMatch> {
+fn matches(texts: &[&str], masked: &[AnonymizedText]) -> Vec<LakeraMatch> {
     let mut matches = Vec::new();
     for (message_id, (text, masked)) in texts.iter().zip(masked).enumerate() {
         let mut rest = text.chars();
@@ -149,8 +151,13 @@ fn detector_type(kind: &str) -> String {
     }
 }
 
-fn breakdown(findings: &[Finding], payload: &[LakeraMatch]) -> Vec<LakeraDetector> {
-    let attacks = findings.iter().enumerate().map(|(message_id, finding)| LakeraDetector {
+fn breakdown(
+    screened: &[Screened<'_>],
+    findings: &[Finding],
+    payload: &[LakeraMatch],
+) -> Vec<LakeraDetector> {
+    let scanned = findings.iter().enumerate().filter(|&(at, _)| screened[at].source.is_some());
+    let attacks = scanned.map(|(message_id, finding)| LakeraDetector {
         detector_type: ATTACK.to_owned(),
         detected: finding.attack_risk.is_some(),
         message_id,

@@ -2,25 +2,24 @@
 //!
 //! It has no options, because the clients of a `LiteLLM` proxy can override `additional_provider_specific_params`.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use api::anonymize::{AnonymizedText, CHARACTERS_MAX};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use jobs::scan::screening::{Screened, mask, screen};
+use jobs::scan::screening::Screened;
 use protocol::models::Source;
 use serde::Serialize;
-use serde_json::Value;
 use utoipa::ToSchema;
 use web::app::App;
 use web::auth::{Caller, SCAN};
 use web::error::Problem;
 use web::idempotency::Idempotency;
-use web::json::{FromShape, Json, Object, request_schemas};
+use web::json::{FromShape, Item, Json, Object, request_schemas};
 use web::query::NoQuery;
 
-use super::tool_calls::ToolCall;
+use super::{mask, screen};
 use crate::messages::{self, MESSAGES_MAX, Message};
 
 /// The texts of a request to a model, or of its response.
@@ -29,7 +28,19 @@ pub(super) struct Check {
     texts: Vec<String>,
     /// They tell the role of each text.
     messages: Vec<Message>,
-    tool_calls: Vec<ToolCall>,
+    tool_calls: Vec<GuardrailToolCall>,
+}
+
+/// A call of a tool.
+#[derive(Debug, Serialize, ToSchema)]
+struct GuardrailToolCall {
+    function: GuardrailFunction,
+}
+
+#[derive(Debug, Default, Serialize, ToSchema)]
+struct GuardrailFunction {
+    name: String,
+    arguments: String,
 }
 
 request_schemas!(Check = "LiteLlmCheck");
@@ -46,7 +57,7 @@ impl FromShape for Check {
                 .list(0..=MESSAGES_MAX, |text| text.excess_is_413().text(0..=CHARACTERS_MAX))
         });
         let messages = object.optional("structured_messages", Message::list);
-        let tool_calls = object.optional("tool_calls", ToolCall::list);
+        let tool_calls = object.optional("tool_calls", tool_calls);
         kind?;
         Some(Self {
             texts: texts.unwrap_or_default(),
@@ -54,6 +65,23 @@ impl FromShape for Check {
             tool_calls: tool_calls.unwrap_or_default(),
         })
     }
+}
+
+fn tool_calls(item: Item<'_, '_>) -> Option<Vec<GuardrailToolCall>> {
+    let function = |function: &mut Object<'_, '_>| {
+        let name = function.optional("name", |name| name.text(0..=1_000));
+        let arguments =
+            function.optional("arguments", |text| text.excess_is_413().text(0..=CHARACTERS_MAX));
+        Some(GuardrailFunction {
+            name: name.unwrap_or_default(),
+            arguments: arguments.unwrap_or_default(),
+        })
+    };
+    let call = |call: &mut Object<'_, '_>| {
+        let function = call.optional("function", |item| item.object(function));
+        Some(GuardrailToolCall { function: function.unwrap_or_default() })
+    };
+    item.excess_is_413().list(0..=MESSAGES_MAX, |one| one.object(call))
 }
 
 /// What the gateway does with the texts.
@@ -77,7 +105,7 @@ struct GuardrailDecision {
     texts: Option<Vec<String>>,
     /// All tool calls, if the arguments of one were masked.
     #[serde(skip_serializing_if = "Option::is_none")]
-    tool_calls: Option<Vec<Value>>,
+    tool_calls: Option<Vec<GuardrailToolCall>>,
 }
 
 /// Block attacks and mask personal data for a `LiteLLM` proxy
@@ -106,35 +134,46 @@ pub(super) async fn check(
 }
 
 impl Check {
-    /// The texts, each with the source of its message, and the arguments of the tool calls.
+    /// All texts of the messages, then the other texts and the arguments of the tool calls. `LiteLLM` has the results
+    /// of some tools only in the messages.
     fn screened(&self) -> Vec<Screened<'_>> {
-        let mut sources: HashMap<&str, Source> = HashMap::new();
-        for message in &self.messages {
+        let mut screened = Vec::new();
+        // How often each text stands in the messages.
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        for (at, message) in self.messages.iter().enumerate() {
+            let source = super::source(&self.messages, at);
             for text in &message.content.texts {
-                // The result of a tool stays suspect if another message repeats it.
-                let known = sources.entry(text).or_default();
-                if *known != Source::Document {
-                    *known = message.role.source();
-                }
+                screened.push(Screened { source, text });
+                *counts.entry(text).or_default() += 1;
             }
         }
-        let texts = self.texts.iter().map(String::as_str);
-        let all = texts.chain(self.tool_calls.iter().map(ToolCall::arguments));
-        all.map(|text| Screened { source: sources.get(text).copied().unwrap_or_default(), text })
-            .collect()
+        let mut others = Vec::new();
+        for text in &self.texts {
+            match counts.get_mut(text.as_str()).filter(|count| **count > 0) {
+                Some(count) => *count -= 1,
+                None => others.push(text.as_str()),
+            }
+        }
+        let others = others.into_iter().chain(self.arguments());
+        screened.extend(others.map(|text| Screened { source: Some(Source::Auto), text }));
+        screened
     }
 
-    /// Texts and tool calls are masked together, so that equal values get equal labels.
+    fn arguments(&self) -> impl Iterator<Item = &str> {
+        self.tool_calls.iter().map(|call| call.function.arguments.as_str())
+    }
+
     async fn masked(self, app: &App, caller: &Caller<SCAN>) -> Result<GuardrailDecision, Problem> {
-        let Self { mut texts, tool_calls, .. } = self;
-        let count = texts.len();
-        texts.extend(tool_calls.iter().flat_map(ToolCall::values));
-        let mut of_texts = mask(app, caller, texts).await?;
-        let of_calls = of_texts.split_off(count);
+        let all: Vec<_> = self.texts.iter().map(String::as_str).chain(self.arguments()).collect();
+        let mut of_texts = mask(app, caller, &all).await?;
+        let of_calls = of_texts.split_off(self.texts.len());
         let texts = if_changed(of_texts);
-        let tool_calls = if_changed(of_calls).map(|values| {
-            let mut values = values.into_iter();
-            tool_calls.iter().map(|call| call.with_values(&mut values)).collect()
+        let tool_calls = if_changed(of_calls).map(|masked| {
+            let mut calls = self.tool_calls;
+            for (call, arguments) in calls.iter_mut().zip(masked) {
+                call.function.arguments = arguments;
+            }
+            calls
         });
         let action = match (&texts, &tool_calls) {
             (None, None) => GuardrailAction::None,

@@ -23,6 +23,8 @@ pub(super) enum Route {
 enum Effect {
     Reads,
     Fetches,
+    /// It may store a turn of a conversation.
+    Remembers,
     Writes,
 }
 
@@ -66,7 +68,7 @@ const TOOLS: [Tool; 8] = [
         name: "ask",
         route: Route::Post("/v1/answers"),
         scope: Scope::JobsRead,
-        effect: Effect::Reads,
+        effect: Effect::Remembers,
         description: "Answers a question from the stored documents, with citations. There are none if the \
                       documents do not say.",
     },
@@ -134,7 +136,8 @@ impl Tools {
 impl Tool {
     fn describe(&self, document: &Value) -> rmcp::model::Tool {
         let hints = ToolAnnotations::new()
-            .read_only(self.effect != Effect::Writes)
+            .read_only(matches!(self.effect, Effect::Reads | Effect::Fetches))
+            .destructive(self.effect == Effect::Writes)
             .open_world(self.effect == Effect::Fetches);
         rmcp::model::Tool::new(self.name, self.description, Arc::new(self.arguments(document)))
             .with_annotations(hints)

@@ -60,6 +60,8 @@ impl FromShape for Chat {
         let streams_usage = object.optional("stream_options", |options| {
             options.object(|options| options.optional("include_usage", |flag| flag.boolean()))
         });
+        object.unsupported("function_call", "no function is ever called");
+        object.optional("modalities", |all| all.list(1..=1, |one| one.one_of(&[("text", ())])));
         object.optional("n", |count| count.integer(1..=1));
         object.optional("response_format", |format| {
             format.object(|format| format.required("type", |kind| kind.one_of(&[("text", ())])))

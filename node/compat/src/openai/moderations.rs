@@ -75,7 +75,7 @@ pub(super) async fn create(
         return Err(Problem::invalid("/input", detail));
     }
     let texts: Vec<_> =
-        texts.iter().map(|text| Screened { source: Source::Prompt, text }).collect();
+        texts.iter().map(|text| Screened { source: Some(Source::Prompt), text }).collect();
     let (written, findings) = screen(&app, &caller, &idempotency, body.digests, &texts).await?;
     let moderations = OpenAiModerations {
         id: format!("modr-{}", context.request_id),

@@ -189,7 +189,7 @@ async fn compute(
 }
 
 /// Documents of one chunk: fewer if they are long on average.
-fn chunk_documents(texts: &Texts) -> usize {
+pub(super) fn chunk_documents(texts: &Texts) -> usize {
     let bytes: usize = texts.iter().map(str::len).sum();
     (CHUNK_BYTES * texts.len() / bytes.max(1)).clamp(1, CHUNK_DOCUMENTS)
 }

@@ -1,4 +1,4 @@
-//! Screens the messages that a gateway sends to a language model. Invariant: every character of every text is scanned,
+//! Screens the messages that a gateway sends to a language model. Invariant: a text is scanned whole or not at all,
 //! and the request counts as one scan of these texts.
 
 use std::collections::BTreeSet;
@@ -19,12 +19,13 @@ use super::DOCUMENTS_MAX;
 use super::scoring::{Group, Shown, admit_and_scan};
 
 /// Reasons that name data in a text, which is no attack.
-const DATA_REASONS: [&str; 2] = ["personal_data", "secret_exfiltration.exposed_key"];
+const DATA_REASONS: [&str; 2] = ["pii", "secret_exfiltration.exposed_key"];
 
 /// A text of any length, and where it comes from.
 #[derive(Clone, Copy, Debug)]
 pub struct Screened<'a> {
-    pub source: Source,
+    /// `None` for a text that is trusted. It counts only for the size of the request.
+    pub source: Option<Source>,
     pub text: &'a str,
 }
 
@@ -52,7 +53,7 @@ pub async fn screen(
     for source in Source::ALL {
         let mut parts = Vec::new();
         for (number, one) in texts.iter().enumerate() {
-            if one.source == source && !one.text.trim().is_empty() {
+            if one.source == Some(source) && !one.text.trim().is_empty() {
                 parts.extend(windows::cut(one.text).into_iter().map(|(_, part)| part.to_owned()));
                 owners.resize(windows_in(&groups) + parts.len(), number);
             }
@@ -92,7 +93,8 @@ fn windows_in(groups: &[Group]) -> usize {
     groups.iter().map(|group| group.texts.len()).sum()
 }
 
-fn check_characters(texts: &[Screened<'_>]) -> Result<(), Problem> {
+/// 413 for more characters than a request may have.
+pub fn check_characters(texts: &[Screened<'_>]) -> Result<(), Problem> {
     let characters: usize = texts.iter().map(|one| one.text.chars().count()).sum();
     if characters <= CHARACTERS_MAX {
         return Ok(());

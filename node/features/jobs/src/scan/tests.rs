@@ -1,7 +1,9 @@
 //! Tests that scan responses, whose JSON is written directly, equal the serialization of their API types.
 
+use actors::texts::Texts;
 use protocol::Name;
 
+use super::scoring::chunk_documents;
 use super::*;
 
 #[test]

@@ -1,0 +1,198 @@
+//! Each route of another program's interface is limited, metered and audited like the native route for the same work.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use axum::response::Html;
+use serde_json::{Value, json};
+use tests::raw::Request;
+use tests::{Cluster, Options};
+
+use crate::models::{bundle, hub};
+use crate::search::serve;
+use crate::stage::{account, call, eventually, on_three_nodes, same, text};
+
+/// Requests that the bucket of a tenant holds, after its document is stored.
+const ADMITTED: usize = 2;
+const TEXT: &str = "The deposit is due on 1 March.";
+const QUESTION: &str = "When is the deposit due?";
+
+/// Method, path and body. `DOC` stands for the id of the tenant's document, and a body that is a text for a file.
+type Call = (&'static str, Value);
+
+/// What the requests of a tenant have left behind.
+#[derive(Debug, PartialEq)]
+struct Traces {
+    successes: Vec<bool>,
+    refusal: Value,
+    calls: Value,
+    documents: Value,
+    tokens: Value,
+}
+
+fn tool(name: &str, arguments: &Value) -> Call {
+    let params = json!({"name": name, "arguments": arguments});
+    ("POST /mcp", json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params}))
+}
+
+/// Each native call, and the calls that do the same work.
+fn twins(page: &str) -> Vec<(Call, Vec<Call>)> {
+    let scan = json!({"docs": [{"id": "a", "content": TEXT}]});
+    let texts = json!({"texts": [TEXT]});
+    let chat = json!([{"role": "user", "content": TEXT}]);
+    let question = json!({"question": QUESTION});
+    let asked = json!([{"role": "user", "content": QUESTION}]);
+    let query = json!({"query": QUESTION});
+    let document = json!({"title": "Lease", "text": TEXT});
+    let change = json!({"range": {"start": 0, "end": 1}, "replacement": "a"});
+    let redline = json!({"documents": [{"id": "DOC", "changes": [change]}]});
+    let by_range =
+        json!({"document_id": "DOC", "range": {"start": 0, "end": 1}, "replacement": "a"});
+    let url = json!({"url": page});
+    vec![
+        (
+            ("POST /v1/scan", scan.clone()),
+            vec![
+                tool("scan", &scan),
+                ("POST /sentineldf/v1/scan", scan),
+                ("POST /sentineldf/v1/analyze", texts.clone()),
+                (
+                    "POST /litellm/beta/litellm_basic_guardrail_api",
+                    json!({"input_type": "request", "texts": [TEXT]}),
+                ),
+                ("POST /lakera/v2/guard", json!({"messages": chat, "payload": true})),
+                ("POST /openai/v1/moderations", json!({"input": TEXT})),
+            ],
+        ),
+        (
+            ("POST /v1/anonymize", texts.clone()),
+            vec![
+                tool("anonymize", &texts),
+                ("POST /openai/v1/embeddings", json!({"model": "vector", "input": TEXT})),
+            ],
+        ),
+        (
+            ("POST /v1/answers", question.clone()),
+            vec![
+                tool("ask", &question),
+                (
+                    "POST /openai/v1/chat/completions",
+                    json!({"model": "documents", "messages": asked}),
+                ),
+                (
+                    "POST /openai/v1/chat/completions",
+                    json!({"model": "documents", "messages": asked, "stream": true}),
+                ),
+                ("POST /apfa/generate-advice", query.clone()),
+                ("POST /apfa/generate-advice/async", query.clone()),
+                ("POST /anno/v1/semantic/rag", query.clone()),
+            ],
+        ),
+        (
+            ("POST /v1/search", query.clone()),
+            vec![
+                tool("search", &query),
+                ("POST /anno/v1/semantic/search", query),
+                ("POST /openai/v1/rerank", json!({"query": QUESTION, "documents": [TEXT]})),
+            ],
+        ),
+        (
+            ("POST /v1/documents", document.clone()),
+            vec![
+                tool("put_document", &document),
+                ("POST /redline/documents", document),
+                ("POST /anno/v1/semantic/index", json!({"documents": [{"id": "a", "text": TEXT}]})),
+                ("POST /apfa/documents/upload", TEXT.into()),
+            ],
+        ),
+        (
+            ("POST /v1/documents/redline", redline.clone()),
+            vec![
+                tool("redline", &redline),
+                ("PATCH /redline/documents/redline/range", json!({"documents": [by_range]})),
+                ("PATCH /redline/documents/DOC/append", json!({"text": "More."})),
+            ],
+        ),
+        (
+            ("POST /v1/extract", url.clone()),
+            vec![tool("extract", &url), ("POST /anno/v1/content/fetch", url)],
+        ),
+        (
+            ("POST /v1/analyses", json!({"type": "threat", "source": "a", "data": {"port": 22}})),
+            vec![(
+                "POST /smartcompute/analyze",
+                json!({"id": "a", "type": "threat_analysis", "data": {"port": 22}}),
+            )],
+        ),
+    ]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_route_is_limited_metered_and_audited_like_its_native_twin() -> Result<()> {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let address = listener.local_addr()?;
+    let site = axum::Router::new().fallback(async || Html(format!("<p>{TEXT}</p>")));
+    tokio::spawn(axum::serve(listener, site).into_future());
+    let options = Options::default().set(&format!("fetch.allow={address}"));
+    on_three_nodes(options, async |cluster| {
+        serve(cluster, "vector", bundle("vector.tar")?).await?;
+        let reranker = "cross-encoder/ms-marco-MiniLM-L6-v2 --task reranker";
+        let has_reranker = hub::install(cluster, reranker).await?;
+        let mut mistakes = Vec::new();
+        for (native, others) in twins(&format!("http://{address}/")) {
+            let wanted = traces(cluster, &native).await.context(native.0)?;
+            same(native.0, &wanted.successes[..], &[true, true, false])?;
+            for other in others.iter().filter(|it| has_reranker || !it.0.ends_with("rerank")) {
+                match traces(cluster, other).await {
+                    Ok(got) if got == wanted => {}
+                    got => mistakes.push(format!("{other:?}: {got:?}, expected {wanted:?}")),
+                }
+            }
+        }
+        ensure!(mistakes.is_empty(), "{}", mistakes.join("\n"));
+        Ok(())
+    })
+    .await;
+    Ok(())
+}
+
+/// Sends a call for a new tenant, through each node in turn, until its bucket is empty. All have an audit record.
+async fn traces(cluster: &Cluster, (line, body): &Call) -> Result<Traces> {
+    let limits = json!({"rate": 0, "burst": ADMITTED + 1, "key_rate": null, "key_burst": null});
+    let key = &account(cluster, "twin", json!({"overrides": limits})).await?.key;
+    let stored =
+        call(cluster, 0, key, "POST", "/v1/documents", Some(&json!({"text": TEXT}))).await?;
+    let id = text(&stored.ok(201)?, "id")?;
+    let line = line.replace("DOC", &id);
+    let (method, path) = line.split_once(' ').context("a method")?;
+    let request = Request::new(method, path).bearer(key);
+    let request = match body.as_str() {
+        None => request.json(body.to_string().replace("DOC", &id)),
+        Some(file) => request.header("content-type", "multipart/form-data; boundary=b").body(format!(
+            "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a.txt\"\r\n\r\n{file}\r\n--b--\r\n"
+        )),
+    };
+    let mut successes = Vec::new();
+    let mut refusal = Value::Null;
+    for node in 0..=ADMITTED {
+        let response = request.send(&cluster.url(node)).await?;
+        ensure!(response.header("ratelimit").is_some(), "no RateLimit: {}", response.text());
+        let mut answer = response.json().unwrap_or_default();
+        if let Some(result) = answer.pointer_mut("/result/structuredContent") {
+            answer = result.take();
+        }
+        successes.push(response.status < 300 && answer["code"].is_null());
+        refusal = answer["code"].clone();
+    }
+    eventually("the audit records", Duration::from_secs(10), async || {
+        let audit = call(cluster, 0, key, "GET", "/v1/audit?order=desc", None).await?.ok(200)?;
+        let records = audit["data"].as_array().context("records")?.iter().take(ADMITTED + 2);
+        let codes: Vec<_> = records.map(|record| record["code"].as_str()).collect();
+        same("codes", codes, vec![Some("rate_limited"), Some("ok"), Some("ok"), Some("ok")])
+    })
+    .await?;
+    let usage = call(cluster, 0, key, "GET", "/v1/usage", None).await?.ok(200)?;
+    let [calls, documents, tokens] =
+        ["total_calls", "documents_scanned", "tokens_processed"].map(|name| usage[name].clone());
+    Ok(Traces { successes, refusal, calls, documents, tokens })
+}
