@@ -8,8 +8,6 @@ use axum::http::header::{X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use serde_json::{Value, json};
 
-use crate::headers::X_REQUEST_ID;
-
 /// The fields and parameters of the request that had no effect, separated by commas.
 pub const SKEP_IGNORED: HeaderName = HeaderName::from_static("skep-ignored");
 /// Proxies refuse a response with a long head, so the header has at most this many names of this length.
@@ -54,7 +52,7 @@ impl Interface {
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         headers.insert(X_FRAME_OPTIONS, HeaderValue::from_static("DENY"));
         if let Some(Ok(id)) = client_id.filter(|id| !id.is_empty()).map(HeaderValue::from_str) {
-            headers.insert(X_REQUEST_ID, id);
+            headers.insert("x-request-id", id);
         }
     }
 
