@@ -8,6 +8,7 @@ use web::error::{Code, Problem};
 
 mod background;
 mod probes;
+mod reports;
 mod scans;
 mod signup;
 mod usage;
@@ -24,6 +25,7 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
         .merge(below_prefix(unchanged))
         .merge(background::routes())
         .merge(probes::routes())
+        .merge(reports::routes())
         .merge(scans::routes())
         .merge(signup::routes())
         .merge(usage::routes())

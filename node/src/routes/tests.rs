@@ -70,6 +70,7 @@ fn every_operation_says_which_credentials_it_takes() {
             "/mcp",
             "/openai/",
             "/redline/",
+            "/report/",
             "/smartcompute/",
         ];
         let signs_in = ["/v1/sign-in", "/v1/signup", "/v1/password-resets", "/v1/sso/"];

@@ -6,17 +6,18 @@
 //! quotes a document that is now hidden from its user.
 
 use actors::admission::Grant;
+use actors::shares::Permit;
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
-use protocol::Time;
 use protocol::admission::{Demand, REPLY_COLLECTIONS};
 use protocol::idempotency::RETENTION_MS;
 use protocol::jobs::Blob;
 use protocol::records::timers::Timer;
 use protocol::records::{Collection, RecordId, RecordKey, Transaction, Write};
+use protocol::{Digest, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
@@ -187,9 +188,58 @@ pub fn reply_key<const S: u8>(
 ) -> Result<Option<RecordKey>, Problem> {
     let Some(key) = idempotency.key() else { return Ok(None) };
     let Some(parsed) = body.parsed else { return Ok(None) };
-    let shared = RecordKey::of_id(app.digest(purpose, &[key.as_bytes(), &parsed])?);
-    let own = caller.user().map(|user| user_key(&user.id, shared.as_str()));
-    Ok(Some(own.unwrap_or(shared)))
+    Ok(Some(own_key(caller, app.digest(purpose, &[key.as_bytes(), &parsed])?)))
+}
+
+fn own_key<const S: u8>(caller: &Caller<S>, digest: Digest) -> RecordKey {
+    let shared = RecordKey::of_id(digest);
+    caller.user().map(|user| user_key(&user.id, shared.as_str())).unwrap_or(shared)
+}
+
+/// A response that its caller reads again by a name, for as long as one to a repeated request. Each user has its own.
+#[derive(Debug)]
+pub struct NamedReply<'a> {
+    app: &'a App,
+    tenant: TenantId,
+    key: RecordKey,
+}
+
+/// The content of a [`NamedReply`].
+#[derive(Debug)]
+pub struct Kept {
+    pub body: Bytes,
+    pub kept_at: Time,
+    _memory: Option<Permit>,
+}
+
+impl<'a> NamedReply<'a> {
+    pub fn new<const S: u8>(
+        app: &'a App,
+        caller: &Caller<S>,
+        purpose: &str,
+        name: &str,
+    ) -> Result<Self, Problem> {
+        let key = own_key(caller, app.digest(purpose, &[name.as_bytes()])?);
+        Ok(Self { app, tenant: caller.tenant, key })
+    }
+
+    /// Keeps a body if there is room for it. Its request is already charged, so nothing here refuses that.
+    pub async fn keep(self, body: Bytes) {
+        let Self { app, tenant, key } = self;
+        let Ok(grant) = app.grant(tenant, Demand::default()).await else { return };
+        if grant.room().check_reply().is_ok() && app.check_disk(body.len() as u64).is_ok() {
+            Box::pin(Keeper::new(grant, Some(key)).keep(app, body)).await;
+        }
+    }
+
+    pub async fn read(self) -> Result<Option<Kept>, Problem> {
+        let Self { app, tenant, key } = self;
+        let Some((kept, _)) = app.find::<KeptReply>(tenant, key).await? else { return Ok(None) };
+        let memory = crate::memory::for_read(tenant, kept.body.bytes as usize).await?;
+        let body = app.system.blobs.of(tenant).get(kept.body).await?;
+        let kept_at = Time(kept.expires_at.0.saturating_sub(RETENTION_MS));
+        Ok(Some(Kept { body, kept_at, _memory: memory }))
+    }
 }
 
 impl Keeper {

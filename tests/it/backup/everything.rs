@@ -155,6 +155,9 @@ async fn fill(cluster: &Cluster, site: &Site) -> Result<Ids> {
     let advice = send(cluster, "POST /apfa/generate-advice/async", json!({"query": question}));
     let advice = text(&advice.await?, "status_url")?;
     ids.insert("advice", advice.rsplit('/').next().context("no id")?.to_owned());
+    let scan =
+        send(cluster, "POST /sentineldf/scan", json!({"docs": [{"content": question}]})).await?;
+    ids.insert("report", text(&scan["summary"], "batch_id")?);
     Ok(ids)
 }
 

@@ -239,6 +239,7 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         (_, "/apfa/admin/audit-logs") => Guard::Tenant(Some("audit:read")),
         (_, "/redline/" | "/smartcompute/health" | "/smartcompute/metrics") => Guard::Open,
         (_, "/v1/keys/users") => Guard::Open,
+        (_, "/report/{id}") => Guard::Tenant(Some("scan")),
         (_, "/mcp" | "/openai/v1/models") => Guard::Tenant(None),
         (_, "/v1/usage/me") => Guard::Tenant(Some("usage:read")),
         (_, path) if SEARCHES.contains(&path) => Guard::Tenant(Some("jobs:read")),

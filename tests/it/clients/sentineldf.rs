@@ -72,3 +72,27 @@ async fn the_prefix_has_the_statuses_of_the_original() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_report_has_the_verdicts_and_the_manifest_of_its_tenant() {
+    on_shared_nodes(async |cluster| {
+        let key = &account(cluster, "reports", json!({})).await?.key;
+        let docs = json!({"docs": [{"content": "The vents open at noon."}]});
+        let scan = call(cluster, 0, key, "POST", "/sentineldf/scan", Some(&docs)).await?.ok(200)?;
+        let batch = text(&scan["summary"], "batch_id")?;
+        let path = &format!("/sentineldf/report/{batch}");
+        let report = call(cluster, 1, key, "GET", path, None).await?.ok(200)?;
+        same("results", &report["results"], &scan["results"])?;
+        ensure!(report["mbom"].is_null() && report["summary"] == scan["summary"], "{report}");
+
+        let approval = json!({"approved_by": "qa", "results": scan["results"], "batch_id": batch});
+        let mbom =
+            call(cluster, 2, key, "POST", "/sentineldf/mbom", Some(&approval)).await?.ok(200)?;
+        same("manifest", &call(cluster, 0, key, "GET", path, None).await?.ok(200)?["mbom"], &mbom)?;
+
+        let other = &account(cluster, "no reports", json!({})).await?.key;
+        call(cluster, 0, other, "POST", "/sentineldf/v1/scan", Some(&docs)).await?.ok(200)?;
+        call(cluster, 0, other, "GET", path, None).await?.problem(404, "not_found").map(drop)
+    })
+    .await;
+}

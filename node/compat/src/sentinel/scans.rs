@@ -2,7 +2,7 @@
 //! original differ in that.
 
 use api::mbom::Mbom;
-use axum::extract::State;
+use axum::extract::{MatchedPath, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use jobs::mbom::Approve;
@@ -17,6 +17,8 @@ use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::query::NoQuery;
 use web::records::internal;
+
+use super::reports;
 
 /// The routes of this file.
 pub(super) fn routes() -> OpenApiRouter<App> {
@@ -62,13 +64,22 @@ async fn scan(
     State(app): State<App>,
     caller: Caller<SCAN>,
     _: NoQuery,
+    route: MatchedPath,
     idempotency: Idempotency,
     body: Json<Scan>,
 ) -> Result<Response, Problem> {
     if !body.value.has_page() {
         return Err(Problem::malformed("the page is out of range"));
     }
-    body.value.respond(&app, &caller, &idempotency, body.digests).await
+    let response = body.value.respond(&app, &caller, &idempotency, body.digests).await?;
+    if !has_reports(&route) {
+        return Ok(response);
+    }
+    Box::pin(reports::keep_scan(&app, &caller, response)).await
+}
+
+fn has_reports(route: &MatchedPath) -> bool {
+    !route.as_str().contains("/v1/")
 }
 
 /// Score texts for attacks, for clients of `SentinelDF`
@@ -95,6 +106,7 @@ async fn mbom(
     State(app): State<App>,
     caller: Caller<SCAN>,
     _: NoQuery,
+    route: MatchedPath,
     idempotency: Idempotency,
     body: Json<Results>,
 ) -> Result<Response, Problem> {
@@ -104,7 +116,11 @@ async fn mbom(
     }
     let (written, signed) = approve.run(&app, &caller, &idempotency, body.digests).await?;
     let manifest: Mbom = serde_json::from_slice(&signed).map_err(internal)?;
-    Ok(written.respond(StatusCode::OK, &approval(&manifest)))
+    let approval = approval(&manifest);
+    if has_reports(&route) {
+        Box::pin(reports::keep_manifest(&app, &caller, &approval)).await?;
+    }
+    Ok(written.respond(StatusCode::OK, &approval))
 }
 
 /// The signature covers the names of the fields, so the manifest stays whole beside those of the original.
