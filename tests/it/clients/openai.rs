@@ -43,7 +43,7 @@ async fn a_chat_answers_from_its_collection_and_follows_its_earlier_turns() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_would_change_the_result_is_refused_with_its_name() {
+async fn an_unsupported_field_is_refused_by_its_name() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "refused", json!({})).await?.key;
         let asked = json!([{"role": "user", "content": "Why?"}]);

@@ -2,7 +2,7 @@
 //! choice of the model for names.
 
 use actors::admission::Grant;
-use actors::anonymize::{AnonymizeError, Anonymizer};
+use actors::anonymize::Anonymizer;
 use actors::texts::words;
 use api::anonymize::{
     AnonymizeAnswer, AnonymizeOptions, CHARACTERS_MAX, Mode, NAMES_CHARACTERS_MAX, PERSON,
@@ -28,6 +28,7 @@ use web::query::NoQuery;
 use web::replies::Once;
 
 use crate::scan::TIME_MAX;
+use crate::scan::screening::not_anonymized;
 
 /// Bytes of one request: room for the most characters, each as an escaped surrogate pair.
 const BODY_BYTES_MAX: usize = 16 << 20;
@@ -166,7 +167,7 @@ impl Anonymize {
         names: Option<ModelId>,
     ) -> Result<Response, Problem> {
         let anonymizer = Anonymizer::new(&app.system.indexes.encoders, grant, names).await;
-        let anonymizer = anonymizer.map_err(|error| problem(&error, Outcome::NotApplied))?;
+        let anonymizer = anonymizer.map_err(|error| not_anonymized(&error, Outcome::NotApplied))?;
         let (billing, _held) = caller.billing(app);
         let documents = self.documents();
         let tokens = self.texts.iter().map(|text| words(text)).sum();
@@ -176,20 +177,8 @@ impl Anonymize {
         let written = charged.written()?;
         // The request is committed and counted: repeating it with its Idempotency-Key bills no document again.
         let results = anonymizer.run(self.texts, self.options).await;
-        let results = results.map_err(|error| problem(&error, Outcome::Unknown))?;
+        let results = results.map_err(|error| not_anonymized(&error, Outcome::Unknown))?;
         let answer = AnonymizeAnswer { results, checked_types: anonymizer.checked_types() };
         Ok(written.respond(StatusCode::OK, &answer))
     }
-}
-
-/// `outcome` tells the client of a 503 whether the request may have been charged.
-pub(crate) fn problem(error: &AnonymizeError, outcome: Outcome) -> Problem {
-    let detail = error.to_string();
-    let code = match error {
-        AnonymizeError::Refused(text) => return Problem::invalid(format!("/texts/{text}"), detail),
-        AnonymizeError::Panicked => Code::Internal,
-        AnonymizeError::Busy(_) => Code::Overloaded,
-        AnonymizeError::NoModel(_) | AnonymizeError::NoMap => Code::NotReady,
-    };
-    Problem::new(code).detail(detail).outcome(outcome)
 }

@@ -29,8 +29,9 @@ pub fn collect<T>(describe: impl FnOnce() -> T) -> (T, Readers) {
 pub fn note<T: FromShape>(name: &'static str) {
     NOTED.with_borrow_mut(|noted| {
         if let Some(readers) = noted {
-            readers
-                .insert(name, |body| parse::<T>(body, false, BodyDigests::of_nothing(), None).map(drop));
+            readers.insert(name, |body| {
+                parse::<T>(body, false, BodyDigests::of_nothing(), None).map(drop)
+            });
         }
     });
 }

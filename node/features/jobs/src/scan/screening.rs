@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use actors::anonymize::label_scanned;
+use actors::anonymize::{AnonymizeError, label_scanned};
 use api::anonymize::{AnonymizedText, CHARACTERS_MAX};
 use api::scan::Verdict;
 use protocol::models::Source;
@@ -11,7 +11,7 @@ use protocol::windows;
 use serde_json::json;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
-use web::error::{Outcome, Problem};
+use web::error::{Code, Outcome, Problem};
 use web::idempotency::Idempotency;
 use web::json::BodyDigests;
 
@@ -86,7 +86,19 @@ pub async fn mask(
     texts: Vec<String>,
 ) -> Result<Vec<AnonymizedText>, Problem> {
     let masked = label_scanned(caller.tenant, app.pepper()?, texts).await;
-    masked.map_err(|error| crate::anonymize::problem(&error, Outcome::Unknown))
+    masked.map_err(|error| not_anonymized(&error, Outcome::Unknown))
+}
+
+/// `outcome` tells the client of a 503 whether the request may have been charged.
+pub(crate) fn not_anonymized(error: &AnonymizeError, outcome: Outcome) -> Problem {
+    let detail = error.to_string();
+    let code = match error {
+        AnonymizeError::Refused(text) => return Problem::invalid(format!("/texts/{text}"), detail),
+        AnonymizeError::Panicked => Code::Internal,
+        AnonymizeError::Busy(_) => Code::Overloaded,
+        AnonymizeError::NoModel(_) | AnonymizeError::NoMap => Code::NotReady,
+    };
+    Problem::new(code).detail(detail).outcome(outcome)
 }
 
 fn windows_in(groups: &[Group]) -> usize {

@@ -86,7 +86,6 @@ pub(super) async fn create(
     Ok(tagged(written.respond(StatusCode::CREATED, &shown), shown.versioned.version))
 }
 
-/// Reads the field `email` of a new user.
 /// Reads a mail address that is to be stored.
 pub fn address(item: Item<'_, '_>) -> Option<String> {
     item.example("author@example.com").parsed(parse_address)
