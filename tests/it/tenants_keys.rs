@@ -179,9 +179,13 @@ async fn a_key_is_created_read_and_revoked_through_any_node() {
             let bare =
                 call(cluster, node(1), &home.key, "GET", "/v1/keys/me", None).await?.ok(200)?;
             let mut listed = bare.as_array().context("a bare array")?.iter();
+            let mut published = read.clone();
+            published["id"] = read["key_id"].clone();
+            published["is_active"] = true.into();
+            published["rate_limit_per_minute"] = Value::Null;
             // The key was just used, which one of the two may not show yet.
-            let listed = listed.any(|key| same_key(key, &read));
-            ensure!(listed, "{read} is not in {bare}");
+            let listed = listed.any(|key| same_key(key, &published));
+            ensure!(listed, "{published} is not in {bare}");
             let gone = call(cluster, node(2), &key, "DELETE", &target, None).await?.ok(200)?;
             same("deletion", gone, json!({"key_id": id, "deleted": true}))?;
             for i in 0..cluster.len() {
