@@ -133,7 +133,7 @@ async fn checked(mut response: Response) -> Result<Response, Problem> {
 struct Server {
     tools: Arc<Tools>,
     scopes: Scopes,
-    /// What the route of a tool has said about the limits.
+    /// The rate limit headers from the response of the tool's route.
     limit_headers: Arc<Mutex<HeaderMap>>,
 }
 

@@ -20,7 +20,7 @@ const QUESTION: &str = "When is the deposit due?";
 /// Method, path and body. `DOC` stands for the id of the tenant's document, and a body that is a text for a file.
 type Call = (&'static str, Value);
 
-/// What the requests of a tenant have left behind.
+/// The outcomes of a tenant's requests, and its usage after them.
 #[derive(Debug, PartialEq)]
 struct Traces {
     successes: Vec<bool>,

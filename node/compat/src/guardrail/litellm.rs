@@ -84,7 +84,7 @@ fn tool_calls(item: Item<'_, '_>) -> Option<Vec<GuardrailToolCall>> {
     item.excess_is_413().list(0..=MESSAGES_MAX, |one| one.object(call))
 }
 
-/// What the gateway does with the texts.
+/// The action that the gateway takes.
 #[derive(Debug, Default, Serialize, ToSchema)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 enum GuardrailAction {

@@ -18,7 +18,7 @@ pub(super) enum Route {
     PutDocument,
 }
 
-/// What a call does besides its result.
+/// The side effect of a tool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Effect {
     Reads,

@@ -192,7 +192,8 @@ async fn status(
     path: Named,
     Query(Read { query: (), consistency }): Query<Read<()>>,
 ) -> Result<Response, Problem> {
-    let (Segments((id,)), tenant) = (path?, caller.tenant);
+    let Segments((id,)) = path?;
+    let tenant = caller.tenant;
     let Fetched { value: job, served, .. } =
         app.fetch_with(reads::job(tenant, id), consistency).await?;
     let job_id = id.to_string();

@@ -29,7 +29,7 @@ pub struct Screened<'a> {
     pub text: &'a str,
 }
 
-/// What a scan finds in one text.
+/// The attacks that a scan finds in one text.
 #[derive(Debug, Default)]
 pub struct Finding {
     /// The highest risk of a part that is an attack.
