@@ -2,6 +2,7 @@
 
 mod anno;
 mod apfa;
+mod failover;
 mod guardrails;
 mod mcp;
 mod openai;

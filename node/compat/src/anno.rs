@@ -29,6 +29,7 @@ mod probes;
 mod tenant;
 mod watches;
 
+const BATCH_URLS: std::ops::RangeInclusive<usize> = 1..=10;
 const NDJSON: &str = "application/x-ndjson";
 /// The routes that drive a browser. They only refuse, so the API document leaves them out.
 const BROWSER_ROUTES: [&str; 8] = [
@@ -79,7 +80,11 @@ impl FromShape for Fetch {
 
 impl FromShape for Batch {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
-        Self::with_options(object.required("urls", |urls| urls.list(1..=10, extract::url)), object)
+        // The route checks the number, because the original refuses a wrong one with 400.
+        let urls = object.required("urls", |urls| {
+            urls.about("From 1 to 10").list(0..=10 * *BATCH_URLS.end(), extract::url)
+        });
+        Self::with_options(urls, object)
     }
 }
 
@@ -127,9 +132,15 @@ impl Batch {
         let pages = futures::stream::iter(self.urls.clone()).map(|url| async move {
             let began = actors::clock::wall().0;
             let page = app.system.extractor.url(grant, &url, options).await;
-            (page.as_ref().map_or_else(failure, |page| events(page, began)), page.ok())
+            (page.as_ref().map_or_else(failure, |page| events(page, began)), page)
         });
         let (events, pages): (Vec<_>, Vec<_>) = pages.buffered(self.parallel).unzip().await;
+        // A stored response with this error would answer every repetition of the request.
+        if let Some(busy) =
+            pages.iter().filter_map(|page| page.as_ref().err()).find(|error| error.is_busy())
+        {
+            return Err(extract::problem_at("/url")(busy.clone()));
+        }
         let pages: Vec<&Extraction> = pages.iter().flatten().collect();
         let written = extract::charge(app, caller, write, &pages).await?;
         let lines: String = arrange(events).iter().map(|line| line.to_string() + "\n").collect();
@@ -199,6 +210,9 @@ async fn batch(
     body: Json<Batch>,
 ) -> Result<Response, Problem> {
     let Batch { urls, parallel, .. } = &body.value;
+    if !BATCH_URLS.contains(&urls.len()) {
+        return Err(Problem::malformed("a batch has from 1 to 10 URLs"));
+    }
     let arrange = |pages: Vec<Vec<Value>>| {
         let totals = json!({"totalUrls": urls.len(), "parallelism": parallel});
         let mut lines = vec![event("batch_start", &totals)];

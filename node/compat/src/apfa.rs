@@ -8,7 +8,7 @@ use std::time::Instant;
 use api::search::{Citation, CitedAnswer};
 use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::Response;
 use documents::answers::{Ask, PASSAGES_DEFAULT, conversation};
 use documents::search::{Hit, PASSAGES_MAX, Search, indexes};
 use documents::{Granted, Named, stored_document};
@@ -259,7 +259,7 @@ async fn find(
     caller: Caller<JOBS_READ>,
     Query(Wanted { search, offset, limit, least, created_ms }): Query<Wanted>,
 ) -> Result<Response, Problem> {
-    let grant = caller.admit_counted(&app).await?;
+    let (grant, counted) = caller.admit_counted(&app).await?;
     let viewpoint = caller.viewpoint(&app).await?;
     let query = search.question.clone();
     let began = Instant::now();
@@ -269,7 +269,7 @@ async fn find(
     let page: Vec<_> = all.iter().skip(offset).take(limit).collect();
     let fields = json!({"query": query, "total_results": all.len(), "page": offset / limit + 1,
         "page_size": limit, "search_time_ms": began.elapsed().as_secs_f64() * 1e3});
-    Ok(axum::Json(WithStored::new(fields, "results", page)).into_response())
+    Ok(counted.respond(axum::Json(WithStored::new(fields, "results", page))))
 }
 
 /// Query of the search for similar documents.
@@ -302,7 +302,7 @@ async fn similar(
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, _) =
         stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
-    let grant = caller.admit_counted(&app).await?;
+    let (grant, counted) = caller.admit_counted(&app).await?;
     let read =
         documents::history::text_at(&app, caller.tenant, &document, document.version).await?;
     let question = read.text.chars().take(SAMPLE_CHARS).collect();
@@ -316,7 +316,7 @@ async fn similar(
     found.truncate(limit);
     let fields = json!({"document_id": id, "total_results": found.len(),
         "similarity_threshold": (f64::from(least) * 1e6).round() / 1e6});
-    Ok(axum::Json(WithStored::new(fields, "similar_documents", found)).into_response())
+    Ok(counted.respond(axum::Json(WithStored::new(fields, "similar_documents", found))))
 }
 
 /// A search, and the number of results.

@@ -4,7 +4,7 @@
 use api::List;
 use api::documents::{DocumentVersion, RedlineResult, StoredDocument};
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{Redirect, Response};
 use documents::redline::{self as native, Asked, DOCUMENTS_MAX};
 use documents::search::occurrences::Find;
@@ -144,10 +144,11 @@ async fn create(
     State(app): State<App>,
     caller: Caller<JOBS_WRITE>,
     _: NoQuery,
+    headers: HeaderMap,
     idempotency: Idempotency,
     body: Json<Create>,
 ) -> Result<Response, Problem> {
-    documents::store_new(&app, &caller, &idempotency, body).await
+    documents::store_new(&app, &caller, &headers, &idempotency, body).await
 }
 
 /// Redlining: the ids of all documents

@@ -1,9 +1,12 @@
 //! `/smartcompute`: the analysis calls of `SmartCompute`, over [`analyses`]. A request is complete when it is
 //! acknowledged, so the queue has only jobs of the type `analyze`.
 
+use std::sync::Arc;
+
 use actors::analyses::{FINDING, Kind, combined};
 use analyses::{Analyze, Method, Optimize, Preferences, StoredAnalysis, Tuning, data};
 use api::analyses::Analysis;
+use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
@@ -19,6 +22,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::context::Context;
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
@@ -65,6 +69,8 @@ async fn payments() -> Problem {
 struct Request {
     id: String,
     work: Work,
+    /// The fields of `data` that are no measurements.
+    ignored: Vec<String>,
 }
 
 enum Work {
@@ -91,22 +97,30 @@ impl FromShape for Request {
         let name = name?;
         let mut data = data?;
         let metadata = metadata.unwrap_or_default();
-        let source = format!("{PREFIX}{name}:{}", metadata["source"].as_str().unwrap_or("default"));
+        let source = &metadata["source"];
+        if !source.is_null() && !source.is_string() {
+            object.mistake("metadata", "source must be a string");
+        }
+        let source = format!("{PREFIX}{name}:{}", source.as_str().unwrap_or("default"));
         let source = RecordKey::parse(&source)
             .map_err(|error| object.mistake("metadata", format!("source {error}")));
         let source = source.ok()?;
         if name == OPTIMIZATION {
             let preferences = preferences(object, &data)?;
             let work = Work::Optimize(Optimize { source, preferences, priority, at });
-            return Some(Self { id: id?, work });
+            return Some(Self { id: id?, work, ignored: Vec::new() });
         }
         if let Some(at) = at {
             data.retain(|(name, _)| name != "at");
             data.push(("at".to_owned(), at.to_string().into()));
         }
         let kind = if name == THREAT { Kind::Threat } else { Kind::Anomaly };
-        data.retain(|(name, value)| kind == Kind::Threat || value.is_number() || name == "at");
-        Some(Self { id: id?, work: Work::Analyze(Analyze { kind, source, data, priority }) })
+        let is_ignored = |(name, value): &mut (String, Value)| {
+            kind == Kind::Anomaly && !value.is_number() && name != "at"
+        };
+        let ignored = data.extract_if(.., is_ignored).map(|(name, _)| name).collect();
+        let work = Work::Analyze(Analyze { kind, source, data, priority });
+        Some(Self { id: id?, work, ignored })
     }
 }
 
@@ -142,11 +156,13 @@ async fn analyze(
     State(app): State<App>,
     caller: Caller<JOBS_WRITE>,
     _: NoQuery,
+    Extension(context): Extension<Arc<Context>>,
     idempotency: Idempotency,
     body: Json<Request>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let Request { id, work } = body.value;
+    let Request { id, work, ignored } = body.value;
+    ignored.iter().for_each(|name| context.note_ignored(&format!("/data/{name}")));
     let key = key(&id).map_err(|error| Problem::invalid("/id", error.to_string()))?;
     let written = match work {
         Work::Analyze(analyze) => analyze.run(&app, &caller, key, &write, StatusCode::OK).await?.0,

@@ -1,15 +1,19 @@
 //! Admit, then work: a handler asks here before it stores, fetches, parses or searches for a tenant.
 
 use actors::admission::{self, Answer, Grant};
+use actors::key_cache::SpendOutcome;
+use axum::response::{IntoResponse, Response};
 use protocol::TenantId;
 use protocol::admission::{Demand, Payer};
 use protocol::jobs::NodeInstance;
 use protocol::limits::{BillingContext, ConcurrencySlot};
+use protocol::peer::LimitsView;
 
 use crate::app::{App, CommittedWrite, Proposed, RoutedResponse, unanswered};
 use crate::auth::Caller;
 use crate::error::{Code, Problem};
 use crate::idempotency::IdempotentWrite;
+use crate::served::NotInLog;
 
 /// The result of an admission that no limit has refused.
 #[derive(Debug)]
@@ -83,20 +87,39 @@ impl<const S: u8> Caller<S> {
     }
 
     /// Admits and counts a request that no log entry charges.
-    pub async fn admit_counted(&self, app: &App) -> Result<Grant, Problem> {
+    pub async fn admit_counted(&self, app: &App) -> Result<(Grant, Counted), Problem> {
         let grant =
             app.grant(self.tenant, Demand { payer: self.payer(), ..Demand::default() }).await?;
-        self.count_request(app).await?;
-        Ok(grant)
+        Ok((grant, self.count_request(app).await?))
     }
 
     /// Counts a request that no log entry charges, such as a fetch that has failed.
-    pub async fn count_request(&self, app: &App) -> Result<(), Problem> {
-        let Some(key) = self.key() else { return Ok(()) };
+    pub async fn count_request(&self, app: &App) -> Result<Counted, Problem> {
+        let Some(key) = self.key() else { return Ok(Counted(None)) };
         self.check_exhausted(app, 0)?;
-        let outcome = Box::pin(app.system.key_cache.spend_at_owner(key, 1, None)).await;
-        let actors::key_cache::SpendOutcome::Refused(refusal) = outcome else { return Ok(()) };
-        Err(crate::app::refused(*refusal))
+        match Box::pin(app.system.key_cache.spend_at_owner(key, 1, None)).await {
+            SpendOutcome::Owner(left, _) => Ok(Counted(Some(left))),
+            SpendOutcome::Refused(refusal) => Err(crate::app::refused(*refusal)),
+            SpendOutcome::Here(_) | SpendOutcome::Unanswered(_) | SpendOutcome::KeyInvalidated => {
+                Ok(Counted(None))
+            }
+        }
+    }
+}
+
+/// The limits after a request was counted, if the owner has reported them.
+#[derive(Debug)]
+pub struct Counted(Option<Box<LimitsView>>);
+
+impl Counted {
+    /// The response with the headers that show what is left of the limits. It gets an audit record.
+    pub fn respond(&self, body: impl IntoResponse) -> Response {
+        let mut response = body.into_response();
+        response.extensions_mut().insert(NotInLog);
+        if let Some(left) = &self.0 {
+            crate::limit_headers::announce(response.headers_mut(), left, false);
+        }
+        response
     }
 }
 

@@ -8,6 +8,8 @@ use axum::http::header::{X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use serde_json::{Value, json};
 
+use crate::headers::X_REQUEST_ID;
+
 /// The fields and parameters of the request that had no effect, separated by commas.
 pub const SKEP_IGNORED: HeaderName = HeaderName::from_static("skep-ignored");
 /// Proxies refuse a response with a long head, so the header has at most this many names of this length.
@@ -46,13 +48,16 @@ impl Interface {
 
     /// Adds the headers that the clients of this interface expect. `client_id` is their own request id, made printable.
     pub(crate) fn decorate(self, headers: &mut HeaderMap, client_id: Option<&str>) {
-        if self != Self::Anno {
-            return;
-        }
-        headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-        headers.insert(X_FRAME_OPTIONS, HeaderValue::from_static("DENY"));
-        if let Some(Ok(id)) = client_id.filter(|id| !id.is_empty()).map(HeaderValue::from_str) {
-            headers.insert("x-request-id", id);
+        let id = if self == Self::Anno {
+            headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+            headers.insert(X_FRAME_OPTIONS, HeaderValue::from_static("DENY"));
+            client_id.filter(|id| !id.is_empty())
+        } else {
+            let own = headers.get(X_REQUEST_ID).filter(|_| self == Self::SentinelDf);
+            own.and_then(|id| id.to_str().ok()).map(alphanumeric)
+        };
+        if let Some(Ok(id)) = id.map(HeaderValue::from_str) {
+            headers.insert(X_REQUEST_ID, id);
         }
     }
 
@@ -61,7 +66,8 @@ impl Interface {
         let mut fields = json!(problem);
         match self {
             Self::Anno => {
-                fields["error"] = problem.code.as_str().into();
+                let code = if problem.status == 400 { "invalid_request" } else { &problem.code };
+                fields["error"] = code.into();
                 fields["message"] = problem.detail.as_str().into();
                 fields["retryAfter"] = problem.retry_after_ms.map(|ms| ms.div_ceil(1000)).into();
             }
@@ -77,15 +83,20 @@ impl Interface {
                     "param": first.and_then(|first| first.pointer.split('/').nth(1)),
                 });
             }
-            Self::Apfa
-            | Self::Lakera
-            | Self::LiteLlm
-            | Self::Redlining
-            | Self::SentinelDf
-            | Self::SmartCompute => {}
+            Self::SentinelDf => {
+                fields["request_id"] = alphanumeric(&problem.request_id).into();
+                if problem.status == 404 {
+                    fields["detail"] = "not found".into();
+                }
+            }
+            Self::Apfa | Self::Lakera | Self::LiteLlm | Self::Redlining | Self::SmartCompute => {}
         }
         fields
     }
+}
+
+fn alphanumeric(request_id: &str) -> &str {
+    request_id.trim_start_matches("req_")
 }
 
 /// Response extension of an error whose body another protocol prescribes, so that it does not become a problem.

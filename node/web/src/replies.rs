@@ -173,7 +173,8 @@ impl<'a, const S: u8> Once<'a, S> {
         {
             return Ok(Step::Repeat(first, app.system.blobs.of(tenant).get(kept.body).await?));
         }
-        Ok(Step::Compute(Keeper::new(caller.admit_counted(app).await?, None)))
+        let (grant, _) = caller.admit_counted(app).await?;
+        Ok(Step::Compute(Keeper::new(grant, None)))
     }
 }
 

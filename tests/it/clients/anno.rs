@@ -43,10 +43,42 @@ async fn pages_are_fetched_crawled_and_watched_in_the_shapes_of_anno() {
         same("nodes", fetched.text().matches(r#""order":"#).count(), 1)?;
         let metrics = Request::get("/anno/metrics").send(&cluster.url(0)).await?.text();
         ensure!(metrics.contains("\nanno_fetch_total 1\n"), "{metrics}");
+        let job = json!({"type": "fetch", "payload": {"url": url}, "options": {"webhookUrl": url}});
+        text(&anno.send("POST", "jobs", Some(job)).await?.ok(202)?, "webhookSecret")?;
         crawls(&anno, &url).await?;
         watches(&anno, &url).await
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_beyond_the_share_of_its_tenant_may_be_repeated() -> Result<()> {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let address = listener.local_addr()?;
+    let (open, is_open) = tokio::sync::watch::channel(false);
+    let page = move || {
+        let mut is_open = is_open.clone();
+        async move { axum::response::Html(is_open.wait_for(|it| *it).await.map_or("", |_| "<p>A.</p>")) }
+    };
+    tokio::spawn(
+        axum::serve(listener, axum::Router::new().route("/", axum::routing::get(page)))
+            .into_future(),
+    );
+    on_nodes(1, Options::default().set(&format!("fetch.allow={address}")), async |cluster| {
+        let anno = Anno::on(cluster).await?;
+        let fetch = async || {
+            let body = json!({"url": format!("http://{address}/")});
+            let response = anno.send("POST", "content/fetch", Some(body)).await;
+            open.send_replace(true);
+            response
+        };
+        let responses = futures::future::try_join_all((0..40).map(|_| fetch())).await?;
+        ensure!(responses.iter().any(|response| response.status == 429), "none was refused");
+        ensure!(!responses.iter().any(|response| response.text().contains(r#""busy""#)));
+        Ok(())
+    })
+    .await;
+    Ok(())
 }
 
 async fn crawls(anno: &Anno<'_>, url: &str) -> Result<()> {
@@ -94,6 +126,11 @@ async fn a_question_gets_summaries_and_a_browser_is_refused() {
         let found = anno.send("POST", "semantic/search", Some(search)).await?.ok(200)?;
         same("content", &found["results"][0]["id"], &json!("ferry"))?;
         same("plan", &anno.get("tenant/info").await?["plan"], &json!("enterprise"))?;
+        for count in [0, 11] {
+            let batch = json!({"urls": vec!["https://site.example/"; count]});
+            let refused = anno.send("POST", "content/batch-fetch", Some(batch)).await?.ok(400)?;
+            same("error", &refused["error"], &json!("invalid_request"))?;
+        }
         let refused = anno.send("POST", "interact", None).await?.problem(422, "validation")?;
         ensure!(text(&refused, "message")?.contains("no browser automation"), "{refused}");
         let health = Request::get("/anno/health").header("X-Request-Id", "mine");

@@ -213,6 +213,38 @@ async fn every_parameter_of_the_lists_has_its_effect() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_upload_is_whole_and_within_the_plan_or_refused() {
+    on_shared_nodes(async |cluster| {
+        let key = account(cluster, "apfa", json!({"overrides": {"max_bytes": 1_000}})).await?.key;
+        let file = |name: &str, content: &[u8]| {
+            let head = format!("--b\r\nContent-Disposition: form-data; filename={name}\r\n\r\n");
+            [head.as_bytes(), content, b"\r\n"].concat()
+        };
+        let small = file("a.txt", b"Rent.");
+        // Each of these bytes of Windows-1252 takes two in UTF-8.
+        let growing = file("b.txt", &b"\xe4\xf6\xfc ".repeat(240));
+        for (route, form, status) in [
+            ("upload", [&small, &small, &b"--b--"[..]].concat(), 422),
+            ("upload/batch", [&small[..], &small].concat(), 400),
+            ("upload", [&growing, &b"--b--"[..]].concat(), 413),
+            ("upload/batch", [&growing, &b"--b--"[..]].concat(), 413),
+        ] {
+            let request = Request::post(&format!("/apfa/documents/{route}")).bearer(&key);
+            let request = request.header("Content-Type", "multipart/form-data; boundary=b");
+            same(route, request.body(form).send(&cluster.url(0)).await?.status, status)?;
+        }
+        let notes: Vec<_> = (0..9).map(|id| json!({"id": id.to_string(), "text": "A."})).collect();
+        let notes = json!({"documents": notes});
+        call(cluster, 0, &key, "POST", "/anno/v1/semantic/index", Some(&notes)).await?.ok(202)?;
+        upload(cluster, &key, "last.txt", "Rent.").await?;
+        let listed = get(cluster, &key, "/documents?sort=newest").await?;
+        let seen = json!([listed["total_count"], listed["documents"][0]["filename"]]);
+        same("the list", seen, json!([10, "last.txt"]))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_used_up_day_is_402_and_a_rate_is_429() {
     on_shared_nodes(async |cluster| {
         for (limits, status) in

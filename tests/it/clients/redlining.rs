@@ -18,6 +18,17 @@ async fn the_probes_answer_without_a_credential() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_write_by_external_id_refuses_a_condition() {
+    on_shared_nodes(async |cluster| {
+        let key = &account(cluster, "redlining", json!({})).await?.key;
+        let request = Request::post("/redline/documents").bearer(key).header("If-None-Match", "*");
+        let body = json!({"external_id": "x", "text": "Two."}).to_string();
+        request.json(body).send(&cluster.url(0)).await?.problem(400, "malformed").map(drop)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn writes_searches_and_questions_report_what_is_left_of_the_limits() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "redlining", json!({"plan": "starter"})).await?.key;

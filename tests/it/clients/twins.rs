@@ -10,14 +10,15 @@ use tests::{Cluster, Options};
 
 use crate::models::{bundle, hub};
 use crate::search::serve;
-use crate::stage::{account, call, eventually, on_three_nodes, same, text};
+use crate::stage::{account, call, eventually, on_nodes, on_three_nodes, same, text};
 
 /// Requests that the bucket of a tenant holds, after its document is stored.
 const ADMITTED: usize = 2;
 const TEXT: &str = "The deposit is due on 1 March.";
 const QUESTION: &str = "When is the deposit due?";
 
-/// Method, path and body. `DOC` stands for the id of the tenant's document, and a body that is a text for a file.
+/// Method, path and body. `DOC` stands for the id of the tenant's document, `JOB` and `FILE` for those of an upload, and
+/// a body that is a text for a file.
 type Call = (&'static str, Value);
 
 /// The outcomes of a tenant's requests, and its usage after them.
@@ -49,6 +50,7 @@ fn twins(page: &str) -> Vec<(Call, Vec<Call>)> {
     let by_range =
         json!({"document_id": "DOC", "range": {"start": 0, "end": 1}, "replacement": "a"});
     let url = json!({"url": page});
+    let uploaded = json!({"job_id": "JOB", "file_ids": ["FILE"]});
     vec![
         (
             ("POST /v1/scan", scan.clone()),
@@ -93,6 +95,7 @@ fn twins(page: &str) -> Vec<(Call, Vec<Call>)> {
             vec![
                 tool("search", &query),
                 ("POST /anno/v1/semantic/search", query),
+                ("GET /apfa/documents/search?query=deposit", Value::Null),
                 ("POST /openai/v1/rerank", json!({"query": QUESTION, "documents": [TEXT]})),
             ],
         ),
@@ -103,6 +106,7 @@ fn twins(page: &str) -> Vec<(Call, Vec<Call>)> {
                 ("POST /redline/documents", document),
                 ("POST /anno/v1/semantic/index", json!({"documents": [{"id": "a", "text": TEXT}]})),
                 ("POST /apfa/documents/upload", TEXT.into()),
+                ("POST /apfa/conversations", json!({"title": null})),
             ],
         ),
         (
@@ -115,7 +119,25 @@ fn twins(page: &str) -> Vec<(Call, Vec<Call>)> {
         ),
         (
             ("POST /v1/extract", url.clone()),
-            vec![tool("extract", &url), ("POST /anno/v1/content/fetch", url)],
+            vec![tool("extract", &url), ("POST /anno/v1/content/fetch", url.clone())],
+        ),
+        (
+            ("POST /v1/crawls", url.clone()),
+            vec![
+                ("POST /anno/v1/crawl", url.clone()),
+                ("POST /anno/v1/jobs", json!({"type": "crawl", "payload": url})),
+            ],
+        ),
+        (
+            ("POST /v1/watches", json!({"url": page, "every_s": 3600})),
+            vec![("POST /anno/v1/watch", url)],
+        ),
+        (
+            ("POST /v1/jobs", json!({"type": "scan", "inputs": ["FILE"]})),
+            vec![
+                ("POST /v1/scan/async", uploaded.clone()),
+                ("POST /sentineldf/v1/scan/async", uploaded),
+            ],
         ),
         (
             ("POST /v1/analyses", json!({"type": "threat", "source": "a", "data": {"port": 22}})),
@@ -156,25 +178,71 @@ async fn each_route_is_limited_metered_and_audited_like_its_native_twin() -> Res
     Ok(())
 }
 
+/// Uploads a file, and puts its ids into a body.
+async fn with_upload(cluster: &Cluster, key: &str, body: &str) -> Result<String> {
+    let announced = json!({"file_count": 1});
+    let upload = call(cluster, 0, key, "POST", "/v1/uploads", Some(&announced)).await?.ok(200)?;
+    let file = &upload["upload_urls"][0];
+    let url = text(file, "upload_url")?;
+    let signed = &url[url.find("/signed/").context("a signed URL")?..];
+    Request::new("PUT", signed).body(TEXT).send(&cluster.url(0)).await?.ok(200)?;
+    Ok(body.replace("JOB", &text(&upload, "job_id")?).replace("FILE", &text(file, "file_id")?))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_sign_in_of_apfa_is_locked_and_audited_like_the_native_one() {
+    on_nodes(1, Options::default(), async |cluster| {
+        let mut seen = Vec::new();
+        for (path, name) in [("/v1/sessions", "email"), ("/apfa/token", "username")] {
+            let key = &account(cluster, "twin", json!({})).await?.key;
+            let email = format!("{name}@example.com");
+            let user = json!({"email": email, "role": "editor", "password": TEXT});
+            call(cluster, 0, key, "POST", "/v1/users", Some(&user)).await?.ok(201)?;
+            let mut statuses = Vec::new();
+            for password in [TEXT, "a", "b", "c", "d", "e", TEXT] {
+                let body = json!({name: email, "password": password}).to_string();
+                let status = Request::post(path).json(body).send(&cluster.url(0)).await?.status;
+                statuses.push(if status < 300 { 200 } else { status });
+            }
+            same(path, &statuses[..], &[200, 401, 401, 401, 401, 401, 429])?;
+            let audit = call(cluster, 0, key, "GET", "/v1/audit", None).await?.ok(200)?;
+            let records = audit["data"].as_array().context("records")?.iter();
+            let entered = records.filter(|it| it["path"] == path && it["code"] == "ok").count();
+            let usage = call(cluster, 0, key, "GET", "/v1/usage", None).await?.ok(200)?;
+            seen.push(json!([entered, usage["total_calls"]]));
+        }
+        same("records of the sign-in", &seen[0][0], &json!(1))?;
+        same("traces", &seen[1], &seen[0])
+    })
+    .await;
+}
+
 /// Sends a call for a new tenant, through each node in turn, until its bucket is empty. All have an audit record.
 async fn traces(cluster: &Cluster, (line, body): &Call) -> Result<Traces> {
-    let limits = json!({"rate": 0, "burst": ADMITTED + 1, "key_rate": null, "key_burst": null});
+    let uploads = if body.to_string().contains("FILE") { ADMITTED + 1 } else { 0 };
+    let burst = ADMITTED + 1 + uploads;
+    let limits = json!({"rate": 0, "burst": burst, "key_rate": null, "key_burst": null});
     let key = &account(cluster, "twin", json!({"overrides": limits})).await?.key;
     let stored =
         call(cluster, 0, key, "POST", "/v1/documents", Some(&json!({"text": TEXT}))).await?;
     let id = text(&stored.ok(201)?, "id")?;
     let line = line.replace("DOC", &id);
     let (method, path) = line.split_once(' ').context("a method")?;
-    let request = Request::new(method, path).bearer(key);
-    let request = match body.as_str() {
-        None => request.json(body.to_string().replace("DOC", &id)),
-        Some(file) => request.header("content-type", "multipart/form-data; boundary=b").body(format!(
-            "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a.txt\"\r\n\r\n{file}\r\n--b--\r\n"
-        )),
-    };
+    let mut bodies = vec![body.to_string().replace("DOC", &id); ADMITTED + 1];
+    for body in &mut bodies[..uploads] {
+        *body = with_upload(cluster, key, body).await?;
+    }
     let mut successes = Vec::new();
     let mut refusal = Value::Null;
-    for node in 0..=ADMITTED {
+    for (node, filled) in bodies.into_iter().enumerate() {
+        let request = Request::new(method, path).bearer(key);
+        let request = match body.as_str() {
+            None if body.is_null() => request,
+            None => request.json(filled),
+            Some(file) => request.header("content-type", "multipart/form-data; boundary=b").body(format!(
+                "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a.txt\"\r\n\r\n{file}\r\n--b--\r\n"
+            )),
+        };
         let response = request.send(&cluster.url(node)).await?;
         ensure!(response.header("ratelimit").is_some(), "no RateLimit: {}", response.text());
         let mut answer = response.json().unwrap_or_default();
@@ -188,7 +256,12 @@ async fn traces(cluster: &Cluster, (line, body): &Call) -> Result<Traces> {
         let audit = call(cluster, 0, key, "GET", "/v1/audit?order=desc", None).await?.ok(200)?;
         let records = audit["data"].as_array().context("records")?.iter().take(ADMITTED + 2);
         let codes: Vec<_> = records.map(|record| record["code"].as_str()).collect();
-        same("codes", codes, vec![Some("rate_limited"), Some("ok"), Some("ok"), Some("ok")])
+        same("codes", codes, vec![Some("rate_limited"), Some("ok"), Some("ok"), Some("ok")])?;
+        // A job is billed when it ends.
+        let jobs = call(cluster, 0, key, "GET", "/v1/jobs", None).await?.ok(200)?;
+        let mut jobs = jobs["data"].as_array().context("jobs")?.iter();
+        ensure!(jobs.all(|job| job["status"] == "completed"), "a job is running");
+        Ok(())
     })
     .await?;
     let usage = call(cluster, 0, key, "GET", "/v1/usage", None).await?.ok(200)?;

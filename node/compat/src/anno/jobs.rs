@@ -5,8 +5,8 @@ use actors::work::workload::crawl::{PATTERNS_MAX, Rules};
 use api::jobs::Record;
 use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
-use jobs::submission::Submit;
+use axum::response::{IntoResponse as _, Response};
+use jobs::submission::{Submit, callback_secret};
 use pages::{crawls, extract};
 use protocol::jobs::{Command, Job, JobType, Priority, Status, TASK_ATTEMPTS_MAX};
 use protocol::peer::Filter;
@@ -170,7 +170,10 @@ async fn submit(
     body: Json<NewJob>,
 ) -> Result<Response, Problem> {
     let written = crawls::submit(&app, &caller, &idempotency, body.digests, body.value.0).await?;
-    respond(written, StatusCode::ACCEPTED)
+    let Reply::Job(job) = &written.reply else { return Err(Code::Internal.into()) };
+    let mut shown = shown(job);
+    shown["webhookSecret"] = callback_secret(&app, caller.tenant, job)?.into();
+    Ok(written.respond(StatusCode::ACCEPTED, &shown))
 }
 
 /// The latest crawls
@@ -216,8 +219,8 @@ async fn get_crawl(app: State<App>, caller: Caller<JOBS_READ>, path: Named, _: N
     shown["startUrl"] = crawl_status::start_url(&app, caller.tenant, &job).await.into();
     if job.status.is_terminal() {
         // The status must stay readable if the results are too large or gone.
-        let records = jobs::pages::all(&app, caller.tenant, &job).await.ok();
-        shown["stats"] = records.map(|records| crawl_status::stats(&job, &records)).into();
+        let all = jobs::pages::all(&app, caller.tenant, &job).await.ok();
+        shown["stats"] = all.map(|all| crawl_status::stats(&job, &all.records)).into();
     }
     Ok(shown.into())
 }
@@ -227,14 +230,20 @@ async fn get_crawl(app: State<App>, caller: Caller<JOBS_READ>, path: Named, _: N
     operation_id = "anno_get_job",
     params(("id" = String, Path, description = "The job")),
     responses((status = 200, description = "The job, after its end with `result`", body = Value)))]
-async fn get(app: State<App>, caller: Caller<JOBS_READ>, path: Named, _: NoQuery) -> Answer {
+async fn get(
+    app: State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    _: NoQuery,
+) -> Result<Response, Problem> {
     let job = find(&app, caller.tenant, path).await?;
     let mut shown = shown(&job);
-    if job.status.is_terminal() {
-        let records = jobs::pages::all(&app, caller.tenant, &job).await?;
-        shown["result"] = json!({"pages": pages(&records)});
+    if !job.status.is_terminal() {
+        return Ok(axum::Json(shown).into_response());
     }
-    Ok(shown.into())
+    let all = jobs::pages::all(&app, caller.tenant, &job).await?;
+    shown["result"] = json!({"pages": pages(&all.records)});
+    Ok(axum::Json(shown).into_response())
 }
 
 /// The pages of a crawl that has ended
@@ -242,20 +251,25 @@ async fn get(app: State<App>, caller: Caller<JOBS_READ>, path: Named, _: NoQuery
     operation_id = "anno_crawl_results",
     params(("id" = String, Path, description = "The crawl")),
     responses((status = 200, description = "The crawl with its pages", body = Value)))]
-async fn results(app: State<App>, caller: Caller<JOBS_READ>, path: Named, _: NoQuery) -> Answer {
+async fn results(
+    app: State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Named,
+    _: NoQuery,
+) -> Result<Response, Problem> {
     let job = find(&app, caller.tenant, path).await?;
     if !job.status.is_terminal() {
         return Err(Problem::new(Code::Conflict).detail("the crawl is still running"));
     }
     let mut shown = shown(&job);
-    let records = jobs::pages::all(&app, caller.tenant, &job).await?;
+    let all = jobs::pages::all(&app, caller.tenant, &job).await?;
     shown["startUrl"] = crawl_status::start_url(&app, caller.tenant, &job).await.into();
-    shown["stats"] = crawl_status::stats(&job, &records);
-    let pages = pages(&records);
+    shown["stats"] = crawl_status::stats(&job, &all.records);
+    let pages = pages(&all.records);
     // The API document of Anno has the first name, its server the second.
     shown["results"] = pages.clone();
     shown["pages"] = pages;
-    Ok(shown.into())
+    Ok(axum::Json(shown).into_response())
 }
 
 /// Cancel a crawl

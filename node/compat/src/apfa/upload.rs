@@ -50,8 +50,10 @@ pub(super) async fn upload(
     let boundary = form_boundary(&head.headers)?;
     let form =
         body::read(caller.tenant, &head.headers, form, body::DOCUMENTS_BODY_BYTES_MAX).await?;
-    let parts = files(&form.bytes, boundary, 1);
-    let part = parts.first().ok_or_else(|| Problem::invalid("/file", "is required"))?;
+    let parts = files(&form.bytes, boundary, 2)?;
+    let [part] = parts.as_slice() else {
+        return Err(Problem::invalid("/file", "must be one file"));
+    };
     let (digests, _) = checked(&caller, &form.bytes, &parts)?;
     let write = caller.idempotent_write(&idempotency, digests);
     let once = Once::new(&app, &caller, &idempotency, digests)
@@ -61,6 +63,7 @@ pub(super) async fn upload(
         let title = formats::title_of(&part.name);
         let bytes = part.content.len();
         let (new, unread) = part.document(grant, TEXT_CHARS_MAX).await?;
+        caller.check_size(1, new.text.len() as u64)?;
         let (written, changed) =
             change_documents(&app, &caller, Change::Create(vec![new]), &write, StatusCode::CREATED)
                 .await?;
@@ -87,7 +90,7 @@ pub(super) async fn batch(
     let boundary = form_boundary(&head.headers)?;
     let form =
         body::read(caller.tenant, &head.headers, form, body::DOCUMENTS_BODY_BYTES_MAX).await?;
-    let parts = files(&form.bytes, boundary, BATCH_FILES_MAX + 1);
+    let parts = files(&form.bytes, boundary, BATCH_FILES_MAX + 1)?;
     if !(1..=BATCH_FILES_MAX).contains(&parts.len()) {
         return Err(Problem::invalid("/files", format!("must be 1 to {BATCH_FILES_MAX} files")));
     }
@@ -119,6 +122,7 @@ pub(super) async fn batch(
         );
         }
         let count = all.len();
+        caller.check_size(count, all.iter().map(|new| new.text.len() as u64).sum())?;
         let (written, changed) =
             change_documents(&app, &caller, Change::Create(all), &write, StatusCode::CREATED)
                 .await?;
@@ -189,16 +193,19 @@ fn boundary(media_type: &str) -> Option<&str> {
 }
 
 /// The first parts that are files.
-fn files(form: &Bytes, boundary: &str, most: usize) -> Vec<Part> {
+fn files(form: &Bytes, boundary: &str, most: usize) -> Result<Vec<Part>, Problem> {
     let mut start = 0;
     let delimiter = format!("\r\n--{boundary}");
+    if memmem::rfind(form, format!("--{boundary}--").as_bytes()).is_none() {
+        return Err(Problem::malformed("the form is cut off: it lacks its closing boundary"));
+    }
     let parts = memmem::find_iter(form, &delimiter).filter_map(|end| {
         let part = &form[std::mem::replace(&mut start, end)..end];
         let (head, content) = part.split_at(memmem::find(part, b"\r\n\r\n")? + 4);
         let name = file_name(&String::from_utf8_lossy(head))?;
         Some(Part { name, content: form.slice_ref(content) })
     });
-    parts.take(most).collect()
+    Ok(parts.take(most).collect())
 }
 
 /// The parameter `filename` in the head of a part. Some clients, such as .NET, send it without quotes.

@@ -2,6 +2,7 @@
 //! original differ in that.
 
 use api::mbom::Mbom;
+use axum::body::{Body, to_bytes};
 use axum::extract::{MatchedPath, State};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -72,14 +73,29 @@ async fn scan(
         return Err(Problem::malformed("the page is out of range"));
     }
     let response = body.value.respond(&app, &caller, &idempotency, body.digests).await?;
-    if !has_reports(&route) {
+    if !is_of_demo_server(&route) {
         return Ok(response);
     }
-    Box::pin(reports::keep_scan(&app, &caller, response)).await
+    Box::pin(reports::keep_scan(&app, &caller, in_words(response).await?)).await
 }
 
-fn has_reports(route: &MatchedPath) -> bool {
+/// Only the server of the original without `/v1` keeps reports, and its page shows the reasons to people.
+fn is_of_demo_server(route: &MatchedPath) -> bool {
     !route.as_str().contains("/v1/")
+}
+
+/// Turns each reason such as `model.prompt_injection` into `model: prompt injection`.
+async fn in_words(response: Response) -> Result<Response, Problem> {
+    let (head, body) = response.into_parts();
+    let body = to_bytes(body, usize::MAX).await.map_err(internal)?;
+    let mut answer: Value = serde_json::from_slice(&body).map_err(internal)?;
+    let results = answer["results"].as_array_mut().into_iter().flatten();
+    for reason in results.filter_map(|result| result["reasons"].as_array_mut()).flatten() {
+        if let Value::String(code) = reason {
+            *code = code.replacen('.', ": ", 1).replace('_', " ");
+        }
+    }
+    Ok(Response::from_parts(head, Body::from(answer.to_string())))
 }
 
 /// Score texts for attacks, for clients of `SentinelDF`
@@ -89,6 +105,7 @@ async fn analyze(
     State(app): State<App>,
     caller: Caller<SCAN>,
     _: NoQuery,
+    route: MatchedPath,
     idempotency: Idempotency,
     body: Json<Texts>,
 ) -> Result<Response, Problem> {
@@ -96,7 +113,8 @@ async fn analyze(
     if analyze.texts.is_empty() {
         return Err(Problem::malformed("the list of texts cannot be empty"));
     }
-    analyze.respond(&app, &caller, &idempotency, body.digests).await
+    let response = analyze.respond(&app, &caller, &idempotency, body.digests).await?;
+    if is_of_demo_server(&route) { in_words(response).await } else { Ok(response) }
 }
 
 /// Approve results, for clients of `SentinelDF`
@@ -117,7 +135,7 @@ async fn mbom(
     let (written, signed) = approve.run(&app, &caller, &idempotency, body.digests).await?;
     let manifest: Mbom = serde_json::from_slice(&signed).map_err(internal)?;
     let approval = approval(&manifest);
-    if has_reports(&route) {
+    if is_of_demo_server(&route) {
         Box::pin(reports::keep_manifest(&app, &caller, &approval)).await?;
     }
     Ok(written.respond(StatusCode::OK, &approval))

@@ -80,17 +80,18 @@ async fn create(
     idempotency: Idempotency,
     body: Json<Create>,
 ) -> Result<Response, Problem> {
-    check_unconditional(&headers, [&body.value.document])?;
-    store_new(&app, &caller, &idempotency, body).await
+    store_new(&app, &caller, &headers, &idempotency, body).await
 }
 
 /// Stores a new document, from a text or from an uploaded file.
 pub async fn store_new(
     app: &App,
     caller: &Caller<JOBS_WRITE>,
+    headers: &HeaderMap,
     idempotency: &Idempotency,
     body: Json<Create>,
 ) -> Result<Response, Problem> {
+    check_unconditional(headers, [&body.value.document])?;
     let status = StatusCode::CREATED;
     let request = Request { app, caller, idempotency, body: body.digests, status };
     let is_file = body.value.content.is_file();

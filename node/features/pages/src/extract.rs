@@ -159,7 +159,7 @@ pub async fn charge(
 }
 
 /// The problem for an input at this place in the body.
-pub(super) fn problem_at(pointer: &'static str) -> impl Fn(ExtractError) -> Problem {
+pub fn problem_at(pointer: &'static str) -> impl Fn(ExtractError) -> Problem {
     move |error| {
         if let ExtractError::ShareUsed { pool, share } = error {
             Problem::share_used(pool, share)

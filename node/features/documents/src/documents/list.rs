@@ -170,7 +170,7 @@ impl Found {
     }
 }
 
-/// All documents that exist for a caller, for clients that know no pages. More than 10,000 are refused.
+/// All documents that exist for a caller, the oldest first, for clients that know no pages. More than 10,000 are refused.
 pub async fn all(app: &App, caller: &Caller<JOBS_READ>) -> Result<Vec<Document>, Problem> {
     const MAX: usize = PAGES_SCANNED_MAX * PAGE_LIMIT_MAX;
     let _memory = memory::for_read(caller.tenant, PAGE_BYTES_MAX).await?;
@@ -183,6 +183,8 @@ pub async fn all(app: &App, caller: &Caller<JOBS_READ>) -> Result<Vec<Document>,
         let rows = visible_documents(app, &viewpoint, query, Consistency::Linearizable).await?;
         all.extend(rows.values);
         if !rows.has_more {
+            // Ids that a facade derives from names are not in the order of creation.
+            all.sort_by_key(|document| document.created_at);
             return Ok(all);
         }
     }
