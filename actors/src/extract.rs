@@ -37,6 +37,8 @@ pub struct Options {
     pub confidence: bool,
     /// Lists the links of the whole page instead of those of the main content.
     pub all_links: bool,
+    /// Asks the server only whether a cached page has changed.
+    pub uses_cache: bool,
 }
 
 /// Why there is no content. Messages may be shown to the tenant.
@@ -122,7 +124,7 @@ impl Extractor {
         options: Options,
     ) -> Result<Extraction, ExtractError> {
         let _places = self.enter(grant.tenant()).await?;
-        let page = match self.fetcher.get(grant, parse_url(url)?).await {
+        let page = match self.fetcher.get(grant, parse_url(url)?, options.uses_cache).await {
             Err(ExtractError::Outbound(OutboundError::Rate)) => return Err(ExtractError::Busy),
             page => page?,
         };
@@ -167,7 +169,7 @@ async fn parse(
     content: Bytes,
     media_type: String,
     mut source: PageSource,
-    Options { format, max_nodes, confidence, all_links }: Options,
+    Options { format, max_nodes, confidence, all_links, .. }: Options,
 ) -> Result<Extraction, ExtractError> {
     source.sha256 = Digest::of(&content).to_string();
     let options = page::Options {

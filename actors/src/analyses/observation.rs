@@ -70,7 +70,10 @@ impl Observation {
         // A time in the future would count as days of history and end the learning of the source.
         observation.at = observation.at.min(now);
         if kind == Kind::Anomaly && observation.numbers.is_empty() && mistakes.is_empty() {
-            mistakes.push(BadField { pointer: "/data".to_owned(), detail: "must have a number" });
+            mistakes.push(BadField {
+                pointer: "/data".to_owned(),
+                detail: "must have a number at its top level",
+            });
         }
         if mistakes.is_empty() { Ok(observation) } else { Err(mistakes) }
     }

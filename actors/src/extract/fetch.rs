@@ -61,24 +61,34 @@ impl Fetcher {
     }
 
     /// One time limit covers robots.txt, the redirects and the page.
-    pub(super) async fn get(&self, grant: Grant, url: Url) -> Result<Fetched, ExtractError> {
+    pub(super) async fn get(
+        &self,
+        grant: Grant,
+        url: Url,
+        uses_cache: bool,
+    ) -> Result<Fetched, ExtractError> {
         let limit = self.outbound.timeout();
-        let fetched = timeout(limit, Box::pin(self.follow(grant, url))).await;
+        let fetched = timeout(limit, Box::pin(self.follow(grant, url, uses_cache))).await;
         fetched.map_err(|_| OutboundError::Timeout(limit))?
     }
 
     /// The content of a file, which is unpacked if it is a gzip file.
     pub(super) async fn file(&self, grant: Grant, url: Url) -> Result<Bytes, ExtractError> {
-        Ok(self.outbound.unpacked(self.get(grant, url).await?.body).await?)
+        Ok(self.outbound.unpacked(self.get(grant, url, true).await?.body).await?)
     }
 
-    async fn follow(&self, grant: Grant, mut url: Url) -> Result<Fetched, ExtractError> {
+    async fn follow(
+        &self,
+        grant: Grant,
+        mut url: Url,
+        uses_cache: bool,
+    ) -> Result<Fetched, ExtractError> {
         for _ in 0..=REDIRECTS_MAX {
             if !self.robots(grant, &url).await?.allows(&url) {
                 return Err(ExtractError::Robots);
             }
             let key = (grant.tenant(), url.clone());
-            let cached = self.pages.get(&key);
+            let cached = self.pages.get(&key).filter(|_| uses_cache);
             let mut request = Request::get(url.as_str());
             request.headers.push(("accept", ACCEPT.to_owned()));
             request.headers.extend(cached.iter().flat_map(|page| page.conditions.clone()));

@@ -66,6 +66,7 @@ struct Batch {
     urls: Vec<String>,
     max_nodes: usize,
     parallel: usize,
+    uses_cache: bool,
 }
 
 request_schemas!(Fetch = "AnnoFetch");
@@ -100,6 +101,7 @@ impl Batch {
             urls: urls?,
             max_nodes: inner.max_nodes.or(outer.max_nodes).unwrap_or(60),
             parallel: inner.parallel.or(outer.parallel).unwrap_or(3),
+            uses_cache: inner.uses_cache.or(outer.uses_cache).unwrap_or(true),
         })
     }
 
@@ -128,7 +130,13 @@ impl Batch {
     ) -> Result<Response, Problem> {
         let format = Format::Nodes;
         let max_nodes = Some(self.max_nodes);
-        let options = Options { format, max_nodes, confidence: true, all_links: false };
+        let options = Options {
+            format,
+            max_nodes,
+            confidence: true,
+            all_links: false,
+            uses_cache: self.uses_cache,
+        };
         let pages = futures::stream::iter(self.urls.clone()).map(|url| async move {
             let began = actors::clock::wall().0;
             let page = app.system.extractor.url(grant, &url, options).await;
@@ -155,12 +163,14 @@ impl Batch {
 struct FetchOptions {
     max_nodes: Option<usize>,
     parallel: Option<usize>,
+    uses_cache: Option<bool>,
 }
 
 impl FetchOptions {
     fn read(object: &mut Object<'_, '_>) -> Self {
-        object.optional("useCache", |flag| {
-            flag.about("Either way, the server is asked whether the page changed").boolean()
+        let uses_cache = object.optional("useCache", |flag| {
+            flag.about("Unless `false`, the server is only asked whether the page changed")
+                .boolean()
         });
         let render = object.optional("render", |flag| flag.about("Only `false` works").boolean());
         if render == Some(true) {
@@ -171,6 +181,7 @@ impl FetchOptions {
         Self {
             max_nodes: object.optional("maxNodes", |nodes| nodes.integer(1..=100)),
             parallel: object.optional("parallel", |pages| pages.integer(1..=5)),
+            uses_cache,
         }
     }
 }

@@ -172,6 +172,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_refusal_of_half_an_emoji_has_the_id_of_its_request() {
+        let line = br#"{"params": {"text": "\ud83d"}, "id": 7}"#;
+        assert_eq!(parse(Line::Whole(line.to_vec())).unwrap_err()["id"], 7);
+    }
+
+    #[test]
     fn the_line_after_a_long_one_is_read() {
         let mut input = &b"1234\n\r\n123456789\nend"[..];
         let lines: Vec<Line> = std::iter::from_fn(|| next_line(&mut input, 4).unwrap()).collect();

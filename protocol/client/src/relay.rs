@@ -66,7 +66,11 @@ impl Relay {
                     return Ok(response);
                 }
                 Err(error) if error.is_connect() && next != first => node = next,
-                Err(error) => return Err(transport(base, error)),
+                Err(error) => {
+                    // A node that is frozen still accepts connections.
+                    self.preferred.store(next, Ordering::Relaxed);
+                    return Err(transport(base, error));
+                }
             }
         }
     }

@@ -81,6 +81,28 @@ async fn a_fetch_beyond_the_share_of_its_tenant_may_be_repeated() -> Result<()> 
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_without_the_cache_sends_no_condition() -> Result<()> {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let address = listener.local_addr()?;
+    let page = async |headers: axum::http::HeaderMap| {
+        let asked = if headers.contains_key("if-none-match") { "conditional" } else { "plain" };
+        ([("etag", "\"a\"")], axum::response::Html(format!("<p>A {asked} request.</p>")))
+    };
+    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(page)).into_future());
+    on_nodes(1, Options::default().set(&format!("fetch.allow={address}")), async |cluster| {
+        let anno = Anno::on(cluster).await?;
+        for (uses_cache, wanted) in [(true, "plain"), (true, "conditional"), (false, "plain")] {
+            let body = json!({"url": format!("http://{address}/"), "useCache": uses_cache});
+            let lines = anno.send("POST", "content/fetch", Some(body)).await?.text();
+            ensure!(lines.contains(&format!("A {wanted} request.")), "{lines}");
+        }
+        Ok(())
+    })
+    .await;
+    Ok(())
+}
+
 async fn crawls(anno: &Anno<'_>, url: &str) -> Result<()> {
     let body = json!({"url": url, "maxDepth": 0, "maxPages": 1});
     let id = text(&anno.send("POST", "crawl", Some(body)).await?.ok(202)?, "jobId")?;

@@ -3,7 +3,7 @@
 use serde_json::json;
 use tests::raw::Request;
 
-use crate::stage::{account, call, on_shared_nodes, same};
+use crate::stage::{account, call, on_shared_nodes, same, text};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_probes_answer_without_a_credential() {
@@ -24,6 +24,23 @@ async fn a_write_by_external_id_refuses_a_condition() {
         let request = Request::post("/redline/documents").bearer(key).header("If-None-Match", "*");
         let body = json!({"external_id": "x", "text": "Two."}).to_string();
         request.json(body).send(&cluster.url(0)).await?.problem(400, "malformed").map(drop)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_cannot_read_gets_no_text_from_a_dry_run() {
+    on_shared_nodes(async |cluster| {
+        let key = &account(cluster, "redlining", json!({})).await?.key;
+        let post =
+            async |key: &str, path, body| call(cluster, 0, key, "POST", path, Some(&body)).await;
+        let writer = post(key, "/v1/keys", json!({"name": "w", "scopes": ["jobs:write"]})).await?;
+        let writer = &text(&writer.ok(201)?, "api_key")?;
+        let stored = post(writer, "/v1/documents", json!({"text": "Salary."})).await?.ok(201)?;
+        let change = json!({"range": {"start": 0, "end": 7}, "replacement": ""});
+        let body =
+            json!({"dry_run": true, "documents": [{"id": stored["id"], "changes": [change]}]});
+        post(writer, "/v1/documents/redline", body).await?.problem(403, "scope_missing").map(drop)
     })
     .await;
 }

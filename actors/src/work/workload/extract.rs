@@ -16,8 +16,13 @@ use crate::extract::{ExtractError, Options};
 use crate::outbound::parse_url;
 use crate::task_lines::{self, ResultSource};
 
-pub(super) const OPTIONS: Options =
-    Options { format: Format::Markdown, max_nodes: None, confidence: true, all_links: false };
+pub(super) const OPTIONS: Options = Options {
+    format: Format::Markdown,
+    max_nodes: None,
+    confidence: true,
+    all_links: false,
+    uses_cache: true,
+};
 pub(super) const PAGES_AT_ONCE: usize = 2;
 
 type PageResult = Result<Extraction, ExtractError>;

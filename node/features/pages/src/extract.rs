@@ -67,7 +67,10 @@ impl FromShape for Extract {
             object.mistake("url", "exactly one of url, html and file_id is required");
             return None;
         };
-        Some(Self(input?, Options { format, max_nodes, confidence, all_links: false }))
+        Some(Self(
+            input?,
+            Options { format, max_nodes, confidence, all_links: false, uses_cache: true },
+        ))
     }
 }
 

@@ -34,7 +34,7 @@ impl Message {
     /// Fails with the reply for the client.
     pub(super) fn parse(bytes: Vec<u8>) -> Result<Self, Value> {
         let json: Value = serde_json::from_slice(&bytes)
-            .map_err(|reason| error(&Value::Null, Code::Parse, &reason.to_string()))?;
+            .map_err(|reason| error(&id_alone(&bytes), Code::Parse, &reason.to_string()))?;
         if !json.is_object() {
             return Err(error(&Value::Null, Code::InvalidRequest, "a message must be an object"));
         }
@@ -69,6 +69,15 @@ impl Message {
         }
         headers
     }
+}
+
+/// The id of a message with a text that cannot be read, such as half of an emoji. Without it the client would wait.
+fn id_alone(bytes: &[u8]) -> Value {
+    #[derive(serde::Deserialize)]
+    struct Named {
+        id: Value,
+    }
+    serde_json::from_slice(bytes).map_or(Value::Null, |Named { id }| id)
 }
 
 /// The revision in the reply to `initialize`.

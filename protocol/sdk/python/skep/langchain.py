@@ -41,27 +41,31 @@ class SkepRetriever(BaseRetriever):
     include_quarantined: bool = False
 
     def _get_relevant_documents(
-        self, query: str, *, run_manager: CallbackManagerForRetrieverRun
+        self, query: str, *, run_manager: CallbackManagerForRetrieverRun, **options: Any
     ) -> list[Document]:
-        hits = _retrieval.search(self.client, self._body(query), self.include_quarantined)
+        hits = _retrieval.search(self.client, self._body(query, options), self.include_quarantined)
         return [_document(hit) for hit in hits]
 
     async def _aget_relevant_documents(
-        self, query: str, *, run_manager: AsyncCallbackManagerForRetrieverRun
+        self, query: str, *, run_manager: AsyncCallbackManagerForRetrieverRun, **options: Any
     ) -> list[Document]:
         hits = await _retrieval.search_async(
-            self.client, self.async_client, self._body(query), self.include_quarantined
+            self.client, self.async_client, self._body(query, options), self.include_quarantined
         )
         return [_document(hit) for hit in hits]
 
-    def _body(self, query: str) -> SearchPassages:
+    def _body(self, query: str, options: dict[str, Any]) -> SearchPassages:
+        # LangChain reads `verbose` itself, and passes it on.
+        unknown = options.keys() - {"collection", "filter", "limit", "mode", "rerank", "verbose"}
+        if unknown:
+            raise TypeError(f"a search has no argument {min(unknown)!r}")
         return SearchPassages(
             query=query,
-            collection=self.collection,
-            filter=self.filter,
-            limit=self.limit,
-            mode=self.mode,
-            rerank=self.rerank,
+            collection=options.get("collection", self.collection),
+            filter=options.get("filter", self.filter),
+            limit=options.get("limit", self.limit),
+            mode=options.get("mode", self.mode),
+            rerank=options.get("rerank", self.rerank),
         )
 
 

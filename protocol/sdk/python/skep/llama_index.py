@@ -43,6 +43,8 @@ class SkepRetriever(BaseRetriever):
         include_quarantined: bool = False,
         callback_manager: CallbackManager | None = None,
     ) -> None:
+        if not isinstance(client, Skep):
+            raise TypeError("client must be a Skep; pass an AsyncSkep as async_client")
         super().__init__(callback_manager=callback_manager)
         self._client = client
         self._async_client = async_client

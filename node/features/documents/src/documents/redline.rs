@@ -8,6 +8,7 @@ use protocol::documents::{
     Base, Change, Choice, Comparison, OnRefusal, Place, Redline, Remark, Rules, TEXT_CHARS_MAX,
     Target, Unit,
 };
+use protocol::keys::Scope;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
@@ -167,6 +168,11 @@ async fn redline(
 ) -> Result<Response, Problem> {
     let body = redliner.or_missing_scope(body)?;
     let Redliner(caller) = redliner;
+    let scopes = caller.scopes();
+    // Its diff quotes the text. A caller with neither scope has a grant to edit, which includes reading.
+    if body.value.is_dry_run && scopes.has(Scope::JobsWrite) && !scopes.has(Scope::JobsRead) {
+        return Err(Problem::scope_missing(Scope::JobsRead.name()));
+    }
     let mut write = caller.idempotent_write(&idempotency, body.digests);
     if body.value.is_dry_run && caller.user().is_some() {
         // A stored response would quote the document also after the user has lost its grant.
