@@ -13,7 +13,7 @@ mod imports;
 mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 26] = [
+const CRATES: [&str; 28] = [
     "protocol",
     "protocol/api",
     "protocol/client",
@@ -26,6 +26,7 @@ const CRATES: [&str; 26] = [
     "node/config",
     "node/launch",
     "node/cli",
+    "node/terminal",
     "node/web",
     "node/server",
     "node/features/accounts",
@@ -35,6 +36,7 @@ const CRATES: [&str; 26] = [
     "node/features/jobs",
     "node/features/pages",
     "node/features/people",
+    "node/features/protection",
     "node/compat",
     "tests",
     "chaos",

@@ -4,7 +4,7 @@
 use super::{CRATES, dependencies, identifiers, manifest, none, sources};
 
 /// Libraries that a crate must not use, because they belong to the layers above it.
-const KEPT_OUT: [(&str, &[&str]); 13] = [
+const KEPT_OUT: [(&str, &[&str]); 14] = [
     (
         "protocol",
         &["tokio", "axum", "hyper", "reqwest", "ractor", "openraft", "raft", "actors", "api"],
@@ -31,22 +31,27 @@ const KEPT_OUT: [(&str, &[&str]); 13] = [
     ),
     ("node", &["openraft", "ractor", "ractor_cluster", "ort", "rten", "sled", "object_store"]),
     ("protocol/api", &["tokio", "axum", "reqwest", "raft", "actors"]),
-    ("node/config", &["clap", "axum", "cli", "web", "launch"]),
-    ("node/web", &["clap", "cli", "launch", "server"]),
-    ("node/server", &["clap", "cli", "launch"]),
-    ("node/compat", &["clap", "cli", "launch"]),
+    ("node/config", &["clap", "axum", "cli", "terminal", "web", "launch"]),
+    ("node/web", &["clap", "cli", "terminal", "launch", "server"]),
+    ("node/server", &["clap", "cli", "terminal", "launch"]),
+    ("node/compat", &["clap", "cli", "terminal", "launch"]),
     ("node/cli", &["web", "actors", "raft", "axum", "config", "launch"]),
-    ("node/launch", &["web", "cli", "axum", "clap"]),
+    ("node/terminal", &["cli", "web", "actors", "raft", "axum", "config", "launch"]),
+    ("node/launch", &["web", "cli", "terminal", "axum", "clap"]),
 ];
 
 /// The folder of the feature crates.
 const FEATURES: &str = "node/features/";
 /// Libraries that no feature may use.
-const ABOVE_FEATURES: [&str; 4] = ["compat", "clap", "cli", "launch"];
+const ABOVE_FEATURES: [&str; 5] = ["compat", "clap", "cli", "terminal", "launch"];
 /// Crates that may use features besides the features themselves.
 const USE_FEATURES: [&str; 2] = ["node", "node/compat"];
-/// Features that may use the feature `jobs`. No other feature uses another.
-const USE_JOBS: [&str; 2] = ["node/features/documents", "node/features/pages"];
+/// Features, each with the features that it may use. No other feature uses another.
+const BUILD_ON: [(&str, &[&str]); 3] = [
+    ("node/features/documents", &["jobs"]),
+    ("node/features/pages", &["jobs"]),
+    ("node/features/protection", &["documents", "jobs", "people"]),
+];
 /// Paths under `node` that may name the replies of owners as they are sent: the transport and the typed requests.
 const NAME_OWNER_RESPONSE: [&str; 4] = [
     "node/web/src/app.rs",
@@ -76,7 +81,9 @@ fn features_are_used_only_from_above() {
     for name in CRATES.into_iter().filter(|name| !USE_FEATURES.contains(name)) {
         for library in dependencies(&manifest(name)) {
             let is_feature = CRATES.contains(&format!("{FEATURES}{library}").as_str());
-            if is_feature && !(library == "jobs" && USE_JOBS.contains(&name)) {
+            let is_allowed =
+                BUILD_ON.iter().any(|(user, used)| *user == name && used.contains(&&*library));
+            if is_feature && !is_allowed {
                 reached.push(format!("{name} uses the feature {library}"));
             }
         }

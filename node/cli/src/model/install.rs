@@ -142,7 +142,7 @@ async fn bundle_of(wanted: &Wanted, fetcher: &Fetcher, output: Output) -> Result
         fetch_unknown(fetcher, recipe.task).await?;
     }
     output.note(&format!("converting {} to {}", wanted.repository, recipe.precision.name()));
-    let converted = convert::convert(dir, recipe)?;
+    let converted = convert::convert(dir, recipe).map_err(not_converted)?;
     let tar = converted.pack()?;
     if tar.len() as u64 > ARTEFACT_BYTES_MAX {
         let mib = tar.len() >> 20;
@@ -150,7 +150,8 @@ async fn bundle_of(wanted: &Wanted, fetcher: &Fetcher, output: Output) -> Result
         return Err(Failure::failed(why));
     }
     if recipe.precision == Precision::Int8 && !output.is_quiet() {
-        let float = convert::convert(dir, Recipe { precision: Precision::Float, ..recipe })?;
+        let float = convert::convert(dir, Recipe { precision: Precision::Float, ..recipe })
+            .map_err(not_converted)?;
         compare::print(&converted, &float, output)?;
     }
     Ok(tar.into())
@@ -163,7 +164,7 @@ async fn fetch_unknown(fetcher: &Fetcher, task: Task) -> Result<(), Failure> {
         fetcher.optional(convert::MODULES).await?;
         fetcher.optional(convert::POOLING).await?;
     }
-    convert::check(fetcher.dir(), task)?;
+    convert::check(fetcher.dir(), task).map_err(not_converted)?;
     if !fetcher.optional(bundle::TOKENIZER).await? {
         fetcher.required(convert::VOCABULARY).await?;
         fetcher.optional(convert::TOKENIZER_CONFIG).await?;
@@ -196,12 +197,10 @@ fn save(folder: &Path, name: &str, tar: &[u8]) -> Result<PathBuf, Failure> {
     Ok(path)
 }
 
-impl From<ConvertError> for Failure {
-    fn from(error: ConvertError) -> Self {
-        let exit = match error {
-            ConvertError::Unreadable { .. } => Exit::Usage,
-            ConvertError::Unsupported { .. } => Exit::Failed,
-        };
-        Self::new(exit, error.to_string())
-    }
+fn not_converted(error: ConvertError) -> Failure {
+    let exit = match error {
+        ConvertError::Unreadable { .. } => Exit::Usage,
+        ConvertError::Unsupported { .. } => Exit::Failed,
+    };
+    Failure::new(exit, error.to_string())
 }

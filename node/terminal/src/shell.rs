@@ -6,7 +6,7 @@ const CONNECTION: [&str; 6] =
 
 /// The command line of this process.
 #[derive(Debug)]
-pub(crate) struct CommandLine {
+pub struct CommandLine {
     program: String,
     /// The flags of [`CONNECTION`], with their values.
     connection: Vec<[String; 2]>,
@@ -14,7 +14,7 @@ pub(crate) struct CommandLine {
 }
 
 impl CommandLine {
-    pub(crate) fn of_process() -> Self {
+    pub fn of_process() -> Self {
         Self::parse(std::env::args_os().map(|word| word.to_string_lossy().into_owned()))
     }
 
@@ -36,12 +36,12 @@ impl CommandLine {
     }
 
     /// The same command.
-    pub(crate) fn same(&self) -> String {
+    pub fn same(&self) -> String {
         self.with(&self.rest.iter().map(String::as_str).collect::<Vec<_>>())
     }
 
     /// Another command for the same cluster and caller.
-    pub(crate) fn with(&self, arguments: &[&str]) -> String {
+    pub fn with(&self, arguments: &[&str]) -> String {
         let connection = self.connection.iter().flatten().map(String::as_str);
         let words = [self.program.as_str()].into_iter().chain(connection);
         // A hint may end in a log, and a URL may have a password.
@@ -50,7 +50,7 @@ impl CommandLine {
         words.chain(arguments.iter().copied()).map(shown).collect::<Vec<_>>().join(" ")
     }
 
-    pub(crate) fn using_key_file(mut self, file: &str) -> Self {
+    pub fn using_key_file(mut self, file: &str) -> Self {
         self.connection.retain(|[flag, _]| flag != "--key-file");
         self.connection.push(["--key-file".to_owned(), file.to_owned()]);
         self

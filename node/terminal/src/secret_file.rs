@@ -11,7 +11,8 @@ use std::path::Path;
 use crate::failure::{Exit, Failure};
 
 /// A file that only its owner can read. It is removed again unless the secret is written.
-pub(crate) struct SecretFile<'a> {
+#[derive(Debug)]
+pub struct SecretFile<'a> {
     path: &'a Path,
     file: File,
     is_written: bool,
@@ -19,7 +20,7 @@ pub(crate) struct SecretFile<'a> {
 
 impl<'a> SecretFile<'a> {
     /// Creates the file. If it exists, the refusal has the hint `if_exists`.
-    pub(crate) fn create(path: &'a Path, if_exists: String) -> Result<Self, Failure> {
+    pub fn create(path: &'a Path, if_exists: String) -> Result<Self, Failure> {
         match OpenOptions::new().create_new(true).write(true).mode(0o600).open(path) {
             Ok(file) => Ok(Self { path, file, is_written: false }),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -31,7 +32,7 @@ impl<'a> SecretFile<'a> {
     }
 
     /// Writes the secret as one line, and returns when it is on the disk.
-    pub(crate) fn write(mut self, secret: &str) -> Result<(), Failure> {
+    pub fn write(mut self, secret: &str) -> Result<(), Failure> {
         let written = writeln!(self.file, "{secret}").and_then(|()| self.file.sync_all());
         self.is_written = written.is_ok();
         written.map_err(|error| Failure::of_file(self.path, &error))

@@ -27,7 +27,7 @@ pub(super) fn of(error: &ClientError) -> Option<String> {
 }
 
 /// The hint for a command without any key.
-pub(crate) fn without_key() -> String {
+pub fn without_key() -> String {
     if !Path::new(DEV_FILE).is_file() {
         return GIVE_A_KEY.to_owned();
     }
@@ -36,20 +36,20 @@ pub(crate) fn without_key() -> String {
 }
 
 /// A hint as it applies to a user, whose rights come from a role and not from a key.
-pub(crate) fn for_user(hint: String) -> String {
+pub fn for_user(hint: String) -> String {
     let Some(scope) = hint.strip_prefix(MAKE_A_KEY) else { return hint };
     let grant = if scope.starts_with("jobs:") { ", or a grant on a single document" } else { "" };
     format!("an admin of the tenant can give you a role with the scope {scope}{grant}")
 }
 
 /// The scope for whose lack a request is refused.
-pub(crate) fn missing_scope(problem: &Problem) -> Option<&str> {
+pub fn missing_scope(problem: &Problem) -> Option<&str> {
     let (_, scope) = problem.detail.split_once("lacks the scope ")?;
     (problem.code == "scope_missing").then_some(scope)
 }
 
 /// The role on a document for whose lack a request is refused.
-pub(crate) fn missing_role(problem: &Problem) -> Option<&str> {
+pub fn missing_role(problem: &Problem) -> Option<&str> {
     let role =
         problem.detail.strip_prefix("the role ")?.strip_suffix(" on the document is missing");
     role.filter(|_| problem.code == "scope_missing")

@@ -8,7 +8,7 @@ use client::ClientError;
 
 use crate::plain::plain;
 
-pub(crate) mod hints;
+pub mod hints;
 
 /// The exit codes of `skep`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

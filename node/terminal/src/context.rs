@@ -39,7 +39,7 @@ pub struct Global {
         env = "SKEP_OUTPUT",
         value_name = "FORMAT"
     )]
-    pub(crate) output: Option<Format>,
+    pub output: Option<Format>,
     /// A node to talk to, `http://127.0.0.1:7700` if none is named; several, separated by commas,
     /// are tried in turn
     #[arg(
@@ -69,7 +69,7 @@ pub struct Global {
     client_cert: Option<PathBuf>,
     /// The tenant that an operator's key acts for
     #[arg(long, global = true, help_heading = HEADING, env = "SKEP_TENANT", value_name = "ID")]
-    pub(crate) tenant: Option<String>,
+    pub tenant: Option<String>,
     /// Print results only
     #[arg(short, long, global = true, help_heading = HEADING, env = "SKEP_QUIET")]
     quiet: bool,
@@ -88,7 +88,7 @@ pub struct Global {
 /// The global flags and the output, for every command.
 #[derive(Debug, Clone)]
 pub struct Context {
-    pub(crate) global: Global,
+    pub global: Global,
     pub output: Output,
     /// The file of `skep dev`, if `--key-file` names it.
     dev: Option<DevFile>,
@@ -142,7 +142,7 @@ impl Context {
     }
 
     /// A relay with the key of the caller.
-    pub(crate) fn relay(&self) -> Result<Relay, Failure> {
+    pub fn relay(&self) -> Result<Relay, Failure> {
         Ok(Relay::new(&self.nodes(), self.credential()?, &self.tls()?)?)
     }
 
@@ -198,7 +198,7 @@ impl Context {
     }
 
     /// Fits the hint of a failure to the kind of the caller.
-    pub(crate) fn fitted(&self, mut failure: Failure) -> Failure {
+    pub fn fitted(&self, mut failure: Failure) -> Failure {
         if self.is_user.load(Ordering::Relaxed) {
             failure.hint = failure.hint.map(hints::for_user);
         }

@@ -21,7 +21,7 @@ use crate::unread::{Report, Strict};
 /// Largest input that is read into memory.
 const INPUT_BYTES_MAX: u64 = 1 << 30;
 /// Longest id of a document in the API.
-pub(super) const ID_CHARACTERS_MAX: usize = 200;
+pub const ID_CHARACTERS_MAX: usize = 200;
 /// Room in the id of a long text for the position of a window.
 const WINDOW_CHARACTERS: usize = 30;
 /// A lock file of Word has 162 bytes, and one of Excel or `PowerPoint` has 165.
@@ -30,7 +30,7 @@ const MISTAKES_SHOWN: usize = 20;
 const HINT: &str = "nothing was sent: correct this, or leave it out with --skip-unreadable";
 
 /// Reads the value of `--depth`.
-pub(super) fn depth(text: &str) -> Result<Depth, &'static str> {
+pub fn depth(text: &str) -> Result<Depth, &'static str> {
     match text {
         "fast" => Ok(Depth::Fast),
         "thorough" => Ok(Depth::Thorough),
@@ -43,7 +43,7 @@ pub(super) fn depth(text: &str) -> Result<Depth, &'static str> {
 pub struct Paths {
     /// Text, HTML, PDF, office files, books or mail, `-` for stdin; in JSON, CSV, Parquet and sheets each row is a document
     #[arg(required = true, value_name = "FILE")]
-    pub(super) files: Vec<PathBuf>,
+    pub files: Vec<PathBuf>,
     /// Take all files in and below a folder, except names that begin with a dot, lock files of Office and links to folders
     #[arg(short, long, env = "SKEP_RECURSIVE")]
     recursive: bool,
@@ -51,9 +51,9 @@ pub struct Paths {
 
 /// The documents of a command.
 #[derive(Debug, clap::Args)]
-pub(super) struct Files {
+pub struct Files {
     #[command(flatten)]
-    pub(super) paths: Paths,
+    pub paths: Paths,
     /// Take every input as one JSON document per line: {"id", "content"}, for jobs also "label"
     #[arg(long, env = "SKEP_NDJSON")]
     ndjson: bool,
@@ -62,7 +62,7 @@ pub(super) struct Files {
     read_as: Option<Format>,
     /// The column or field with the text; may be repeated [default: a scan reads all]
     #[arg(long, env = "SKEP_COLUMN", value_name = "NAME")]
-    pub(super) column: Vec<String>,
+    pub column: Vec<String>,
     /// The encoding of files without a byte order mark, such as windows-1251 [default: by content]
     #[arg(long, env = "SKEP_ENCODING", value_name = "NAME", value_parser = encoding)]
     encoding: Option<&'static Encoding>,
@@ -70,7 +70,7 @@ pub(super) struct Files {
     #[arg(long, env = "SKEP_SKIP_UNREADABLE")]
     skip_unreadable: bool,
     #[command(flatten)]
-    pub(super) strict: Strict,
+    pub strict: Strict,
 }
 
 fn format(name: &str) -> Result<Format, &'static str> {
@@ -83,23 +83,24 @@ fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
 }
 
 /// A document of a file, with the reader's account of it.
-pub(super) struct Read {
-    pub(super) document: Document,
+#[expect(missing_debug_implementations, reason = "it holds the text of documents")]
+pub struct Read {
+    pub document: Document,
     /// Its label in a data set.
-    pub(super) label: Option<String>,
-    pub(super) unread: Vec<Unread>,
-    pub(super) origins: Vec<Origin>,
+    pub label: Option<String>,
+    pub unread: Vec<Unread>,
+    pub origins: Vec<Origin>,
     /// Its number among the rows of its file; `None` for a whole file.
-    pub(super) row: Option<u64>,
+    pub row: Option<u64>,
     /// Whether its id is a field of its row, and not its place.
-    pub(super) has_own_id: bool,
+    pub has_own_id: bool,
     /// The file and the line or row.
     place: String,
 }
 
 /// How much of a file was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Coverage {
+pub enum Coverage {
     Whole,
     /// The file was read to its end, and has no text.
     Empty,
@@ -111,7 +112,7 @@ pub(super) enum Coverage {
 type Each<'a> = &'a mut dyn FnMut(Read) -> Result<(), Failure>;
 
 /// Reads the text of a file, or of stdin for `-`. Prints its encoding on stderr unless it is UTF-8.
-pub(super) fn text(path: &Path, bytes_max: u64, output: Output) -> Result<String, TextError> {
+pub fn text(path: &Path, bytes_max: u64, output: Output) -> Result<String, TextError> {
     let text = text::read(path, bytes_max)?;
     if let Some(encoding) = text.encoding {
         output.note(&format!("{}: read as {encoding}", name(path)));
@@ -120,21 +121,21 @@ pub(super) fn text(path: &Path, bytes_max: u64, output: Output) -> Result<String
 }
 
 /// Reads the bytes of a file, or of stdin for `-`.
-pub(super) fn bytes(path: &Path) -> Result<Vec<u8>, Failure> {
+pub fn bytes(path: &Path) -> Result<Vec<u8>, Failure> {
     text::bytes(path, INPUT_BYTES_MAX).map_err(|error| failure(path, error))
 }
 
 /// A failure that names the file.
-pub(super) fn failure(path: &Path, why: impl std::fmt::Display) -> Failure {
+pub fn failure(path: &Path, why: impl std::fmt::Display) -> Failure {
     Failure::failed(format!("{}: {why}", name(path)))
 }
 
-pub(super) fn name(path: &Path) -> impl std::fmt::Display {
+pub fn name(path: &Path) -> impl std::fmt::Display {
     if path == Path::new("-") { Path::new("stdin").display() } else { path.display() }
 }
 
 /// The id itself, or a part of its hash and its end, which has the name of the file.
-pub(super) fn short_id(id: String, characters_max: usize) -> String {
+pub fn short_id(id: String, characters_max: usize) -> String {
     let characters = id.chars().count();
     if characters <= characters_max {
         return id;
@@ -145,7 +146,7 @@ pub(super) fn short_id(id: String, characters_max: usize) -> String {
 
 impl Paths {
     /// All files; those of a folder by name.
-    pub(super) fn expand(&self) -> Result<Vec<PathBuf>, Failure> {
+    pub fn expand(&self) -> Result<Vec<PathBuf>, Failure> {
         let mut files = Vec::new();
         let mut left = self.files.iter().rev().cloned().collect::<Vec<_>>();
         while let Some(path) = left.pop() {
@@ -190,38 +191,38 @@ fn is_lock(path: &Path) -> bool {
 
 impl Files {
     /// A reader of the text that a person sees in the files, for a command that cannot hold all of it in memory.
-    pub(super) fn reader(&self, output: Output) -> Reader<'_> {
+    pub fn reader(&self, output: Output) -> Reader<'_> {
         self.reader_with(Options { all_columns: true, ..Options::default() }, output)
     }
 
     /// Whether the name of a file and the flags leave its characters as they are, if they are plain UTF-8.
-    pub(super) fn is_plain_text(&self, path: &Path) -> bool {
+    pub fn is_plain_text(&self, path: &Path) -> bool {
         self.encoding.is_none() && self.format_of(path) == Some(Format::Text)
     }
 
     /// Reads the documents of a job. Their ids must differ.
-    pub(super) fn read_distinct(&self, output: Output) -> Result<Vec<Read>, Failure> {
+    pub fn read_distinct(&self, output: Output) -> Result<Vec<Read>, Failure> {
         self.accepted(self.read_with(&Options::default(), output)?)?.distinct()
     }
 
     /// Also reads comments, scripts and deleted text.
-    pub(super) fn read_with_hidden(&self, output: Output) -> Result<Found, Failure> {
+    pub fn read_with_hidden(&self, output: Output) -> Result<Found, Failure> {
         self.read_with(&Options { with_hidden: true, ..Options::default() }, output)
     }
 
     /// Reads the documents of a job that scans. Their ids must differ.
-    pub(super) fn read_for_scan(&self, output: Output) -> Result<Vec<Read>, Failure> {
+    pub fn read_for_scan(&self, output: Output) -> Result<Vec<Read>, Failure> {
         self.accepted(self.read_with_hidden(output)?)?.distinct()
     }
 
     /// Also reads hidden text, and puts the values of a row behind the names of their fields.
-    pub(super) fn read_to_anonymize(&self, output: Output) -> Result<Found, Failure> {
+    pub fn read_to_anonymize(&self, output: Output) -> Result<Found, Failure> {
         let options = Options { with_hidden: true, is_anonymizing: true, ..Options::default() };
         self.read_with(&options, output)
     }
 
     /// Reads the documents of a job that anonymizes. Their ids must differ.
-    pub(super) fn read_distinct_to_anonymize(&self, output: Output) -> Result<Vec<Read>, Failure> {
+    pub fn read_distinct_to_anonymize(&self, output: Output) -> Result<Vec<Read>, Failure> {
         self.accepted(self.read_to_anonymize(output)?)?.distinct()
     }
 
@@ -263,16 +264,17 @@ impl Files {
 }
 
 /// The first of these mistakes, on one line.
-pub(super) fn listed(mut mistakes: Vec<String>) -> String {
+pub fn listed(mut mistakes: Vec<String>) -> String {
     let more = mistakes.drain(MISTAKES_SHOWN.min(mistakes.len())..).count();
     mistakes.extend((more > 0).then(|| format!("and {more} more")));
     mistakes.join("; ")
 }
 
 /// The documents of all files, and the parts that were left out.
-pub(super) struct Found {
-    pub(super) documents: Vec<Read>,
-    pub(super) report: Report,
+#[expect(missing_debug_implementations, reason = "it holds the text of documents")]
+pub struct Found {
+    pub documents: Vec<Read>,
+    pub report: Report,
 }
 
 impl Found {
@@ -298,7 +300,8 @@ impl Found {
 }
 
 /// Reads one file after the other. Its caller must send nothing before [`Self::finish`].
-pub(super) struct Reader<'a> {
+#[expect(missing_debug_implementations, reason = "it holds the text of documents")]
+pub struct Reader<'a> {
     files: &'a Files,
     options: Options,
     output: Output,
@@ -315,7 +318,7 @@ struct Tally {
 }
 
 impl Reader<'_> {
-    pub(super) fn read(&mut self, path: &Path, each: Each<'_>) -> Result<Coverage, Failure> {
+    pub fn read(&mut self, path: &Path, each: Each<'_>) -> Result<Coverage, Failure> {
         let output = self.output;
         let tally = &mut self.tally;
         let options = Options { format: self.files.format_of(path), ..self.options.clone() };
@@ -354,7 +357,7 @@ impl Reader<'_> {
     }
 
     /// Fails if the command must not send the input, which has this number of documents.
-    pub(super) fn finish(self, documents: usize) -> Result<(), Failure> {
+    pub fn finish(self, documents: usize) -> Result<(), Failure> {
         let files = self.files;
         files.check_strict(&self.checked(documents)?)
     }

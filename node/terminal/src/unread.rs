@@ -7,22 +7,22 @@ use crate::output::Output;
 
 /// The flag `--strict`.
 #[derive(Clone, Copy, Debug, clap::Args)]
-pub(super) struct Strict {
+pub struct Strict {
     /// Exit with 1 if a part of the input was not read
     #[arg(long, env = "SKEP_STRICT")]
-    pub(super) strict: bool,
+    pub strict: bool,
 }
 
 /// Prints unread parts on stderr.
 #[derive(Debug, Default)]
-pub(super) struct Report {
+pub struct Report {
     /// The parts of the previous document. All rows of a file repeat those of the file.
     previous: Vec<Unread>,
     count: usize,
 }
 
 impl Report {
-    pub(super) fn print(&mut self, document: &str, unread: &[Unread], output: Output) {
+    pub fn print(&mut self, document: &str, unread: &[Unread], output: Output) {
         for Unread { part, reason } in unread.iter().filter(|one| !self.previous.contains(one)) {
             // Names from a file must not control the terminal.
             let line = format!("{document}: not read: {part}: {reason}");
@@ -33,16 +33,16 @@ impl Report {
     }
 
     /// Begins another file, whose parts are printed even if they have the same names.
-    pub(super) fn next_file(&mut self) {
+    pub fn next_file(&mut self) {
         self.previous.clear();
     }
 
     /// Counts files and rows that were left out as a whole.
-    pub(super) fn add(&mut self, count: usize) {
+    pub fn add(&mut self, count: usize) {
         self.count += count;
     }
 
-    pub(super) fn check(&self, Strict { strict }: Strict) -> Result<(), Failure> {
+    pub fn check(&self, Strict { strict }: Strict) -> Result<(), Failure> {
         match self.count {
             1 if strict => Err(Failure::failed("1 part of the input was not read")),
             count @ 2.. if strict => {
