@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ed25519_dalek::{Signer as _, SigningKey};
-use protocol::audit::{CALLS_MAX, Call, CallWithResponse, Command, Head, Signature, key_id};
+use protocol::audit::{CALLS_MAX, Call, CallWithResponse, Command, Head, Signature, Start, key_id};
+use protocol::erasure::{Order, Report};
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
 use protocol::{ClusterId, GroupId, NodeId, Refusal, TenantId, codec, nodes};
@@ -21,6 +22,8 @@ use crate::router::Router;
 
 /// Envelope kind: a [`Head`], answered with a [`Signature`].
 pub(crate) const KIND_SIGN: u16 = 5;
+/// Envelope kind: a [`Head`] and the [`Start`] of a chain that was cut, answered with a [`Signature`].
+pub(crate) const KIND_SIGN_FROM: u16 = 26;
 /// Interval at which refusals and reads are written. They must be visible within a second.
 const FLUSH_EVERY: Duration = Duration::from_millis(200);
 /// Calls of a tenant that always get an audit record of their own between two flushes. Later ones are added to the
@@ -331,28 +334,41 @@ impl Signer {
         SigningKey::from_bytes(secret).verifying_key().to_bytes()
     }
 
+    /// Fills in the key and the signature of a report.
+    pub(crate) fn sign_report(&self, order: &Order, report: &mut Report) {
+        report.key_id = key_id(&self.key.verifying_key().to_bytes());
+        report.sig = self.key.sign(&report.signed(self.cluster, order)).to_bytes().to_vec();
+    }
+
     /// Signs bytes with a secret key.
     #[must_use]
     pub fn sign_bytes(secret: &[u8; 32], bytes: &[u8]) -> [u8; 64] {
         SigningKey::from_bytes(secret).sign(bytes).to_bytes()
     }
 
-    /// Signs a chain head if this node's replica has the same one; otherwise returns `None`.
+    /// Signs the ends of a chain if this node's replica has the same ones; otherwise returns `None`.
     pub(crate) async fn sign(
         &self,
         host: &NodeHost,
         group: GroupId,
         head: &Head,
+        start: Option<Start>,
     ) -> Option<Signature> {
         let replica = host.group(group)?;
         if !replica.wait_applied(head.applied, SIGN_WITHIN).await {
             return None;
         }
         let own = replica.view().audit.hash_at(head.tenant, head.seq)?;
-        if own != head.head {
+        if own != head.head || replica.view().audit.start(head.tenant) != start {
             return None;
         }
-        let signed = protocol::audit::hash::signed(self.cluster, head.tenant, head.seq, &head.head);
+        let signed = protocol::audit::hash::signed_from(
+            start,
+            self.cluster,
+            head.tenant,
+            head.seq,
+            &head.head,
+        );
         let public = self.key.verifying_key().to_bytes();
         metrics().audit_signatures.inc();
         Some(Signature {
@@ -369,9 +385,13 @@ pub(crate) async fn request_signature(
     node: NodeId,
     group: GroupId,
     head: &Head,
+    start: Option<Start>,
 ) -> Option<Signature> {
-    let payload = codec::encode(head).ok()?;
-    let mut envelope = Envelope::new(KIND_SIGN, head.seq, Bytes::from(payload));
+    let (kind, payload) = match start {
+        None => (KIND_SIGN, codec::encode(head)),
+        Some(start) => (KIND_SIGN_FROM, codec::encode(&(head, start))),
+    };
+    let mut envelope = Envelope::new(kind, head.seq, Bytes::from(payload.ok()?));
     envelope.shard = group.0;
     envelope.deadline_remaining_ms = (SIGN_WITHIN.as_millis() + 500) as u32;
     match transport.call(node.0, envelope).await {

@@ -6,6 +6,7 @@ use crate::codec::extended;
 use crate::{Digest, KeyId, Outcome, Refusal, TenantId, Time};
 
 pub mod hash;
+pub mod retention;
 
 /// Most calls that one command appends.
 pub const CALLS_MAX: usize = 64;
@@ -241,7 +242,14 @@ pub struct Head {
     pub applied: u64,
 }
 
-/// A replica's signature of a [`Head`].
+/// Number and hash of the last record that retention has dropped from a chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Start {
+    pub seq: u64,
+    pub hash: Digest,
+}
+
+/// A replica's signature of a [`Head`], and of the [`Start`] of a chain that has one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signature {
     pub node: crate::NodeId,
@@ -281,6 +289,7 @@ fn refused(refusal: &Refusal) -> (u16, &'static str) {
         | Refusal::Retried { .. }
         | Refusal::VersionServes { .. }
         | Refusal::LastOperatorKey
+        | Refusal::Held { .. }
         | Refusal::Changed
         | Refusal::StaleQuotaRequest => (409, "conflict"),
         Refusal::StaleOwner { .. } => (503, "no_leader"),

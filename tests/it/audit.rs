@@ -175,7 +175,7 @@ async fn after_it_is_gone(
     let wanted = [
         ("POST", path.clone(), 404, "operator"),
         ("POST", path, 200, "operator"),
-        ("GET", "/v1/me?api_key=sk_live_…".to_owned(), 401, "unknown"),
+        ("GET", "/v1/me?api_key=…".to_owned(), 401, "unknown"),
     ];
     // Refused requests are recorded a moment after the response.
     export_with(&cluster.admin(1)?, &wanted).await?;

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use protocol::audit::Start;
 use protocol::documents::search::{History, HistoryQuery};
 use protocol::owner::Epoch;
 use protocol::{JobId, TenantId};
@@ -41,6 +42,8 @@ pub(super) struct HistoryIndex {
     group: Group,
     /// The numbers of job changes are valid for one ownership, because a snapshot resets them.
     epoch: Option<Epoch>,
+    /// An index of the audit ends when records are dropped, so that their words leave the disk.
+    audit_start: Option<Start>,
     /// The blocks, and the number of the last job change that they know. `None` once the index is invalid.
     state: Arc<Mutex<Option<(RowIndex, u64)>>>,
     /// Held while a build runs.
@@ -91,6 +94,15 @@ impl Indexes {
         Ok(())
     }
 
+    /// Ends the indexes of some tenants, which may have rows that were deleted. The next search builds them again.
+    pub(super) async fn end_histories(&self, is_covered: impl Fn(&TenantId) -> bool) {
+        let ended: Vec<_> =
+            self.histories().extract_if(|(tenant, _), _| is_covered(tenant)).collect();
+        for (_, (index, _)) in ended {
+            *index.state.lock().await = None;
+        }
+    }
+
     /// Whether a name in the store is that of an index which has ended, perhaps before the node started.
     pub(super) fn is_ended_history(&self, name: &str) -> bool {
         name.starts_with(NAME_PREFIX)
@@ -117,6 +129,7 @@ impl Indexes {
             name,
             group: group.clone(),
             epoch,
+            audit_start: group.view().audit.start(tenant),
             state,
             build: Arc::default(),
         };
@@ -177,7 +190,9 @@ impl HistoryIndex {
                 .for_each(|(_, job)| rows.invalidate(job.0));
             *seen = view.jobs.changed();
         }
-        is_owned && view.tenants.get(self.tenant).is_some()
+        let is_cut =
+            self.list == History::Audit && view.audit.start(self.tenant) != self.audit_start;
+        is_owned && !is_cut && view.tenants.get(self.tenant).is_some()
     }
 
     fn read(&self, after: Position) -> Vec<(Position, String)> {

@@ -5,16 +5,17 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor};
 use std::path::{Path, PathBuf};
 
-use api::audit::{CHECKPOINT, Checkpoint, Record, Trust};
+use api::audit::{CHECKPOINT, Checkpoint, Record, START, Trust};
 use formats::text::{self, TextError};
-use protocol::audit::hash::{FLAGS, signed};
-use protocol::audit::is_signed;
+use protocol::audit::hash::{FLAGS, signed_from};
+use protocol::audit::{Start, is_signed};
 use protocol::{ClusterId, Digest, TenantId};
 
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::{Context, input};
 
+mod certificate;
 mod list;
 
 /// The longest line of an export.
@@ -36,9 +37,18 @@ pub enum Command {
         #[arg(long, env = "SKEP_OF_CLUSTER")]
         cluster: bool,
     },
-    /// Verify an export offline; exits with 1 and the reason if something is wrong
+    /// Show or set the days for which the records of the key's tenant are kept
+    Retention {
+        /// Drop older records from now on
+        #[arg(long, env = "SKEP_AUDIT_DAYS", conflicts_with = "off")]
+        days: Option<u32>,
+        /// Keep all records from now on
+        #[arg(long, env = "SKEP_AUDIT_OFF")]
+        off: bool,
+    },
+    /// Verify an export or the certificate of an erasure offline; exits with 1 and the reason if something is wrong
     Verify {
-        /// A file from `skep audit export` or `GET /v1/audit/export`
+        /// A file from `skep audit export` or `GET /v1/audit/export`, or from `skep erasure get -o json`
         file: PathBuf,
         /// Public keys of the nodes, from `GET /admin/v1/trust`; without it only integrity is checked
         #[arg(long, env = "SKEP_TRUST", value_name = "FILE")]
@@ -56,9 +66,28 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             };
             Ok(context.output.line(text.trim_end())?)
         }
+        Command::Retention { days, off } => {
+            let client = context.client()?;
+            let retention = match days.is_some() || off {
+                true => client.put_audit_retention(days).await?.body,
+                false => client.audit_retention().await?.body,
+            };
+            if context.output.is_json() {
+                return Ok(context.output.json(&retention)?);
+            }
+            Ok(context.output.line(&match retention.retention_days {
+                Some(days) => format!("records are dropped after {days} days"),
+                None => "all records are kept".to_owned(),
+            })?)
+        }
         Command::Verify { file, trust } => {
             let trust = trust.as_deref().map(|trust| read_trust(trust, context.output));
             let trust = trust.transpose()?;
+            if let Some(erasure) = certificate::read(&file) {
+                let verdict = certificate::verify(&erasure, trust.as_ref());
+                let summary = verdict.map_err(|fault| Failure::failed(fault.to_string()))?;
+                return Ok(context.output.line(&summary)?);
+            }
             let verdict = verify(&file, trust.as_ref())?;
             let summary = verdict.map_err(|fault| Failure::failed(fault.to_string()))?;
             Ok(context.output.line(&summary)?)
@@ -124,12 +153,14 @@ fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
 struct Chain {
     seq: u64,
     head: Digest,
+    /// Set if the export begins after records that retention has dropped.
+    start: Option<Start>,
     checkpoint: Option<Checkpoint>,
 }
 
 impl Default for Chain {
     fn default() -> Self {
-        Self { seq: 0, head: NOTHING, checkpoint: None }
+        Self { seq: 0, head: NOTHING, start: None, checkpoint: None }
     }
 }
 
@@ -138,6 +169,10 @@ impl Chain {
         let next = self.seq + 1;
         if self.checkpoint.is_some() {
             return Err(Fault::Inserted(next));
+        }
+        if let Some(start) = Some(line).filter(|_| self.seq == 0).and_then(start_of) {
+            *self = Self { seq: start.seq, head: start.hash, start: Some(start), checkpoint: None };
+            return Ok(());
         }
         let checkpoint = serde_json::from_str::<Checkpoint>(line).ok();
         if let Some(checkpoint) = checkpoint.filter(|checkpoint| checkpoint.kind == CHECKPOINT) {
@@ -186,13 +221,16 @@ impl Chain {
         if checkpoint.head != self.head.to_string() {
             return Err(Fault::Changed(self.seq));
         }
-        let records = self.seq;
+        let records = match self.start {
+            Some(start) => format!("after {} dropped ones, {}", start.seq, self.seq - start.seq),
+            None => self.seq.to_string(),
+        };
         let Some(trust) = trust else {
             return Ok(format!(
                 "{records} records are whole; integrity only: without --trust no signature was checked"
             ));
         };
-        let signers = signers(&checkpoint, &self.head, trust)?;
+        let signers = signers(&checkpoint, self.start, &self.head, trust)?;
         Ok(format!(
             "{records} records are whole, signed by {signers} of {} nodes",
             trust.nodes.len()
@@ -200,15 +238,26 @@ impl Chain {
     }
 }
 
+fn start_of(line: &str) -> Option<Start> {
+    let api::audit::Start { kind, seq, head } = serde_json::from_str(line).ok()?;
+    let is_valid = kind == START && (1..u64::MAX / 2).contains(&seq);
+    Some(Start { seq, hash: Digest::parse(&head).ok()? }).filter(|_| is_valid)
+}
+
 /// The number of trusted nodes that have signed; too few are a fault.
-fn signers(checkpoint: &Checkpoint, head: &Digest, trust: &Trust) -> Result<usize, Fault> {
+fn signers(
+    checkpoint: &Checkpoint,
+    start: Option<Start>,
+    head: &Digest,
+    trust: &Trust,
+) -> Result<usize, Fault> {
     let fault = |what: &str| Fault::Checkpoint(what.to_owned());
     if checkpoint.cluster_id != trust.cluster_id {
         return Err(fault("is of another cluster"));
     }
     let cluster = ClusterId::parse(&checkpoint.cluster_id).map_err(|_| fault("has no cluster"))?;
     let tenant = TenantId::parse(&checkpoint.tenant_id).map_err(|_| fault("has no tenant"))?;
-    let bytes = signed(cluster, tenant, checkpoint.seq, head);
+    let bytes = signed_from(start, cluster, tenant, checkpoint.seq, head);
     let mut nodes = BTreeSet::new();
     for signature in &checkpoint.signatures {
         let same = |key: &&api::audit::TrustedKey| {

@@ -66,6 +66,29 @@ pub struct Checkpoint {
 /// Type of the last line of an export.
 pub const CHECKPOINT: &str = "checkpoint";
 
+/// The first line of an export whose oldest records retention has dropped. The signatures of the checkpoint cover it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Start {
+    /// Always `start`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// Number of the last dropped record.
+    pub seq: u64,
+    /// Its hash, which is `prev` of the first record.
+    pub head: String,
+}
+
+/// Type of the first line of an export that was cut.
+pub const START: &str = "start";
+
+/// The retention of a tenant's audit records.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AuditRetention {
+    /// Older records are dropped; null keeps all.
+    pub retention_days: Option<u32>,
+}
+
 /// Signature of a checkpoint by a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

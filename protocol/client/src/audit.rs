@@ -1,5 +1,6 @@
 //! Lists and exports of audit records.
 
+pub use api::audit::AuditRetention;
 use serde::{Deserialize, Serialize};
 
 use crate::{Answer, Call, Client, ClientError, List};
@@ -88,6 +89,20 @@ impl Client {
         let call = Call::get("/admin/v1/audit/export").accept("application/x-ndjson");
         let body = self.fetch(call).await?.body;
         Ok(String::from_utf8_lossy(&body).into_owned())
+    }
+
+    /// The days for which the tenant's audit records are kept.
+    pub async fn audit_retention(&self) -> Result<Answer<AuditRetention>, ClientError> {
+        self.json(Call::get("/v1/audit/retention")).await
+    }
+
+    /// Drops the tenant's audit records after so many days; `None` keeps all.
+    pub async fn put_audit_retention(
+        &self,
+        days: Option<u32>,
+    ) -> Result<Answer<AuditRetention>, ClientError> {
+        let body = std::collections::BTreeMap::from_iter(days.map(|days| ("retention_days", days)));
+        self.json(Call::put("/v1/audit/retention").json(&body)?.idempotent()).await
     }
 
     /// The public keys that sign checkpoints, as JSON (operator).

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::io::Write as _;
 
-use super::ChainedRecord;
+use super::{ChainedRecord, Start};
 use crate::{ClusterId, Digest, TenantId};
 
 /// Flags of a record, in this order: the request had an `Idempotency-Key`; it got the stored response of an
@@ -95,5 +95,27 @@ pub fn signed(cluster: ClusterId, tenant: TenantId, seq: u64, head: &Digest) -> 
     parts.shown(tenant);
     parts.shown(seq);
     parts.shown(head);
+    parts.0
+}
+
+/// The bytes that nodes sign for a chain that retention may have cut. A start is signed under another name of the
+/// format, so that no checkpoint can be passed off as one.
+#[must_use]
+pub fn signed_from(
+    start: Option<Start>,
+    cluster: ClusterId,
+    tenant: TenantId,
+    seq: u64,
+    head: &Digest,
+) -> Vec<u8> {
+    let Some(start) = start else { return signed(cluster, tenant, seq, head) };
+    let mut parts = Parts::empty();
+    parts.text("skep-audit-2");
+    parts.shown(cluster);
+    parts.shown(tenant);
+    parts.shown(seq);
+    parts.shown(head);
+    parts.shown(start.seq);
+    parts.shown(start.hash);
     parts.0
 }

@@ -45,6 +45,8 @@ pub enum Action {
     Wake(Queue),
     /// Counts the stored bytes of more records and jobs, after the tenant has got a limit on them.
     CountStored,
+    /// Drops audit records that are older than so many days, and sets itself again.
+    DropOldAudit { days: u32 },
 }
 
 /// A queue of [`Action::Wake`] timers. Slow work in one queue delays no other timer.
@@ -52,6 +54,8 @@ pub enum Action {
 pub enum Queue {
     Schedules,
     Watches,
+    Erasures,
+    Rotations,
 }
 
 impl Queue {

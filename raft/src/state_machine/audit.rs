@@ -15,6 +15,10 @@ use super::StateMachine;
 use super::paged::Paged;
 use super::resident::Table;
 
+mod retention;
+
+pub(super) use retention::drop_old;
+
 /// Records per page. When a chain has this many new records, they are stored as one row, because a row per
 /// record costs a checkpoint more than the data itself.
 const PAGE: u64 = 64;
@@ -31,6 +35,8 @@ pub struct Tables {
     pub(super) records: Table<(TenantId, u64), StoredRecord>,
     /// Full pages of older records, by the number of their first record.
     pub(super) pages: Paged<(TenantId, u64), AuditPage>,
+    /// The last dropped record of each chain that retention has cut.
+    pub(super) starts: Table<TenantId, ChainHead>,
 }
 
 /// Consecutive records of one chain, stored as one row.
@@ -61,7 +67,7 @@ impl Tables {
     #[must_use]
     pub fn after(&self, tenant: TenantId, after: u64, limit: usize) -> Vec<ChainedRecord> {
         let (last, _) = self.head(tenant);
-        let numbers = after.saturating_add(1)..=last;
+        let numbers = after.saturating_add(1).max(self.first(tenant))..=last;
         let mut chain = self.chain(tenant);
         numbers.take(limit).filter_map(|seq| chain.linked(seq)).collect()
     }
@@ -70,7 +76,7 @@ impl Tables {
     #[must_use]
     pub fn before(&self, tenant: TenantId, before: u64, limit: usize) -> Vec<ChainedRecord> {
         let (last, _) = self.head(tenant);
-        let numbers = (1..before.min(last + 1)).rev();
+        let numbers = (self.first(tenant)..before.min(last + 1)).rev();
         let mut chain = self.chain(tenant);
         numbers.take(limit).filter_map(|seq| chain.linked(seq)).collect()
     }
@@ -92,7 +98,8 @@ impl Tables {
     #[must_use]
     pub fn find(&self, wanted: &RecordQuery, filter: &RecordFilter) -> FilteredPage {
         let &RecordQuery { tenant, after, limit, ascending } = wanted;
-        let mut begin = filter.since.map_or(1, |since| self.first_since(tenant, since));
+        let first = self.first(tenant);
+        let mut begin = filter.since.map_or(first, |since| self.first_since(tenant, since));
         let mut end = match filter.until {
             Some(until) => self.first_since(tenant, until),
             None => self.head(tenant).0 + 1,
@@ -116,7 +123,7 @@ impl Tables {
 
     /// Number of the first record that was written at `since` or later. Times never decrease along a chain.
     fn first_since(&self, tenant: TenantId, since: Time) -> u64 {
-        let (mut begin, mut end) = (1, self.head(tenant).0 + 1);
+        let (mut begin, mut end) = (self.first(tenant), self.head(tenant).0 + 1);
         let mut chain = self.chain(tenant);
         while begin < end {
             let middle = begin.midpoint(end);
@@ -162,7 +169,9 @@ impl Tables {
         };
         if seq.is_multiple_of(PAGE) {
             let first = seq + 1 - PAGE;
-            let page = (first..=seq).filter_map(|seq| self.records.remove(&(tenant, seq)));
+            let page = (first..=seq).map(|seq| {
+                self.records.remove(&(tenant, seq)).unwrap_or_else(StoredRecord::dropped)
+            });
             self.pages.insert((tenant, first), page.collect());
         }
     }
@@ -185,6 +194,9 @@ impl ChainReader<'_> {
     }
 
     fn hash_at(&mut self, seq: u64) -> Option<Digest> {
+        if let Some(start) = self.tables.start(self.tenant).filter(|start| seq <= start.seq) {
+            return (seq == start.seq).then_some(start.hash);
+        }
         if seq == 0 {
             return Some(NOTHING);
         }
@@ -299,9 +311,9 @@ mod tests {
     use super::*;
     use crate::state_machine::table::Rows as _;
 
-    const TENANT: TenantId = TenantId(7);
+    pub(super) const TENANT: TenantId = TenantId(7);
 
-    fn append(tables: &mut Tables) {
+    pub(super) fn append(tables: &mut Tables) {
         let request_info = RequestInfo {
             request: "req_1".to_owned(),
             actor: "operator".to_owned(),

@@ -31,12 +31,12 @@ pub(crate) const FIRST_DERIVED: u8 = 128;
 pub(crate) const DERIVED_VERSION: u32 = 1;
 
 const JOBS: u8 = 5;
-const OUTCOMES: u8 = 12;
+pub(crate) const OUTCOMES: u8 = 12;
 const TIMERS: u8 = 23;
 const OPEN_JOBS: u8 = FIRST_DERIVED;
 const OUTCOMES_BY_AGE: u8 = FIRST_DERIVED + 1;
 const TIMERS_BY_DUE: u8 = FIRST_DERIVED + 2;
-const TABLES: usize = 33;
+const TABLES: usize = 35;
 
 /// All tables with their numbers, which never change. The patterns name every field, so that a new one is an error
 /// until it is listed.
@@ -45,13 +45,13 @@ macro_rules! tables {
     ($machine:expr) => {{
         let StateMachine {
             group: _, time: _, monotonic: _, owner: _, markers: _, base: _,
-            nodes: nodes::Tables { map, hold },
+            nodes: nodes::Tables { map, hold, rotation },
             tenants: tenants::Tables { tenants, plans },
             keys: keys::Tables { keys, last, used },
             jobs: jobs::Tables { jobs, open, waiting: _, changes: _ },
             usage: usage::Tables { months, days: usage::days::Days { rows: days, payers, began } },
             limits: limits::Tables { ledgers, held_quota, slots, swept: _ },
-            audit: audit::Tables { heads, records: newest_audit, pages },
+            audit: audit::Tables { heads, records: newest_audit, pages, starts },
             idempotency: idempotency::Tables { outcomes, by_age },
             events: events::Tables { events },
             operators: operators::Tables { keys: operator_keys },
@@ -68,7 +68,8 @@ macro_rules! tables {
             (18, operator_keys as _), (19, used as _),
             (20, records as _), (21, entries as _), (22, collections as _), (TIMERS, timers as _),
             (24, messages as _), (25, queues as _), (26, messages_by_due as _), (27, counts as _),
-            (28, hold as _), (29, sums as _),
+            (28, hold as _), (29, sums as _), (30, starts as _),
+            (31, rotation as _),
             (OPEN_JOBS, open as _), (OUTCOMES_BY_AGE, by_age as _), (TIMERS_BY_DUE, by_due as _),
         ]
     }};
@@ -77,6 +78,11 @@ macro_rules! tables {
 impl StateMachine {
     pub(super) fn tables(&self) -> [(u8, &dyn AnyTable); TABLES] {
         tables!(self)
+    }
+
+    /// The tenant that owns the row with this encoded key.
+    pub(crate) fn tenant_of_row(&self, table: u8, key: &[u8]) -> Option<TenantId> {
+        self.tables().into_iter().find(|(number, _)| *number == table)?.1.tenant_of(key)
     }
 
     pub(super) fn tables_mut(&mut self) -> [(u8, &mut dyn AnyTable); TABLES] {
@@ -219,6 +225,7 @@ values_without_blobs!(
     DayUsage,
     Event,
     Hold,
+    protocol::trust::Rotation,
     StoredOutcome,
     limits::LimitCounters,
     limits::HeldQuota,

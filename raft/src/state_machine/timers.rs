@@ -109,6 +109,7 @@ pub(super) fn fire(
         // The state machine never fires these timers: the owner's node polls them with `woken`.
         Action::Wake(_) => {}
         Action::CountStored => stored_bytes::count(machine, tenant),
+        Action::DropOldAudit { days } => audit::drop_old(machine, tenant, days),
         Action::Purge => tenants::purge(machine, tenant),
         Action::Transact(transaction) => {
             return records::transact(machine, now, tenant, *transaction, effects);

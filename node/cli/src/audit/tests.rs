@@ -1,5 +1,6 @@
 //! Tests that `skep audit verify` accepts an intact export and reports changed records and missing signatures.
 
+use protocol::audit::hash::signed;
 use protocol::audit::{ChainedRecord, RequestInfo};
 use protocol::{KeyId, Time};
 
@@ -165,11 +166,11 @@ fn unknown_signatures_and_too_few_known_ones_do_not_count() {
         sig: hex(&signing_key(secret).sign(&bytes).to_bytes()),
     };
     end.signatures = vec![sign(1, 1), sign(1, 1)];
-    assert!(signers(&end, &head, &trust).is_err(), "one node twice");
+    assert!(signers(&end, None, &head, &trust).is_err(), "one node twice");
     end.signatures = vec![sign(1, 1), sign(2, 9)];
-    assert!(signers(&end, &head, &trust).is_err(), "a false signature");
+    assert!(signers(&end, None, &head, &trust).is_err(), "a false signature");
     end.signatures = vec![sign(1, 1), sign(3, 3)];
-    assert_eq!(signers(&end, &head, &trust), Ok(2));
+    assert_eq!(signers(&end, None, &head, &trust), Ok(2));
     let bytes = signed(ClusterId(1), TenantId::CLUSTER, 2, &head);
     let sign = |node: u8| Signature {
         node: format!("n{node}"),
@@ -179,9 +180,9 @@ fn unknown_signatures_and_too_few_known_ones_do_not_count() {
     let mut of_cluster = checkpoint(&records);
     of_cluster.tenant_id = TenantId::CLUSTER.to_string();
     of_cluster.signatures = vec![sign(1), sign(2)];
-    assert!(signers(&of_cluster, &head, &trust).is_err(), "the cluster's needs one more");
+    assert!(signers(&of_cluster, None, &head, &trust).is_err(), "the cluster's needs one more");
     of_cluster.signatures.push(sign(3));
-    assert_eq!(signers(&of_cluster, &head, &trust), Ok(3));
+    assert_eq!(signers(&of_cluster, None, &head, &trust), Ok(3));
     let other = Trust { cluster_id: ClusterId(5).to_string(), ..trust };
-    assert!(signers(&end, &head, &other).is_err(), "another cluster");
+    assert!(signers(&end, None, &head, &other).is_err(), "another cluster");
 }

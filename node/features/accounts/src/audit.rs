@@ -13,7 +13,8 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::StreamExt as _;
 use protocol::audit::{
-    ChainedRecord, FilteredPage, Head, PATH_MAX, Page as Links, RecordFilter, RecordQuery, key_id,
+    ChainedRecord, FilteredPage, Head, PATH_MAX, Page as Links, RecordFilter, RecordQuery, Start,
+    key_id,
 };
 use protocol::documents::search::History;
 use protocol::versions::ProtocolRange;
@@ -29,6 +30,8 @@ use web::query::{Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query
 use web::reads::{self, Fetched};
 use web::served::Served;
 
+pub(crate) mod retention;
+
 const LIST: &str = "/v1/audit";
 const CLUSTER_LIST: &str = "/admin/v1/audit";
 const NDJSON: HeaderValue = HeaderValue::from_static("application/x-ndjson");
@@ -43,6 +46,7 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
         .routes(routes!(cluster_list))
         .routes(routes!(cluster_export))
         .routes(routes!(trust))
+        .merge(retention::routes())
 }
 
 /// Query of a list of audit records: `?key=&path=&status=&since=&until=` and the parameters of every list.
@@ -202,7 +206,8 @@ async fn chunk(app: &App, tenant: TenantId, after: u64) -> Result<Links, Problem
 /// Export the tenant's audit, one record per line, with a checkpoint that a quorum has signed
 #[utoipa::path(get, path = "/v1/audit/export", tag = "audit",
     operation_id = "audit_export",
-    responses((status = 200, description = "An `AuditRecord` per line, and a `Checkpoint` at the end",
+    responses((status = 200, description = "An `AuditRecord` per line, and a `Checkpoint` at the end. \
+        A line of the type `start` comes first if retention has dropped records",
         body = String, content_type = "application/x-ndjson")))]
 async fn export(
     State(app): State<App>,
@@ -227,14 +232,16 @@ async fn cluster_export(
 
 async fn exported(app: App, tenant: TenantId) -> Result<Response, Problem> {
     let first = chunk(&app, tenant, 0).await?;
-    let end = checkpoint(&app, tenant, &first).await?;
-    let state = (app, first.records, 0, first.seq);
+    let start = start_of(&first);
+    let end = checkpoint(&app, tenant, &first, start).await?;
+    let state = (app, first.records, start.map_or(0, |start| start.seq), first.seq);
     let lines = futures::stream::unfold(Some(state), move |state| async move {
         let (app, records, sent, last) = state?;
         let records = match records.is_empty() && sent < last {
             false => records,
             true => match chunk(&app, tenant, sent).await {
-                Ok(links) => links.records,
+                Ok(links) if start_of(&links).is_some_and(|next| next.seq == sent) => links.records,
+                Ok(_) => return Some((Err(std::io::Error::other("records were dropped")), None)),
                 // The export ends without its last line, so readers notice that it is incomplete.
                 Err(_) => return Some((Err(std::io::Error::other("the owner is gone")), None)),
             },
@@ -248,10 +255,24 @@ async fn exported(app: App, tenant: TenantId) -> Result<Response, Problem> {
     let end = futures::stream::once(async move { Ok(Bytes::from(line(&end))) });
     // A broken stream ends the connection before the checkpoint is sent.
     let lines = lines.map(Some).chain(futures::stream::once(async { None }));
-    let whole = lines.filter_map(|item| async move { item }).chain(end);
+    let begin = futures::stream::iter(start.map(|start| Ok(Bytes::from(start_line(start)))));
+    let whole = begin.chain(lines.filter_map(|item| async move { item })).chain(end);
     let mut response = Body::from_stream(whole).into_response();
     response.headers_mut().insert(CONTENT_TYPE, NDJSON);
     Ok(response)
+}
+
+/// The record before a page, unless the page begins with the first record of its chain.
+fn start_of(links: &Links) -> Option<Start> {
+    let start = match links.records.first() {
+        Some(first) => Start { seq: first.record.seq - 1, hash: first.prev },
+        None => Start { seq: links.seq, hash: links.head },
+    };
+    (start.seq > 0).then_some(start)
+}
+
+fn start_line(Start { seq, hash }: Start) -> String {
+    line(&api::audit::Start { kind: api::audit::START.to_owned(), seq, head: hash.to_string() })
 }
 
 /// A record with only the fields that its hash covers.
@@ -269,6 +290,7 @@ async fn checkpoint(
     app: &App,
     tenant: TenantId,
     links: &Links,
+    start: Option<Start>,
 ) -> Result<api::audit::Checkpoint, Problem> {
     let map = app.map()?;
     let group = match tenant {
@@ -276,7 +298,7 @@ async fn checkpoint(
         tenant => map.shard_of(tenant),
     };
     let head = Head { tenant, seq: links.seq, head: links.head, applied: links.applied };
-    let signatures = app.system.signatures(group, &head).await;
+    let signatures = app.system.signatures(group, &head, start).await;
     let replicas = map.groups.get(&group).map_or(1, |placement| placement.voting.len());
     let wanted = replicas / 2 + 1;
     if signatures.len() < wanted {

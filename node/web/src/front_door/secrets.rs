@@ -1,8 +1,8 @@
-//! Masks keys and tokens in the texts of a client that the audit stores.
+//! Masks keys, tokens and content in the texts of a client that the audit stores.
 
 use std::ops::Range;
 
-use protocol::audit::shown_path;
+use protocol::audit::{PATH_MAX, shown_path};
 
 /// Begins an access token that an API key has issued.
 pub(crate) const TOKEN_PREFIX: &str = "sk_user_";
@@ -11,6 +11,76 @@ pub(crate) const JWT_PREFIX: &str = "eyJ";
 /// Parameters of a query whose values are secret.
 const PARAMETERS: [&str; 7] =
     ["token", "access_token", "refresh_token", "id_token", "code", "state", "password"];
+
+/// Parameters of a query that carry numbers, times, ids or fixed words. The values of all others may be content, so a
+/// new parameter is masked until it is listed here.
+const WITHOUT_CONTENT: &[&str] = &[
+    "at",
+    "buffer",
+    "by",
+    "consistency",
+    "date_from",
+    "date_to",
+    "dry_run",
+    "expires",
+    "export",
+    "format",
+    "from",
+    "include",
+    "key",
+    "kind",
+    "limit",
+    "month",
+    "offset",
+    "order",
+    "page",
+    "page_size",
+    "part",
+    "period",
+    "plan",
+    "priority",
+    "quarantine",
+    "rating",
+    "review",
+    "risk_from",
+    "similarity_threshold",
+    "since",
+    "sort",
+    "status",
+    "syntax",
+    "tenant",
+    "to",
+    "type",
+    "unit",
+    "until",
+    "user",
+    "verbose",
+    "verdict",
+    "version",
+];
+/// Longest name of a parameter that is shown.
+const NAME_BYTES_MAX: usize = 24;
+
+/// A path with its query as [`masked`] gives it, and with `…` in place of each value that may be content.
+pub(crate) fn masked_target(target: &str) -> String {
+    let Some((path, query)) = target.split_once('?') else { return masked(target) };
+    let pairs: Vec<String> = query.split('&').take(PATH_MAX).map(without_content).collect();
+    masked(&format!("{path}?{}", pairs.join("&")))
+}
+
+/// A client that forgets to escape `&` turns the rest of its words into a name.
+fn without_content(pair: &str) -> String {
+    let is_name = |name: &str| {
+        name.len() <= NAME_BYTES_MAX
+            && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+    };
+    match pair.split_once('=') {
+        Some((name, _)) if WITHOUT_CONTENT.contains(&name) => pair.to_owned(),
+        Some((name, _)) if is_name(name) => format!("{name}=…"),
+        None if pair.is_empty() => String::new(),
+        Some(_) | None => "…".to_owned(),
+    }
+}
 
 /// A path or a header, shortened and with `…` in place of each secret.
 pub(crate) fn masked(text: &str) -> String {
@@ -74,6 +144,18 @@ mod tests {
             ),
         ] {
             assert_eq!(masked(path), shown);
+        }
+    }
+
+    #[test]
+    fn values_that_may_be_content_are_masked() {
+        for (target, shown) in [
+            ("/v1/documents?q=rent&limit=5&title=Lease", "/v1/documents?q=…&limit=5&title=…"),
+            ("/a?%71=rent&new=rent&rent&due%20now=1&", "/a?…&new=…&…&…&"),
+            ("/a?key=sk_live_c&token=d", "/a?key=sk_live_…&token=…"),
+            ("/a", "/a"),
+        ] {
+            assert_eq!(masked_target(target), shown);
         }
     }
 

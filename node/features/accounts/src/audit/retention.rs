@@ -1,0 +1,86 @@
+//! `/v1/audit/retention`: the days for which the audit records of a tenant are kept.
+
+use api::audit::AuditRetention;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::audit::retention::{DAYS_MAX, Retention};
+use protocol::records::Write;
+use protocol::versions::ProtocolRange;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{AUDIT_READ, Caller, KEYS_WRITE};
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Json, Object, request_schemas};
+use web::portable::{Kind, require};
+use web::query::NoQuery;
+use web::reads;
+use web::records::internal;
+
+const ONE: &str = "/v1/audit/retention";
+
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(get, put))
+}
+
+pub(crate) fn portable() -> Kind {
+    Kind::new(|retention: &mut Retention, _| {
+        let days = retention.retention_days;
+        require(days.is_none_or(|days| (1..=DAYS_MAX).contains(&days)), "retention_days")
+    })
+}
+
+/// Body of `PUT`.
+#[derive(Debug)]
+struct Put(Retention);
+
+request_schemas!(Put = "PutAuditRetention");
+
+impl FromShape for Put {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let retention_days = object.optional("retention_days", |days| {
+            days.about("Older records are dropped; all are kept if absent").integer(1..=DAYS_MAX)
+        });
+        Some(Self(Retention { retention_days }))
+    }
+}
+
+/// The retention of the tenant's audit records
+#[utoipa::path(get, path = ONE, tag = "audit",
+    operation_id = "audit_retention",
+    responses((status = 200, description = "The setting", body = AuditRetention)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<AUDIT_READ>,
+    _: NoQuery,
+) -> Result<axum::Json<AuditRetention>, Problem> {
+    let found = app.find::<Retention>(caller.tenant, Retention::record().key).await?;
+    if found.is_none() {
+        // An operator may name a tenant that does not exist.
+        app.fetch(reads::tenant(caller.tenant)).await?;
+    }
+    let retention_days = found.and_then(|(retention, _)| retention.retention_days);
+    Ok(axum::Json(AuditRetention { retention_days }))
+}
+
+/// Set the retention of the tenant's audit records; older ones are dropped at once
+#[utoipa::path(put, path = ONE, tag = "audit",
+    operation_id = "audit_put_retention",
+    responses((status = 200, description = "The setting", body = AuditRetention)))]
+async fn put(
+    State(app): State<App>,
+    caller: Caller<KEYS_WRITE>,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Put>,
+) -> Result<Response, Problem> {
+    app.check_protocol(ProtocolRange::PROTECTION)?;
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let Put(retention) = body.value;
+    let writes = vec![Write::put(&retention).map_err(internal)?];
+    let written = app.transact(&caller, Vec::new(), writes, &write).await?;
+    let shown = AuditRetention { retention_days: retention.retention_days };
+    Ok(written.respond(StatusCode::OK, &shown))
+}
