@@ -1,7 +1,7 @@
 //! Records: versioned values of a tenant in named collections, and the transactions that change them.
 //!
 //! A feature declares a [`Collection`] and needs no command, table or migration of its own. A write carries what the
-//! declaration says about the record (index entries, blobs, timer), so the state machine knows no collection, and
+//! declaration says about the record (index entries, blobs, timer), so the state machine decodes no record, and
 //! nodes of different releases apply it alike.
 
 use serde::de::DeserializeOwned;
@@ -150,7 +150,7 @@ impl Transaction {
             Write::Put { id, .. } | Write::Delete(id) => {
                 id.collection.as_str().starts_with(DIRECTORY_PREFIX)
             }
-            Write::Send(_) | Write::Publish(_) => false,
+            Write::Send(_) | Write::Publish(_) | Write::Backdate(..) => false,
         };
         self.admission == Admission::Free && self.writes.iter().all(fits)
     }
@@ -206,6 +206,8 @@ pub enum Write {
     Send(Message),
     /// Adds a message for each webhook of the tenant that has chosen this event.
     Publish(Event),
+    /// Gives a record the version and the times that it had in another cluster.
+    Backdate(RecordId, RecordVersion),
 }
 
 impl Write {

@@ -12,8 +12,10 @@ use crate::failure::{Exit, Failure};
 use crate::output::Output;
 use crate::terms::{LimitFlags, word, words};
 
+mod archive;
 mod config;
 mod flag;
+mod portability;
 
 const PAGE: u32 = 1_000;
 const HEADER: [&str; 5] = ["TENANT", "NAME", "PLAN", "STATUS", "CREATED"];
@@ -72,6 +74,10 @@ pub enum Command {
     /// Manage the flags of a tenant
     #[command(subcommand)]
     Flag(flag::Command),
+    /// Write the data of the key's tenant, or of one user, to a tar file; needs no operator
+    Export(portability::Export),
+    /// Read an export into the empty tenant that --tenant names; repeat it after an interruption
+    Import(portability::Import),
     /// Delete a tenant with its keys and jobs, permanently
     Delete {
         /// The tenant's id
@@ -166,8 +172,14 @@ impl Plan {
 }
 
 pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
+    if let Command::Export(args) = command {
+        return portability::export(args, context).await;
+    }
+    let context = &context.for_operator();
     let client = context.client()?;
     match command {
+        Command::Export(_) => unreachable!("it has run with the key of the tenant"),
+        Command::Import(args) => portability::import(args, context).await,
         Command::Create { name, plan, unlimited, domain, ip_allow } => {
             let overrides =
                 if unlimited { Some(lifted(&client, plan.as_deref()).await) } else { None };

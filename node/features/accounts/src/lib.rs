@@ -32,3 +32,12 @@ pub fn routes() -> OpenApiRouter<App> {
         .merge(audit::routes())
         .merge(operators::routes())
 }
+
+/// The collections of this crate that move with a tenant.
+pub fn portable() -> Vec<web::portable::Kind> {
+    let mut kinds = vec![audit::retention::portable()];
+    kinds.extend(tenants::config::portable());
+    kinds.extend(tenants::flags::portable());
+    kinds.extend(webhooks::portable::kinds());
+    kinds
+}

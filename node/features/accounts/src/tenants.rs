@@ -27,8 +27,8 @@ use web::{domains, model_choice, reads};
 use crate::bodies::{Create, SetPlan, Update};
 use crate::plans::{self, check_limits, limits};
 
-mod config;
-mod flags;
+pub(crate) mod config;
+pub(crate) mod flags;
 mod list;
 mod settings;
 

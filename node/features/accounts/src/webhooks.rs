@@ -32,6 +32,8 @@ use web::records::internal;
 
 use crate::outbox::{list_messages, retry_message};
 
+pub(crate) mod portable;
+
 const OVERLAP_S_DEFAULT: u64 = 86_400;
 const OVERLAP_S_MAX: u64 = 7 * 86_400;
 

@@ -19,6 +19,7 @@ use web::idempotency::Idempotency;
 use web::json::fields::future;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::portable::{Kind, is_short, require};
 use web::query::{FromQuery, NoQuery, Page, Parameters, Query, Read, Segments};
 
 const ONE: &str = "/v1/datasets/{name}";
@@ -26,6 +27,8 @@ const STATUSES: [(&str, &str); 3] =
     [("draft", "draft"), ("approved", "approved"), ("rejected", "rejected")];
 const DESCRIPTION_CHARS_MAX: usize = 2_000;
 const JOBS_MAX: usize = 1_000;
+/// The end of the year 9999, which is the last time that a request can name.
+const LAST_TIME: Time = Time(253_402_300_799_999);
 
 /// The key of the data set in the request path.
 type Named = Result<Segments<(RecordKey,)>, Problem>;
@@ -65,6 +68,16 @@ impl Collection for Dataset {
     fn timer(&self) -> Option<Timer> {
         self.expires_at.map(|at| RecordId::of::<Self>(self.key()).expiry(at))
     }
+}
+
+pub(crate) fn portable() -> Kind {
+    Kind::new(|set: &mut Dataset, _| {
+        require(STATUSES.iter().any(|(name, _)| *name == set.status.as_str()), "status")?;
+        require(is_short(Some(&set.description), DESCRIPTION_CHARS_MAX), "description")?;
+        let are_jobs = set.jobs.iter().all(|job| JobId::parse(job).is_ok());
+        require(are_jobs && set.jobs.len() <= JOBS_MAX, "jobs")?;
+        require(set.expires_at.is_none_or(|at| at <= LAST_TIME), "expires_at")
+    })
 }
 
 fn by_status(value: RecordKey) -> IndexEntry {

@@ -221,6 +221,14 @@ impl<R: Routine> Recurring<R> {
         (self.is_paused, self.due) = (true, None);
     }
 
+    /// Pauses an imported record, and removes its history and the API key of the other cluster.
+    pub fn arrive(&mut self) {
+        self.pause();
+        self.key = None;
+        self.entries = 0;
+        self.rest = None;
+    }
+
     /// Ends a pause. From now on the work counts for the caller's API key, which may replace a revoked one.
     pub fn resume(&mut self, caller: &Caller<JOBS_WRITE>) {
         self.key = caller.key().map(|key| key.key).or(self.key);

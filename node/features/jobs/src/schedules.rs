@@ -33,6 +33,7 @@ use crate::recurring::{self, Recurring};
 
 mod firing;
 mod local_time;
+pub(crate) mod portable;
 mod timetable;
 
 pub use firing::Schedule;

@@ -11,3 +11,8 @@ pub mod watches;
 pub fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new().merge(extract::routes()).merge(crawls::routes()).merge(watches::routes())
 }
+
+/// The collections of this crate that move with a tenant.
+pub fn portable() -> Vec<web::portable::Kind> {
+    vec![watches::portable()]
+}

@@ -21,6 +21,7 @@ use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::optimistic::Cost;
+use web::portable::{Kind, require};
 use web::query::{Keyed, NoQuery, Page, Query, Read, key};
 
 mod check;
@@ -71,6 +72,20 @@ impl Watch {
     pub fn new(url: String, every_s: u64, callback_url: Option<String>, threshold: f64) -> Self {
         Self { url, every_s, callback_url, threshold, progress: check::Progress::default() }
     }
+}
+
+/// A watch moves without the text of its page, and arrives paused.
+pub(crate) fn portable() -> Kind {
+    let kind = Kind::new(|stored: &mut Stored, arrival| {
+        require(WatchId::parse(stored.id.as_str()).is_ok(), "id")?;
+        stored.arrive();
+        let Watch { url, every_s, callback_url, threshold, progress } = &mut stored.routine;
+        *progress = check::Progress::default();
+        require(EVERY_S.contains(every_s), "every_s")?;
+        require((0.0..=1.0).contains(threshold), "threshold")?;
+        callback_url.iter().chain([&*url]).try_for_each(|url| arrival.calls(url))
+    });
+    kind.cleaned(|stored: &mut Stored| stored.routine.progress = check::Progress::default())
 }
 
 /// Watch a page; the first check runs at once

@@ -11,11 +11,14 @@ mod provider;
 mod settings;
 mod state;
 
+pub(crate) use identities::link;
+
 use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
 use web::error::{Code, Problem};
 
 pub use calls::ProviderCalls;
+pub(crate) use identities::Link;
 
 /// Longest text of a provider in an error.
 const QUOTE_CHARS_MAX: usize = 150;

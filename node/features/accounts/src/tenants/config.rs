@@ -24,6 +24,7 @@ use web::error::Problem;
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::portable::{Kind, invalid, require};
 use web::query::{Consistency, FromQuery, NoQuery, Page, Parameters, Query, Read, key};
 use web::records::internal;
 
@@ -110,6 +111,20 @@ impl Resource for Entry {
         let Self { version, author, restored_from, bytes } = self;
         ConfigVersion { version, author, restored_from, bytes, created_at }
     }
+}
+
+pub(crate) fn portable() -> [Kind; 3] {
+    let kept = Kind::new(|kept: &mut Kept, arrival| {
+        kept.version = arrival.key.as_str().parse().map_err(|_| invalid("key"))?;
+        check_values(&kept.values)
+    });
+    let entries = Kind::new(|entry: &mut Entry, _| settings::check_author(&entry.author));
+    [Kind::new(|current: &mut Current, _| check_values(&current.0)), kept, entries]
+}
+
+fn check_values(values: &RawValue) -> Result<(), Problem> {
+    let json = values.get();
+    require(json.starts_with('{') && without_spaces(json) == json, "values")
 }
 
 /// Body of `PUT`.

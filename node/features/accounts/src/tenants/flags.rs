@@ -23,6 +23,7 @@ use web::error::Problem;
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::portable::{Kind, require};
 use web::query::{
     Consistency, FromQuery, FromSegment, NoQuery, Page, Parameters, Query, Read, Segments, key,
 };
@@ -87,6 +88,25 @@ impl Collection for Entry {
     fn indexes(&self) -> Vec<IndexEntry> {
         vec![by_name(self.name.clone())]
     }
+}
+
+/// A flag with the name of a feature overrides the plan, so it stays in its cluster.
+pub(crate) fn portable() -> [Kind; 2] {
+    let flags = Kind::new(|Flags { flags }: &mut Flags, _| {
+        flags.retain(|name, _| Feature::ALL.iter().all(|feature| feature.name() != name));
+        require(flags.len() <= FLAGS_MAX, "flags")?;
+        flags.iter().try_for_each(|(name, flag)| check_flag(name, Some(*flag)))
+    });
+    let entries = Kind::new(|entry: &mut Entry, _| {
+        settings::check_author(&entry.author)?;
+        check_flag(entry.name.as_str(), entry.flag)
+    });
+    [flags, entries]
+}
+
+fn check_flag(name: &str, flag: Option<Flag>) -> Result<(), Problem> {
+    require(FlagName::from_segment(name).is_some(), "name")?;
+    require(flag.and_then(|flag| flag.per_mille).is_none_or(|share| share <= 1000), "per_mille")
 }
 
 fn by_name(value: RecordKey) -> IndexEntry {

@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use web::app::App;
 use web::conditions::Conditions;
 use web::error::{Code, Problem};
+use web::portable::{is_line, require};
 use web::query::Consistency;
 use web::reads;
 use web::records::internal;
@@ -56,4 +57,10 @@ pub(super) async fn unmet(
 /// The key of an entry in a history. Keys sort as the versions do.
 pub(super) fn version_key(version: u64) -> RecordKey {
     RecordKey::of_id(format_args!("{version:012}"))
+}
+
+/// Checks the author of an imported entry in a history.
+pub(super) fn check_author(author: &str) -> Result<(), Problem> {
+    const CHARS_MAX: usize = 255;
+    require(is_line(Some(author), CHARS_MAX), "author")
 }

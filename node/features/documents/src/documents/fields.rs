@@ -10,6 +10,7 @@ use protocol::documents::{
 };
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
+use protocol::versions::ProtocolRange;
 use serde_json::Value;
 use web::app::App;
 use web::auth::{Caller, JOBS_WRITE};
@@ -17,13 +18,13 @@ use web::body::DOCUMENTS_BODY_BYTES_MAX;
 use web::error::Problem;
 use web::json::{FromShape, Item, Object, request_schemas};
 
-const METADATA_BYTES_MAX: usize = 16 << 10;
+pub(super) const METADATA_BYTES_MAX: usize = 16 << 10;
 /// Messages and responses put metadata into further levels, and `serde_json` reads 127.
-const METADATA_LEVELS_MAX: usize = 100;
+pub(super) const METADATA_LEVELS_MAX: usize = 100;
 /// `serde_json` reads an object with such a key as another value, or fails.
 const RESERVED_KEY_PREFIX: &str = "$serde_json::private::";
-const COMMENT_CHARS_MAX: usize = 2_000;
-const AUTHOR_CHARS_MAX: usize = 200;
+pub(super) const COMMENT_CHARS_MAX: usize = 2_000;
+pub(super) const AUTHOR_CHARS_MAX: usize = 200;
 
 request_schemas!(
     Create = "CreateDocument",
@@ -128,6 +129,9 @@ impl PutText {
         caller: &Caller<JOBS_WRITE>,
         grant: Option<Grant>,
     ) -> Result<Content, Problem> {
+        let knows_uploads = app.check_protocol(ProtocolRange::PROTECTION).is_ok();
+        let upload = self.file_id.as_deref().filter(|_| knows_uploads);
+        let upload = upload.and_then(|id| RecordKey::parse(id).ok());
         let FileText { name, text, account, docx } = match (self.text, self.file_id, grant) {
             (Some(text), None, _) => {
                 FileText { name: None, text, account: Account::default(), docx: None }
@@ -139,7 +143,7 @@ impl PutText {
             _ => return Err(Problem::invalid("/text", "either text or file_id is required")),
         };
         caller.check_size(1, text.len() as u64)?;
-        let origin = Origin { remark: self.remark, file: docx };
+        let origin = Origin { remark: self.remark, file: docx, upload };
         Ok(Content { text, origin, file_name: name, account })
     }
 }
@@ -216,7 +220,7 @@ pub fn metadata(object: &mut Object<'_, '_>, name: &str) -> Option<Value> {
 }
 
 /// Whether a stored value is the same when it is read again.
-fn is_readable(value: &Value, levels: usize) -> bool {
+pub(super) fn is_readable(value: &Value, levels: usize) -> bool {
     let is_inside = |inner: &Value| levels > 0 && is_readable(inner, levels - 1);
     match value {
         Value::Object(fields) => fields

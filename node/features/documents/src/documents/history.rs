@@ -80,7 +80,11 @@ pub async fn text_at(
     for link in chain[1..].iter().rev() {
         let Some(undo) = link.undo else { continue };
         let splices: Vec<Splice> = content_of(document.id, blobs.json(undo).await)?;
-        text = edit::apply(&text, &splices).ok_or_else(|| internal(()))?;
+        // The edits of an import are not checked against their texts, so they might add up to any length.
+        let fits = |text: &String| {
+            text.len() <= TEXT_CHARS_MAX || Unit::Char.count(text) <= TEXT_CHARS_MAX
+        };
+        text = edit::apply(&text, &splices).filter(fits).ok_or_else(|| internal(()))?;
     }
     Ok(TextAt { text, written_at: wanted.created_at, memory })
 }

@@ -53,7 +53,7 @@ pub fn ended(job: &Job) -> impl Iterator<Item = (u32, u32, Ended)> {
 
 /// Reads the blobs of one job.
 #[derive(Debug, Clone)]
-pub(super) struct Reader {
+pub struct Reader {
     app: App,
     group: GroupId,
     tenant: TenantId,
@@ -62,7 +62,7 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(app: &App, group: GroupId, tenant: TenantId, job: &Job) -> Self {
+    pub fn new(app: &App, group: GroupId, tenant: TenantId, job: &Job) -> Self {
         let own = || {
             let map = app.system.host.map().borrow().clone()?;
             let (name, _) = map.models.find(job.lifecycle.spec.model?)?;
@@ -77,7 +77,7 @@ impl Reader {
     }
 
     /// The records of a task.
-    pub(super) async fn records(&self, ended: Ended) -> Result<Bytes, BlobError> {
+    pub async fn records(&self, ended: Ended) -> Result<Bytes, BlobError> {
         let (input, attempt, why) = match ended {
             Ended::Done(output) => return self.blob(output).await,
             Ended::Failed { input, attempt, why } => (input, attempt, why),

@@ -34,8 +34,8 @@ use crate::uploads::Uploads;
 /// Largest file whose size is not announced.
 const UNSIZED_BYTES_MAX: u64 = 64 << 20;
 /// Largest file.
-const BYTES_MAX: u64 = 1 << 30;
-const NAME_CHARACTERS_MAX: usize = 255;
+pub(super) const BYTES_MAX: u64 = 1 << 30;
+pub(super) const NAME_CHARACTERS_MAX: usize = 255;
 const LOOKUPS_AT_ONCE: usize = 16;
 /// Most parts of earlier files that one upload shares, because their hashes go into the log.
 const SHARED_PARTS_MAX: usize = 2_000;

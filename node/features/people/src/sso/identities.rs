@@ -34,10 +34,10 @@ const WITHOUT_USER: &str = "sso";
 /// Leads from a person to a user. It is stale unless that user has the person's identity: the user may be deleted, and
 /// a later one may have its name.
 #[derive(Debug, Serialize, Deserialize)]
-struct Link {
+pub(crate) struct Link {
     /// A keyed digest of tenant, issuer and subject.
     digest: RecordKey,
-    user: RecordKey,
+    pub(crate) user: RecordKey,
 }
 
 impl Collection for Link {
@@ -48,6 +48,21 @@ impl Collection for Link {
     fn key(&self) -> RecordKey {
         self.digest.clone()
     }
+}
+
+fn digest_of(app: &App, tenant: TenantId, identity: &Identity) -> Result<RecordKey, Problem> {
+    let tenant = tenant.0.to_be_bytes();
+    let parts = [&tenant[..], identity.issuer.as_bytes(), identity.subject.as_bytes()];
+    Ok(RecordKey::of_id(app.digest("sso identity", &parts)?))
+}
+
+/// Lets the person of an imported user find that user.
+pub(crate) fn link(
+    arrival: &mut web::portable::Arrival<'_>,
+    identity: &Identity,
+    user: RecordKey,
+) -> Result<(), Problem> {
+    arrival.derive(&Link { digest: digest_of(arrival.app, arrival.tenant, identity)?, user })
 }
 
 /// The records of a person, with the versions that were read.
@@ -112,9 +127,7 @@ impl Account {
     async fn find(app: &App, of: &TenantProvider, person: &Person) -> Result<Self, Problem> {
         let identity =
             Identity { issuer: of.provider.issuer.clone(), subject: person.subject.clone() };
-        let tenant = of.tenant.0.to_be_bytes();
-        let parts = [&tenant[..], identity.issuer.as_bytes(), identity.subject.as_bytes()];
-        let digest = RecordKey::of_id(app.digest("sso identity", &parts)?);
+        let digest = digest_of(app, of.tenant, &identity)?;
         let Some((link, link_version)) = app.find::<Link>(of.tenant, digest.clone()).await? else {
             return Ok(Self { identity, digest, link_version: 0, user: None });
         };

@@ -1,0 +1,123 @@
+//! Checks the documents and versions of an import as the routes check those of a request.
+
+use formats::TITLE_CHARS_MAX;
+use protocol::Digest;
+use protocol::documents::DocumentRole::Owner;
+use protocol::documents::{
+    Access, Document, EXTERNAL_ID_CHARS_MAX, ExternalId, FILES_KEPT, GRANTS_MAX, KeptFile,
+    SourceUpload, Splice, TEXT_CHARS_MAX, UPLOAD_KEPT_MS, Unit, VERSIONS_KEPT, Version,
+    WHOLE_TEXT_EVERY,
+};
+use protocol::id::FileId;
+use protocol::records::RecordKey;
+use serde_json::Value;
+use web::error::Problem;
+use web::portable::{Arrival, Kind, invalid, is_line, is_short, is_within, require};
+
+use super::NUMBER_MAX;
+use super::fields::{
+    AUTHOR_CHARS_MAX, COMMENT_CHARS_MAX, METADATA_BYTES_MAX, METADATA_LEVELS_MAX, is_readable,
+};
+
+/// Longest name of a file, and longest actor of an audit record.
+const NAME_CHARS_MAX: usize = 255;
+
+pub(crate) fn kinds() -> Vec<Kind> {
+    let documents = Kind::new(check_document)
+        .owned(|document: &Document, user| document.access.granted(user) == Some(Owner));
+    vec![documents, Kind::new(check_version), Kind::new(check_source)]
+}
+
+fn check_document(document: &mut Document, arrival: &mut Arrival<'_>) -> Result<(), Problem> {
+    // Transactions that must fail rely on the absence of the id 0.
+    require(document.id.0 != 0, "id")?;
+    require(is_line(document.title.as_deref(), TITLE_CHARS_MAX), "title")?;
+    let external_id = document.external_id.as_deref();
+    require(external_id != Some("") && is_line(external_id, EXTERNAL_ID_CHARS_MAX), "external_id")?;
+    require((1..NUMBER_MAX).contains(&document.version), "version")?;
+    require(is_within(document.created_at, 0), "created_at")?;
+    require(is_within(document.updated_at, 0), "updated_at")?;
+    require(are_valid_files(&document.files, document.version), "files")?;
+    require(is_valid_access(&document.access), "access")?;
+    arrival.check_size(document.text.blob.bytes)?;
+    if let Some(record) = document.external_record() {
+        arrival.derive(&ExternalId { key: record.key, document: document.id })?;
+    }
+    let document = document.clone();
+    arrival.content(move |place, content| check_content(&document, place, content));
+    Ok(())
+}
+
+fn are_valid_files(files: &[KeptFile], version: u64) -> bool {
+    let is_valid = |kept: &KeptFile| {
+        (1..=version).contains(&kept.version) && is_short(kept.file.name.as_deref(), NAME_CHARS_MAX)
+    };
+    files.len() <= FILES_KEPT
+        && files.iter().all(is_valid)
+        && files.is_sorted_by(|earlier, later| earlier.version < later.version)
+}
+
+fn is_valid_access(Access { grants, changes, .. }: &Access) -> bool {
+    let is_first = |place: usize| grants[..place].iter().all(|it| it.user != grants[place].user);
+    grants.len() <= GRANTS_MAX && (0..grants.len()).all(is_first) && *changes < NUMBER_MAX
+}
+
+/// The blobs of a document are its metadata, its text and its files, in this order.
+fn check_content(document: &Document, place: usize, content: &[u8]) -> Result<(), Problem> {
+    let Some(place) = place.checked_sub(usize::from(document.metadata.is_some())) else {
+        return require(is_metadata(content), "metadata");
+    };
+    let sha256 = Digest::of(content).to_string();
+    match place.checked_sub(1) {
+        Some(file) => require(document.files[file].file.sha256 == sha256, "files"),
+        None => {
+            let text = &document.text;
+            require(characters(content)? == text.characters && sha256 == text.sha256, "text")
+        }
+    }
+}
+
+fn is_metadata(content: &[u8]) -> bool {
+    content.len() <= METADATA_BYTES_MAX
+        && serde_json::from_slice::<Value>(content)
+            .is_ok_and(|value| value.is_object() && is_readable(&value, METADATA_LEVELS_MAX))
+}
+
+/// The length of a valid text.
+fn characters(content: &[u8]) -> Result<u64, Problem> {
+    let count = str::from_utf8(content).map(|text| Unit::Char.count(text));
+    let count = count.ok().filter(|&count| count <= TEXT_CHARS_MAX);
+    count.map(|count| count as u64).ok_or_else(|| invalid("text"))
+}
+
+fn check_version(entry: &mut Version, arrival: &mut Arrival<'_>) -> Result<(), Problem> {
+    let version = entry.version;
+    require(version > 0, "version")?;
+    require(is_line(Some(&entry.author), NAME_CHARS_MAX), "author")?;
+    require(is_within(entry.created_at, 0), "created_at")?;
+    require(is_short(entry.remark.comment.as_deref(), COMMENT_CHARS_MAX), "comment")?;
+    require(is_line(entry.remark.author_name.as_deref(), AUTHOR_CHARS_MAX), "author_name")?;
+    require(entry.text.is_some() == version.is_multiple_of(WHOLE_TEXT_EVERY), "text")?;
+    // The deletion of a document would miss any other version.
+    arrival.needs(RecordKey::of_id(entry.document), move |document: &Document| {
+        document.version.checked_sub(version).is_some_and(|age| age < VERSIONS_KEPT)
+    });
+    let has_undo = entry.undo.is_some();
+    arrival.content(move |place, content| match place {
+        0 if has_undo => require(is_undo(content), "undo"),
+        _ => characters(content).map(drop),
+    });
+    Ok(())
+}
+
+fn is_undo(content: &[u8]) -> bool {
+    let Ok(splices) = serde_json::from_slice::<Vec<Splice>>(content) else { return false };
+    let inserted: usize = splices.iter().map(|splice| Unit::Char.count(&splice.text)).sum();
+    inserted <= TEXT_CHARS_MAX
+        && splices.iter().flat_map(|splice| [splice.start, splice.end]).is_sorted()
+}
+
+fn check_source(source: &mut SourceUpload, _: &mut Arrival<'_>) -> Result<(), Problem> {
+    require(FileId::parse(source.file.as_str()).is_ok(), "file")?;
+    require(is_within(source.until, UPLOAD_KEPT_MS), "until")
+}

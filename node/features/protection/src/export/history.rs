@@ -1,0 +1,141 @@
+//! The part of a tenant's export that is only for reading: jobs with their results, usage, the audit, and the records
+//! of past work.
+
+use std::collections::BTreeMap;
+
+use jobs::result_lines::{Reader, ended};
+use protocol::JobId;
+use protocol::audit::RecordQuery;
+use protocol::usage::DaysQuery;
+use serde::Serialize;
+use web::error::{Code, Problem};
+use web::portable::Departure;
+use web::reads::{self, JobRange};
+use web::records::internal;
+
+use super::archive::Archive;
+use super::line::Line;
+use super::source::{Cursor, PAGE, Source, repeated};
+
+/// Collections that describe past work. None of them has a secret.
+const COLLECTIONS: [&str; 4] = ["analyses", "reviews", "schedule_runs", "watch_events"];
+/// A month ends so much earlier or later in the time zone of a tenant.
+const DAY_MS: u64 = 86_400_000;
+
+/// Writes the history, and returns the number of items of each kind.
+pub(super) async fn write(
+    source: &Source,
+    archive: &mut Archive,
+) -> Result<BTreeMap<String, u64>, Problem> {
+    let mut history = History { source, archive, counts: BTreeMap::new() };
+    history.jobs().await?;
+    for collection in COLLECTIONS {
+        history.collection(collection).await?;
+    }
+    history.usage().await?;
+    history.audit().await?;
+    Ok(history.counts)
+}
+
+struct History<'a> {
+    source: &'a Source,
+    archive: &'a mut Archive,
+    counts: BTreeMap<String, u64>,
+}
+
+impl History<'_> {
+    async fn jobs(&mut self) -> Result<(), Problem> {
+        let source = self.source;
+        let tenant = source.tenant();
+        let group = source.app.map()?.shard_of(tenant);
+        let mut range = JobRange { tenant, after: None, limit: PAGE, ascending: true };
+        loop {
+            let page = source.read(|| reads::jobs(range)).await?;
+            let Some(last) = page.last() else { return Ok(()) };
+            range.after = Some(last.id);
+            let shown = page.iter().map(|job| api::jobs::Job::of(job, group)).collect();
+            self.lines("jobs", shown).await?;
+            for job in &page {
+                self.results(job.id).await?;
+            }
+        }
+    }
+
+    async fn results(&mut self, id: JobId) -> Result<(), Problem> {
+        let source = self.source;
+        let tenant = source.tenant();
+        let job = match source.read(|| reads::job(tenant, id)).await {
+            Err(problem) if problem.code() == Code::NotFound => return Ok(()),
+            read => read?,
+        };
+        let reader = Reader::new(&source.app, source.app.map()?.shard_of(tenant), tenant, &job);
+        let tasks: Vec<_> = ended(&job).collect();
+        for (first, end, task) in tasks {
+            let lines = repeated(|| async { Ok(reader.records(task.clone()).await?) }).await?;
+            self.archive.file(&format!("history/results/{id}/{first:012}.jsonl"), &lines).await?;
+            *self.counts.entry("results".to_owned()).or_default() += u64::from(end - first);
+        }
+        Ok(())
+    }
+
+    async fn collection(&mut self, name: &'static str) -> Result<(), Problem> {
+        let mut cursor = Cursor::new(name, None, PAGE);
+        while let Some(page) = cursor.next(self.source).await? {
+            let mut lines = Vec::new();
+            for (id, record) in page {
+                let departure = Departure::as_stored(&record)?;
+                lines.push(Line::new(id, &record, &departure));
+                for blob in departure.blobs {
+                    let content = self.source.blob(blob).await?;
+                    self.archive.file(&format!("history/{name}/{}", blob.digest), &content).await?;
+                }
+            }
+            self.lines(name, lines).await?;
+        }
+        Ok(())
+    }
+
+    async fn usage(&mut self) -> Result<(), Problem> {
+        let source = self.source;
+        let mut month = protocol::Time(source.since.0.saturating_sub(DAY_MS)).month();
+        while month.start() <= self.archive.created_at.plus_ms(DAY_MS) {
+            let query = || DaysQuery { tenant: source.tenant(), month: Some(month), by: None };
+            let report = source.read(|| reads::usage_days(query())).await?;
+            self.lines("usage", api::usage::UsageDays::of(&report, None).data).await?;
+            month = month.next();
+        }
+        Ok(())
+    }
+
+    /// It ends at the head that the first page reports, because the chain of a busy tenant keeps growing.
+    async fn audit(&mut self) -> Result<(), Problem> {
+        let source = self.source;
+        let mut query =
+            RecordQuery { tenant: source.tenant(), after: 0, limit: PAGE, ascending: true };
+        let mut end = u64::MAX;
+        while query.after < end {
+            let page = source.read(|| reads::audit(query)).await?;
+            end = end.min(page.seq);
+            query.after = page.records.last().map_or(end, |last| last.record.seq);
+            let shown = page.records.iter().map(api::audit::Record::of).collect();
+            self.lines("audit", shown).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes a file whose name is the number of earlier items of its kind.
+    async fn lines<T: Serialize>(&mut self, kind: &str, items: Vec<T>) -> Result<(), Problem> {
+        if items.is_empty() {
+            return Ok(());
+        }
+        let count = self.counts.entry(kind.to_owned()).or_default();
+        let path = format!("history/{kind}/{count:012}.jsonl");
+        *count += items.len() as u64;
+        let mut content = Vec::new();
+        for item in items {
+            serde_json::to_writer(&mut content, &item).map_err(internal)?;
+            content.push(b'\n');
+        }
+        self.archive.file(&path, &content).await
+    }
+}
