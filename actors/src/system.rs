@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::join_all;
-use protocol::audit::{Head, Signature};
+use protocol::audit::{Head, Signature, Start};
 use protocol::jobs::NodeInstance;
 use protocol::{GroupId, NodeId};
 use ractor::{Actor, ActorProcessingErr};
@@ -29,6 +29,7 @@ use crate::blobs::Blobs;
 use crate::bounded::BoundedRef;
 use crate::cache::ResultCache;
 use crate::documents::DocumentStore;
+use crate::erasure::{self, Erasure, ErasureDeps};
 use crate::events;
 use crate::extract::Extractor;
 use crate::indexes::{Encoders, Indexes};
@@ -80,6 +81,7 @@ pub struct SystemDeps {
     pub signer: Signer,
     pub backups: Backups,
     pub outbox: Outbox,
+    pub erasure: erasure::Settings,
 }
 
 /// The actors of a node. Clones share the same tree.
@@ -99,6 +101,7 @@ pub struct System {
     pub operators: OperatorKeys,
     pub cluster_stats: ClusterStats,
     pub backups: Backups,
+    pub erasure: Erasure,
     pub outbound: Outbound,
     pub extractor: Extractor,
     signer: Signer,
@@ -130,6 +133,7 @@ impl System {
         let key_cache = KeyCache::new(me);
         key_cache.start(deps.router.clone());
         let indexes = deps.start_indexes();
+        let erasure = deps.erasure(&indexes);
         let (fail, failed) = watch::channel(false);
         let start = tree::Start {
             host: Arc::clone(&deps.host),
@@ -159,6 +163,7 @@ impl System {
             operators,
             cluster_stats,
             backups: deps.backups,
+            erasure,
             outbound: deps.outbox.outbound,
             extractor,
             signer: deps.signer,
@@ -198,6 +203,7 @@ impl System {
         self.key_cache.set_transport(Arc::clone(transport));
         self.backups.set_transport(Arc::clone(transport));
         self.models.start(transport);
+        self.erasure.start(Arc::clone(transport));
         tokio::spawn(peer_heartbeat::heartbeat_new_peers(
             Arc::clone(&self.host),
             Arc::clone(transport),
@@ -224,8 +230,13 @@ impl System {
         self.host.transfer_all_leaderships(|node| peer_health.is_up(node), TRANSFER_TIMEOUT).await
     }
 
-    /// Signatures of the head of an audit chain, from replicas that have it in their own state.
-    pub async fn signatures(&self, group: GroupId, head: &Head) -> Vec<Signature> {
+    /// Signatures of the ends of an audit chain, from replicas that have them in their own state.
+    pub async fn signatures(
+        &self,
+        group: GroupId,
+        head: &Head,
+        start: Option<Start>,
+    ) -> Vec<Signature> {
         let map = self.host.map().borrow().clone();
         let placement = map.as_ref().and_then(|map| map.groups.get(&group));
         let nodes: BTreeSet<NodeId> =
@@ -233,8 +244,10 @@ impl System {
         let me = self.host.node();
         let asked = nodes.into_iter().map(|node| async move {
             match self.transport.get().filter(|_| node != me) {
-                Some(transport) => audit::request_signature(transport, node, group, head).await,
-                None if node == me => self.signer.sign(&self.host, group, head).await,
+                Some(transport) => {
+                    audit::request_signature(transport, node, group, head, start).await
+                }
+                None if node == me => self.signer.sign(&self.host, group, head, start).await,
                 None => None,
             }
         });
@@ -272,6 +285,18 @@ impl SystemDeps {
         let host = Arc::clone(&self.host);
         let dir = self.index_dir.clone();
         Indexes::start(host, self.router.clone(), self.blobs.clone(), encoders, dir)
+    }
+
+    fn erasure(&self, indexes: &Arc<Indexes>) -> Erasure {
+        Erasure::new(ErasureDeps {
+            host: Arc::clone(&self.host),
+            router: self.router.clone(),
+            blobs: self.blobs.clone(),
+            indexes: Arc::clone(indexes),
+            cache: self.cache.clone(),
+            signer: self.signer.clone(),
+            settings: self.erasure.clone(),
+        })
     }
 
     fn for_shards(&self, key_cache: &KeyCache, indexes: &Arc<Indexes>) -> ShardDeps {

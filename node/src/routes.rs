@@ -10,6 +10,7 @@ use jobs::uploads::Uploads;
 use jobs::{Reports, TaskTotals};
 use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
+use web::portable::Kinds;
 use web::{context, docs, health, openapi, records};
 
 #[cfg(test)]
@@ -30,12 +31,27 @@ pub(crate) fn features(config: &Config, data: &Path) -> Result<Extensions, Strin
     features.insert(Arc::new(Reports::default()));
     features.insert(Arc::new(people::Settings::of(config)));
     features.insert(Arc::new(people::ProviderCalls::default()));
+    features.insert(Arc::new(portable()));
     let gate = people::Gate::start();
     features.insert(Arc::new(gate.map_err(|error| format!("no thread for passwords: {error}"))?));
     if let Some(model) = LanguageModel::of(&config.answers)? {
         features.insert(Arc::new(model));
     }
     Ok(features)
+}
+
+/// The collections that move with a tenant. The rules of collections come last, so that no retention deletes a
+/// document whose versions are still arriving.
+fn portable() -> Kinds {
+    let all = [
+        accounts::portable(),
+        people::portable(),
+        documents::portable(),
+        jobs::portable(),
+        pages::portable(),
+        protection::portable(),
+    ];
+    Kinds(all.into_iter().flatten().collect())
 }
 
 fn table() -> OpenApiRouter<App> {
@@ -50,5 +66,6 @@ fn table() -> OpenApiRouter<App> {
         .merge(documents::routes())
         .merge(pages::routes())
         .merge(analyses::routes())
+        .merge(protection::routes())
         .merge(compat::routes())
 }

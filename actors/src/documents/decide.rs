@@ -5,10 +5,9 @@ use api::documents::{BatchResult, RedlineResult, StoredDocument, WriteStatus};
 use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::codec::CodecError;
-use protocol::documents::search::Vectors;
 use protocol::documents::{
     Access, Action, Change, Denial, Document, NewDocument, OnRefusal, Place, Redline,
-    VERSIONS_KEPT, Version, WHOLE_TEXT_EVERY,
+    WHOLE_TEXT_EVERY,
 };
 use protocol::id::DocumentId;
 use protocol::people::Member;
@@ -75,6 +74,14 @@ pub struct Changed {
 }
 
 impl Changed {
+    /// The documents whose content the result has: a title, metadata or the text of a dry run.
+    #[must_use]
+    pub fn quoted(&self) -> Vec<String> {
+        let dry_runs = self.redlines.iter().filter(|redline| redline.diff.is_some());
+        let documents = self.documents.iter().map(|document| &document.id);
+        documents.chain(dry_runs.map(|redline| &redline.id)).cloned().collect()
+    }
+
     /// Whether every document of a creation existed before.
     #[must_use]
     pub fn has_created_nothing(&self) -> bool {
@@ -100,7 +107,7 @@ impl Decision {
     fn check_size(&self) -> Result<(), Failure> {
         let bytes = self.writes.iter().map(|write| match write {
             Write::Put { content, .. } => content.body.len() as u64,
-            Write::Delete(_) | Write::Send(_) | Write::Publish(_) => 0,
+            Write::Delete(_) | Write::Send(_) | Write::Publish(_) | Write::Backdate(..) => 0,
         });
         match bytes.sum() {
             ..=RECORD_BYTES_MAX => Ok(()),
@@ -216,12 +223,7 @@ impl Decider<'_> {
                 if let Some(document) =
                     self.require(id, if_version, Action::Delete, &mut decision)?
                 {
-                    let kept = (1..=document.version).rev().take(VERSIONS_KEPT as usize);
-                    let own =
-                        [Document::record(id), Vectors::record(id, 0), Vectors::record(id, 1)];
-                    let all = kept.map(|version| Version::record(id, version)).chain(own);
-                    let all = all.chain(document.external_record());
-                    decision.writes = all.map(Write::Delete).collect();
+                    decision.writes = document.records().map(Write::Delete).collect();
                 }
             }
             Change::Redline { documents, unit, base, on_refusal, remark, is_dry_run } => {

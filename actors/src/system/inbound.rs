@@ -13,9 +13,10 @@ use raft::NodeHost;
 use tracing::{debug, error};
 
 use super::System;
-use crate::audit::{KIND_SIGN, Signer};
+use crate::audit::{KIND_SIGN, KIND_SIGN_FROM, Signer};
 use crate::backup::{Backups, KIND_BACKUP};
 use crate::cache::{KIND_CACHE, ResultCache};
+use crate::erasure::{Erasure, KIND_ERASURE};
 use crate::jobs::backlog::KIND_BACKLOG;
 use crate::jobs::workers::{KIND_DISK_FULL, KIND_LOAD};
 use crate::jobs::{WorkerLoad, Workers};
@@ -39,6 +40,7 @@ pub struct PeerRequestHandler {
     key_cache: KeyCache,
     cluster_stats: ClusterStats,
     backups: Backups,
+    erasure: Erasure,
     signer: Signer,
     host: Arc<NodeHost>,
 }
@@ -56,6 +58,7 @@ impl PeerRequestHandler {
             key_cache: system.key_cache.clone(),
             cluster_stats: system.cluster_stats.clone(),
             backups: system.backups.clone(),
+            erasure: system.erasure.clone(),
             signer: system.signer.clone(),
             host: Arc::clone(&system.host),
         }
@@ -113,7 +116,14 @@ impl Inbound for PeerRequestHandler {
                 KIND_SIGN => match codec::decode(&envelope.payload) {
                     Ok(head) => {
                         let group = GroupId(envelope.shard);
-                        reply(&handler.signer.sign(&handler.host, group, &head).await)
+                        reply(&handler.signer.sign(&handler.host, group, &head, None).await)
+                    }
+                    Err(_) => ReplyFrame::Internal,
+                },
+                KIND_SIGN_FROM => match codec::decode(&envelope.payload) {
+                    Ok((head, start)) => {
+                        let group = GroupId(envelope.shard);
+                        reply(&handler.signer.sign(&handler.host, group, &head, Some(start)).await)
                     }
                     Err(_) => ReplyFrame::Internal,
                 },
@@ -125,6 +135,10 @@ impl Inbound for PeerRequestHandler {
                     Err(_) => ReplyFrame::Internal,
                 },
                 KIND_BACKUP => match handler.backups.serve(&envelope.payload) {
+                    Some(answer) => ReplyFrame::Ok(Bytes::from(answer)),
+                    None => ReplyFrame::Internal,
+                },
+                KIND_ERASURE => match handler.erasure.serve(&envelope.payload).await {
                     Some(answer) => ReplyFrame::Ok(Bytes::from(answer)),
                     None => ReplyFrame::Internal,
                 },

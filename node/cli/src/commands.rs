@@ -5,9 +5,10 @@ use futures::future::LocalBoxFuture;
 
 use crate::failure::Failure;
 use crate::{
-    Context, analysis, anonymize, audit, dataset, documents, extract, feedback, file, init, job,
-    key, limits, mbom, mcp, model, operator_key, outbox, password, plan, proxy, quarantine, role,
-    scan, schedule, search, session, sso, tenant, usage, user, watch, webhook,
+    Context, analysis, anonymize, audit, collection, dataset, documents, erasure, extract,
+    feedback, file, init, job, key, limits, mbom, mcp, model, operator_key, outbox, password, plan,
+    proxy, quarantine, role, scan, schedule, search, session, sso, tenant, usage, user, watch,
+    webhook,
 };
 
 // A doc comment here would replace the description of the binary.
@@ -47,6 +48,12 @@ pub enum Command {
     /// Manage webhooks and their deliveries
     #[command(subcommand)]
     Webhook(webhook::Command),
+    /// Set the retention and the legal hold of collections of documents
+    #[command(subcommand)]
+    Collection(collection::Command),
+    /// Erase documents or a user from all nodes, with a certificate
+    #[command(subcommand)]
+    Erasure(erasure::Command),
     /// Manage the catalogue of data sets
     #[command(subcommand)]
     Dataset(dataset::Command),
@@ -132,6 +139,8 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Schedule(command) => schedule::run(command, context).await,
         Command::Watch(command) => watch::run(command, context).await,
         Command::Webhook(command) => webhook::run(command, context).await,
+        Command::Collection(command) => collection::run(command, context).await,
+        Command::Erasure(command) => erasure::run(command, context).await,
         Command::Dataset(command) => dataset::run(command, context).await,
         Command::Documents(command) => documents::run(command, context).await,
         Command::Search(command) => search::run(command, context).await,
@@ -139,7 +148,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Mbom(command) => mbom::run(command, context).await,
         Command::Mcp => mcp::run(context).await,
         Command::Proxy(args) => proxy::run(args, context).await,
-        Command::Tenant(command) => tenant::run(command, &context.for_operator()).await,
+        Command::Tenant(command) => tenant::run(command, context).await,
         Command::User(command) => user::run(command, context).await,
         Command::Role(command) => role::run(command, context).await,
         Command::Login(args) => session::login(args, context).await,

@@ -141,6 +141,11 @@ impl Context {
         }
     }
 
+    /// The tenant that `--tenant` names.
+    pub fn tenant(&self) -> Option<&str> {
+        self.global.tenant.as_deref()
+    }
+
     /// A relay with the key of the caller.
     pub fn relay(&self) -> Result<Relay, Failure> {
         Ok(Relay::new(&self.nodes(), self.credential()?, &self.tls()?)?)

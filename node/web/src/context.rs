@@ -5,7 +5,6 @@
 //! problem+json, even if the framework made it, unless it is a [`ProtocolError`]. Caches may store a response only if
 //! its handler says so.
 
-use crate::telemetry::ACCESS_TARGET;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -29,6 +28,8 @@ use protocol::audit::{Call, CallWithResponse, RequestInfo};
 use protocol::id::base62_of_u128;
 use protocol::versions::ProtocolRange;
 use protocol::{Digest, KeyId, TenantId};
+use telemetry::ACCESS_TARGET;
+use telemetry::traces::RequestSpan;
 use tracing::{Level, enabled, error, info};
 
 use crate::error::{Code, InLog, Problem};
@@ -38,8 +39,6 @@ use crate::headers::{self, IDEMPOTENCY_KEY, SKEP_NODE, TRACEPARENT, Trace, X_REQ
 use crate::metrics::Metrics;
 use crate::served::{IDEMPOTENT_REPLAYED, NotInLog, PlacementReasons, Served};
 use crate::status::Status;
-use crate::telemetry;
-use crate::telemetry::traces::RequestSpan;
 
 /// Route label of requests that match no route; the raw path is never a label.
 const UNMATCHED: &str = "unmatched";
@@ -232,7 +231,12 @@ async fn around(
     let answer = if let Some(preflight) = page_access.preflight(&request) {
         Ok(preflight)
     } else {
-        AssertUnwindSafe(RequestSpan::run(span.as_ref(), next.run(request))).catch_unwind().await
+        AssertUnwindSafe(RequestSpan::run(
+            span.as_ref(),
+            actors::blobs::operation(next.run(request)),
+        ))
+        .catch_unwind()
+        .await
     };
     drop(active);
     let response = answer.unwrap_or_else(|_panic| {
@@ -281,7 +285,7 @@ impl Line {
         let path = request.uri().path_and_query().map_or("", |path| path.as_str());
         Self {
             method: printable_text(request.method().as_str()),
-            path: secrets::masked(path),
+            path: secrets::masked_target(path),
             idempotent: request.headers().contains_key(IDEMPOTENCY_KEY),
         }
     }

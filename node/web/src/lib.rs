@@ -27,6 +27,7 @@ pub mod metrics;
 pub mod model_choice;
 pub mod openapi;
 pub mod optimistic;
+pub mod portable;
 pub mod query;
 pub mod quoted;
 pub mod reads;
@@ -38,7 +39,7 @@ pub mod rights;
 pub mod served;
 pub mod signed;
 pub mod status;
-pub mod telemetry;
+pub mod sweep;
 
 #[cfg(test)]
 mod tests;

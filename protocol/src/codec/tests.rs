@@ -270,6 +270,8 @@ fn golden_bytes_stay() {
         }),
     ];
     let commands = commands.into_iter().chain(commands_of_people(tenant, first_key));
+    let erased = crate::idempotency::OutcomeId { key: digest, at: Time(5) };
+    let commands = commands.chain([Command::EraseOutcomes(vec![erased])]);
     let written: Vec<String> =
         commands.map(|command| hex(&encode(&entry(command)).unwrap())).collect();
     let golden: Vec<&str> = include_str!("golden.txt").lines().collect();
@@ -351,4 +353,32 @@ fn transaction(blob: Blob, billing: BillingContext) -> records::Transaction {
         admission: records::Admission::Request { billing, units: 2 },
         writes: vec![records::Write::Put { id, content, timer, records_max: 5 }, send],
     }
+}
+
+#[test]
+fn the_writes_of_retention_and_import_keep_their_bytes() {
+    let action = records::timers::Action::DropOldAudit { days: 30 };
+    assert_eq!(hex(&encode_part(&action).unwrap()), "071e");
+    let version = records::RecordVersion { version: 1, created_at: Time(2), updated_at: Time(3) };
+    let write = records::Write::Backdate(records::RecordId::default(), version);
+    assert_eq!(hex(&encode_part(&write).unwrap()), "040000010203");
+}
+
+#[test]
+fn the_rotation_of_certificates_keeps_its_bytes() {
+    use crate::trust::{Authority, Command, Progress, Rotation, Step};
+    let bytes = |command| hex(&encode_part(&nodes::Command::Trust(command)).unwrap());
+    let authority = Authority { certificate: vec![1], key: vec![2] };
+    assert_eq!(bytes(Command::Begin(authority.clone())), "180001010102");
+    let node = NodeId(5);
+    let pin = Digest([0xab; 32]);
+    let step = Step::Retire;
+    let report = Command::Report { node, authority: pin, step, pin };
+    assert_eq!(bytes(report), format!("180105{pin}03{pin}"));
+    let started_at = Time(7);
+    let pins = [(node, pin)].into();
+    let running = Progress { started_at, authority, step, pins, done: [node].into() };
+    let rows =
+        [Rotation::Running(running), Rotation::Completed { started_at, completed_at: Time(8) }];
+    assert_eq!(hex(&encode_part(&rows).unwrap()), format!("000701010102030105{pin}0105010708"));
 }

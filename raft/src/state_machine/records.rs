@@ -20,6 +20,7 @@ use super::paged::Paged;
 use super::stored_bytes::{self, Place};
 use super::{StateMachine, admission, jobs, webhooks};
 
+mod holds;
 mod journal;
 
 /// Collection, index entry, and the key of a record that has this entry.
@@ -136,7 +137,7 @@ impl Tables {
                     sizes.insert(id, stored_bytes::of_record(content))
                 }
                 Write::Delete(id) => sizes.insert(id, 0),
-                Write::Send(_) | Write::Publish(_) => None,
+                Write::Send(_) | Write::Publish(_) | Write::Backdate(..) => None,
             };
         }
         let before =
@@ -161,6 +162,17 @@ impl Tables {
         self.journal.note(tenant, &id);
         self.records.insert((tenant, id), Record { version, created_at, updated_at: now, content });
         RecordVersion { version, created_at, updated_at: now }
+    }
+
+    /// Later writes to the collection get higher versions than this one.
+    fn backdate(&mut self, tenant: TenantId, id: RecordId, to: RecordVersion) {
+        let mut counters = self.counters(tenant, &id);
+        let Some(record) = self.records.get_mut(&(tenant, id.clone())) else { return };
+        record.version = to.version;
+        record.created_at = to.created_at;
+        record.updated_at = to.updated_at;
+        counters.version = counters.version.max(to.version);
+        self.collections.insert((tenant, id.collection), counters);
     }
 
     fn delete(&mut self, tenant: TenantId, id: &RecordId) -> Option<Record> {
@@ -197,6 +209,7 @@ pub(super) fn transact(
     for (id, check) in &checks {
         machine.records.check(tenant, id, *check)?;
     }
+    machine.records.check_holds(tenant, &writes)?;
     machine.records.check_room(tenant, &writes)?;
     if writes.iter().any(|write| matches!(write, Write::Send(_))) {
         machine.outbox.check_room(tenant)?;
@@ -219,6 +232,7 @@ pub(super) fn transact(
                 machine.timers.set(tenant, TimerId::Record(id.clone()), timer);
                 versions.push(machine.records.put(tenant, id, content, now.time));
             }
+            Write::Backdate(id, to) => machine.records.backdate(tenant, id, to),
             Write::Send(message) => machine.outbox.send(tenant, message, now.time),
             Write::Publish(event) => webhooks::publish(machine, tenant, &event),
             Write::Delete(id) => {

@@ -191,6 +191,7 @@ impl Route {
         let method = self.operation.method.as_str();
         ["POST", "PUT", "PATCH"].contains(&method)
             && self.operation.path != UPLOAD
+            && self.operation.path != "/v1/tenants/{id}/import"
             && !self.operation.path.starts_with(FORM)
     }
 
@@ -229,6 +230,8 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         ("POST", "/admin/v1/init") => Guard::Init,
         (_, path) if path.starts_with("/admin/v1/") => Guard::Operator,
         (_, path) if OPERATORS.iter().any(|own| path.starts_with(own)) => Guard::Operator,
+        ("PUT", "/v1/audit/retention") => Guard::Tenant(Some("keys:write")),
+        (_, "/v1/export") => Guard::Tenant(None),
         (_, path) if path.starts_with("/v1/audit") => Guard::Tenant(Some("audit:read")),
         (_, path) if path.starts_with("/v1/limits") => Guard::Tenant(None),
         (_, "/apfa/health" | "/apfa/metrics" | "/apfa/agents/status") => Guard::Open,
@@ -283,6 +286,11 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         (_, "/v1/queue" | "/v1/outbox") => Guard::Tenant(Some("jobs:read")),
         ("GET", path) if path.starts_with("/v1/jobs") => Guard::Tenant(Some("jobs:read")),
         (_, path) if path.starts_with("/v1/jobs") => Guard::Tenant(Some("jobs:write")),
+        ("POST", "/v1/erasures") => Guard::Tenant(Some("jobs:write")),
+        ("PUT", "/v1/collections/{name}") => Guard::Tenant(Some("keys:write")),
+        (_, path) if path.starts_with("/v1/erasures") || path.starts_with("/v1/collections") => {
+            Guard::Tenant(Some("jobs:read"))
+        }
         ("GET", path) if path.starts_with("/v1/datasets") => Guard::Tenant(Some("jobs:read")),
         (_, path) if path.starts_with("/v1/datasets") => Guard::Tenant(Some("jobs:write")),
         ("GET", path) if path.starts_with("/v1/uploads") => Guard::Tenant(Some("jobs:read")),

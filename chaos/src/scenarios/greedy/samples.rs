@@ -6,7 +6,7 @@
 use serde_json::{Value, json};
 
 /// The resources that the tenant creates first: the name of its id, and the route.
-pub(super) const FIXTURES: [(&str, &str); 10] = [
+pub(super) const FIXTURES: [(&str, &str); 12] = [
     ("documents", "POST /v1/documents"),
     ("jobs", "POST /v1/jobs"),
     ("crawl", "POST /v1/crawls"),
@@ -17,6 +17,8 @@ pub(super) const FIXTURES: [(&str, &str); 10] = [
     ("analyses", "POST /v1/analyses"),
     ("users", "PUT /v1/users/{name}"),
     ("datasets", "PUT /v1/datasets/{name}"),
+    ("collections", "PUT /v1/collections/{name}"),
+    ("erasures", "POST /v1/erasures"),
 ];
 
 /// `None` for a route without a sample. It gets `{}`, and fails the scenario unless that is valid.
@@ -109,6 +111,9 @@ pub(super) fn sample(route: &str) -> Option<Value> {
             json!({"current_password": "A password…", "password": "A password…"})
         }
         "PUT /v1/roles/{name}" => json!({"scopes": ["scan"]}),
+        "PUT /v1/collections/{name}" => json!({"retention_days": 3650}),
+        "POST /v1/erasures" => json!({"user": "former"}),
+        "PUT /v1/audit/retention" => json!({"retention_days": 400}),
         "PUT /v1/datasets/{name}" => json!({"description": "Leases…"}),
         _ => return None,
     })

@@ -34,6 +34,7 @@ use web::query::NoQuery;
 use web::quoted::Quoted;
 use web::records::internal;
 use web::replies::{Keeper, Once, Step};
+use web::sweep::Sweep;
 
 use self::events::AnswerEventData;
 use crate::search::{Retrieved, Search, question, tags};
@@ -63,6 +64,16 @@ pub fn routes() -> OpenApiRouter<App> {
         .routes(routes!(create))
         .merge(conversations::routes())
         .merge(feedback::routes())
+}
+
+/// Removes the turns that quote a deleted document, and the conversations and feedback of an erased user.
+pub async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
+    conversations::sweep(sweep).await?;
+    feedback::sweep(sweep).await
+}
+
+pub(crate) fn portable() -> [web::portable::Kind; 2] {
+    [conversations::portable::kind(), feedback::portable()]
 }
 
 /// A question, and where its answer is looked for.
@@ -162,6 +173,8 @@ fn streamed(draft: Draft, keeper: Keeper, place: StreamPermit) -> Response {
         drop((sender.unbounded_send(AnswerEventData::Done(answer)), place));
         None
     };
+    // The body is read after the handler has returned, and stores a turn and a kept response.
+    let write = actors::blobs::operation(write);
     let events = events.enumerate().map(|(number, data)| data.render(number as u64 + 1));
     let events = stream::select(stream::once(write), events).filter_map(std::future::ready);
     event_stream::of(Body::from_stream(events.map(Ok::<_, Infallible>)))
@@ -304,11 +317,8 @@ impl Draft {
     }
 
     /// The documents that an answer cites. A sentence of a language model that has no citation may stem from anything
-    /// in its prompt. API keys see all documents, so their answers need no list.
+    /// in its prompt.
     fn quoted_by(&self, answer: &CitedAnswer) -> Quoted {
-        if self.viewpoint.user().is_none() {
-            return Quoted::default();
-        }
         if answer.unsupported.is_empty() {
             return Quoted(answer.citations.iter().map(|it| it.document_id.clone()).collect());
         }

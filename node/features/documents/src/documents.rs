@@ -34,6 +34,7 @@ mod fields;
 mod granted;
 pub mod history;
 mod list;
+pub(crate) mod portable;
 pub mod redline;
 mod store;
 mod write;

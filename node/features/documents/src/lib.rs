@@ -17,3 +17,8 @@ pub use documents::{
 pub fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new().merge(documents::routes()).merge(search::routes()).merge(answers::routes())
 }
+
+/// The collections of this crate that move with a tenant.
+pub fn portable() -> Vec<web::portable::Kind> {
+    documents::portable::kinds().into_iter().chain(answers::portable()).collect()
+}

@@ -28,3 +28,8 @@ pub fn routes() -> OpenApiRouter<App> {
         .merge(datasets::routes())
         .merge(schedules::routes())
 }
+
+/// The collections of this crate that move with a tenant.
+pub fn portable() -> Vec<web::portable::Kind> {
+    vec![uploads::portable::kind(), datasets::portable(), schedules::portable::kind()]
+}

@@ -36,6 +36,7 @@ mod announce;
 mod changes;
 mod content;
 mod file;
+pub(crate) mod portable;
 mod read;
 mod spool;
 

@@ -9,11 +9,11 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use protocol::Time;
 use protocol::jobs::Blob;
 use protocol::people::UserId;
 use protocol::records::timers::Timer;
-use protocol::records::{Collection, IndexEntry, RecordId, RecordKey};
+use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Write};
+use protocol::{TenantId, Time};
 use serde::{Deserialize, Serialize};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -27,7 +27,12 @@ use web::openapi::ProblemResponse;
 use web::optimistic::{contended, replacing};
 use web::query::{NoQuery, Segments};
 use web::quoted::Quoted;
+use web::records::internal;
+use web::sweep::{Sweep, deletion_of};
 
+use super::feedback;
+
+pub(super) mod portable;
 mod threads;
 
 pub use threads::Thread;
@@ -74,6 +79,11 @@ pub struct Turn {
 }
 
 impl Turn {
+    /// The documents that the answer quotes. Earlier releases name them in `quoted` only for users.
+    fn documents(&self) -> impl Iterator<Item = &String> {
+        self.quoted.0.iter().chain(self.citations.iter().map(|citation| &citation.document_id))
+    }
+
     pub(super) fn shown(self) -> ConversationTurn {
         ConversationTurn { question: self.question, answer: self.answer }
     }
@@ -116,10 +126,10 @@ fn of_owner(user: Option<&UserId>) -> IndexEntry {
 
 /// The documents that some turns quote.
 pub(super) fn quoted_in(turns: &[Turn]) -> Quoted {
-    Quoted(turns.iter().flat_map(|turn| &turn.quoted.0).cloned().collect())
+    Quoted(turns.iter().flat_map(Turn::documents).cloned().collect())
 }
 
-/// The turns that quote no hidden document; `None` if the caller has no such conversation.
+/// The turns that quote no deleted or hidden document; `None` if the caller has no such conversation.
 pub(super) async fn visible(
     app: &App,
     viewpoint: &Viewpoint,
@@ -127,7 +137,7 @@ pub(super) async fn visible(
 ) -> Result<Option<Vec<Turn>>, Problem> {
     let key = key_of(viewpoint.user_id().as_ref(), name);
     let Some((conversation, _)) = app.find(viewpoint.tenant, key).await? else { return Ok(None) };
-    let turns = turns_of(app, viewpoint, &conversation).await?;
+    let turns = turns_of(app, viewpoint.tenant, &conversation).await?;
     shown_to(app, viewpoint, turns).await.map(Some)
 }
 
@@ -137,17 +147,17 @@ async fn shown_to(
     mut turns: Vec<Turn>,
 ) -> Result<Vec<Turn>, Problem> {
     let hidden = viewpoint.hidden(app, quoted_in(&turns)).await?;
-    turns.retain(|turn| turn.quoted.0.is_disjoint(&hidden.0));
+    turns.retain(|turn| !turn.documents().any(|id| hidden.0.contains(id)));
     Ok(turns)
 }
 
 /// All turns of a conversation. With lost turns, it begins again.
 async fn turns_of(
     app: &App,
-    viewpoint: &Viewpoint,
+    tenant: TenantId,
     conversation: &Conversation,
 ) -> Result<Vec<Turn>, Problem> {
-    let stored = app.system.blobs.of(viewpoint.tenant).json(conversation.turns).await;
+    let stored = app.system.blobs.of(tenant).json(conversation.turns).await;
     Ok(actors::indexes::unless_lost(stored)?.unwrap_or_default())
 }
 
@@ -163,7 +173,7 @@ pub(super) async fn append(
     for _ in 0..ATTEMPTS_MAX {
         let found = app.find::<Conversation>(tenant, key.clone()).await?;
         let mut turns = match &found {
-            Some((stored, _)) => turns_of(app, viewpoint, stored).await?,
+            Some((stored, _)) => turns_of(app, viewpoint.tenant, stored).await?,
             None => Vec::new(),
         };
         let version = found.as_ref().map_or(0, |(_, version)| *version);
@@ -173,14 +183,40 @@ pub(super) async fn append(
         let turns = app.system.blobs.put_json(grant, &kept).await?;
         let until = actors::clock::wall().plus_ms(KEPT_MS);
         let user = viewpoint.user_id();
-        let transaction =
+        let checks = turn.quoted.checks(user.as_ref());
+        let mut transaction =
             replacing(&Conversation { name: name.clone(), user, title, turns, until }, version)?;
+        transaction.checks.extend(checks);
         let proposed = app.propose_transaction(tenant, transaction).await?;
         if !proposed.is_changed() {
             return proposed.written().map(drop);
         }
     }
     Err(contended())
+}
+
+/// Removes the turns that quote a deleted document, with their feedback, and the conversations of an erased user.
+pub(super) async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
+    sweep.rewrite(None, |conversation| swept(sweep, conversation)).await
+}
+
+async fn swept(sweep: &Sweep, conversation: Conversation) -> Result<Vec<Write>, Problem> {
+    if sweep.erases(conversation.user.as_ref()) {
+        return Ok(vec![deletion_of(&conversation)]);
+    }
+    // A turn without an id has no citations, so it may quote any document.
+    let is_gone = |turn: &Turn| {
+        sweep.is_gone(turn.documents()) || (turn.id.is_none() && sweep.erased.is_some())
+    };
+    let turns = turns_of(&sweep.app, sweep.tenant, &conversation).await?;
+    let (gone, kept): (Vec<_>, Vec<_>) = turns.into_iter().partition(is_gone);
+    if gone.is_empty() {
+        return Ok(Vec::new());
+    }
+    let turns = sweep.app.system.blobs.put_json(Grant::of_erasure(sweep.tenant), &kept).await?;
+    let shortened = Write::put(&Conversation { turns, ..conversation }).map_err(internal)?;
+    let feedback = gone.iter().filter_map(|turn| feedback::deletion(turn.id.as_deref()?));
+    Ok(feedback.chain([shortened]).collect())
 }
 
 /// The last ten turns of a conversation

@@ -23,8 +23,10 @@ use web::grants::{Viewpoint, user_entry};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::portable::{Kind, is_short, is_within, require};
 use web::query::{FromQuery, NoQuery, Page, Parameters, Query, Read, Segments, key};
 use web::records::internal;
+use web::sweep::Sweep;
 
 const ONE: &str = "/v1/answers/{id}/feedback";
 /// The ratings by name.
@@ -95,6 +97,15 @@ impl Collection for Feedback {
     }
 }
 
+pub(super) fn portable() -> Kind {
+    let kind = Kind::new(|feedback: &mut Feedback, _| {
+        require(AnswerId::parse(feedback.answer_id.as_str()).is_ok(), "answer_id")?;
+        require(is_short(feedback.comment.as_deref(), COMMENT_CHARS_MAX), "comment")?;
+        require(is_within(feedback.expires_at, KEPT_MS), "expires_at")
+    });
+    kind.owned(|feedback: &Feedback, user| feedback.user.as_ref() == Some(user))
+}
+
 fn by_rating(rating: Rating) -> IndexEntry {
     IndexEntry { index: RecordKey::constant("rating"), value: RecordKey::constant(rating.name()) }
 }
@@ -113,6 +124,19 @@ async fn check_reach(app: &App, viewpoint: &Viewpoint, id: AnswerId) -> Result<(
         return Err(Problem::not_found());
     }
     Ok(())
+}
+
+/// The write that deletes the feedback on an answer, if there is any.
+pub(super) fn deletion(answer: &str) -> Option<Write> {
+    Some(Write::Delete(RecordId::of::<Feedback>(RecordKey::parse(answer).ok()?)))
+}
+
+/// Deletes the feedback of an erased user.
+pub(super) async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
+    if sweep.user().is_none() {
+        return Ok(());
+    }
+    sweep.delete(None, |feedback: &Feedback| sweep.erases(feedback.user.as_ref())).await
 }
 
 /// The rating of an answer, if it has one that the caller sees.

@@ -1,0 +1,37 @@
+//! Erasure, retention, legal holds and the export of a tenant.
+
+use actors::system::SupervisedTask;
+use utoipa_axum::router::OpenApiRouter;
+use web::app::App;
+use web::sweep::Sweeper;
+
+mod collections;
+mod copies;
+mod erasures;
+mod export;
+mod outcomes;
+mod passes;
+mod retention;
+
+pub use export::portable;
+
+/// The routes of this crate.
+pub fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .merge(erasures::routes())
+        .merge(collections::routes())
+        .merge(export::routes())
+}
+
+/// Runs the erasures of the shards that this node owns, until the result is dropped. `facades` sweeps the records of
+/// the crates above this one.
+pub fn start_erasures(app: &App, facades: Sweeper) -> SupervisedTask {
+    let for_task = app.clone();
+    app.system.supervise("erasures", move || erasures::run(for_task.clone(), facades))
+}
+
+/// Like [`start_erasures`], for retention and for the copies of documents that were deleted without an erasure.
+pub fn start_passes(app: &App, facades: Sweeper) -> SupervisedTask {
+    let for_task = app.clone();
+    app.system.supervise("deletions", move || passes::run(for_task.clone(), facades))
+}
