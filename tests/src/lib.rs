@@ -13,6 +13,7 @@ use launch::{Digests, Spec, State};
 
 pub mod certificates;
 pub mod damage;
+pub mod disk;
 pub mod disks;
 pub mod events;
 pub mod host;
@@ -34,6 +35,8 @@ pub struct Options {
     pub settings: Vec<String>,
     /// Additional arguments of node `i`, such as `--peer-dial`.
     pub arguments: Vec<Vec<String>>,
+    /// Variables of every node, as names and values.
+    pub variables: Vec<(String, String)>,
     /// Fixed ports, for tests that need them before the start, such as those with a proxy between nodes.
     pub ports: Option<Vec<Ports>>,
     /// Path of another `skep` binary than that of this build.
@@ -81,7 +84,7 @@ impl Cluster {
         let mount = |i| options.disk_mib.map(|mib| disks::SmallDisk::mount(&inner.data(i), mib));
         let disks = (0..n).filter_map(mount).collect::<Result<_>>()?;
         let mut cluster = Cluster { inner, disks, directory: Some(directory), _turn: turn };
-        cluster.inner.form().await?;
+        cluster.form(&options.variables).await?;
         cluster.inner.ensure_tenant("test").await?;
         Ok(cluster)
     }
@@ -110,8 +113,15 @@ impl Cluster {
             outlive: false,
         })?;
         let mut cluster = Cluster { inner, disks: Vec::new(), directory: Some(home), _turn: turn };
-        cluster.inner.form().await?;
+        cluster.form(&options.variables).await?;
         Ok(cluster)
+    }
+
+    async fn form(&mut self, variables: &[(String, String)]) -> Result<()> {
+        for i in 0..self.len() {
+            self.inner.set_variables(i, variables.to_vec());
+        }
+        Ok(self.inner.form().await?)
     }
 
     /// The underlying launcher, for functions that `Cluster` does not offer.

@@ -66,6 +66,9 @@ impl Process {
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
             .env_remove("SKEP_KEY")
+            // These open the root key.
+            .env_remove("VAULT_TOKEN")
+            .env_remove("AWS_SECRET_ACCESS_KEY")
             // Commits memory only when it is used, because the memory limit counts committed memory.
             .env("MIMALLOC_ARENA_EAGER_COMMIT", "0")
             // Keeps signals of a terminal from the process: the node gets them and ends its processes.

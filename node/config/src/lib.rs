@@ -6,28 +6,36 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use actors::backup::{BackupLocation, S3};
+use actors::root_key::RootKeys;
 use formats::text::{self, TextError};
 use inference::EngineChoice;
 use protocol::addresses::Addresses;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use toml::{Table, Value};
 
 pub mod certificates;
 mod earlier;
+mod encryption;
 mod environment;
 mod front_door;
 mod passwords;
 mod people;
+mod secrets;
 mod tls;
 
 pub use earlier::put_earlier_first;
+pub use encryption::Encryption;
 pub use environment::{
     Meaning, Variables, WITHOUT_FLAG, boolean, environment, is_service, set_lines,
 };
 pub use front_door::{Limiter, ProxyHeader};
 pub use passwords::{mask_passwords, without_passwords};
 pub use people::{Auth, Mail};
+pub use secrets::Secret;
 pub use tls::{ClientAuth, PlainHttp, Tls};
+
+use secrets::Secrets;
 
 /// Every setting with its default and a comment.
 pub const DEFAULTS: &str = include_str!("../../config.default.toml");
@@ -48,6 +56,7 @@ pub struct Config {
     pub log: Log,
     pub traces: Traces,
     pub storage: Storage,
+    pub encryption: Encryption,
     pub backup: Backup,
     pub uploads: Uploads,
     pub s3: S3,
@@ -119,6 +128,7 @@ pub struct Answers {
     pub endpoint: String,
     pub model: String,
     pub key_file: String,
+    pub key: Secret,
     pub timeout_s: u16,
     pub prompt_bytes_max: u32,
 }
@@ -151,6 +161,7 @@ pub struct Storage {
     pub cache_mib: u16,
     pub blob_gc_interval_s: u32,
     pub blob_scrub_interval_s: u32,
+    pub erase_within_s: u32,
     pub reserve_mib: u32,
 }
 
@@ -237,6 +248,9 @@ pub enum ConfigError {
     Type { source_name: String, key: String, wanted: &'static str },
     #[error("{0}")]
     Value(String),
+    /// The service with a secret is down; a retry may succeed.
+    #[error("{0}")]
+    Unavailable(String),
 }
 
 fn hint(nearest: Option<&str>) -> String {
@@ -256,7 +270,9 @@ pub struct Sources<'a> {
 
 /// The settings that result from all sources.
 pub fn load(sources: &Sources<'_>) -> Result<Config, ConfigError> {
-    let (table, remarks) = merged_with_remarks(sources)?;
+    let (mut table, remarks) = merged_with_remarks(sources)?;
+    let secrets = Secrets::take(&mut table, sources)?;
+    secrets.resolve(&mut table)?;
     let mut config: Config = table.try_into().map_err(in_types)?;
     config.remarks = remarks;
     if !CERTIFICATE_S.contains(&config.node.certificate_ttl_s) {
@@ -267,10 +283,11 @@ pub fn load(sources: &Sources<'_>) -> Result<Config, ConfigError> {
     }
     config.http.tls.check()?;
     config.mail.parse()?;
+    config.encryption.parse(&config.s3, &secrets)?;
     config.uploads.parsed_location = match config.uploads.location.as_str() {
         "" => None,
         bucket if bucket.starts_with("s3://") => {
-            Some(parse_location("uploads.location", bucket, &config.s3, sources)?)
+            Some(parse_location("uploads.location", bucket, &config.s3, &secrets)?)
         }
         _ => {
             return Err(ConfigError::Value(
@@ -285,7 +302,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Config, ConfigError> {
         return Ok(config);
     }
     config.backup.parsed_location =
-        Some(parse_location("backup.location", &config.backup.location, &config.s3, sources)?);
+        Some(parse_location("backup.location", &config.backup.location, &config.s3, &secrets)?);
     Ok(config)
 }
 
@@ -297,23 +314,31 @@ pub fn backup_location(
     sources: &Sources<'_>,
 ) -> Result<BackupLocation, ConfigError> {
     let mut table = merged(sources)?;
-    let s3 = table.remove("s3").map(|s3| s3.try_into().map_err(in_types));
-    let s3 =
-        s3.unwrap_or_else(|| Err(ConfigError::Value("there are no settings s3".to_owned())))?;
-    parse_location(flag, text, &s3, sources)
+    let secrets = Secrets::take(&mut table, sources)?;
+    parse_location(flag, text, &section(&mut table, "s3")?, &secrets)
+}
+
+/// The root keys, for a restore. As with [`backup_location`], no other settings are checked.
+pub fn root_keys(sources: &Sources<'_>) -> Result<RootKeys, ConfigError> {
+    let mut table = merged(sources)?;
+    let secrets = Secrets::take(&mut table, sources)?;
+    let mut encryption: Encryption = section(&mut table, "encryption")?;
+    encryption.parse(&section(&mut table, "s3")?, &secrets)?;
+    Ok(encryption.root_keys)
+}
+
+fn section<T: DeserializeOwned>(table: &mut Table, name: &str) -> Result<T, ConfigError> {
+    let missing = || ConfigError::Value(format!("there are no settings {name}"));
+    table.remove(name).ok_or_else(missing)?.try_into().map_err(in_types)
 }
 
 fn parse_location(
     key: &str,
     text: &str,
     s3: &S3,
-    sources: &Sources<'_>,
+    secrets: &Secrets<'_>,
 ) -> Result<BackupLocation, ConfigError> {
-    let variable = |name: &str| {
-        let found = sources.environment.iter().find(|(variable, _)| variable == name);
-        found.map(|(_, value)| value.clone())
-    };
-    let place = BackupLocation::parse(text, s3, &variable);
+    let place = BackupLocation::parse(text, s3, &|name| secrets.variable(name));
     place.map_err(|error| ConfigError::Value(format!("{key}: {error}")))
 }
 
@@ -362,7 +387,8 @@ fn merged_with_remarks(sources: &Sources<'_>) -> Result<(Table, Remarks), Config
 
 fn parse(source_name: &str, text: &str) -> Result<Table, ConfigError> {
     text.parse().map_err(|error: toml::de::Error| {
-        let cause = without_passwords(&error.to_string()).trim_end().replace('\n', " ");
+        let cause = passwords::without_secret_lines(&error.to_string());
+        let cause = without_passwords(&cause).trim_end().replace('\n', " ");
         ConfigError::Syntax { source_name: source_name.to_owned(), cause }
     })
 }

@@ -1,13 +1,35 @@
-//! Keeps the password in `mail.url` out of all output.
+//! Keeps the secrets of settings out of all output.
 
+use actors::root_key::Reference;
 use toml::{Table, Value};
 
-/// Masks the passwords in a table of all settings.
+use crate::{place, secrets};
+
+/// Masks the secrets in a table of all settings. References stay, because they only say where a secret is.
 pub fn mask_passwords(settings: &mut Table) {
-    let url = settings.get_mut("mail").and_then(|mail| mail.get_mut("url"));
-    if let Some(Value::String(url)) = url {
-        *url = without_passwords(url);
+    for key in secrets::URLS {
+        if let Some(Value::String(url)) = place(settings, key) {
+            *url = without_passwords(url);
+        }
     }
+    for key in secrets::keys() {
+        if let Some(Value::String(text)) = place(settings, &key)
+            && !text.is_empty()
+        {
+            *text =
+                if Reference::is_one(text) { without_passwords(text) } else { "…".to_owned() };
+        }
+    }
+}
+
+/// Removes the line of the file that an error of the TOML parser quotes, if it may be the line of a secret.
+pub(crate) fn without_secret_lines(error: &str) -> String {
+    let may_be_secret = |line: &str| {
+        let Some((_, quoted)) = line.split_once(" | ") else { return false };
+        let name = quoted.split('=').next().unwrap_or_default().to_lowercase();
+        ["key", "token", "secret"].iter().any(|word| name.contains(word))
+    };
+    error.split_inclusive('\n').filter(|line| !may_be_secret(line)).collect()
 }
 
 /// Masks user and password of the URLs in a text. The text may be wrong, so all before the last `@` of a line is

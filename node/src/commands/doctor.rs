@@ -16,6 +16,7 @@ mod cluster;
 mod directory;
 mod disk;
 mod machine;
+mod root_key;
 
 /// Options for the local checks; `--node` selects the cluster to check.
 #[derive(Debug, clap::Args)]
@@ -120,6 +121,7 @@ pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     }
     findings.extend(clocks.check().await);
     findings.extend(machine::ports(&config, args.data.as_deref()).await);
+    findings.push(Box::pin(root_key::check(&config.encryption.root_keys, context)).await);
     findings.extend(cluster::check(context).await);
     show(&findings, context.output)?;
     let failed = findings.iter().filter(|finding| finding.verdict == Verdict::Fail).count();

@@ -27,7 +27,6 @@ use web::context::HttpState;
 use web::event_stream::Streams;
 use web::metrics::Metrics;
 use web::restart::RestartSignal;
-use web::telemetry;
 
 use super::settings::Settings;
 use crate::boot::{self, BootError, Join, StartOptions};
@@ -40,6 +39,8 @@ const AUDIT_DRAIN: Duration = Duration::from_secs(2);
 const BESIDE_REQUESTS: Duration = Duration::from_secs(3);
 /// After the end of a Raft core: how long peers may take to say that this process is no longer the node.
 const REMOVAL_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+/// Pause between two attempts to read the secrets of the settings.
+const SECRET_RETRY: Duration = Duration::from_secs(1);
 
 /// The longest file with a join token.
 const TOKEN_BYTES_MAX: u64 = 64 << 10;
@@ -97,7 +98,7 @@ fn cluster(text: &str) -> Result<ClusterId, String> {
 
 /// Runs a node until SIGTERM or SIGINT, or until the node fails.
 pub(super) async fn run(args: Args) -> Result<(), Failure> {
-    let config = config_of(&args)?;
+    let config = config_of(&args).await?;
     check_join(&args)?;
     if let Some(files) = Files::of(&config.http.tls) {
         // Before the node takes its place in the cluster.
@@ -166,15 +167,27 @@ fn re_execute() -> Failure {
     Failure::failed(format!("{}: {error}", program.display()))
 }
 
-fn config_of(args: &Args) -> Result<Config, Failure> {
+/// Loads the settings, and waits while the service with one of their secrets is down.
+#[expect(clippy::print_stderr, reason = "the log starts only after the settings are loaded")]
+async fn config_of(args: &Args) -> Result<Config, Failure> {
     let named = [
         ("node.http", &args.http),
         ("node.peer", &args.peer),
         ("node.advertise_http", &args.advertise_http),
         ("node.advertise_peer", &args.advertise_peer),
     ];
-    config::load(&args.settings.sources(&named))
-        .map_err(|error| Failure::new(Exit::Usage, error.to_string()))
+    let mut last_reason = String::new();
+    loop {
+        let reason = match config::load(&args.settings.sources(&named)) {
+            Err(config::ConfigError::Unavailable(reason)) => reason,
+            loaded => return loaded.map_err(|error| Failure::new(Exit::Usage, error.to_string())),
+        };
+        if reason != last_reason {
+            eprintln!("skep: waiting for a secret: {reason}");
+            last_reason = reason;
+        }
+        tokio::time::sleep(SECRET_RETRY).await;
+    }
 }
 
 fn tell(remarks: &Remarks) {
@@ -271,7 +284,13 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
         streams: Streams::until(stop.clone()),
         features: routes::features(config, data).map_err(|why| Failure::new(Exit::Usage, why))?,
     });
-    let recurring = [jobs::schedules::start(&app), pages::watches::start(&app)];
+    let recurring = [
+        jobs::schedules::start(&app),
+        protection::start_erasures(&app, compat::SWEEPER),
+        protection::start_passes(&app, compat::SWEEPER),
+        pages::watches::start(&app),
+        cluster::encryption::start(&app),
+    ];
     let router = routes::routes(app, config.http.console)
         .map_err(|error| Failure::failed(error.to_string()))?;
     let limits = server::Limits {

@@ -39,7 +39,7 @@ pub(super) async fn check(context: &Context) -> Vec<Finding> {
     }
 }
 
-fn patient(client: Client) -> Client {
+pub(super) fn patient(client: Client) -> Client {
     client.with_retry(Retry::NO_RETRY).with_timeout(PROBE_TIMEOUT)
 }
 

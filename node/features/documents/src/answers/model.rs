@@ -83,7 +83,8 @@ impl std::fmt::Debug for LanguageModel {
 impl LanguageModel {
     /// `None` if no endpoint is set. An error names the setting.
     pub fn of(settings: &config::Answers) -> Result<Option<Self>, String> {
-        let config::Answers { endpoint, model, key_file, timeout_s, prompt_bytes_max } = settings;
+        let config::Answers { endpoint, model, key_file, timeout_s, prompt_bytes_max, key } =
+            settings;
         if endpoint.is_empty() {
             return Ok(None);
         }
@@ -94,13 +95,17 @@ impl LanguageModel {
         if *prompt_bytes_max < PROMPT_BYTES_MIN {
             return Err(format!("answers.prompt_bytes_max must be at least {PROMPT_BYTES_MIN}"));
         }
-        let key = (!key_file.is_empty())
+        if key.expose().is_some() && !key_file.is_empty() {
+            return Err("set only one of answers.key and answers.key_file".to_owned());
+        }
+        let file = (!key_file.is_empty())
             .then(|| formats::text::read(key_file.as_ref(), KEY_FILE_BYTES_MAX));
-        let key = key.transpose().map_err(|error| format!("answers.key_file: {error}"))?;
+        let file = file.transpose().map_err(|error| format!("answers.key_file: {error}"))?;
+        let key = file.as_ref().map(|file| file.content.as_str()).or_else(|| key.expose());
         Ok(Some(Self {
             url,
             name: model.clone(),
-            key: key.map(|key| key.content.trim().to_owned()).filter(|key| !key.is_empty()),
+            key: key.map(|key| key.trim().to_owned()).filter(|key| !key.is_empty()),
             timeout: Duration::from_secs((*timeout_s).max(1).into()),
             prompt_bytes_max: *prompt_bytes_max as usize,
             calls: Pool::new("model_calls", CALLS_MAX, TENANT_CALLS_MAX),

@@ -1,0 +1,174 @@
+//! The settings that are or contain a secret. Each may be a reference, which is read when the settings are loaded.
+
+use actors::root_key::{Reference, RootKeyError};
+use serde::Deserialize;
+use toml::{Table, Value};
+
+use crate::{ConfigError, Sources, place};
+
+/// The settings that are a secret, apart from [`AWS`].
+const KEYS: [&str; 1] = ["answers.key"];
+/// The settings that are a URL, which may have a password.
+pub(crate) const URLS: [&str; 1] = ["mail.url"];
+/// The credentials for AWS in the section `s3`, each with the variable that it replaces.
+const AWS: [(&str, &str); 3] = [
+    ("access_key_id", "AWS_ACCESS_KEY_ID"),
+    ("secret_access_key", "AWS_SECRET_ACCESS_KEY"),
+    ("session_token", "AWS_SESSION_TOKEN"),
+];
+
+/// The value of a secret setting, which `{:?}` does not show.
+#[derive(Clone, Default, Deserialize)]
+pub struct Secret(String);
+
+/// The environment, in which the credentials of the settings replace those of the variables.
+pub(crate) struct Secrets<'a> {
+    environment: &'a [(String, String)],
+    /// Names of variables with their values; empty if the settings have no credentials.
+    aws: Vec<(&'static str, String)>,
+}
+
+impl Secret {
+    /// The secret; `None` if it is not set.
+    #[must_use]
+    pub fn expose(&self) -> Option<&str> {
+        Some(self.0.as_str()).filter(|secret| !secret.is_empty())
+    }
+}
+
+impl<'a> Secrets<'a> {
+    /// Takes the credentials for AWS out of a table of all settings, and reads those that are references.
+    pub(crate) fn take(table: &mut Table, sources: &'a Sources<'_>) -> Result<Self, ConfigError> {
+        let mut secrets = Self { environment: &sources.environment, aws: Vec::new() };
+        let Some(Value::Table(s3)) = table.get_mut("s3") else { return Ok(secrets) };
+        let mut aws = Vec::new();
+        for (name, variable) in AWS {
+            let Some(Value::String(text)) = s3.remove(name) else { continue };
+            aws.push((variable, secrets.read(&format!("s3.{name}"), &text)?));
+        }
+        let is_set: Vec<bool> = aws.iter().map(|(_, value)| !value.is_empty()).collect();
+        let has_file = s3.get("credentials_file").and_then(Value::as_str) != Some("");
+        match is_set[..] {
+            [false, false, false] => {}
+            [true, true, _] if !has_file => secrets.aws = aws,
+            _ => {
+                let wrong = "set s3.access_key_id and s3.secret_access_key together, and without \
+                             s3.credentials_file";
+                return Err(ConfigError::Value(wrong.to_owned()));
+            }
+        }
+        Ok(secrets)
+    }
+
+    /// Replaces the other references in a table of all settings by their secrets.
+    pub(crate) fn resolve(&self, table: &mut Table) -> Result<(), ConfigError> {
+        for key in KEYS.into_iter().chain(URLS) {
+            if let Some(Value::String(text)) = place(table, key) {
+                *text = self.read(key, text)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn variable(&self, name: &str) -> Option<String> {
+        let of_settings = self.aws.iter().find(|(variable, _)| *variable == name);
+        let of_environment = || self.environment.iter().find(|(variable, _)| variable == name);
+        let value = of_settings.map(|(_, value)| value);
+        value.or_else(|| of_environment().map(|(_, value)| value)).cloned()
+    }
+
+    fn read(&self, key: &str, text: &str) -> Result<String, RootKeyError> {
+        let secret = match Reference::parse(text, &|name| self.variable(name)) {
+            Ok(Some(reference)) => reference.read(),
+            Ok(None) => Ok(text.to_owned()),
+            Err(error) => Err(error),
+        };
+        secret.map_err(|error| error.about(key))
+    }
+}
+
+/// The keys of the settings whose whole value is a secret.
+pub(crate) fn keys() -> impl Iterator<Item = String> {
+    let aws = AWS.into_iter().map(|(name, _)| format!("s3.{name}"));
+    KEYS.into_iter().map(str::to_owned).chain(aws)
+}
+
+impl From<RootKeyError> for ConfigError {
+    fn from(error: RootKeyError) -> Self {
+        match error {
+            RootKeyError::Unavailable(why) => Self::Unavailable(why),
+            RootKeyError::Refused(why) => Self::Value(why),
+        }
+    }
+}
+
+impl std::fmt::Debug for Secret {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Secret")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Config, load, mask_passwords, merged};
+
+    use super::*;
+
+    fn sources(flags: &[(&str, &str)]) -> Sources<'static> {
+        let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
+        let environment = [("SECRET", "hidden"), ("EMPTY", "")].iter().map(owned).collect();
+        Sources { environment, flags: flags.iter().map(owned).collect(), ..Sources::default() }
+    }
+
+    fn loaded(flags: &[(&str, &str)]) -> Result<Config, String> {
+        let loaded = load(&sources(flags)).map_err(|error| error.to_string());
+        assert!(!format!("{loaded:?}").contains("hidden"), "{loaded:?}");
+        loaded
+    }
+
+    #[test]
+    fn a_reference_is_replaced_by_its_secret_and_a_broken_one_names_its_setting() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "hidden\n").unwrap();
+        let in_file = format!("file:{}", file.path().display());
+        for (text, wanted) in [
+            ("hidden", Ok("hidden")),
+            ("env:SECRET", Ok("hidden")),
+            (&in_file, Ok("hidden")),
+            ("env:ABSENT", Err("answers.key: the variable ABSENT is not set")),
+            ("env:EMPTY", Err("answers.key: the secret that it refers to is empty")),
+            ("vault:https://vault.example/a", Err("answers.key: must be vault:URL/PATH#FIELD")),
+            ("vault:https://vault.example/a#b", Err("answers.key: VAULT_TOKEN is not set")),
+        ] {
+            let key = loaded(&[("answers.key", text)]).map(|config| config.answers.key);
+            assert_eq!(key.as_ref().map(|key| &*key.0).map_err(String::as_str), wanted);
+        }
+    }
+
+    #[test]
+    fn credentials_in_the_settings_reach_the_bucket_and_must_be_complete() {
+        let bucket = ("backup.location", "s3://backups");
+        let id = ("s3.access_key_id", "AKIA");
+        let config = loaded(&[bucket, id, ("s3.secret_access_key", "env:SECRET")]).unwrap();
+        assert_eq!(config.backup.parsed_location.unwrap().check(), Ok(()));
+        assert!(loaded(&[bucket, id]).unwrap_err().contains("together"));
+    }
+
+    #[test]
+    fn a_table_shows_references_and_no_secrets() {
+        let flags = [("answers.key", "hidden"), ("s3.secret_access_key", "env:SECRET")];
+        let mut settings = merged(&sources(&flags)).unwrap();
+        mask_passwords(&mut settings);
+        assert_eq!(settings["answers"]["key"].as_str(), Some("…"));
+        assert_eq!(settings["s3"]["secret_access_key"].as_str(), Some("env:SECRET"));
+    }
+
+    #[test]
+    fn a_syntax_error_does_not_quote_the_line_of_a_secret() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "[s3]\nsecret_access_key = hidden\n").unwrap();
+        let error = load(&Sources { file: Some(file.path()), ..Sources::default() }).unwrap_err();
+        let error = error.to_string();
+        assert!(error.contains("line 2") && !error.contains("hidden"), "{error}");
+    }
+}
