@@ -1,5 +1,6 @@
 //! The parser processes of this node. They start when they are needed and are reused.
 
+use std::io;
 use std::ops::ControlFlow;
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,8 +10,11 @@ use bytes::Bytes;
 use formats::process::{Parser, Request, Source};
 use formats::{Item, Options, ReadError};
 use serde::de::DeserializeOwned;
-use tempfile::TempPath;
 use tokio::sync::mpsc;
+
+mod temporary;
+
+pub use temporary::{TemporaryFile, TemporaryWriter};
 
 use crate::admission::Grant;
 use crate::shares::{Busy, Pool, share_of_cores};
@@ -30,7 +34,20 @@ static IDLE: Mutex<Vec<Parser>> = Mutex::new(Vec::new());
 #[derive(Debug)]
 pub enum Content {
     Memory(Bytes),
-    Disk(TempPath),
+    Disk(TemporaryFile),
+}
+
+impl Content {
+    /// A copy of a part of the content.
+    pub async fn read(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        match self {
+            Self::Memory(bytes) => {
+                let part = bytes.get(offset as usize..).and_then(|rest| rest.get(..length));
+                Ok(part.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec())
+            }
+            Self::Disk(file) => file.read(offset, length).await,
+        }
+    }
 }
 
 /// Runs a request that has one answer.
@@ -57,7 +74,7 @@ pub fn read(
     let read = with_parser(grant, move |parser| {
         let source = match &content {
             Content::Memory(bytes) => Source::Bytes(bytes),
-            Content::Disk(path) => Source::Path(path),
+            Content::Disk(file) => file.source(),
         };
         let mut send = |item| {
             items.blocking_send(Ok(item)).map_or(ControlFlow::Break(()), ControlFlow::Continue)

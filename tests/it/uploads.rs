@@ -20,6 +20,7 @@ mod commands;
 mod reading;
 #[path = "../../actors/formats/tests/formats/samples.rs"]
 pub(crate) mod samples;
+mod spool;
 mod whole;
 
 const GOOD: &str = "The delivery of week 7 was on time.";

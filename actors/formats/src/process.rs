@@ -11,6 +11,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use encryption::Key;
 use rustix::process::Signal;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -53,6 +54,11 @@ pub enum Source<'a> {
     Bytes(&'a [u8]),
     /// A regular file, which the process opens itself. Only for [`Request::Documents`].
     Path(&'a Path),
+    /// The same for an encrypted file. Its key goes to the process through the socket.
+    Encrypted {
+        path: &'a Path,
+        key: &'a Key,
+    },
 }
 
 /// The memory and CPU time for one request.
@@ -91,6 +97,8 @@ impl Limits {
 pub(crate) struct Call {
     pub(crate) request: Request,
     pub(crate) path: Option<OsString>,
+    /// The key of the file at the path, if it is encrypted.
+    pub(crate) key: Option<[u8; 32]>,
     pub(crate) limits: Limits,
 }
 
@@ -117,7 +125,13 @@ impl Parser {
     ) -> Result<T, ReadError> {
         let (path, body, bytes) = match source {
             Source::Bytes(bytes) => (None, bytes, bytes.len() as u64),
-            Source::Path(path) => (Some(path.into()), &[][..], path.metadata()?.len()),
+            Source::Path(path) | Source::Encrypted { path, .. } => {
+                (Some(path.into()), &[][..], path.metadata()?.len())
+            }
+        };
+        let key = match source {
+            Source::Encrypted { key, .. } => Some(key.to_bytes()),
+            Source::Bytes(_) | Source::Path(_) => None,
         };
         let mut limits = Limits::of(bytes);
         if matches!(request, Request::Page { .. }) {
@@ -127,7 +141,7 @@ impl Parser {
             limits.cpu_s = EXPORT_CPU_S;
             limits.memory_mib = EXPORT_MEMORY_MIB;
         }
-        let mut call = Call { request, path, limits };
+        let mut call = Call { request, path, key, limits };
         self.process.take_if(|process| !matches!(process.child.try_wait(), Ok(None)));
         let mut process = self.process.take().map_or_else(Process::start, Ok)?;
         let outcome = process

@@ -1,10 +1,13 @@
 //! A parser process. It answers requests until its socket closes; the kernel ends it when a request exceeds a limit.
 
+use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter, Cursor, Seek, Write as _};
+use std::io::{self, BufRead, BufReader, BufWriter, Cursor, Read, Seek, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
 
+use encryption::Key;
+use encryption::file::EncryptedFile;
 use rustix::process::{Resource, Rlimit, getrlimit, nice, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
 use serde::Serialize;
@@ -18,6 +21,11 @@ use crate::{file, frame};
 const NICENESS: i32 = 5;
 
 type Out = BufWriter<UnixStream>;
+
+/// A plain or an encrypted file. One type for both, so that the readers of all formats are not compiled once more.
+trait Opened: Read + Seek {}
+
+impl<T: Read + Seek> Opened for T {}
 
 /// Serves the parent at the other end of stdin.
 pub fn run() -> io::Result<()> {
@@ -54,7 +62,7 @@ fn answer(call: Call, bytes: Vec<u8>, out: &mut Out) -> io::Result<()> {
         }
         Request::Export(export) => finish(out, crate::export::docx(&bytes, export)),
         Request::Documents(options) => {
-            let outcome = match call.path.map(File::open) {
+            let outcome = match call.path.map(|path| open(&path, call.key)) {
                 Some(Ok(file)) => documents(&mut BufReader::new(file), &options, call.limits, out),
                 Some(Err(error)) => Err(error.into()),
                 None => documents(&mut Cursor::new(bytes), &options, call.limits, out),
@@ -62,6 +70,14 @@ fn answer(call: Call, bytes: Vec<u8>, out: &mut Out) -> io::Result<()> {
             finish(out, outcome)
         }
     }
+}
+
+fn open(path: &OsStr, key: Option<[u8; 32]>) -> io::Result<Box<dyn Opened>> {
+    let file = File::open(path)?;
+    Ok(match key {
+        Some(key) => Box::new(EncryptedFile::open(file, &Key::from(key))?),
+        None => Box::new(file),
+    })
 }
 
 fn documents(

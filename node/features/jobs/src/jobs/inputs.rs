@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use actors::admission::Grant;
-use actors::parsers::{self, Content};
+use actors::parsers;
 use actors::task_lines::{self, Document};
 use api::anonymize::AnonymizeOptions;
 use formats::{Item, Options, ReadError};
@@ -14,7 +14,6 @@ use protocol::id::FileId;
 use protocol::jobs::{JOB_DOCUMENTS_MAX, JobType, TaskSpec};
 use protocol::versions::ProtocolRange;
 use protocol::{JobId, windows};
-use tokio::io::{AsyncRead, AsyncReadExt as _};
 use web::app::App;
 use web::error::{Code, Outcome, Problem};
 use web::grants::Viewpoint;
@@ -258,15 +257,12 @@ impl<'a> Tasks<'a> {
     /// Stores each task as a blob. The grant is for the true size of the job.
     pub(super) async fn store(mut self, grant: Grant) -> Result<Vec<TaskSpec>, Problem> {
         let content = self.spool.content().await?;
-        let mut source: Box<dyn AsyncRead + Send + Unpin> = match &content {
-            Content::Memory(bytes) => Box::new(std::io::Cursor::new(bytes.clone())),
-            Content::Disk(path) => Box::new(tokio::fs::File::open(path).await.map_err(disk)?),
-        };
+        let mut offset = 0;
         let blobs = &self.app.system.blobs;
         let mut tasks = Vec::new();
         for Spooled { units, bytes } in self.spooled {
-            let mut lines = vec![0; bytes];
-            source.read_exact(&mut lines).await.map_err(disk)?;
+            let lines = content.read(offset, bytes).await.map_err(disk)?;
+            offset += bytes as u64;
             tasks.push(TaskSpec { input: blobs.put(grant, lines).await?, documents: units });
         }
         Ok(tasks)

@@ -18,7 +18,6 @@ use protocol::admission::{Demand, Payer};
 use protocol::hash::Sha256;
 use protocol::id::FileId;
 use protocol::jobs::Blob;
-use tokio::io::AsyncReadExt as _;
 use tracing::warn;
 use web::admission::storing;
 use web::app::{App, refused};
@@ -186,17 +185,16 @@ async fn store_parts(
     size: u64,
 ) -> Result<Vec<Blob>, Problem> {
     let put = async |part: Bytes| app.system.blobs.put(grant, part).await;
-    let mut file = match &content {
+    match &content {
         parsers::Content::Memory(bytes) if bytes.is_empty() => return Ok(Vec::new()),
         parsers::Content::Memory(bytes) => return Ok(vec![put(bytes.clone()).await?]),
-        parsers::Content::Disk(path) => tokio::fs::File::open(path).await.map_err(disk)?,
-    };
-    file.set_max_buf_size(256 << 10);
+        parsers::Content::Disk(_) => {}
+    }
     let mut parts = Vec::new();
     for start in (0..size).step_by(PART_BYTES as usize) {
         let _turn = PARTS.take(grant.tenant(), 1, PART_WAIT).await?;
-        let mut bytes = vec![0; PART_BYTES.min(size - start) as usize];
-        file.read_exact(&mut bytes).await.map_err(disk)?;
+        let length = PART_BYTES.min(size - start) as usize;
+        let bytes = content.read(start, length).await.map_err(disk)?;
         parts.push(put(Bytes::from_owner(Part { bytes, _turn })).await?);
     }
     Ok(parts)

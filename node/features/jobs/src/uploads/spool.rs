@@ -1,4 +1,4 @@
-//! A file on its way through this node: in memory while it is small, else in a temporary file.
+//! A file on its way through this node: in memory while it is small, else in an encrypted temporary file.
 
 use std::io;
 use std::path::Path;
@@ -6,10 +6,8 @@ use std::sync::LazyLock;
 
 use actors::admission::Grant;
 use actors::blobs::{BlobError, disk_share};
-use actors::parsers::Content;
+use actors::parsers::{Content, TemporaryWriter};
 use actors::shares::{Permit, Pool};
-use tempfile::{NamedTempFile, TempPath};
-use tokio::io::AsyncWriteExt as _;
 use web::app::App;
 use web::error::{Problem, unstored};
 
@@ -25,7 +23,7 @@ static ROOM_KIB: LazyLock<Pool> = LazyLock::new(|| Pool::new(POOL, 8 << 20, 4 <<
 pub(crate) struct Spool<'a> {
     app: &'a App,
     buffer: Vec<u8>,
-    file: Option<(tokio::fs::File, TempPath)>,
+    file: Option<TemporaryWriter>,
     grant: Grant,
     room: Vec<Permit>,
 }
@@ -56,26 +54,20 @@ impl<'a> Spool<'a> {
     /// Takes the content. Its disk space counts until the spool is dropped.
     pub(crate) async fn content(&mut self) -> Result<Content, Problem> {
         let rest = std::mem::take(&mut self.buffer);
-        let Some((mut file, path)) = self.file.take() else {
+        let Some(mut file) = self.file.take() else {
             return Ok(Content::Memory(rest.into()));
         };
-        file.write_all(&rest).await.map_err(disk)?;
-        file.flush().await.map_err(disk)?;
-        Ok(Content::Disk(path))
+        file.write(&rest).await.map_err(disk)?;
+        Ok(Content::Disk(file.finish().await.map_err(disk)?))
     }
 
     async fn write(&mut self, dir: &Path, piece: &[u8]) -> io::Result<()> {
-        let (file, _) = match &mut self.file {
+        let file = match &mut self.file {
             Some(open) => open,
-            none => {
-                // The cache directory may be deleted at any time.
-                tokio::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).await?;
-                let (file, path) = NamedTempFile::new_in(dir)?.into_parts();
-                none.insert((file.into(), path))
-            }
+            none => none.insert(TemporaryWriter::create(dir).await?),
         };
-        file.write_all(&std::mem::take(&mut self.buffer)).await?;
-        file.write_all(piece).await
+        file.write(&std::mem::take(&mut self.buffer)).await?;
+        file.write(piece).await
     }
 }
 
