@@ -1,8 +1,6 @@
 //! `DIR/node.json`: the identity of this node. It is written atomically, before anything depends on it.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use protocol::nodes::{NodeStart, StartId};
@@ -13,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 mod keys;
 
-pub(crate) use keys::{authority, node_key, save_authority, signing_secret};
+pub(crate) use keys::{credentials, node_key, save_authority, save_credentials, signing_secret};
 
 /// Maximum number of earlier start ids in the file. Above it, the second oldest is dropped: the oldest is the only one
 /// that the cluster has confirmed.
@@ -123,7 +121,7 @@ impl NodeFile {
         let write = || {
             let mut text = serde_json::to_vec_pretty(self)?;
             text.push(b'\n');
-            written_whole(data, &path, &text)
+            actors::node_keys::replace(&path, &text)
         };
         write().map_err(|error: io::Error| IdentityError::Io(path.clone(), error))
     }
@@ -168,17 +166,6 @@ impl std::fmt::Debug for NodeFile {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} of {}, incarnation {}", self.node, self.cluster, self.incarnation)
     }
-}
-
-/// Atomically writes a file that only its owner can read.
-fn written_whole(data: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let new = path.with_extension("new");
-    let mut file =
-        OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-    file.write_all(bytes)?;
-    file.sync_data()?;
-    std::fs::rename(&new, path)?;
-    File::open(data)?.sync_all()
 }
 
 fn path(data: &Path) -> PathBuf {

@@ -84,7 +84,7 @@ pub struct Registration {
     pub incarnation: u64,
     /// Id of this start.
     pub start_id: StartId,
-    /// SHA-256 of the public key (SPKI, DER) of the node's certificates. It never changes.
+    /// SHA-256 of the public key (SPKI, DER) of the node's certificates. Only a rotation changes it.
     pub pin: Digest,
     /// `http://host:port`
     pub http: String,
@@ -472,6 +472,7 @@ pub enum Command {
     Operator(operators::Command),
     /// Ends the [`Hold`] of a restored cluster, if it has one.
     Resume,
+    Trust(crate::trust::Command),
 }
 
 #[cfg(test)]

@@ -92,6 +92,8 @@ pub enum Kind {
     TakeSnapshot = 13,
     /// Asks for rows of this snapshot.
     SnapshotRows = 14,
+    /// A join with the proof that the new node has the root key.
+    JoinWithProof = 15,
     BlobPut = 20,
     BlobGet = 21,
 }
@@ -113,6 +115,7 @@ impl Kind {
             Self::ReplaceMetaReplica,
             Self::TakeSnapshot,
             Self::SnapshotRows,
+            Self::JoinWithProof,
             Self::BlobPut,
             Self::BlobGet,
         ]
@@ -157,6 +160,8 @@ type Slot = Arc<tokio::sync::Mutex<SlotState>>;
 #[derive(Debug, Default)]
 struct SlotState {
     link: Option<Arc<Link>>,
+    /// The [`Trust::generation`] with which the link was opened.
+    generation: u64,
     failed: Option<(Instant, String)>,
 }
 
@@ -244,7 +249,10 @@ impl Peers {
             Arc::clone(slots.entry((node, class)).or_default())
         };
         let mut state = slot.lock().await;
-        if let Some(link) = state.link.as_ref().filter(|link| link.is_open()) {
+        // A link from before a change of the keys is replaced. It closes when its last request has ended.
+        let generation = self.trust.generation();
+        let is_usable = |link: &&Arc<Link>| link.is_open() && state.generation == generation;
+        if let Some(link) = state.link.as_ref().filter(is_usable) {
             return Ok(Arc::clone(link));
         }
         if let Some((at, why)) = &state.failed
@@ -257,12 +265,16 @@ impl Peers {
                 let trust = Arc::clone(&self.trust);
                 let refused = async move { trust.refused(node, start).await };
                 let link = Link::start(node, stream, refused);
-                *state = SlotState { link: Some(Arc::clone(&link)), failed: None };
+                *state = SlotState { link: Some(Arc::clone(&link)), generation, failed: None };
                 Ok(link)
             }
             Err(error) => {
                 let why = error.to_string();
-                *state = SlotState { link: None, failed: Some((Instant::now(), why.clone())) };
+                *state = SlotState {
+                    link: None,
+                    generation,
+                    failed: Some((Instant::now(), why.clone())),
+                };
                 Err(CallError::Unreachable { node, why })
             }
         }
@@ -334,13 +346,24 @@ pub async fn request_join(
     body: Bytes,
     timeout: Duration,
 ) -> io::Result<Bytes> {
+    request_as_new_node(address, authority, Kind::Join, body, timeout).await
+}
+
+/// Like [`request_join`], for [`Kind::Join`] or [`Kind::JoinWithProof`].
+pub async fn request_as_new_node(
+    address: &str,
+    authority: Digest,
+    kind: Kind,
+    body: Bytes,
+    timeout: Duration,
+) -> io::Result<Bytes> {
     let ask = async {
         let tcp = TcpStream::connect(address).await?;
         tcp.set_nodelay(true)?;
         let stream = hello::dial_to_join(tcp, authority).await?;
         let link = Link::start(NodeId(0), stream, std::future::pending());
         let deadline = Instant::now() + timeout;
-        link.call(Kind::Join, GroupId::META, body, deadline).await.map_err(io::Error::other)
+        link.call(kind, GroupId::META, body, deadline).await.map_err(io::Error::other)
     };
     tokio::time::timeout(timeout, ask)
         .await

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, RwLock};
 use std::time::Duration;
 
+use encryption::Keyring;
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -40,13 +41,18 @@ pub mod group_snapshot;
 mod heartbeats;
 mod meta;
 pub(crate) mod replica_lifecycle;
+mod rewrite;
 mod service;
+mod storage;
 mod votes;
 
 pub use damage::{Damage, MetaReplicaReply, MetaReplicaRequest, create_damaged_dir};
 pub use directory::{DirectoryError, saved_directory, saved_protocol};
 use group_snapshot::HeldSnapshots;
-pub use service::{JoinAnswer, JoinInfo, JoinRequest, RaftService, token_digest};
+pub use rewrite::RewriteError;
+pub use service::{JoinAnswer, JoinInfo, JoinProof, JoinRequest, RaftService, Wrap, token_digest};
+pub use storage::Storage;
+pub(crate) use storage::checkpoints;
 pub use votes::Votes;
 
 /// Interval between two heartbeats.
@@ -75,6 +81,8 @@ pub enum HostError {
     Io(#[from] io::Error),
     #[error(transparent)]
     Checkpoint(#[from] CheckpointError),
+    #[error("the log of group {0} is damaged: an entry cannot be decrypted")]
+    Undecryptable(GroupId),
     /// The log was written by another release.
     #[error("the log of group {group} cannot be read: {cause}")]
     Version { group: GroupId, cause: CodecError },
@@ -86,22 +94,6 @@ impl HostError {
     pub fn is_of_another_release(&self) -> bool {
         matches!(self, Self::Version { .. } | Self::Checkpoint(CheckpointError::Version { .. }))
     }
-}
-
-/// Where checkpoints are written, and how often.
-#[derive(Debug, Clone)]
-pub struct Storage {
-    /// The data directory.
-    pub data: PathBuf,
-    /// A checkpoint is written after this many bytes of applied entries.
-    pub log_bytes: u64,
-    /// Longest time between two checkpoints, if any entry was applied.
-    pub every: Duration,
-    /// Entries that stay in the log behind a checkpoint, for followers that lag a little.
-    pub keep_entries: u64,
-    /// Memory for pages of checkpoints; each group gets an equal part.
-    pub cache_bytes: usize,
-    pub space: Space,
 }
 
 /// The groups that have a replica on this node.
@@ -141,30 +133,6 @@ impl std::fmt::Debug for NodeHost {
     }
 }
 
-impl Storage {
-    /// The default settings.
-    #[must_use]
-    pub fn at(data: PathBuf) -> Self {
-        Self {
-            data,
-            log_bytes: 2 << 20,
-            every: Duration::from_secs(60),
-            keep_entries: 1_000,
-            cache_bytes: 32 << 20,
-            space: Space::default(),
-        }
-    }
-
-    fn checkpoints(&self) -> PathBuf {
-        checkpoints(&self.data)
-    }
-}
-
-/// Directory of the checkpoints in a data directory.
-pub(crate) fn checkpoints(data: &Path) -> PathBuf {
-    data.join("checkpoint")
-}
-
 impl NodeHost {
     /// Starts on `runtime` every replica that is recorded in the log. Damaged replicas are retired if there are
     /// other nodes.
@@ -188,7 +156,7 @@ impl NodeHost {
             directory: tokio::sync::Mutex::new(directory::file(&storage.data)),
             checkpoint_permits: Arc::new(Semaphore::new(checkpointer::CONCURRENT_MAX)),
             streams: SendLimiter::new(),
-            arrivals: Arc::new(IncomingSnapshots::open(&checkpoints)?),
+            arrivals: Arc::new(IncomingSnapshots::open(&checkpoints, storage.keys.clone())?),
             held_snapshots: HeldSnapshots::default(),
             storage,
             clock,
@@ -235,6 +203,12 @@ impl NodeHost {
     #[must_use]
     pub fn space(&self) -> &Space {
         &self.storage.space
+    }
+
+    /// The keys that encrypt the files of this node.
+    #[must_use]
+    pub fn keys(&self) -> &Keyring {
+        &self.storage.keys
     }
 
     /// A directory for temporary states. A start removes those that were left.
@@ -341,8 +315,14 @@ impl NodeHost {
     ) -> Result<Group, HostError> {
         let failed = |why: String| HostError::Start { group, why };
         let dir = self.storage.checkpoints();
-        let options = FileOptions::with_cache(self.storage.cache_bytes / (SHARDS as usize + 1));
-        let options = options.on(self.space().clone());
+        let options = FileOptions::with_keys(self.keys()).on(self.space().clone());
+        let options = options.with_cache(self.storage.cache_bytes / (SHARDS as usize + 1));
+        let log = Log::new(self.wal.group(group.0), self.keys().clone());
+        let checked = log.clone();
+        let checked = tokio::task::spawn_blocking(move || checked.is_authentic()).await;
+        if !checked.map_err(|error| failed(error.to_string()))?? {
+            return Err(HostError::Undecryptable(group));
+        }
         let opened =
             tokio::task::spawn_blocking(move || Checkpoint::open(&dir, group, replica, options));
         let (checkpoint, loaded) = opened.await.map_err(|error| failed(error.to_string()))??;
@@ -355,7 +335,6 @@ impl NodeHost {
         let leader_contact = Arc::new(LeaderContact::new());
         let (peers, streams) = (Arc::clone(&self.peers), Arc::clone(&self.streams));
         let network = Network::new(peers, streams, group, Arc::clone(&leader_contact));
-        let log = Log::new(self.wal.group(group.0));
         readable(&log, group)?;
         let applier = Applier::new(shared.clone(), checkpoint.clone());
         let raft = Raft::new(replica.0, config, network, log, applier)

@@ -4,6 +4,8 @@
 mod copies;
 mod outsider;
 mod renewal;
+mod root_key;
+mod rotation;
 mod tokens;
 mod unknown_peers;
 

@@ -223,7 +223,10 @@ impl Membership {
                 trust.update_directory(directory);
                 Ok(Membership { trust, cookie, joined: Some(replica) })
             }
-            refused @ (JoinAnswer::Refused(_) | JoinAnswer::Unavailable) => {
+            refused @ (JoinAnswer::Refused(_)
+            | JoinAnswer::Unavailable
+            | JoinAnswer::ProveRootKey(_)
+            | JoinAnswer::AcceptedInRotation(..)) => {
                 bail!("not taken into the cluster: {refused:?}")
             }
         }

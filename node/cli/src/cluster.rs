@@ -8,6 +8,8 @@ use crate::failure::{Exit, Failure};
 use crate::output::Output;
 
 mod backup;
+mod certificates;
+mod encryption;
 mod events;
 pub mod problems;
 mod rolling;
@@ -60,6 +62,14 @@ pub enum Command {
     Backups,
     /// Let a restored cluster send webhooks and callbacks and run schedules and watches
     Resume,
+    /// Show the root key of each node, its unencrypted bytes and its last erasure
+    Encryption,
+    /// Encrypt the data of a tenant with a new key, or wrap all keys with the root key again
+    RotateKeys(encryption::Args),
+    /// Give every node a new TLS key and the cluster a new certificate authority
+    RotateCertificates(certificates::Args),
+    /// Show the newest rotation of the certificates
+    Certificates,
     /// Restart the nodes gracefully, each with its own command
     Restart {
         /// One after the other, each when the whole cluster is healthy again
@@ -101,6 +111,10 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Backup(args) => backup::begin(&args, &client, output).await,
         Command::Backups => backup::list(&client, output).await,
         Command::Resume => backup::resume(&client, output).await,
+        Command::Encryption => encryption::show(&client, output).await,
+        Command::RotateKeys(args) => encryption::rotate(&args, &client, output).await,
+        Command::RotateCertificates(args) => certificates::rotate(&args, &client, output).await,
+        Command::Certificates => certificates::show(&client, output).await,
         Command::Restart { rolling: true } => rolling::run(context).await,
         Command::Restart { rolling: false } => {
             Err(Failure::new(Exit::Usage, "only a rolling restart keeps the cluster available"))

@@ -4,17 +4,20 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
-use bytes::Bytes;
+use actors::root_key::{RootKeyError, RootKeys};
 use cli::plain::plain;
-use protocol::Refusal;
+use futures::future::BoxFuture;
 use protocol::nodes::{JoinToken, Registration};
-use raft::network::Reason;
-use raft::node::{JoinAnswer, JoinInfo, JoinRequest};
+use protocol::trust::Progress;
+use protocol::{Digest, Refusal, codec};
+use raft::network::{Kind, Reason};
+use raft::node::{JoinAnswer, JoinInfo, JoinProof, JoinRequest, RaftService, Wrap};
 use rustls::AlertDescription;
+use serde::Serialize;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::{BootError, Join, failed};
+use super::{BootError, Join};
 
 /// How long a new node waits for the cluster that it joins.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -26,14 +29,37 @@ struct Candidate<'a> {
     silence: String,
 }
 
+/// What a new node gets from its cluster.
+pub(super) struct Welcome {
+    pub(super) info: Box<JoinInfo>,
+    pub(super) rotation: Option<Box<Progress>>,
+}
+
+/// One attempt to join at one address.
+struct Attempt<'a> {
+    address: &'a str,
+    authority: Digest,
+    wait: Duration,
+}
+
+/// The root key with which this node tests those that join through it.
+#[derive(Debug)]
+struct RootKey(RootKeys);
+
+/// Lets only nodes with the root key of this node join through it, if it has one.
+pub(super) fn require_root_key(service: &RaftService, root_keys: &RootKeys) {
+    if is_set(root_keys) {
+        service.require_root_key(Box::new(RootKey(root_keys.clone())));
+    }
+}
+
 pub(super) async fn request(
     join: &Join,
     registration: Registration,
-) -> Result<JoinInfo, BootError> {
+    root_keys: &RootKeys,
+) -> Result<Welcome, BootError> {
     let token = JoinToken::parse(&join.token).map_err(|_| BootError::BadToken)?;
     let request = JoinRequest { secret: token.secret, registration };
-    let request = protocol::codec::encode(&request).map_err(|error| failed(&error.to_string()))?;
-    let request = Bytes::from(request);
     let deadline = Instant::now() + TIMEOUT;
     // Each address gets several attempts, even if addresses before it do not answer.
     let wait = TIMEOUT / (3 * join.addresses.len().max(1) as u32);
@@ -44,9 +70,15 @@ pub(super) async fn request(
         && let Some(mut candidate) = candidates.pop_front()
     {
         let address = candidate.address;
-        let asked = raft::network::request_join(address, token.authority, request.clone(), wait);
-        match asked.await.map(|answer| protocol::codec::decode(&answer).ok()) {
-            Ok(Some(JoinAnswer::Accepted(welcome))) => return Ok(*welcome),
+        let attempt = Attempt { address, authority: token.authority, wait };
+        match attempt.run(&request, root_keys).await? {
+            Ok(Some(JoinAnswer::Accepted(info))) => return Ok(Welcome { info, rotation: None }),
+            Ok(Some(JoinAnswer::AcceptedInRotation(info, progress))) => {
+                return Ok(Welcome { info, rotation: Some(progress) });
+            }
+            Ok(Some(JoinAnswer::ProveRootKey(_))) => {
+                return Err(other_root_key("the cluster does not accept the proof"));
+            }
             Ok(Some(JoinAnswer::Refused(Refusal::BadToken))) => return Err(BootError::BadToken),
             Ok(Some(JoinAnswer::Refused(refusal))) => {
                 return Err(BootError::Refused(refusal.to_string()));
@@ -74,6 +106,53 @@ pub(super) async fn request(
     }
     let silences = candidates.iter().map(|one| format!("{}: {}", one.address, one.silence));
     Err(BootError::NoCluster(silences.collect::<Vec<_>>().join("; ")))
+}
+
+impl Attempt<'_> {
+    /// Asks to join, and proves the root key if the cluster has one. The outer error is final, the inner one is not.
+    async fn run(
+        &self,
+        request: &JoinRequest,
+        root_keys: &RootKeys,
+    ) -> Result<io::Result<Option<JoinAnswer>>, BootError> {
+        let answer = self.send(Kind::Join, request).await;
+        let Ok(Some(JoinAnswer::ProveRootKey(wrapped))) = &answer else { return Ok(answer) };
+        if !is_set(root_keys) {
+            let why = "the cluster has a root key: set encryption.root_key as on its nodes";
+            return Err(BootError::Refused(why.to_owned()));
+        }
+        let proof = match root_keys.unwrap(wrapped).await {
+            Ok(unwrapped) => Digest::of(unwrapped.key),
+            Err(RootKeyError::Refused(why)) => return Err(other_root_key(&why)),
+            Err(error @ RootKeyError::Unavailable(_)) => return Ok(Err(io::Error::other(error))),
+        };
+        Ok(self.send(Kind::JoinWithProof, &JoinProof { request: request.clone(), proof }).await)
+    }
+
+    /// `None` is an answer that this release cannot read.
+    async fn send(&self, kind: Kind, request: &impl Serialize) -> io::Result<Option<JoinAnswer>> {
+        let body = codec::encode(request).map_err(io::Error::other)?.into();
+        let Self { address, authority, wait } = *self;
+        let answer = raft::network::request_as_new_node(address, authority, kind, body, wait);
+        Ok(codec::decode(&answer.await?).ok())
+    }
+}
+
+impl Wrap for RootKey {
+    fn wrap(&self, value: [u8; 32]) -> BoxFuture<'_, Option<String>> {
+        Box::pin(async move {
+            let wrapped = self.0.wrap(&value).await;
+            wrapped.inspect_err(|error| warn!(%error, "no node can join without the root key")).ok()
+        })
+    }
+}
+
+fn is_set(root_keys: &RootKeys) -> bool {
+    root_keys.kind() != RootKeys::default().kind()
+}
+
+fn other_root_key(why: &str) -> BootError {
+    BootError::Refused(format!("the root key is not that of the cluster: {why}"))
 }
 
 impl Candidate<'_> {

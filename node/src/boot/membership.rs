@@ -7,15 +7,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use actors::root_key::RootKeys;
 use protocol::nodes::{Command, Directory, JoinToken, Registration, Secrets, StartId};
 use protocol::{ClusterId, NodeId, Refusal, ReplicaId};
 use raft::NodeHost;
-use raft::network::trust::{CertificateAuthority, Keys, NodeKey};
+use raft::network::trust::{CertificateAuthority, Credentials};
 use raft::network::{Peers, Reason, Trust};
 use raft::node::{DirectoryError, JoinInfo};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use super::join::Welcome;
 use super::{BootError, Join, failed};
 use crate::identity::{self, NodeFile};
 
@@ -35,6 +37,7 @@ pub(super) struct EntryRequest<'a> {
     pub(super) used: bool,
     pub(super) join: Option<Join>,
     pub(super) cluster: Option<ClusterId>,
+    pub(super) root_keys: &'a RootKeys,
 }
 
 /// The identity of a node: its `node.json`, and the certificates that it shows to peers.
@@ -76,10 +79,10 @@ pub(super) async fn resume(
         return Ok(None);
     };
     let file = file.next_start(StartId(rand::random()));
-    let authority = identity::authority(data).map_err(refused)?;
-    let authority =
-        authority.ok_or_else(|| refused(format!("{} has no tls/authority.key", data.display())))?;
-    let member = member(file, authority, identity::node_key(data).map_err(refused)?, term)?;
+    let credentials = identity::credentials(data).map_err(refused)?;
+    let credentials = credentials
+        .ok_or_else(|| refused(format!("{} has no tls/authority.key", data.display())))?;
+    let member = member(file, credentials, term)?;
     belongs(asked, &member.trust)?;
     let saved = raft::node::saved_directory(data).await;
     let saved = saved.map_err(unusable)?;
@@ -118,7 +121,7 @@ fn belongs(asked: &EntryRequest<'_>, trust: &Trust) -> Result<(), BootError> {
         return Err(refused(format!("{data} is a directory of {mine}, not of {cluster}")));
     }
     let token = asked.join.as_ref().and_then(|join| JoinToken::parse(&join.token).ok());
-    if token.is_some_and(|token| token.authority != trust.authority().digest()) {
+    if token.is_some_and(|token| !trust.credentials().knows_authority(token.authority)) {
         return Err(refused(format!("{data} is a directory of {mine}, the token is of another")));
     }
     Ok(())
@@ -158,14 +161,23 @@ pub(super) async fn join_or_bootstrap(
     let start_id = StartId(rand::random());
     let registration =
         Registration { incarnation: 1, start_id, pin: key.pin(), ..registration.clone() };
-    let (file, authority, directory) = match &asked.join {
+    let (file, credentials, directory) = match &asked.join {
         Some(join) => {
-            let welcome = super::join::request(join, registration).await?;
-            if let Some(cluster) = asked.cluster.filter(|&cluster| cluster != welcome.cluster) {
-                return Err(refused(format!("this is {}, not {cluster}", welcome.cluster)));
+            let Welcome { info, rotation } =
+                Box::pin(super::join::request(join, registration, asked.root_keys)).await?;
+            if let Some(cluster) = asked.cluster.filter(|&cluster| cluster != info.cluster) {
+                return Err(refused(format!("this is {}, not {cluster}", info.cluster)));
             }
-            let JoinInfo { cluster, node, replica, authority, cookie, directory } = welcome;
-            (NodeFile::new(cluster, (node, start_id), replica, cookie, true), authority, directory)
+            let JoinInfo { cluster, node, replica, authority, cookie, directory } = *info;
+            let mut credentials = Credentials::new(authority, key);
+            if let Some(progress) = rotation {
+                credentials = credentials.after(node, &progress).map_err(refused)?;
+            }
+            (
+                NodeFile::new(cluster, (node, start_id), replica, cookie, true),
+                credentials,
+                directory,
+            )
         }
         None => {
             let cluster = ClusterId(uuid::Uuid::now_v7().as_u128());
@@ -174,23 +186,18 @@ pub(super) async fn join_or_bootstrap(
             let node = NodeId(1);
             let cookie = rand::random();
             let file = NodeFile::new(cluster, (node, start_id), ReplicaId(1), cookie, false);
-            (file, authority, Directory::default())
+            (file, Credentials::new(authority, key), Directory::default())
         }
     };
-    identity::save_authority(asked.data, &authority).map_err(refused)?;
-    let member = member(file, authority, key, term)?;
+    identity::save_credentials(asked.data, &credentials).map_err(refused)?;
+    let member = member(file, credentials, term)?;
     member.trust.update_directory(directory);
     Ok(member)
 }
 
-fn member(
-    file: NodeFile,
-    authority: CertificateAuthority,
-    key: NodeKey,
-    term: Duration,
-) -> Result<Member, BootError> {
+fn member(file: NodeFile, credentials: Credentials, term: Duration) -> Result<Member, BootError> {
     let identity = file.identity().ok_or_else(|| failed("node.json has no identity"))?;
-    let trust = Trust::new(identity, Keys { authority, key, term }, actors::clock::wall);
+    let trust = Trust::with_credentials(identity, credentials, term, actors::clock::wall);
     Ok(Member { file, trust: trust.map_err(|error| failed(&error.to_string()))? })
 }
 
@@ -215,6 +222,7 @@ pub(super) async fn finish_joining(
         file.bootstrapped = true;
         file.write(data).map_err(refused)?;
     }
+    tokio::spawn(super::rotation::follow(Arc::clone(host), data.to_owned()));
     let host = Arc::clone(host);
     let registration = registration.clone();
     let data = data.to_owned();
@@ -240,7 +248,8 @@ async fn register(host: &NodeHost, registration: Registration) {
     let mut known = false;
     loop {
         let node = host.node();
-        let registration = registration.clone();
+        let pin = trust.pin();
+        let registration = Registration { pin, ..registration.clone() };
         let command = Command::Register { node, registration, before: before.clone() };
         match host.propose_meta(command).await {
             Ok(applied) => match applied.outcome {
@@ -248,6 +257,8 @@ async fn register(host: &NodeHost, registration: Registration) {
                     known = true;
                     until_leader_lost(host).await;
                 }
+                // A rotation has replaced the key meanwhile.
+                Err(Refusal::Exists) if pin != trust.pin() => {}
                 Err(Refusal::NotFound) if known => return host.mark_removed(),
                 Err(Refusal::NotFound) => return trust.terminate(Reason::Removed),
                 Err(Refusal::ProtocolUnsupported { .. }) => {

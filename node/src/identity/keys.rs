@@ -1,16 +1,20 @@
 //! The keys of a node, each in a private text file: the number of the format, then the key. `DIR/sign.key` signs
-//! audits; `DIR/tls/node.key` and `DIR/tls/authority.key` prove the node's identity to peers.
+//! audits; `DIR/tls/node.key` and `DIR/tls/authority.key` prove the node's identity to peers, and
+//! `DIR/tls/rotation.key` has what the node knows of their rotations.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use raft::network::trust::{CertificateAuthority, NodeKey};
+use protocol::codec;
+use raft::network::trust::{CertificateAuthority, Credentials, NodeKey};
 
-use super::{IdentityError, written_whole};
+use super::IdentityError;
 
 const FORMAT: &str = "1";
+const NODE_KEY: &str = "node.key";
+const ROTATIONS: &str = "rotation.key";
 
 /// The key with which this node signs audits; made at its first start.
 pub(crate) fn signing_secret(data: &Path) -> Result<[u8; 32], IdentityError> {
@@ -26,7 +30,7 @@ pub(crate) fn signing_secret(data: &Path) -> Result<[u8; 32], IdentityError> {
 
 /// The key that proves this node's identity to peers; made before it joins or founds a cluster.
 pub(crate) fn node_key(data: &Path) -> Result<NodeKey, IdentityError> {
-    let path = folder(data)?.join("node.key");
+    let path = folder(data)?.join(NODE_KEY);
     let damaged = |why: String| IdentityError::Damaged(path.clone(), why);
     if let Some(words) = read(&path)? {
         let bytes = words.first().and_then(|word| STANDARD.decode(word).ok());
@@ -38,8 +42,44 @@ pub(crate) fn node_key(data: &Path) -> Result<NodeKey, IdentityError> {
     Ok(key)
 }
 
-/// The certificate authority of the cluster that this directory belongs to; `None` if it belongs to none.
-pub(crate) fn authority(data: &Path) -> Result<Option<CertificateAuthority>, IdentityError> {
+/// All keys for connections to peers; `None` if this directory belongs to no cluster.
+pub(crate) fn credentials(data: &Path) -> Result<Option<Credentials>, IdentityError> {
+    let Some(authority) = authority(data)? else { return Ok(None) };
+    let mut credentials = Credentials::new(authority, node_key(data)?);
+    let path = folder(data)?.join(ROTATIONS);
+    if let Some(words) = read(&path)? {
+        let bytes = words.first().and_then(|word| STANDARD.decode(word).ok());
+        let rotations = bytes.and_then(|bytes| codec::decode(&bytes).ok());
+        credentials.rotations = Some(rotations.ok_or_else(|| no_key(&path))?);
+    }
+    Ok(Some(credentials))
+}
+
+/// Saves all keys for connections to peers. The file of rotations comes last: while it has the new keys, the node
+/// uses those, so a crash between the other two files does no harm.
+pub(crate) fn save_credentials(
+    data: &Path,
+    credentials: &Credentials,
+) -> Result<(), IdentityError> {
+    let folder = folder(data)?;
+    write(&folder.join(NODE_KEY), &[STANDARD.encode(credentials.key.to_bytes())])?;
+    save_authority(data, &credentials.authority)?;
+    let path = folder.join(ROTATIONS);
+    let Some(rotations) = &credentials.rotations else {
+        // A join that was cut off may have left one.
+        return match std::fs::remove_file(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(IdentityError::Io(path, error))
+            }
+            Ok(()) | Err(_) => Ok(()),
+        };
+    };
+    let bytes = codec::encode(rotations).map_err(io::Error::other);
+    let bytes = bytes.map_err(|error| IdentityError::Io(path.clone(), error))?;
+    write(&path, &[STANDARD.encode(bytes)])
+}
+
+fn authority(data: &Path) -> Result<Option<CertificateAuthority>, IdentityError> {
     let path = authority_file(data)?;
     let Some(words) = read(&path)? else { return Ok(None) };
     let mut parts = words.iter().map(|word| STANDARD.decode(word).ok());
@@ -91,7 +131,6 @@ fn read(path: &Path) -> Result<Option<Vec<String>>, IdentityError> {
 
 fn write(path: &Path, words: &[String]) -> Result<(), IdentityError> {
     let text = format!("{FORMAT} {}\n", words.join(" "));
-    let folder = path.parent().unwrap_or(path);
-    written_whole(folder, path, text.as_bytes())
+    actors::node_keys::replace(path, text.as_bytes())
         .map_err(|error| IdentityError::Io(path.to_owned(), error))
 }

@@ -5,6 +5,10 @@ use protocol::{features, limits, models, words};
 
 /// State of a backup.
 pub(super) enum BackupState {}
+/// State of the newest rotation of certificates.
+pub(super) enum CertificateRotationStatus {}
+/// A step of a rotation of certificates.
+pub(super) enum CertificateRotationStep {}
 /// State of a node, as another node sees it.
 pub(super) enum NodeState {}
 /// What happens to a replica.
@@ -33,6 +37,10 @@ words! {
         limits::Policy::ALL.map(limits::Policy::name).into_iter().chain(["max_documents", "max_backlog"])
     };
     BackupState, "BackupState": ["running", "complete", "failed", "cut_off", "damaged"];
+    CertificateRotationStatus, "CertificateRotationStatus": ["none", "running", "completed"];
+    CertificateRotationStep, "CertificateRotationStep": {
+        protocol::trust::Step::ALL.map(protocol::trust::Step::name)
+    };
     NodeState, "NodeState": ["up", "draining", "drained", "removing", "down", "lost"];
     MoveDirection, "MoveDirection": ["joining", "leaving"];
     PlacementChange, "PlacementChange": ["add_replica", "remove_replica", "lead", "remove_node"];

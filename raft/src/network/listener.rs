@@ -171,8 +171,14 @@ impl HandshakeHandler {
             Class::Actor => return (self.services.actors)(stream, peer),
             Class::Join => return self.serve_join_request(stream, peer).await,
         };
+        let Ok((_, pin)) = self.trust.node_of(stream.get_ref().1.peer_certificates()) else {
+            return;
+        };
         tokio::select! {
             () = serve(stream, peer, service) => {}
+            () = self.trust.key_retired(peer.node, pin) => {
+                debug!(node = %peer.node, "connection with a replaced key closed");
+            }
             reason = self.trust.refused(peer.node, start) => {
                 warn!(node = %peer.node, reason = reason.name(), "connections of a peer cut");
             }
@@ -246,7 +252,9 @@ async fn answer(service: &dyn Service, peer: Peer, request: Frame) -> Frame {
     let Frame { kind, id, group, body } = request;
     let outcome = match Kind::of(kind) {
         None => Err(format!("request kind {kind} is not known")),
-        Some(kind) if (peer.class == Class::Join) != (kind == Kind::Join) => {
+        Some(kind)
+            if (peer.class == Class::Join) != matches!(kind, Kind::Join | Kind::JoinWithProof) =>
+        {
             Err("not on this connection".to_owned())
         }
         Some(_) if peer.class == Class::Claim => Err("not on this connection".to_owned()),

@@ -5,27 +5,30 @@
 //! admitted only if the cluster map contains it with the same key and does not know that another start has
 //! replaced it.
 
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::nodes::{Directory, NodeStart, StartId, StartStatus};
 use protocol::versions::ProtocolRange;
 use protocol::{ClusterId, Digest, NodeId, Time};
-use rustls::client::{ResolvesClientCert, Resumption};
+use rustls::client::Resumption;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
-use rustls::sign::CertifiedKey;
-use rustls::{ClientConfig, ServerConfig, SignatureScheme};
+use rustls::server::{ClientHello, NoServerSessionStorage};
+use rustls::{ClientConfig, ServerConfig};
 use tokio::sync::{Notify, watch};
 use tracing::{error, info};
 
 use super::Class;
 use super::refusal::{Reason, Refusals};
 
+mod active;
+mod credentials;
 mod keys;
 mod verify;
 
+use active::{Active, Certificate, Shown};
+pub use credentials::{Credentials, Rotations};
 pub use keys::{CLOCK_SKEW_MAX, CertificateAuthority, KeyError, NodeKey};
 
 /// Application protocol (ALPN) of connections for Raft and blobs.
@@ -36,6 +39,8 @@ const ALPN_ACTOR: &[u8] = b"skep-actor/1";
 const ALPN_JOIN: &[u8] = b"skep-join/1";
 /// Interval between two checks of the certificate; at least twenty checks per validity period.
 const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// Time for the running requests of a connection whose key a rotation has replaced. New ones use a new connection.
+const OLD_KEY_GRACE: Duration = Duration::from_secs(5);
 
 /// The identity of this node towards its peers.
 #[derive(Clone, Debug)]
@@ -62,9 +67,9 @@ pub struct Keys {
 #[derive(Debug)]
 pub struct Trust {
     identity: Identity,
-    keys: Keys,
+    term: Duration,
     clock: fn() -> Time,
-    shown: Arc<Shown>,
+    active: watch::Sender<Active>,
     members: Arc<ServerConfig>,
     join_config: Arc<ServerConfig>,
     raft: Arc<ClientConfig>,
@@ -75,41 +80,25 @@ pub struct Trust {
     over: watch::Sender<Option<Reason>>,
 }
 
-/// The current certificate and its expiry time.
-#[derive(Debug)]
-struct Shown(RwLock<(Arc<CertifiedKey>, Time)>);
-
-impl Shown {
-    fn get(&self) -> (Arc<CertifiedKey>, Time) {
-        self.0.read().unwrap_or_else(|_| std::process::abort()).clone()
-    }
-}
-
-impl ResolvesServerCert for Shown {
-    fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(self.get().0)
-    }
-}
-
-impl ResolvesClientCert for Shown {
-    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        Some(self.get().0)
-    }
-
-    fn has_certs(&self) -> bool {
-        true
-    }
-}
-
 impl Trust {
     /// Issues the first certificate. `clock` returns wall-clock time.
     pub fn new(identity: Identity, keys: Keys, clock: fn() -> Time) -> Result<Arc<Self>, KeyError> {
+        let Keys { authority, key, term } = keys;
+        Self::with_credentials(identity, Credentials::new(authority, key), term, clock)
+    }
+
+    /// Like [`Self::new`], for a node that may have taken part in rotations.
+    pub fn with_credentials(
+        identity: Identity,
+        credentials: Credentials,
+        term: Duration,
+        clock: fn() -> Time,
+    ) -> Result<Arc<Self>, KeyError> {
         let provider = Arc::new(ring::default_provider());
-        let first = certified(&identity, &keys, &provider, clock())?;
-        let shown = Arc::new(Shown(RwLock::new(first)));
+        let active = watch::Sender::new(Active::new(&identity, credentials, clock(), term)?);
+        let shown = Arc::new(Shown(active.subscribe()));
         let algorithms = provider.signature_verification_algorithms;
-        let verifier =
-            Arc::new(verify::MemberVerifier::new(&keys.authority.certificate, algorithms)?);
+        let verifier = Arc::new(verify::MemberVerifier { active: active.subscribe(), algorithms });
         let client = |alpn: &[u8]| {
             let config = client_config(&provider)?.dangerous();
             let config = config.with_custom_certificate_verifier(Arc::clone(&verifier) as _);
@@ -125,9 +114,9 @@ impl Trust {
             members: accepting(members, &[ALPN_RAFT, ALPN_ACTOR]),
             join_config: accepting(for_joining, &[ALPN_JOIN]),
             identity,
-            keys,
+            term,
             clock,
-            shown,
+            active,
             directory: watch::Sender::default(),
             directory_suspected: Notify::new(),
             refusals: Refusals::default(),
@@ -141,28 +130,46 @@ impl Trust {
         &self.identity
     }
 
-    /// The certificate authority of the cluster.
+    /// The authority that signs the certificates of this node.
     #[must_use]
-    pub fn authority(&self) -> &CertificateAuthority {
-        &self.keys.authority
+    pub fn authority(&self) -> CertificateAuthority {
+        self.active.borrow().credentials.shown_authority().clone()
     }
 
-    /// SHA-256 of this node's public key.
+    /// SHA-256 of the public key that this node shows.
     #[must_use]
     pub fn pin(&self) -> Digest {
-        self.keys.key.pin()
+        self.active.borrow().credentials.shown_key().pin()
+    }
+
+    /// The keys that this node has and accepts.
+    #[must_use]
+    pub fn credentials(&self) -> Credentials {
+        self.active.borrow().credentials.clone()
+    }
+
+    /// Uses other keys for all later handshakes. They must be on disk already.
+    pub fn set_credentials(&self, credentials: Credentials) -> Result<(), KeyError> {
+        let new = Active::new(&self.identity, credentials, (self.clock)(), self.term)?;
+        self.active.send_modify(|old| *old = Active { generation: old.generation + 1, ..new });
+        Ok(())
+    }
+
+    /// Number of changes of the keys since the start.
+    pub(super) fn generation(&self) -> u64 {
+        self.active.borrow().generation
     }
 
     /// Expiry time of the current certificate.
     #[must_use]
     pub fn expires_at(&self) -> Time {
-        self.shown.get().1
+        self.active.borrow().certificate.expires_at
     }
 
     /// Validity period of certificates.
     #[must_use]
     pub fn term(&self) -> Duration {
-        self.keys.term
+        self.term
     }
 
     /// Counters of rejected connections.
@@ -211,7 +218,7 @@ impl Trust {
 
     /// Renews the certificate forever. Open connections are not affected.
     pub async fn keep_renewed(self: Arc<Self>) {
-        let Keys { term, .. } = self.keys;
+        let term = self.term;
         let third = term.as_millis() as u64 / 3;
         loop {
             tokio::time::sleep(CERTIFICATE_CHECK_INTERVAL.min(term / 20)).await;
@@ -222,17 +229,20 @@ impl Trust {
                 continue;
             }
             match self.renew(now) {
-                Ok(expires_at) => info!(%expires_at, "certificate renewed"),
+                Ok(()) => info!(expires_at = %self.expires_at(), "certificate renewed"),
                 Err(failure) => error!(%failure, "certificate not renewed"),
             }
         }
     }
 
-    fn renew(&self, now: Time) -> Result<Time, KeyError> {
-        let new = certified(&self.identity, &self.keys, &ring::default_provider(), now)?;
-        let expires_at = new.1;
-        *self.shown.0.write().unwrap_or_else(|_| std::process::abort()) = new;
-        Ok(expires_at)
+    fn renew(&self, now: Time) -> Result<(), KeyError> {
+        let mut renewed = Ok(());
+        // Issued under the lock, so that it cannot replace a certificate for newer keys.
+        self.active.send_modify(|active| {
+            let issued = Certificate::issue(&self.identity, &active.credentials, now, self.term);
+            renewed = issued.map(|certificate| active.certificate = certificate);
+        });
+        renewed
     }
 
     /// TLS configuration to accept a connection, depending on the protocols that the peer offers.
@@ -266,7 +276,8 @@ impl Trust {
 
     /// Checks that the cluster map contains the node with this key.
     pub(super) fn admit(&self, node: NodeId, pin: Digest) -> Result<(), Reason> {
-        let admitted = admit(&self.directory.borrow(), node, pin);
+        let is_accepted = self.active.borrow().credentials.accepts(node, pin);
+        let admitted = admit(&self.directory.borrow(), node, pin, is_accepted);
         if admitted == Err(Reason::Unknown) {
             self.directory_suspected.notify_one();
         }
@@ -285,6 +296,14 @@ impl Trust {
         if active == 0 || protocol.supports(active) { Ok(()) } else { Err(Reason::ProtocolVersion) }
     }
 
+    /// Returns when a connection must be closed, because a rotation has replaced the key that its peer showed.
+    pub(super) async fn key_retired(&self, node: NodeId, pin: Digest) {
+        let mut active = self.active.subscribe();
+        // `self` holds the sender.
+        let _ = active.wait_for(|now| now.credentials.accepts(node, pin) == Some(false)).await;
+        tokio::time::sleep(OLD_KEY_GRACE).await;
+    }
+
     /// Returns when connections of this start of a node must be closed.
     pub(super) async fn refused(&self, node: NodeId, start: NodeStart) -> Reason {
         let mut directory = self.directory.subscribe();
@@ -301,13 +320,19 @@ impl Trust {
     }
 }
 
-fn admit(directory: &Directory, node: NodeId, pin: Digest) -> Result<(), Reason> {
+/// `by_rotation` is the verdict of [`Credentials::accepts`].
+fn admit(
+    directory: &Directory,
+    node: NodeId,
+    pin: Digest,
+    by_rotation: Option<bool>,
+) -> Result<(), Reason> {
     if directory.revision == 0 {
         // After a join or the loss of the file there is no directory yet, so only the authority is checked.
         return Ok(());
     }
     match directory.nodes.get(&node) {
-        Some(known) if known.registration.pin == pin => Ok(()),
+        Some(known) if by_rotation.unwrap_or(known.registration.pin == pin) => Ok(()),
         Some(_) => Err(Reason::Pin),
         None => Err(absent(directory, node)),
     }
@@ -353,20 +378,6 @@ pub(super) fn supports_class(alpn: Option<&[u8]>, class: Class) -> bool {
 /// Whether the negotiated protocol is that of a joining node.
 pub(super) fn is_join(alpn: Option<&[u8]>) -> bool {
     alpn == Some(ALPN_JOIN)
-}
-
-fn certified(
-    identity: &Identity,
-    keys: &Keys,
-    provider: &CryptoProvider,
-    now: Time,
-) -> Result<(Arc<CertifiedKey>, Time), KeyError> {
-    let Identity { cluster, node, .. } = *identity;
-    let certificate = keys.authority.issue(cluster, node, &keys.key, now, keys.term)?;
-    let key = provider.key_provider.load_private_key(keys.key.private());
-    let chain = vec![certificate, CertificateDer::from(keys.authority.certificate.clone())];
-    let certified = CertifiedKey::new(chain, key.map_err(KeyError::of)?);
-    Ok((Arc::new(certified), now.plus_ms(keys.term.as_millis() as u64)))
 }
 
 fn client_config(

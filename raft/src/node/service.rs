@@ -8,6 +8,8 @@ use futures::future::BoxFuture;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use protocol::nodes::{self, Directory, Registration};
+use protocol::trust::Progress;
+use protocol::versions::ProtocolRange;
 use protocol::{ClusterId, Digest, GroupId, NodeId, Refusal, ReplicaId, codec};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -25,7 +27,7 @@ use crate::network::{Kind, Peer, Service};
 use crate::types::{AppendRequest, Snapshot, SnapshotData, VoteRequest};
 
 /// Request of a new node to join the cluster.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct JoinRequest {
     /// The secret of the join token. The new node sends it only after it has verified the authority of the cluster.
     pub secret: String,
@@ -38,6 +40,20 @@ impl std::fmt::Debug for JoinRequest {
     }
 }
 
+/// A [`JoinRequest`] again, after [`JoinAnswer::ProveRootKey`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct JoinProof {
+    pub request: JoinRequest,
+    /// The digest of the unwrapped value. The value itself is not sent, so that a new node unwraps no key for others.
+    pub proof: Digest,
+}
+
+/// The root key of this node.
+pub trait Wrap: std::fmt::Debug + Send + Sync {
+    /// Wraps a value; `None` if that is not possible at the moment.
+    fn wrap(&self, value: [u8; 32]) -> BoxFuture<'_, Option<String>>;
+}
+
 /// Reply to a [`JoinRequest`].
 #[derive(Debug, Serialize, Deserialize)]
 pub enum JoinAnswer {
@@ -45,6 +61,10 @@ pub enum JoinAnswer {
     Refused(Refusal),
     /// The meta group has no leader at the moment, or the outcome is unknown.
     Unavailable,
+    /// The cluster has a root key, and the new node must show that it can unwrap this value.
+    ProveRootKey(String),
+    /// Accepted during a rotation of certificates. The new node takes its present step before it connects.
+    AcceptedInRotation(Box<JoinInfo>, Box<Progress>),
 }
 
 /// Identity of the new node, and the keys and the directory with which it verifies other nodes.
@@ -76,9 +96,16 @@ pub fn token_digest(secret: &str) -> Digest {
 #[derive(Debug, Default, Clone)]
 pub struct RaftService {
     host: Arc<OnceLock<Arc<NodeHost>>>,
+    root_key: Arc<OnceLock<Box<dyn Wrap>>>,
 }
 
 impl RaftService {
+    /// Lets only nodes with this root key join. Call it before [`Self::set`].
+    pub fn require_root_key(&self, root_key: Box<dyn Wrap>) {
+        // Set once, at start.
+        let _ = self.root_key.set(root_key);
+    }
+
     /// Sets the host that answers requests from now on. A second host is ignored.
     pub fn set(&self, host: Arc<NodeHost>) {
         // Set once, at start.
@@ -95,15 +122,17 @@ impl Service for RaftService {
         body: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, String>> {
         let host = self.host.get().cloned();
+        let root_key = Arc::clone(&self.root_key);
         Box::pin(async move {
             let host = host.ok_or("starting")?;
-            serve(&host, from.node, kind, group, &body).await
+            serve(&host, root_key.get().map(Box::as_ref), from.node, kind, group, &body).await
         })
     }
 }
 
 async fn serve(
     host: &Arc<NodeHost>,
+    root_key: Option<&dyn Wrap>,
     from: NodeId,
     kind: Kind,
     group: GroupId,
@@ -185,7 +214,11 @@ async fn serve(
             let RowsRequest { applied, after } = read(body)?;
             write(&host.rows_for_peer(group, applied, after).await?)
         }
-        Kind::Join => write(&join(host, read(body)?).await),
+        Kind::Join => write(&join(host, root_key, read(body)?, None).await),
+        Kind::JoinWithProof => {
+            let JoinProof { request, proof } = read(body)?;
+            write(&join(host, root_key, request, Some(proof)).await)
+        }
         Kind::ReplaceMetaReplica => write(&host.replace_meta_replica(from, read(body)?).await),
         Kind::BlobPut | Kind::BlobGet => Err("not on this connection".to_owned()),
     }
@@ -211,7 +244,12 @@ async fn vote(group: &Group, request: VoteRequest) -> Result<VoteReply, String> 
     Ok(VoteReply { vote: answer, since_contact_ms: since_contact.as_millis() as u64 })
 }
 
-async fn join(host: &Arc<NodeHost>, request: JoinRequest) -> JoinAnswer {
+async fn join(
+    host: &Arc<NodeHost>,
+    root_key: Option<&dyn Wrap>,
+    request: JoinRequest,
+    proof: Option<Digest>,
+) -> JoinAnswer {
     let JoinRequest { secret, registration } = request;
     let token = token_digest(&secret);
     if !is_issued(host, token) {
@@ -224,24 +262,59 @@ async fn join(host: &Arc<NodeHost>, request: JoinRequest) -> JoinAnswer {
             return JoinAnswer::Refused(Refusal::BadToken);
         }
     }
+    if let Some(root_key) = root_key
+        && let Err(answer) = check_root_key(host, root_key, registration.protocol, proof).await
+    {
+        return answer;
+    }
     let command = nodes::Command::Join { token, registration };
     let Ok(applied) = host.propose_meta(command).await else { return JoinAnswer::Unavailable };
     let reply = match applied.outcome {
         Ok(reply) => reply,
         Err(refusal) => return JoinAnswer::Refused(refusal),
     };
-    let map = host.map().borrow().clone();
-    let (Some((node, replica)), Some(map)) = (joined(reply), map) else {
-        return JoinAnswer::Unavailable;
-    };
-    JoinAnswer::Accepted(Box::new(JoinInfo {
+    let welcome = joined(reply).and_then(|(node, replica)| welcome(host, node.id, replica));
+    welcome.unwrap_or(JoinAnswer::Unavailable)
+}
+
+/// Keeps out a node that would store the data of the cluster under another root key, or under none.
+async fn check_root_key(
+    host: &NodeHost,
+    root_key: &dyn Wrap,
+    supported: ProtocolRange,
+    proof: Option<Digest>,
+) -> Result<(), JoinAnswer> {
+    let active = ProtocolRange::PROTECTION;
+    if supported.max < active {
+        // An earlier release has no root key, and cannot read the request for a proof.
+        return Err(JoinAnswer::Refused(Refusal::ProtocolUnsupported { active, supported }));
+    }
+    let cookie = host.map().borrow().as_ref().ok_or(JoinAnswer::Unavailable)?.secrets.cookie;
+    // All nodes derive the same value, because one address may lead the proof to another node.
+    let value = Digest::of([&b"proof of the root key"[..], &cookie].concat()).0;
+    if proof == Some(Digest::of(value)) {
+        return Ok(());
+    }
+    Err(root_key.wrap(value).await.map_or(JoinAnswer::Unavailable, JoinAnswer::ProveRootKey))
+}
+
+fn welcome(host: &NodeHost, node: NodeId, replica: ReplicaId) -> Option<JoinAnswer> {
+    let meta = host.group(GroupId::META)?;
+    // The view is held while the authority is read, so that both belong to the same step of a rotation.
+    let view = meta.view();
+    let map = view.nodes.map()?;
+    let info = Box::new(JoinInfo {
         cluster: map.cluster,
-        node: node.id,
+        node,
         replica,
-        authority: host.peers.trust().authority().clone(),
+        authority: host.peers.trust().credentials().authority,
         cookie: map.secrets.cookie,
         directory: map.directory(),
-    }))
+    });
+    Some(match view.nodes.running_rotation() {
+        Some(progress) => JoinAnswer::AcceptedInRotation(info, Box::new(progress.clone())),
+        None => JoinAnswer::Accepted(info),
+    })
 }
 
 /// Runs disk operations for incoming snapshots on a background thread.

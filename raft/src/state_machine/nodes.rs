@@ -7,6 +7,7 @@ use protocol::nodes::{
     Secrets, StartId, StartStatus, State, TOKENS_MAX, Token,
 };
 use protocol::plans::{BuiltInPlan, PLANS_MAX, Plan};
+use protocol::trust::{Progress, Rotation};
 use protocol::{ClusterId, Digest, GroupId, NodeId, Outcome, Refusal, ReplicaId, Reply, Time};
 
 use super::models;
@@ -17,6 +18,7 @@ use crate::backup::RestorePlan;
 mod tests;
 
 mod changes;
+mod trust;
 
 pub(super) use protocol::nodes::Command as MetaCommand;
 
@@ -27,6 +29,8 @@ pub struct Tables {
     pub(super) map: Table<(), ClusterMap>,
     /// One row in a cluster that was restored from a backup.
     pub(super) hold: Table<(), Hold>,
+    /// One row after the first rotation of certificates has begun.
+    pub(super) rotation: Table<(), Rotation>,
 }
 
 impl Tables {
@@ -40,6 +44,21 @@ impl Tables {
     #[must_use]
     pub fn hold(&self) -> Option<Hold> {
         self.hold.get(&()).copied()
+    }
+
+    /// The newest rotation of certificates.
+    #[must_use]
+    pub fn rotation(&self) -> Option<&Rotation> {
+        self.rotation.get(&())
+    }
+
+    /// The rotation of certificates that is running.
+    #[must_use]
+    pub fn running_rotation(&self) -> Option<&Progress> {
+        match self.rotation()? {
+            Rotation::Running(progress) => Some(progress),
+            Rotation::Completed { .. } => None,
+        }
     }
 
     /// Wraps a copy of the cluster map, so that placement can simulate changes.
@@ -63,6 +82,7 @@ impl Tables {
         let registration = plan.registration.clone();
         let node = Node { id, registration, joined_at: at, state: State::Active, lost: false };
         self.hold.insert((), Hold::Since(at));
+        self.rotation.remove(&());
         map.models.remove_versions_with(&plan.missing_parts);
         map.cluster = cluster;
         map.revision += 1;
@@ -84,7 +104,7 @@ impl Tables {
     }
 }
 
-pub(super) fn apply(tables: &mut Tables, now: Time, command: Command) -> Outcome {
+pub(super) fn apply(tables: &mut Tables, now: Time, mut command: Command) -> Outcome {
     if let Command::Bootstrap { cluster, secrets, registration } = command {
         return bootstrap(tables, now, cluster, secrets, registration);
     }
@@ -94,17 +114,27 @@ pub(super) fn apply(tables: &mut Tables, now: Time, command: Command) -> Outcome
         }
         return Ok(Reply::Done);
     }
+    if let Command::Trust(command) = command {
+        return trust::apply(tables, now, command);
+    }
+    if let Command::Register { node, registration, .. } = &mut command {
+        trust::keep_registered_key(tables, *node, registration);
+    }
     let map = tables.map.get_mut(&()).ok_or(Refusal::NotFound)?;
     let outcome = change(map, now, command);
     if outcome.is_ok() {
         map.revision += 1;
+        // A removed node may have been the last that held a rotation back.
+        trust::advance(tables, now);
     }
     outcome
 }
 
 fn change(map: &mut ClusterMap, now: Time, command: Command) -> Outcome {
     match command {
-        Command::Bootstrap { .. } | Command::Resume => unreachable!("handled by the caller"),
+        Command::Bootstrap { .. } | Command::Resume | Command::Trust(_) => {
+            unreachable!("handled by the caller")
+        }
         Command::Init { key } => {
             if !map.operators.is_empty() {
                 return Err(Refusal::Initialised);

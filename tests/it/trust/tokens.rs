@@ -67,7 +67,7 @@ async fn a_token_is_good_for_one_node_of_one_cluster_for_its_time() {
     .await;
 }
 
-async fn joined(data: &std::path::Path, address: &str, token: &str) -> Result<Ended> {
+pub(super) async fn joined(data: &std::path::Path, address: &str, token: &str) -> Result<Ended> {
     let file = tempfile::NamedTempFile::new()?;
     std::fs::write(file.path(), token)?;
     let file = file.path().to_str().context("a path")?;

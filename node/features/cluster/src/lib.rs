@@ -7,10 +7,12 @@ pub mod backups;
 mod cluster;
 pub mod cluster_metrics;
 pub mod console;
+pub mod encryption;
 mod events;
 mod models;
 mod nodes;
 pub mod ready;
+mod trust;
 
 /// The routes of this crate.
 pub fn routes() -> OpenApiRouter<App> {
@@ -19,5 +21,7 @@ pub fn routes() -> OpenApiRouter<App> {
         .merge(cluster::routes())
         .merge(events::routes())
         .merge(nodes::routes())
+        .merge(trust::routes())
         .merge(backups::routes())
+        .merge(encryption::routes())
 }

@@ -1,5 +1,6 @@
 //! Keys and certificates: the authority of the cluster, and the certificates that it issues for nodes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::{ClusterId, Digest, NodeId, Time};
@@ -68,7 +69,7 @@ impl CertificateAuthority {
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         set_times(&mut params, now, term);
-        let signed = params.signed_by(&key.0, &issuer).map_err(KeyError::of)?;
+        let signed = params.signed_by(&*key.0, &issuer).map_err(KeyError::of)?;
         Ok(signed.der().clone())
     }
 }
@@ -80,17 +81,18 @@ impl std::fmt::Debug for CertificateAuthority {
 }
 
 /// The private key of a node. It is created on the node and never leaves it.
-pub struct NodeKey(KeyPair);
+#[derive(Clone)]
+pub struct NodeKey(Arc<KeyPair>);
 
 impl NodeKey {
     /// Creates a new key.
     pub fn generate() -> Result<Self, KeyError> {
-        KeyPair::generate().map(Self).map_err(KeyError::of)
+        KeyPair::generate().map(Arc::new).map(Self).map_err(KeyError::of)
     }
 
     /// Reads a key that [`Self::to_bytes`] has written.
     pub fn from_bytes(pkcs8: &[u8]) -> Result<Self, KeyError> {
-        pair(pkcs8).map(Self)
+        pair(pkcs8).map(Arc::new).map(Self)
     }
 
     /// The private key in PKCS #8, DER.
@@ -107,6 +109,18 @@ impl NodeKey {
 
     pub(super) fn private(&self) -> PrivateKeyDer<'static> {
         PrivatePkcs8KeyDer::from(self.to_bytes()).into()
+    }
+}
+
+impl Serialize for NodeKey {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.to_bytes().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for NodeKey {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::from_bytes(&Vec::deserialize(deserializer)?).map_err(serde::de::Error::custom)
     }
 }
 

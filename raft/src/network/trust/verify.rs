@@ -7,47 +7,39 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, SignatureScheme};
+use tokio::sync::watch;
 use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 
-use super::keys::{KeyError, sha256};
+use super::active::Active;
+use super::keys::sha256;
 
 /// Verifies the certificates of members.
 #[derive(Debug)]
 pub(super) struct MemberVerifier {
-    anchor: TrustAnchor<'static>,
-    algorithms: WebPkiSupportedAlgorithms,
+    pub(super) active: watch::Receiver<Active>,
+    pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl MemberVerifier {
-    pub(super) fn new(
-        authority: &[u8],
-        algorithms: WebPkiSupportedAlgorithms,
-    ) -> Result<Self, KeyError> {
-        let certificate = CertificateDer::from(authority);
-        let anchor = anchor_from_trusted_cert(&certificate).map_err(KeyError::of)?.to_owned();
-        Ok(Self { anchor, algorithms })
-    }
-
     fn check(
         &self,
         certificate: &CertificateDer<'_>,
         usage: KeyUsage,
         now: UnixTime,
     ) -> Result<(), rustls::Error> {
-        check(certificate, &self.anchor, &self.algorithms, usage, now)
+        check(certificate, &self.active.borrow().anchors, &self.algorithms, usage, now)
     }
 }
 
 fn check(
     certificate: &CertificateDer<'_>,
-    anchor: &TrustAnchor<'static>,
+    anchors: &[TrustAnchor<'static>],
     algorithms: &WebPkiSupportedAlgorithms,
     usage: KeyUsage,
     now: UnixTime,
 ) -> Result<(), rustls::Error> {
     let unreadable = |_| rustls::Error::InvalidCertificate(CertificateError::BadEncoding);
     let end = EndEntityCert::try_from(certificate).map_err(unreadable)?;
-    let anchors = std::slice::from_ref(anchor);
     let verified = end.verify_for_usage(algorithms.all, anchors, &[], now, usage, None, None);
     let refused = verified.map(drop).map_err(|error| {
         let untimely = matches!(
@@ -159,7 +151,7 @@ impl ServerCertVerifier for JoinVerifier {
         let authority = intermediates.iter().find(|shown| sha256(shown) == self.authority);
         let authority = authority.ok_or_else(foreign)?;
         let anchor = anchor_from_trusted_cert(authority).map_err(|_| foreign())?.to_owned();
-        check(certificate, &anchor, &self.algorithms, KeyUsage::server_auth(), now)?;
+        check(certificate, &[anchor], &self.algorithms, KeyUsage::server_auth(), now)?;
         Ok(ServerCertVerified::assertion())
     }
 

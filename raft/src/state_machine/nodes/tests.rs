@@ -175,3 +175,58 @@ fn the_protocol_version_can_be_raised_to_what_all_nodes_support() {
     apply(&mut tables, Time(1), register).unwrap();
     assert_eq!(tables.map().unwrap().newer_protocol(), Some(4));
 }
+
+/// Two nodes with the keys 1 and 2, and a rotation that has begun.
+fn rotating() -> (Tables, Digest) {
+    let mut tables = Tables::default();
+    let secrets = Secrets { pepper: [0; 32], cookie: [0; 32] };
+    let first = registration((1, 10, &[], 1));
+    let founded = Command::Bootstrap { cluster: ClusterId(1), secrets, registration: first };
+    apply(&mut tables, Time(1), founded).unwrap();
+    play(&mut tables, &Step::Token(5));
+    play(&mut tables, &Step::Join(5, (1, 1, &[], 2)));
+    let authority = protocol::trust::Authority { certificate: vec![1], key: vec![2] };
+    let begin = Command::Trust(protocol::trust::Command::Begin(authority.clone()));
+    apply(&mut tables, Time(3), begin.clone()).unwrap();
+    assert_eq!(apply(&mut tables, Time(3), begin), Err(Refusal::Exists));
+    (tables, authority.digest())
+}
+
+#[test]
+fn a_silent_node_holds_a_rotation_back_until_it_is_removed() {
+    use protocol::trust::Command::Report;
+    use protocol::trust::Step::{Accept, Prepare, Retire, Switch};
+    let (mut tables, authority) = rotating();
+    let pin = Digest([9; 32]);
+    let report = |step| Command::Trust(Report { node: NodeId(1), authority, step, pin });
+    let removing = Command::SetState { node: NodeId(2), state: State::Removing };
+    let removed = Command::RemoveNode { node: NodeId(2) };
+    let restart = registration((2, 20, &[], 9));
+    let register =
+        Command::Register { node: NodeId(1), registration: restart, before: vec![StartId(10)] };
+    let script = [
+        (report(Prepare), Some(Prepare), 1),
+        (report(Accept), Some(Prepare), 1),
+        (removing, Some(Prepare), 1),
+        (removed, Some(Accept), 1),
+        (report(Prepare), Some(Accept), 1),
+        (report(Accept), Some(Switch), 1),
+        (register, Some(Switch), 1),
+        (report(Switch), Some(Retire), 9),
+        (report(Retire), None, 9),
+    ];
+    for (command, step, key) in script {
+        apply(&mut tables, Time(4), command).unwrap();
+        assert_eq!(tables.running_rotation().map(|progress| progress.step), step);
+        assert_eq!(tables.map().unwrap().nodes[&NodeId(1)].registration.pin, Digest([key; 32]));
+    }
+}
+
+#[test]
+fn a_restored_cluster_has_no_rotation() {
+    let (mut tables, _) = rotating();
+    let first = registration((1, 10, &[], 7));
+    let plan = RestorePlan::from_map(tables.map().unwrap(), ClusterId(2), [7; 32], first, Time(5));
+    tables.reset_for_restore(&plan);
+    assert_eq!(tables.rotation(), None);
+}
