@@ -36,6 +36,7 @@ const PAGES = {
   models: { title: 'Models', group: 'operator' },
   audit: { title: 'Audit', group: 'operator', scope: 'audit:read' },
   backups: { title: 'Backups', group: 'operator' },
+  encryption: { title: 'Encryption', group: 'operator' },
   operators: { title: 'Operator keys', group: 'operator' },
   quickstart: { title: 'Quick start', group: 'tenant', scope: 'scan', credential: 'key' },
   playground: { title: 'Playground', group: 'tenant', scope: 'scan' },
@@ -51,6 +52,7 @@ const PAGES = {
   usage: { title: 'Usage and limits', group: 'tenant', scope: 'usage:read' },
   keys: { title: 'Keys', group: 'tenant', scope: 'keys:read' },
   users: { title: 'Users', group: 'tenant', scope: 'keys:read' },
+  protection: { title: 'Data protection', group: 'tenant', scope: 'jobs:read' },
   account: { title: 'Account', group: 'tenant', credential: 'tokens' },
 };
 const CHORDS = {

@@ -20,7 +20,7 @@ import { signal, useEffect, useRef, useState } from './vendor.js';
  */
 
 /** @type {Record<string, string>} */
-const LOOKS = { active: 'on', delivered: 'on', submitted: 'on', ready: 'on', released: 'on', pending: 'busy', learning: 'busy', failed: 'off', refused: 'off', missed: 'off', confirmed: 'off' };
+const LOOKS = { active: 'on', delivered: 'on', submitted: 'on', ready: 'on', released: 'on', completed: 'on', running: 'busy', pending: 'busy', learning: 'busy', failed: 'off', refused: 'off', missed: 'off', confirmed: 'off' };
 /** @param {string} status */
 export const state = (status) => html`<${State} is=${LOOKS[status] ?? 'wait'}>${status}<//>`;
 /** @param {string} text */

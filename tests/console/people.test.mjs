@@ -109,12 +109,12 @@ test('a viewer lands on the documents, is offered only reading, and signing out 
   const tab = await signedIn(user);
   await heading(tab, 'Documents');
   const pages = await railOf(tab);
-  assert.deepEqual(pages, ['Jobs', 'Quarantine', 'Documents', 'Search', 'Analyses', 'Schedules', 'Watches', 'Webhooks', 'Usage and limits', 'Account']);
+  assert.deepEqual(pages, ['Jobs', 'Quarantine', 'Documents', 'Search', 'Analyses', 'Schedules', 'Watches', 'Webhooks', 'Usage and limits', 'Data protection', 'Account']);
   for (const page of pages) {
     await goTo(tab, page);
     await heading(tab, page);
     await tab.waitForFunction(() => !document.querySelector('[aria-busy]'));
-    if (page !== 'Account') assert.deepEqual(await buttonsOf(tab), [], page);
+    if (page !== 'Account') assert.deepEqual(await buttonsOf(tab), page === 'Data protection' ? ['Export my data'] : [], page);
   }
   await isFaultless(tab, 'account');
   await press(tab, 'Sign out');
