@@ -27,8 +27,10 @@ fn present(target: &str) -> Vec<String> {
     if let Some(module) = target.strip_prefix("node::http::") {
         return HTTP_CRATES.map(|name| format!("{name}::{module}")).into();
     }
-    if let Some(module) = target.strip_prefix("node::telemetry") {
-        return vec![format!("web::telemetry{module}")];
+    if let Some(module) =
+        target.strip_prefix("node::telemetry").or_else(|| target.strip_prefix("web::telemetry"))
+    {
+        return vec![format!("telemetry{module}")];
     }
     let command = target.strip_prefix("node::cli");
     command.map(|module| format!("node::commands{module}")).into_iter().collect()

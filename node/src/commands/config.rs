@@ -3,7 +3,6 @@
 use cli::failure::{Exit, Failure};
 use cli::output::Output;
 use config::{ConfigError, Remarks};
-use web::telemetry;
 
 use super::settings::Settings;
 

@@ -8,7 +8,7 @@ use axum::http::header::{X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use serde_json::{Value, json};
 
-use crate::headers::X_REQUEST_ID;
+use crate::served::X_REQUEST_ID;
 
 /// The fields and parameters of the request that had no effect, separated by commas.
 pub const SKEP_IGNORED: HeaderName = HeaderName::from_static("skep-ignored");

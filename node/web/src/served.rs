@@ -7,6 +7,9 @@ use actors::scans::ScanPlacementReason;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use protocol::NodeId;
 
+/// The id that the server gives to a request.
+pub const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+
 /// The owner that processed the request.
 pub const SKEP_OWNER: HeaderName = HeaderName::from_static("skep-owner");
 

@@ -1,10 +1,13 @@
-//! Logs. Everything of INFO and above goes to `DIR/log/skep.log`, rotated by size and readable by the
+//! The log and the traces of a node.
+//!
+//! Everything of INFO and above goes to `DIR/log/skep.log`, rotated by size and readable by the
 //! owner only; stderr carries WARN and above.
 //!
 //! Lines are written by a thread of their own, so that a slow disk never holds an executor thread.
 //! When the thread falls behind by [`LINES_MAX`], lines are dropped and counted, not queued.
 
 mod file;
+pub mod trace_context;
 pub mod traces;
 
 pub use file::keep_small_on;
@@ -27,7 +30,7 @@ use tracing_subscriber::{EnvFilter, Layer as _};
 use self::file::LogFile;
 
 /// Target of the access line. Operators' log filters name it, so it is not the path of this module.
-pub(crate) const ACCESS_TARGET: &str = "node::http::context";
+pub const ACCESS_TARGET: &str = "node::http::context";
 /// Most lines that wait for the disk.
 const LINES_MAX: usize = 16 * 1024;
 const LOG_NAME: &str = "skep.log";
@@ -135,7 +138,7 @@ pub fn admits_access_lines(filter: &str) -> Result<bool, Error> {
 
 /// Writes an access line as JSON; `fields` adds the fields after the message. Returns `false` if the log has another
 /// format, is not open, or has a filter against these lines; then the caller must use `tracing`.
-pub(crate) fn line(message: &str, fields: impl FnOnce(&mut Fields)) -> bool {
+pub fn line(message: &str, fields: impl FnOnce(&mut Fields)) -> bool {
     let Some(lines) = LINES.get() else { return false };
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let mut line = Fields(Vec::with_capacity(LINE_BYTES));

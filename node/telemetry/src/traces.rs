@@ -18,7 +18,7 @@ use opentelemetry_otlp::{ExporterBuildError, WithExportConfig as _};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::{Sampler, SdkTracer, SdkTracerProvider};
 
-use crate::headers::Trace;
+use crate::trace_context::Trace;
 
 /// Path of traces on a collector, as OTLP defines it.
 const PATH: &str = "/v1/traces";
