@@ -53,6 +53,12 @@ impl Grant {
         Self::unlimited(tenant)
     }
 
+    /// An erasure stores a record again without the deleted content, which no limit may prevent.
+    #[must_use]
+    pub fn of_erasure(tenant: TenantId) -> Self {
+        Self::unlimited(tenant)
+    }
+
     /// The models of the operator count for no tenant.
     pub(crate) fn of_cluster() -> Self {
         Self::unlimited(TenantId::CLUSTER)

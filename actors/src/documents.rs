@@ -11,12 +11,13 @@ use http::StatusCode;
 use protocol::admission::{Demand, Payer};
 use protocol::audit::RequestInfo;
 use protocol::documents::{
-    Change, Document, ExternalId, NewDocument, NotProposed, Payload, Receipt,
+    Change, Document, ExternalId, KeptResult, NewDocument, NotProposed, Payload, Receipt,
 };
 use protocol::id::DocumentId;
 use protocol::idempotency::{IdempotencyRecord, RETENTION_MS};
 use protocol::peer::{ChangeRequest, OwnerResponse};
 use protocol::records::{Admission, Check, RecordId, Transaction, Write};
+use protocol::versions::ProtocolRange;
 use protocol::{Command, Refusal, TenantId, codec};
 use raft::Group;
 use tokio::sync::OwnedMutexGuard;
@@ -72,29 +73,30 @@ impl DocumentStore {
         request: ChangeRequest,
     ) -> OwnerResult {
         let group = owned.group.id();
-        let reason = match Box::pin(self.propose(&owned, tenant, request)).await {
-            Ok(response) => return Ok(response),
-            Err(Failure::TooLarge { what, limit, got }) => {
-                NotProposed::TooLarge { what: what.to_owned(), limit, got }
-            }
-            Err(Failure::Denied(denial)) => NotProposed::Denied(denial),
-            Err(Failure::Blob(error)) if error.is_full() => NotProposed::DiskFull,
-            Err(Failure::Blob(BlobError::TooLarge { .. })) => return Err(OwnerError::TooLarge),
-            Err(Failure::Owner(error)) => return Err(error),
-            Err(Failure::Busy(busy) | Failure::Blob(BlobError::Share(busy))) => {
-                return Err(OwnerError::busy(group, busy));
-            }
-            Err(Failure::Blob(
-                error @ (BlobError::NoQuorum { .. } | BlobError::Missing(_) | BlobError::NoMap),
-            )) => {
-                warn!(%tenant, %error, "documents not changed");
-                return Err(OwnerError::NoQuorum { group });
-            }
-            Err(error) => {
-                error!(%tenant, %error, "documents not changed");
-                return Err(OwnerError::Internal { group });
-            }
-        };
+        let reason =
+            match crate::blobs::operation(Box::pin(self.propose(&owned, tenant, request))).await {
+                Ok(response) => return Ok(response),
+                Err(Failure::TooLarge { what, limit, got }) => {
+                    NotProposed::TooLarge { what: what.to_owned(), limit, got }
+                }
+                Err(Failure::Denied(denial)) => NotProposed::Denied(denial),
+                Err(Failure::Blob(error)) if error.is_full() => NotProposed::DiskFull,
+                Err(Failure::Blob(BlobError::TooLarge { .. })) => return Err(OwnerError::TooLarge),
+                Err(Failure::Owner(error)) => return Err(error),
+                Err(Failure::Busy(busy) | Failure::Blob(BlobError::Share(busy))) => {
+                    return Err(OwnerError::busy(group, busy));
+                }
+                Err(Failure::Blob(
+                    error @ (BlobError::NoQuorum { .. } | BlobError::Missing(_) | BlobError::NoMap),
+                )) => {
+                    warn!(%tenant, %error, "documents not changed");
+                    return Err(OwnerError::NoQuorum { group });
+                }
+                Err(error) => {
+                    error!(%tenant, %error, "documents not changed");
+                    return Err(OwnerError::Internal { group });
+                }
+            };
         Ok(OwnerResponse::DocumentsUnchanged(reason))
     }
 
@@ -154,9 +156,11 @@ impl DocumentStore {
             None => Payload::Inline(json),
         };
         if let (Payload::Stored(blob), Some(_)) = (&result, &idempotency) {
-            writes.push(Write::put(&Receipt { blob: *blob, until: now.plus_ms(RETENTION_MS) })?);
+            let until = now.plus_ms(RETENTION_MS);
+            let documents = Some(changed.quoted());
+            writes.push(Write::put(&Receipt { blob: *blob, until, documents })?);
         }
-        let sealed = Some(codec::encode(&result)?);
+        let sealed = Some(seal(owned, tenant, &changed, &result)?);
         let idempotency = idempotency.map(|key| IdempotencyRecord { sealed, ..key });
         let command =
             Command::Transact(tenant, Box::new(Transaction { checks, admission, writes }));
@@ -169,7 +173,7 @@ impl DocumentStore {
                 (Err(Refusal::Changed), _) if !is_unfit => return Err(busy.into()),
                 // The state machine knows the version of the record, and clients that of the document.
                 (Err(Refusal::VersionMismatch { now, .. }), _) => *now = current_version,
-                (Ok(_), Some(Some(first))) => result = codec::decode(first)?,
+                (Ok(_), Some(Some(first))) => result = KeptResult::payload(first)?,
                 _ => {}
             }
         }
@@ -204,6 +208,20 @@ impl DocumentStore {
         *known = Arc::downgrade(&lock);
         lock
     }
+}
+
+/// The bytes of a result that are stored with the Idempotency-Key.
+fn seal(
+    owned: &OwnedShard,
+    tenant: TenantId,
+    changed: &Changed,
+    result: &Payload,
+) -> Result<Vec<u8>, codec::CodecError> {
+    let documents = changed.quoted();
+    if documents.is_empty() || !owned.supports_protocol(ProtocolRange::PROTECTION) {
+        return codec::encode(result);
+    }
+    codec::encode(&KeptResult::Quoting { tenant, documents, result: result.clone() })
 }
 
 fn external_records(change: &Change) -> BTreeSet<RecordId> {
@@ -281,7 +299,7 @@ async fn admit(
         if let (Ok(_), Some(Some(sealed))) = (&first.outcome, &first.replayed)
             && let Some(logged) = log_repetition(owned, tenant, &key, request_info).await?
         {
-            let result = codec::decode(sealed)?;
+            let result = KeptResult::payload(sealed)?;
             return Ok(Break(OwnerResponse::DocumentsChanged(Box::new(logged), result)));
         }
     }

@@ -180,6 +180,7 @@ pub(crate) fn invalidation_of(command: &Command) -> Option<Invalidation> {
         | Command::Upgrade
         | Command::FireTimer(..)
         | Command::Outbox(..)
+        | Command::EraseOutcomes(_)
         | Command::KeysUsed(_) => None,
     }
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::audit::RequestInfo;
 use crate::codec::{self, CodecError};
-use crate::idempotency::IdempotencyRecord;
+use crate::idempotency::{IdempotencyRecord, OutcomeId};
 use crate::jobs::NodeInstance;
 use crate::keys::{Key, Scope, UsedKey};
 use crate::limits::Policy;
@@ -14,7 +14,7 @@ use crate::owner::{Epoch, OpenEpoch, Owner};
 use crate::peer::{LimitsView, QuotaBatch};
 use crate::plans::Plan;
 use crate::records::timers::TimerId;
-use crate::records::{RecordVersion, Transaction};
+use crate::records::{RecordKey, RecordVersion, Transaction};
 use crate::tenants::Tenant;
 use crate::usage::Cached;
 use crate::versions::ProtocolRange;
@@ -128,6 +128,8 @@ pub enum Command {
     Transact(TenantId, Box<Transaction>),
     FireTimer(TenantId, TimerId),
     Outbox(TenantId, outbox::Command),
+    /// Empties the stored responses of these outcomes, and removes outcomes that have expired.
+    EraseOutcomes(Vec<OutcomeId>),
 }
 
 impl Command {
@@ -172,6 +174,7 @@ impl Command {
             | Self::ExpireLease { .. }
             | Self::ReturnQuota { .. }
             | Self::Upgrade
+            | Self::EraseOutcomes(_)
             | Self::KeysUsed(_) => None,
         }
     }
@@ -324,6 +327,8 @@ pub enum Refusal {
     Changed,
     #[error("{used} of {limit} stored bytes are used, {requested} more do not fit")]
     StoredBytes { limit: u64, used: u64, requested: u64 },
+    #[error("the collection {collection} is under a legal hold")]
+    Held { collection: RecordKey },
 }
 
 /// The kind of item whose fixed maximum was exceeded.

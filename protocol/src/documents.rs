@@ -4,12 +4,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::DocumentId;
 use crate::jobs::Blob;
-use crate::records::timers::Timer;
 use crate::records::{Collection, IndexEntry, RecordId, RecordKey};
 use crate::{Digest, Time};
 
 mod access;
 mod change;
+mod copies;
+mod policy;
 pub mod search;
 
 pub use access::{Access, Action, Denial, DocumentRole, GRANTS_MAX, UserGrant};
@@ -17,6 +18,8 @@ pub use change::{
     Base, Change, Choice, Comparison, NewDocument, NotProposed, OnRefusal, Origin, Place, Redline,
     Rules, Target, Update,
 };
+pub use copies::{KeptResult, Receipt, SourceUpload, UPLOAD_KEPT_MS};
+pub use policy::Policy;
 
 pub const TEXT_CHARS_MAX: usize = 5_000_000;
 /// Versions that are kept of a document. One log entry must be able to delete them all.
@@ -91,6 +94,18 @@ impl Document {
     #[must_use]
     pub fn external_record(&self) -> Option<RecordId> {
         Some(ExternalId::record(self.collection.as_ref(), self.external_id.as_ref()?))
+    }
+
+    /// The records of the document apart from its versions.
+    pub fn current_records(&self) -> impl Iterator<Item = RecordId> {
+        let vectors = [0, 1].map(|generation| search::Vectors::record(self.id, generation));
+        [Self::record(self.id)].into_iter().chain(vectors).chain(self.external_record())
+    }
+
+    /// All records that are deleted with the document.
+    pub fn records(&self) -> impl Iterator<Item = RecordId> {
+        let kept = (1..=self.version).rev().take(VERSIONS_KEPT as usize);
+        kept.map(|version| Version::record(self.id, version)).chain(self.current_records())
     }
 
     /// The file that has the formatting of a version: the newest one up to it, or else the first one.
@@ -207,31 +222,6 @@ pub struct Splice {
     pub start: usize,
     pub end: usize,
     pub text: String,
-}
-
-/// Keeps the blob of a large result as long as its request can be repeated.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct Receipt {
-    pub blob: Blob,
-    pub until: Time,
-}
-
-impl Collection for Receipt {
-    const NAME: &'static str = "document_receipts";
-    const IS_PERSONAL: bool = true;
-    const RECORDS_MAX: u64 = 10_000_000;
-
-    fn key(&self) -> RecordKey {
-        RecordKey::of_id(self.blob.digest)
-    }
-
-    fn blobs(&self) -> Vec<Blob> {
-        vec![self.blob]
-    }
-
-    fn timer(&self) -> Option<Timer> {
-        Some(RecordId::of::<Self>(self.key()).expiry(self.until))
-    }
 }
 
 /// JSON in a message between nodes. If it is too large for one, it is a blob.

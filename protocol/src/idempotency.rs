@@ -32,8 +32,16 @@ pub struct Claim {
 pub struct StoredOutcome {
     pub fingerprint: Digest,
     pub at: crate::Time,
+    /// Empty after [`crate::Command::EraseOutcomes`].
     pub sealed: Option<Vec<u8>>,
     pub applied: Box<Applied>,
+}
+
+/// Names a stored outcome. A later request with the same key has another time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutcomeId {
+    pub key: Digest,
+    pub at: crate::Time,
 }
 
 impl Refusal {
@@ -77,6 +85,7 @@ impl Refusal {
             | Self::StaleQuotaRequest
             | Self::TooMany { .. }
             | Self::Changed
+            | Self::Held { .. }
             | Self::StoredBytes { .. }
             | Self::BadToken => false,
         }

@@ -247,6 +247,10 @@ impl StateMachine {
             Command::Node(nodes::MetaCommand::Operator(command)) => {
                 operators::apply(self, now.time, command)
             }
+            Command::EraseOutcomes(outcomes) => {
+                self.idempotency.erase(now.time, &outcomes, self.deletions_max());
+                Ok(Reply::Done)
+            }
             Command::KeysUsed(used) => self.keys.record_use(now.time, used),
             Command::Node(nodes::MetaCommand::ReportEvents(events)) => {
                 self.events.report(events);

@@ -13,7 +13,7 @@ mod imports;
 mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 28] = [
+const CRATES: [&str; 29] = [
     "protocol",
     "protocol/api",
     "protocol/client",
@@ -27,6 +27,7 @@ const CRATES: [&str; 28] = [
     "node/launch",
     "node/cli",
     "node/terminal",
+    "node/telemetry",
     "node/web",
     "node/server",
     "node/features/accounts",

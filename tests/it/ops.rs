@@ -359,7 +359,8 @@ async fn a_wrong_clock_is_reported_by_status_and_doctor() {
     .await;
 }
 
-fn library() -> Option<PathBuf> {
+/// The library that moves the clock of a process, if it is installed.
+pub(crate) fn library() -> Option<PathBuf> {
     let folders = std::fs::read_dir("/usr/lib").into_iter().flatten().flatten();
     let by_architecture = folders.map(|folder| folder.path().join("faketime"));
     let all = by_architecture.chain([PathBuf::from("/usr/lib/faketime")]);

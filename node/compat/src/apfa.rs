@@ -33,7 +33,7 @@ use self::listing::shown;
 
 mod account;
 mod admin;
-mod background;
+pub(crate) mod background;
 mod conversations;
 mod listing;
 mod probes;

@@ -2,6 +2,7 @@
 
 use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
+use web::sweep::Sweeper;
 
 mod anno;
 mod anno_semantic;
@@ -13,6 +14,9 @@ mod openai;
 mod redline;
 mod sentinel;
 mod smartcompute;
+
+/// Removes what the records of this crate keep of deleted documents and erased users.
+pub const SWEEPER: Sweeper = |sweep| Box::pin(apfa::background::sweep(sweep));
 
 /// The routes of this crate.
 pub fn routes() -> OpenApiRouter<App> {

@@ -3,7 +3,7 @@
 use clap::Command;
 
 /// Every command that the help shows, under its heading.
-const GROUPS: [(&str, &[&str]); 8] = [
+const GROUPS: [(&str, &[&str]); 9] = [
     ("Get started", &["dev", "demo", "whoami", "completions"]),
     (
         "Documents",
@@ -13,6 +13,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
         "Scans and analyses",
         &["scan", "anonymize", "file", "quarantine", "dataset", "mbom", "analysis"],
     ),
+    ("Data protection", &["erasure", "collection"]),
     ("Background work", &["job", "schedule", "webhook", "outbox"]),
     ("Other programs", &["mcp", "proxy"]),
     ("Accounts", &["tenant", "plan", "key", "limits", "usage", "audit"]),

@@ -229,6 +229,7 @@ pub fn refused(refusal: Refusal) -> Problem {
         | Refusal::Retried { .. }
         | Refusal::VersionServes { .. }
         | Refusal::LastOperatorKey
+        | Refusal::Held { .. }
         | Refusal::Changed
         | Refusal::Initialised => Problem::new(Code::Conflict).detail(detail),
         Refusal::StaleOwner { .. } => Problem::new(Code::NoLeader),

@@ -76,15 +76,21 @@ impl Viewpoint {
         Ok(Box::pin(self.hidden(app, quoted.clone())).await?.is_empty())
     }
 
-    /// Those of the documents that are hidden from a limited user. Deleted ones are among them, because the user must
-    /// not be able to tell the two apart.
+    /// Those of the documents that are deleted or hidden from the caller. A limited user must not be able to tell the
+    /// two apart.
     pub async fn hidden(&self, app: &App, quoted: Quoted) -> Result<Quoted, Problem> {
-        if self.limited_to().is_none() {
-            return Ok(Quoted::default());
-        }
         let lookups = quoted.0.into_iter().map(|id| self.if_hidden(app, id));
         let found: Vec<_> = stream::iter(lookups).buffered(LOOKUPS_AT_ONCE).try_collect().await?;
         Ok(Quoted(found.into_iter().flatten().collect()))
+    }
+
+    /// Whether one of the documents is deleted.
+    pub async fn is_any_deleted(
+        app: &App,
+        tenant: TenantId,
+        quoted: &Quoted,
+    ) -> Result<bool, Problem> {
+        Ok(!Self { tenant, user: None }.sees_all(app, quoted).await?)
     }
 
     async fn if_hidden(&self, app: &App, id: String) -> Result<Option<String>, Problem> {

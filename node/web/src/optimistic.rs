@@ -158,7 +158,7 @@ impl App {
     }
 
     /// The value of the first request, if the record of a repeated one has gone since. Otherwise the problem.
-    async fn first_decision<T: DeserializeOwned>(
+    pub async fn first_decision<T: DeserializeOwned>(
         &self,
         problem: Problem,
         tenant: TenantId,

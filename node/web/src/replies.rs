@@ -3,7 +3,7 @@
 //!
 //! A response is kept after its request was charged. If it is missing, because the node stopped in between or there
 //! was no room, the repeated request computes it again and counts as a request without units. So it does if the response
-//! quotes a document that is now hidden from its user.
+//! quotes a document that is now hidden from its user. Every other caller gets 410 once a quoted document is deleted.
 
 use actors::admission::Grant;
 use actors::shares::Permit;
@@ -15,6 +15,7 @@ use bytes::Bytes;
 use protocol::admission::{Demand, REPLY_COLLECTIONS};
 use protocol::idempotency::RETENTION_MS;
 use protocol::jobs::Blob;
+use protocol::people::UserId;
 use protocol::records::timers::Timer;
 use protocol::records::{Collection, RecordId, RecordKey, Transaction, Write};
 use protocol::{Digest, TenantId, Time};
@@ -24,24 +25,31 @@ use tracing::warn;
 use crate::admission::Admitted;
 use crate::app::{App, CommittedWrite, refused};
 use crate::auth::Caller;
-use crate::error::Problem;
+use crate::error::{Code, Problem};
 use crate::grants::user_key;
 use crate::idempotency::Idempotency;
 use crate::json::BodyDigests;
 use crate::quoted::Quoted;
 use crate::records::internal;
 use crate::served::IDEMPOTENT_REPLAYED;
+use crate::sweep::{Sweep, deletion_of};
 
 /// The record of a response. Its names are those of the first release, which kept only extracted pages.
 #[derive(Serialize, Deserialize)]
 struct KeptReply {
     key: RecordKey,
+    /// `None` after a quoted document was deleted.
     #[serde(rename = "page")]
-    body: Blob,
+    body: Option<Blob>,
     expires_at: Time,
-    /// A user gets the response again only while it sees these documents.
+    /// A caller gets the response again only while it sees these documents.
     #[serde(default, skip_serializing_if = "Quoted::is_empty")]
     quoted: Quoted,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    user: Option<UserId>,
+    /// Earlier releases name no user, and the documents only for users.
+    #[serde(default)]
+    is_traced: bool,
 }
 
 impl Collection for KeptReply {
@@ -54,7 +62,7 @@ impl Collection for KeptReply {
     }
 
     fn blobs(&self) -> Vec<Blob> {
-        vec![self.body]
+        Vec::from_iter(self.body)
     }
 
     fn timer(&self) -> Option<Timer> {
@@ -88,6 +96,7 @@ pub struct Keeper {
     pub grant: Grant,
     /// The documents that the response quotes.
     pub quoted: Quoted,
+    user: Option<UserId>,
     key: Option<RecordKey>,
 }
 
@@ -163,19 +172,56 @@ impl<'a, const S: u8> Once<'a, S> {
                 return match has_room {
                     // Without the kept response, repeating the request would give its units for free.
                     Err(problem) if takes_units && key.is_some() => Err(problem),
-                    _ => Ok(Step::Compute(Keeper::new(grant, key.filter(|_| has_room.is_ok())))),
+                    _ => {
+                        let key = key.filter(|_| has_room.is_ok());
+                        Ok(Step::Compute(Keeper::new(grant, user_of(caller), key)))
+                    }
                 };
             }
         };
         if let Some(key) = key
             && let Some((kept, _)) = app.find::<KeptReply>(tenant, key).await?
-            && caller.viewpoint(app).await?.sees_all(app, &kept.quoted).await?
         {
-            return Ok(Step::Repeat(first, app.system.blobs.of(tenant).get(kept.body).await?));
+            let viewpoint = caller.viewpoint(app).await?;
+            if let Some(body) = kept.body
+                && viewpoint.sees_all(app, &kept.quoted).await?
+            {
+                return Ok(Step::Repeat(first, app.system.blobs.of(tenant).get(body).await?));
+            }
+            if viewpoint.limited_to().is_none() {
+                return Err(first_response_gone());
+            }
         }
         let (grant, _) = caller.admit_counted(app).await?;
-        Ok(Step::Compute(Keeper::new(grant, None)))
+        Ok(Step::Compute(Keeper::new(grant, None, None)))
     }
+}
+
+/// The 410 for a repeated request whose first response has content that was deleted since.
+#[must_use]
+pub fn first_response_gone() -> Problem {
+    let detail = "the request was carried out, and its response had content that is deleted";
+    Problem::new(Code::Gone).detail(detail).replayed(true)
+}
+
+/// Empties the kept responses that quote a deleted document, and deletes those of an erased user. An erasure also
+/// deletes those whose sources are unknown.
+pub async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
+    let decide = |kept: KeptReply| {
+        if sweep.erases(kept.user.as_ref()) || (sweep.erased.is_some() && !kept.is_traced) {
+            return Ok(vec![deletion_of(&kept)]);
+        }
+        if !sweep.is_gone(&kept.quoted.0) {
+            return Ok(Vec::new());
+        }
+        let emptied = KeptReply { body: None, quoted: Quoted::default(), is_traced: true, ..kept };
+        Ok(vec![Write::put(&emptied).map_err(internal)?])
+    };
+    sweep.rewrite(None, |kept| std::future::ready(decide(kept))).await
+}
+
+fn user_of<const S: u8>(caller: &Caller<S>) -> Option<UserId> {
+    caller.user().map(|user| user.id.clone())
 }
 
 /// The key of a record that a repeated request finds again; `None` without an Idempotency-Key. Each user has keys of
@@ -202,6 +248,7 @@ fn own_key<const S: u8>(caller: &Caller<S>, digest: Digest) -> RecordKey {
 pub struct NamedReply<'a> {
     app: &'a App,
     tenant: TenantId,
+    user: Option<UserId>,
     key: RecordKey,
 }
 
@@ -221,44 +268,46 @@ impl<'a> NamedReply<'a> {
         name: &str,
     ) -> Result<Self, Problem> {
         let key = own_key(caller, app.digest(purpose, &[name.as_bytes()])?);
-        Ok(Self { app, tenant: caller.tenant, key })
+        Ok(Self { app, tenant: caller.tenant, user: user_of(caller), key })
     }
 
     /// Keeps a body if there is room for it. Its request is already charged, so nothing here refuses that.
     pub async fn keep(self, body: Bytes) {
-        let Self { app, tenant, key } = self;
+        let Self { app, tenant, user, key } = self;
         let Ok(grant) = app.grant(tenant, Demand::default()).await else { return };
         if grant.room().check_reply().is_ok() && app.check_disk(body.len() as u64).is_ok() {
-            Box::pin(Keeper::new(grant, Some(key)).keep(app, body)).await;
+            Box::pin(Keeper::new(grant, user, Some(key)).keep(app, body)).await;
         }
     }
 
     pub async fn read(self) -> Result<Option<Kept>, Problem> {
-        let Self { app, tenant, key } = self;
+        let Self { app, tenant, key, .. } = self;
         let Some((kept, _)) = app.find::<KeptReply>(tenant, key).await? else { return Ok(None) };
-        let memory = crate::memory::for_read(tenant, kept.body.bytes as usize).await?;
-        let body = app.system.blobs.of(tenant).get(kept.body).await?;
+        let Some(body) = kept.body else { return Ok(None) };
+        let memory = crate::memory::for_read(tenant, body.bytes as usize).await?;
+        let body = app.system.blobs.of(tenant).get(body).await?;
         let kept_at = Time(kept.expires_at.0.saturating_sub(RETENTION_MS));
         Ok(Some(Kept { body, kept_at, _memory: memory }))
     }
 }
 
 impl Keeper {
-    fn new(grant: Grant, key: Option<RecordKey>) -> Self {
-        Self { grant, quoted: Quoted::default(), key }
+    fn new(grant: Grant, user: Option<UserId>, key: Option<RecordKey>) -> Self {
+        Self { grant, quoted: Quoted::default(), user, key }
     }
 
     /// A failure is only logged, because the request is already charged.
     pub async fn keep(self, app: &App, body: Bytes) {
         debug_assert!(REPLY_COLLECTIONS.contains(&KeptReply::NAME));
-        let Self { grant, quoted, key: Some(key) } = self else { return };
+        let Self { grant, quoted, user, key: Some(key) } = self else { return };
         let tenant = grant.tenant();
         let kept = async {
-            let body = app.system.blobs.put(grant, body).await?;
+            let body = Some(app.system.blobs.put(grant, body).await?);
             let expires_at = actors::clock::wall().plus_ms(RETENTION_MS);
-            let writes =
-                vec![Write::put(&KeptReply { key, body, expires_at, quoted }).map_err(internal)?];
-            let transaction = Transaction { writes, ..Transaction::default() };
+            let checks = quoted.checks(user.as_ref());
+            let kept = KeptReply { key, body, expires_at, quoted, user, is_traced: true };
+            let writes = vec![Write::put(&kept).map_err(internal)?];
+            let transaction = Transaction { checks, writes, ..Transaction::default() };
             app.propose_transaction(tenant, transaction).await?.written()
         };
         if let Err(problem) = kept.await {

@@ -12,6 +12,7 @@ use crate::versions::ProtocolRange;
 
 /// A change of documents. It is one log entry.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "a request has one change, and no list has many")]
 pub enum Change {
     /// Updates those documents that exist.
     Create(Vec<NewDocument>),
@@ -148,6 +149,9 @@ pub struct Origin {
     pub remark: Remark,
     /// Its blob was stored shortly before.
     pub file: Option<File>,
+    /// The id of the upload from which the text was read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upload: Option<RecordKey>,
 }
 
 impl Origin {

@@ -1,9 +1,13 @@
 //! Stored outcomes of requests with an idempotency key. Invariant: an outcome is stored in the log entry that
 //! produced it.
 
-use protocol::idempotency::{Claim, IdempotencyRecord, RETENTION_MS, StoredOutcome};
+use std::borrow::Cow;
+use std::ops::Bound;
+
+use protocol::idempotency::{Claim, IdempotencyRecord, OutcomeId, RETENTION_MS, StoredOutcome};
 use protocol::{Applied, Digest, Outcome, Refusal, Reply, Time};
 
+use super::base::Direction;
 use super::paged::Paged;
 
 /// The outcomes of the last 24 hours of shard time.
@@ -36,6 +40,36 @@ impl Tables {
     ) -> Option<Result<Applied, Refusal>> {
         let at = self.outcomes.get(&idempotency.key)?.at;
         self.find(idempotency).filter(|_| now.ms_since(at) < RETENTION_MS)
+    }
+
+    /// The outcomes in the order of their keys, after a key.
+    pub fn after(
+        &self,
+        key: Option<Digest>,
+    ) -> impl Iterator<Item = (Digest, Cow<'_, StoredOutcome>)> {
+        let start = key.map_or(Bound::Unbounded, Bound::Excluded);
+        self.outcomes.range((start, Bound::Unbounded), Direction::Ascending)
+    }
+
+    /// Whether an outcome is still stored although it has expired. Never reads the disk.
+    #[must_use]
+    pub fn has_expired(&self, now: Time) -> bool {
+        self.by_age.first_key().is_some_and(|&(at, _)| now.ms_since(at) >= RETENTION_MS)
+    }
+
+    /// Empties the responses of some outcomes, and removes up to `most` expired ones. An emptied outcome still keeps
+    /// its request from being carried out again.
+    pub(super) fn erase(&mut self, now: Time, outcomes: &[OutcomeId], most: usize) {
+        for id in outcomes {
+            if let Some(outcome) = self.outcomes.get_mut(&id.key).filter(|row| row.at == id.at) {
+                outcome.sealed = Some(Vec::new());
+            }
+        }
+        for _ in 0..most {
+            let oldest = self.by_age.first_key().copied().filter(|_| self.has_expired(now));
+            let Some(oldest) = oldest else { return };
+            self.remove(oldest);
+        }
     }
 
     pub(super) fn store(&mut self, now: Time, idempotency: IdempotencyRecord, applied: &Applied) {
@@ -108,5 +142,26 @@ impl Tables {
     fn remove(&mut self, (at, key): (Time, Digest)) {
         self.by_age.remove(&(at, key));
         self.outcomes.remove(&key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_erasure_empties_the_named_outcomes_and_removes_expired_ones() {
+        let mut tables = Tables::default();
+        let key = |number| Digest([number; 32]);
+        for number in 1..=3 {
+            let record =
+                IdempotencyRecord { key: key(number), fingerprint: key(0), sealed: Some(vec![7]) };
+            tables.store(Time(number.into()), record, &super::super::fresh(1, Ok(Reply::Done)));
+        }
+        let named = OutcomeId { key: key(2), at: Time(2) };
+        let of_earlier_request = OutcomeId { key: key(3), at: Time(0) };
+        tables.erase(Time(1 + RETENTION_MS), &[named, of_earlier_request], 256);
+        let left: Vec<_> = tables.after(None).map(|(key, row)| (key, row.sealed.clone())).collect();
+        assert_eq!(left, [(key(2), Some(vec![])), (key(3), Some(vec![7]))]);
     }
 }

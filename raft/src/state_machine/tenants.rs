@@ -159,6 +159,7 @@ pub(super) fn apply(
             effects.push(Effect::Dispatch);
         }
         Command::Delete => {
+            machine.records.check_no_hold(id)?;
             jobs::remove_open(machine, id);
             purge(machine, id);
             return Ok(Reply::TenantDeleted);

@@ -4,10 +4,12 @@ use api::documents::{RedlineResult, StoredDocument, WriteStatus};
 use protocol::Digest;
 use protocol::documents::{
     Access, Action, Base, Document, ExternalId, FILES_KEPT, KeptFile, NewDocument, Origin, Redline,
-    Remark, Splice, Text, Unit, Update, VERSIONS_KEPT, Version, WHOLE_TEXT_EVERY,
+    Remark, SourceUpload, Splice, Text, UPLOAD_KEPT_MS, Unit, Update, VERSIONS_KEPT, Version,
+    WHOLE_TEXT_EVERY,
 };
+use protocol::id::DocumentId;
 use protocol::jobs::Blob;
-use protocol::records::Write;
+use protocol::records::{RecordKey, Write};
 use raft::background::compute;
 use serde::Serialize;
 use serde_json::json;
@@ -99,8 +101,9 @@ impl Decider<'_> {
         let is_same_content =
             (update.text.is_none() || update.text == old) && update.origin.file.is_none();
         if is_same_content && is_same_metadata && document.title == before.title {
+            let writes = Vec::from_iter(self.note_upload(before.id, update.origin.upload)?);
             let document = StoredDocument::seen_by(self.user, before, metadata);
-            return Ok(Written { document, status: WriteStatus::Unchanged, writes: Vec::new() });
+            return Ok(Written { document, status: WriteStatus::Unchanged, writes });
         }
         let origin = update.origin;
         let writes = match (old, update.text) {
@@ -164,7 +167,7 @@ impl Decider<'_> {
         let status = if is_same { "unchanged" } else { "changed" };
         let mut writes = Vec::new();
         if !is_same && !is_dry_run {
-            let origin = Origin { remark: remark.clone(), file: None };
+            let origin = Origin { remark: remark.clone(), ..Origin::default() };
             writes = self.set_text(&mut document, edited.text, &edited.undo, origin).await?;
         }
         let version = Some(document.version);
@@ -210,7 +213,7 @@ impl Decider<'_> {
         &self,
         document: &mut Document,
         undo: Option<Blob>,
-        Origin { remark, file }: Origin,
+        Origin { remark, file, upload }: Origin,
     ) -> Result<Vec<Write>, Failure> {
         let id = document.id;
         let version = document.version + 1;
@@ -233,7 +236,18 @@ impl Decider<'_> {
         let oldest = version
             .checked_sub(VERSIONS_KEPT)
             .map(|oldest| Write::Delete(Version::record(id, oldest)));
-        Ok([Write::put(document)?, Write::put(&entry)?].into_iter().chain(oldest).collect())
+        let writes = [Write::put(document)?, Write::put(&entry)?].into_iter();
+        Ok(writes.chain(oldest).chain(self.note_upload(id, upload)?).collect())
+    }
+
+    /// The write that lets an erasure find the upload from which a text was read.
+    fn note_upload(
+        &self,
+        document: DocumentId,
+        upload: Option<RecordKey>,
+    ) -> serde_json::Result<Option<Write>> {
+        let until = self.now.plus_ms(UPLOAD_KEPT_MS);
+        upload.map(|file| Write::put(&SourceUpload { document, file, until })).transpose()
     }
 
     async fn put_text(&self, text: String) -> Result<Text, Failure> {

@@ -13,12 +13,12 @@ use protocol::jobs::Blob;
 use protocol::people::UserId;
 use protocol::records::timers::Timer;
 use protocol::records::{Collection, RecordId, RecordKey, Transaction, Write};
-use protocol::{TenantId, Time};
+use protocol::{Refusal, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tracing::warn;
 use web::admission::storing;
-use web::app::App;
+use web::app::{App, refused};
 use web::auth::{Caller, JOBS_READ};
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
@@ -27,6 +27,7 @@ use web::query::{Keyed, NoQuery, key};
 use web::quoted::Quoted;
 use web::records::internal;
 use web::replies::{Once, reply_key};
+use web::sweep::Sweep;
 
 use super::{Advice, advice_of};
 
@@ -45,9 +46,12 @@ struct AdviceRequest {
     awaits_model: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     user: Option<UserId>,
-    /// The user gets the answer only while it sees these documents.
+    /// A caller gets the answer only while it sees these documents.
     #[serde(default, skip_serializing_if = "Quoted::is_empty")]
     quoted: Quoted,
+    /// Earlier releases name the documents only for users.
+    #[serde(default)]
+    is_traced: bool,
 }
 
 impl Collection for AdviceRequest {
@@ -112,12 +116,15 @@ pub(super) async fn start(
                 awaits_model,
                 user,
                 quoted,
+                is_traced: true,
             };
             request.store(&app, tenant).await?;
             if let Some(draft) = pending {
                 let app = app.clone();
                 tokio::spawn(async move {
-                    if let Err(problem) = Box::pin(request.finish(&app, grant, draft)).await {
+                    if let Err(problem) =
+                        actors::blobs::operation(Box::pin(request.finish(&app, grant, draft))).await
+                    {
                         warn!(%tenant, code = ?problem.code(), "advice of the model not stored");
                     }
                     drop(place);
@@ -160,6 +167,17 @@ pub(super) async fn progress(
     })))
 }
 
+/// Deletes the advice that quotes a deleted document or belongs to an erased user. An erasure also deletes advice whose
+/// sources are unknown.
+pub(crate) async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
+    let is_deleted = |request: &AdviceRequest| {
+        sweep.erases(request.user.as_ref())
+            || sweep.is_gone(&request.quoted.0)
+            || (sweep.erased.is_some() && !request.is_traced)
+    };
+    sweep.delete(None, is_deleted).await
+}
+
 impl AdviceRequest {
     fn is_processing(&self, now: Time) -> bool {
         self.awaits_model && now.ms_since(self.created_at) <= ANSWER_WITHIN_MS
@@ -178,8 +196,13 @@ impl AdviceRequest {
 
     async fn store(&self, app: &App, tenant: TenantId) -> Result<(), Problem> {
         let writes = vec![Write::put(self).map_err(internal)?];
-        let transaction = Transaction { writes, ..Transaction::default() };
-        app.propose_transaction(tenant, transaction).await?.written().map(drop)
+        let checks = self.quoted.checks(self.user.as_ref());
+        let transaction = Transaction { checks, writes, ..Transaction::default() };
+        match app.propose_transaction(tenant, transaction).await?.outcome() {
+            // A quoted document was deleted meanwhile, which would have deleted the answer too.
+            Ok(_) | Err(Refusal::NotFound) => Ok(()),
+            Err(refusal) => Err(refused(refusal)),
+        }
     }
 }
 
@@ -199,6 +222,7 @@ mod tests {
             awaits_model: true,
             user: None,
             quoted: Quoted::default(),
+            is_traced: true,
         };
         assert!(request.is_processing(at.plus_ms(ANSWER_WITHIN_MS)));
         assert!(!request.is_processing(at.plus_ms(ANSWER_WITHIN_MS + 1)));

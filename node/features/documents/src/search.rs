@@ -194,9 +194,7 @@ impl Search {
         let found = Box::pin(self.run(app, &viewpoint, grant)).await?;
         let write = caller.idempotent_write(idempotency, body);
         let mut written = Box::pin(app.transact(caller, Vec::new(), Vec::new(), &write)).await?;
-        if viewpoint.user().is_some() {
-            written.quoted = found.documents();
-        }
+        written.quoted = found.documents();
         Ok((written, found))
     }
 

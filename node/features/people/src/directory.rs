@@ -119,6 +119,17 @@ pub(crate) async fn repair(app: &App, address: AddressKey, tenant: TenantId) {
     }
 }
 
+/// Removes a tenant from the entries of an address, unless it has a user with that address.
+pub(crate) async fn erase(app: &App, address: AddressKey, tenant: TenantId) -> Result<(), Problem> {
+    let mut listing = Listing::read(app, address).await?;
+    if listing.version == 0 || Account::with_address(app, tenant, address).await?.is_some() {
+        return Ok(());
+    }
+    listing.remove(tenant);
+    let proposed = app.propose_transaction(listing.part(), listing.transaction()?).await?;
+    if proposed.is_changed() { Err(contended()) } else { proposed.written().map(drop) }
+}
+
 async fn exists(app: &App, tenant: TenantId) -> Result<bool, Problem> {
     match app.fetch(reads::tenant(tenant)).await {
         Ok(_) => Ok(true),

@@ -11,7 +11,7 @@ use protocol::people::User;
 use protocol::records::{Check, RecordId, RecordKey, Transaction, Write};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
-use web::app::App;
+use web::app::{App, CommittedWrite};
 use web::auth::users::role_scopes;
 use web::auth::{Caller, KEYS_READ, KEYS_WRITE};
 use web::conditions::{Conditions, tagged};
@@ -22,8 +22,9 @@ use web::openapi::ProblemResponse;
 use web::optimistic::{ATTEMPTS_MAX, contended};
 use web::query::{NoQuery, Page, Query, Read, Segments};
 use web::records::internal;
+use web::replies::first_response_gone;
 
-use crate::accounts::{AddressKey, UserAddress};
+use crate::accounts::{Account, AddressKey, UserAddress};
 use crate::directory::Listing;
 use crate::{roles, sessions};
 
@@ -132,8 +133,25 @@ async fn put(
     let after = role_scopes(&app, caller.tenant, &role).await?;
     let terms = (StatusCode::OK, roles::cost_of_change(before, after));
     let (written, user) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
-    let shown = user.show(written.versioned()?);
+    let shown = shown_unless_deleted(&app, &caller, &written, user).await?;
     Ok(tagged(written.respond(StatusCode::OK, &shown), shown.versioned.version))
+}
+
+/// The user that a request has written; 410 if the request is repeated after the user's deletion.
+async fn shown_unless_deleted(
+    app: &App,
+    caller: &Caller<KEYS_WRITE>,
+    written: &CommittedWrite,
+    user: User,
+) -> Result<api::people::User, Problem> {
+    let versioned = written.versioned()?;
+    if written.replayed.is_some() {
+        let now = Account::named(app, caller.tenant, user.name.clone()).await?;
+        if now.is_none_or(|now| now.stored.created_at.to_string() != versioned.created_at) {
+            return Err(first_response_gone());
+        }
+    }
+    Ok(user.show(versioned))
 }
 
 /// Delete a user; the sessions and tokens end at once
@@ -174,16 +192,25 @@ async fn delete(
 
 /// The transaction that deletes a user, and the records that are tidied after it.
 #[derive(Debug, Default)]
-struct Deletion {
-    transaction: Transaction,
+pub(crate) struct Deletion {
+    pub(crate) transaction: Transaction,
     user: Option<User>,
     listing: Option<Listing>,
 }
 
 impl Deletion {
     async fn of(app: &App, caller: &Caller<KEYS_WRITE>, name: &RecordKey) -> Result<Self, Problem> {
+        Self::of_found(app, caller, name, app.find(caller.tenant, name.clone()).await?).await
+    }
+
+    /// The deletion of the user that was read, with the version of the record.
+    pub(crate) async fn of_found<const S: u8>(
+        app: &App,
+        caller: &Caller<S>,
+        name: &RecordKey,
+        found: Option<(User, u64)>,
+    ) -> Result<Self, Problem> {
         let id = RecordId::of::<User>(name.clone());
-        let found = app.find::<User>(caller.tenant, name.clone()).await?;
         let version = found.as_ref().map_or(0, |(_, version)| *version);
         // The owner refuses a missing user, because only the owner knows whether the request is a repeated one.
         let checks = vec![(id.clone(), Check::Unchanged(version)), (id.clone(), Check::Exists)];

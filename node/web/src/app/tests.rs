@@ -49,6 +49,7 @@ fn an_audit_record_has_the_status_and_code_of_the_response() {
         Refusal::Retried { job: protocol::JobId(1) },
         Refusal::VersionServes { version: 1 },
         Refusal::LastOperatorKey,
+        Refusal::Held { collection: protocol::records::RecordKey::constant("cases") },
         Refusal::Changed,
     ] {
         let code = refused(refusal.clone()).code();

@@ -251,7 +251,7 @@ pub struct CommittedWrite {
     pub group: GroupId,
     /// Index of the log entry of the write.
     pub index: u64,
-    /// The documents that the response to a user quotes. A kept response names them.
+    /// The documents that the response quotes. A kept response names them.
     pub quoted: Quoted,
     served: Served,
     /// The remaining limits after a counted request.

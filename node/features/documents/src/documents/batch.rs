@@ -36,7 +36,7 @@ impl FromShape for Batch {
         let document = |object: &mut Object<'_, '_>| {
             object.unsupported("file_id", "a batch takes texts; send a file to POST /v1/documents");
             let labelled = labelled(object);
-            let origin = Origin { remark: remark(object), file: None };
+            let origin = Origin { remark: remark(object), ..Origin::default() };
             Some(NewDocument { text: object.required("text", text)?, origin, ..labelled? })
         };
         let documents = object.required("documents", |all| {

@@ -1,13 +1,14 @@
 //! Reads documents from the owner of a tenant, and sends it changes.
 
 use actors::documents::Changed;
+use actors::indexes::unless_lost;
 use axum::http::StatusCode;
-use protocol::documents::{Change, Document, Payload};
+use protocol::TenantId;
+use protocol::documents::{Change, Document, KeptResult, Payload};
 use protocol::id::DocumentId;
 use protocol::peer::ChangeRequest;
 use protocol::records::{self, Collection, RecordId, RecordKey};
 use protocol::versions::ProtocolRange;
-use protocol::{TenantId, codec};
 use web::admission::{Admitted, storing};
 use web::app::{App, CommittedWrite, ProposedChange};
 use web::auth::{Caller, JOBS_WRITE};
@@ -16,8 +17,10 @@ use web::error::{Code, Outcome, Problem};
 use web::grants::Viewpoint;
 use web::idempotency::IdempotentWrite;
 use web::query::{Consistency, Order, PAGE_LIMIT_MAX};
+use web::quoted::Quoted;
 use web::reads::{self, Fetched};
 use web::records::internal;
+use web::replies::first_response_gone;
 use web::served::Served;
 
 /// A larger change reaches the owner as a blob, because all requests to a node share a window of 8 MiB.
@@ -146,11 +149,14 @@ pub async fn change_documents(
     let request = Box::new(ChangeRequest { change, billing, idempotency, request_info });
     let ProposedChange { proposed, result } =
         Box::pin(app.propose_change(caller.tenant, request, write)).await?;
-    let written = proposed.written().map_err(|problem| explained(problem, &result))?;
-    let changed = blobs
-        .unpack(&result)
-        .await
-        .map_err(|error| Problem::from(error).outcome(Outcome::Unknown))?;
+    let mut written = proposed.written().map_err(|problem| explained(problem, &result))?;
+    let changed = if written.replayed.is_some() {
+        Box::pin(repeated_result(app, caller.tenant, &result)).await?
+    } else {
+        let unpacked = blobs.unpack(&result).await;
+        unpacked.map_err(|error| Problem::from(error).outcome(Outcome::Unknown))?
+    };
+    written.quoted.0.extend(changed.quoted());
     Ok((written, changed))
 }
 
@@ -161,7 +167,27 @@ pub(super) async fn first_result(
     first: &CommittedWrite,
 ) -> Result<Changed, Problem> {
     let sealed = first.replayed.clone().flatten().ok_or_else(|| internal(()))?;
-    Ok(app.system.blobs.of(tenant).unpack(&codec::decode(&sealed).map_err(internal)?).await?)
+    Box::pin(repeated_result(app, tenant, &KeptResult::payload(&sealed).map_err(internal)?)).await
+}
+
+/// The result of an earlier request; 410 if it has content of a document that was deleted since.
+async fn repeated_result(
+    app: &App,
+    tenant: TenantId,
+    result: &Payload,
+) -> Result<Changed, Problem> {
+    if matches!(result, Payload::Inline(json) if json.is_empty()) {
+        return Err(first_response_gone());
+    }
+    let unpacked = unless_lost(app.system.blobs.of(tenant).unpack(result).await);
+    let unpacked = unpacked.map_err(|error| Problem::from(error).outcome(Outcome::Unknown))?;
+    let changed: Changed = unpacked.ok_or_else(first_response_gone)?;
+    if Viewpoint::is_any_deleted(app, tenant, &Quoted(changed.quoted().into_iter().collect()))
+        .await?
+    {
+        return Err(first_response_gone());
+    }
+    Ok(changed)
 }
 
 pub(super) async fn values<C: Collection>(

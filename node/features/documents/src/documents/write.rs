@@ -60,7 +60,7 @@ impl<'a> Request<'a> {
         F: Future<Output = Result<(Change, Option<Account>), Problem>>,
     {
         let once = Once::new(self.app, self.caller, self.idempotency, self.body).demand(storing(1));
-        let keeper = match Box::pin(once.admit()).await? {
+        let mut keeper = match Box::pin(once.admit()).await? {
             Step::Compute(keeper) => keeper,
             Step::Repeat(first, body) => {
                 let changed = first_result(self.app, self.caller.tenant, &first).await?;
@@ -71,6 +71,7 @@ impl<'a> Request<'a> {
         let (written, changed) = self.propose(change).await?;
         let body = serde_json::to_vec(&changed.documents.first()).map_err(internal)?;
         if written.replayed.is_none() {
+            keeper.quoted = written.quoted.clone();
             Box::pin(keeper.keep(self.app, body.clone().into())).await;
         }
         self.respond(written, &changed, body)

@@ -2,6 +2,7 @@
 
 use api::records::{Resource, Versioned};
 use protocol::admission::Upload;
+use protocol::documents::UPLOAD_KEPT_MS;
 use protocol::id::FileId;
 use protocol::jobs::Blob;
 use protocol::people::UserId;
@@ -18,8 +19,6 @@ use web::query::Consistency;
 pub const FILES_MAX: usize = 1_000;
 /// A file that is not complete is deleted so long after its announcement.
 pub(super) const ABANDONED_MS: u64 = 86_400_000;
-/// A complete file is deleted so long after its announcement.
-const KEPT_MS: u64 = 7 * 86_400_000;
 
 /// A file as it is stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -39,7 +38,7 @@ pub struct File {
     /// The user who has announced it. A file may be the source of a restricted document, so a user who is no admin
     /// reaches only its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) user: Option<UserId>,
+    pub user: Option<UserId>,
 }
 
 /// Content that has arrived and was checked.
@@ -82,7 +81,7 @@ impl File {
     }
 
     pub(super) fn expires_at(&self) -> Time {
-        self.announced_at.plus_ms(if self.is_complete { KEPT_MS } else { ABANDONED_MS })
+        self.announced_at.plus_ms(if self.is_complete { UPLOAD_KEPT_MS } else { ABANDONED_MS })
     }
 
     pub(super) fn content_hash(&self) -> Option<Digest> {

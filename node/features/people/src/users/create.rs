@@ -1,6 +1,5 @@
 //! `POST /v1/users`: a user with a mail address, who gets a password or an invitation.
 
-use api::records::Resource as _;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -82,7 +81,7 @@ pub(super) async fn create(
         }
         committed => committed?,
     };
-    let shown = user.show(written.versioned()?);
+    let shown = super::shown_unless_deleted(&app, &caller, &written, user).await?;
     Ok(tagged(written.respond(StatusCode::CREATED, &shown), shown.versioned.version))
 }
 

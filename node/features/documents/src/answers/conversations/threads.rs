@@ -115,7 +115,7 @@ impl Thread {
         conversation: Conversation,
         RecordVersion { created_at, updated_at, .. }: RecordVersion,
     ) -> Result<Self, Problem> {
-        let turns = turns_of(app, viewpoint, &conversation).await?;
+        let turns = turns_of(app, viewpoint.tenant, &conversation).await?;
         let turns = shown_to(app, viewpoint, turns).await?;
         let Conversation { name, title, .. } = conversation;
         Ok(Self { name, title, created_at, updated_at, turns })

@@ -1,0 +1,63 @@
+//! `skep collection`: the retention and the legal hold of collections of documents.
+
+use client::collections::{CollectionRules, DocumentCollection};
+
+use crate::Context;
+use crate::failure::Failure;
+use crate::output::Output;
+
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Set the retention or the legal hold of a collection; what is left out stays
+    #[command(group = clap::ArgGroup::new("rules").required(true).multiple(true))]
+    Set {
+        /// The name of the collection
+        name: String,
+        /// Delete each document so many days after its newest version
+        #[arg(long, env = "SKEP_COLLECTION_RETENTION_DAYS", value_name = "DAYS", group = "rules")]
+        retention_days: Option<u32>,
+        /// End the retention, so that documents are kept
+        #[arg(long, env = "SKEP_NO_RETENTION", group = "rules", conflicts_with = "retention_days")]
+        no_retention: bool,
+        /// With true, no document of the collection can be deleted; false lifts the hold
+        #[arg(long, env = "SKEP_LEGAL_HOLD", value_name = "BOOL", group = "rules")]
+        legal_hold: Option<bool>,
+    },
+    /// The rules of one collection
+    Get {
+        /// The name of the collection
+        name: String,
+    },
+    /// All collections that have rules
+    List,
+}
+
+pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
+    let client = context.client()?;
+    let collections = match command {
+        Command::Set { name, retention_days, no_retention, legal_hold } => {
+            let retention_days =
+                (no_retention || retention_days.is_some()).then_some(retention_days);
+            let rules = CollectionRules { retention_days, legal_hold };
+            vec![client.put_collection(&name, rules).await?.body]
+        }
+        Command::Get { name } => vec![client.collection(&name).await?.body],
+        Command::List => client::all_pages(async |cursor| client.collections(cursor).await).await?,
+    };
+    print(collections, context.output)
+}
+
+fn print(collections: Vec<DocumentCollection>, output: Output) -> Result<(), Failure> {
+    if output.is_json() {
+        return Ok(collections.iter().try_for_each(|collection| output.json(collection))?);
+    }
+    let rows = collections.into_iter().map(|collection| {
+        vec![
+            collection.name,
+            collection.retention_days.map(|days| days.to_string()).unwrap_or_default(),
+            if collection.legal_hold { "yes" } else { "no" }.to_owned(),
+            collection.versioned.updated_at,
+        ]
+    });
+    Ok(output.table(&["NAME", "RETENTION DAYS", "LEGAL HOLD", "CHANGED"], rows.collect())?)
+}

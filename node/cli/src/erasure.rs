@@ -1,0 +1,104 @@
+//! `skep erasure`: erase documents or a user, and get the certificate.
+
+use std::time::{Duration, Instant};
+
+use api::erasures::COMPLETED;
+use client::Client;
+use client::erasures::{Erasure, NewErasure};
+
+use crate::Context;
+use crate::failure::{Exit, Failure};
+use crate::output::Output;
+
+/// Interval at which an awaited erasure is checked.
+const POLL_PAUSE: Duration = Duration::from_millis(500);
+
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Delete documents or a user, and remove them from the files of all nodes
+    Create {
+        /// Ids of documents, also of deleted ones
+        #[arg(value_name = "DOCUMENT", required_unless_present = "user")]
+        documents: Vec<String>,
+        /// The name of a user. The documents that the user owns are erased too
+        #[arg(long, env = "SKEP_ERASED_USER", value_name = "NAME")]
+        user: Option<String>,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// One erasure; with -o json it has the certificate for `skep audit verify`
+    Get {
+        /// The id of the erasure
+        id: String,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// All erasures, the oldest first
+    List,
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Wait {
+    /// Wait until every node has reported
+    #[arg(long, env = "SKEP_WAIT")]
+    wait: bool,
+    /// Give up waiting after this many seconds
+    #[arg(long, env = "SKEP_WAIT_TIMEOUT", value_name = "SECONDS", default_value_t = 3600)]
+    wait_timeout: u64,
+}
+
+pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
+    let client = context.client()?;
+    let erasures = match command {
+        Command::Create { documents, user, wait } => {
+            let begun = client.create_erasure(&NewErasure { documents, user }).await?.body;
+            vec![wait.until_completed(&client, begun).await?]
+        }
+        Command::Get { id, wait } => {
+            vec![wait.until_completed(&client, client.erasure(&id).await?.body).await?]
+        }
+        Command::List => client::all_pages(async |cursor| client.erasures(cursor).await).await?,
+    };
+    print(erasures, context.output)
+}
+
+impl Wait {
+    async fn until_completed(
+        &self,
+        client: &Client,
+        mut erasure: Erasure,
+    ) -> Result<Erasure, Failure> {
+        let began = Instant::now();
+        while self.wait && erasure.status != COMPLETED {
+            if began.elapsed().as_secs() >= self.wait_timeout {
+                let mut what =
+                    format!("{} is not completed after {} s", erasure.id, self.wait_timeout);
+                if !erasure.waiting_for.is_empty() {
+                    what = format!("{what}: it waits for {}", erasure.waiting_for.join(", "));
+                }
+                return Err(Failure::new(Exit::Unavailable, what));
+            }
+            tokio::time::sleep(POLL_PAUSE).await;
+            erasure = client.erasure(&erasure.id).await?.body;
+        }
+        Ok(erasure)
+    }
+}
+
+fn print(erasures: Vec<Erasure>, output: Output) -> Result<(), Failure> {
+    if output.is_json() {
+        return Ok(erasures.iter().try_for_each(|erasure| output.json(erasure))?);
+    }
+    let rows = erasures.into_iter().map(|erasure| {
+        vec![
+            erasure.id,
+            erasure.status,
+            erasure.documents.len().to_string(),
+            erasure.user.unwrap_or_default(),
+            erasure.created_at,
+            erasure.waiting_for.join(", "),
+        ]
+    });
+    let header = ["ERASURE", "STATUS", "DOCUMENTS", "USER", "CREATED", "WAITING FOR"];
+    Ok(output.table(&header, rows.collect())?)
+}

@@ -1,0 +1,142 @@
+//! `/v1/collections`: the retention and the legal hold of collections of documents. The state machine enforces a hold.
+
+use api::List;
+use api::collections::DocumentCollection;
+use api::records::Resource as _;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::documents::Policy;
+use protocol::keys::Scope;
+use protocol::records::{Collection, RecordKey, Transaction, Write};
+use protocol::versions::ProtocolRange;
+use serde::{Deserialize, Serialize};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ, KEYS_WRITE};
+use web::conditions::{Conditions, tagged};
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::optimistic::Cost;
+use web::query::{Keyed, NoQuery, Page, Query, Read, key};
+use web::records::internal;
+
+const ONE: &str = "/v1/collections/{name}";
+const RETENTION_DAYS_MAX: u32 = 36_500;
+
+/// The routes of this file.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(list)).routes(routes!(get, put))
+}
+
+/// A record that is written with each new hold, so that a transaction can check that there is none since its read.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct LatestHold {}
+
+impl Collection for LatestHold {
+    const NAME: &'static str = "document_holds";
+    const IS_PERSONAL: bool = false;
+    const RECORDS_MAX: u64 = 1;
+
+    fn key(&self) -> RecordKey {
+        RecordKey::constant("latest")
+    }
+}
+
+/// Body of `PUT`. An absent field keeps its value, so a change of the retention cannot lift a hold by mistake.
+#[derive(Debug)]
+struct Rules {
+    retention_days: Option<Option<u32>>,
+    legal_hold: Option<bool>,
+}
+
+request_schemas!(Rules = "PutDocumentCollection");
+
+impl FromShape for Rules {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let retention_days = object.nullable("retention_days", |days| {
+            days.about("Days from the newest version of a document to its deletion; `null` keeps documents")
+                .integer(1..=RETENTION_DAYS_MAX)
+        });
+        let legal_hold = object.optional("legal_hold", |hold| {
+            hold.about("No document of the collection can be deleted").boolean()
+        });
+        Some(Self { retention_days, legal_hold })
+    }
+}
+
+/// The collections that have rules, by name
+#[utoipa::path(get, path = "/v1/collections", tag = "collections", operation_id = "collections_list",
+    params(Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<DocumentCollection>)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(page): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    app.list_records::<Policy>(caller.tenant, None, page).await
+}
+
+/// The retention and the legal hold of a collection
+#[utoipa::path(get, path = ONE, tag = "collections", operation_id = "collections_get",
+    params(("name" = String, Path, description = "The collection"), Query<Read<()>>, Conditions),
+    responses((status = 200, description = "Its rules", body = DocumentCollection),
+        (status = 304, description = "It has an entity tag of `If-None-Match`"),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Keyed,
+    Query(Read { query: (), consistency }): Query<Read<()>>,
+    conditions: Conditions,
+) -> Result<Response, Problem> {
+    app.get_record::<Policy>(caller.tenant, key(path)?, consistency, &conditions).await
+}
+
+/// Set the retention or the legal hold of a collection; an absent field keeps its value
+#[utoipa::path(put, path = ONE, tag = "collections", operation_id = "collections_put",
+    params(("name" = String, Path, description = "The collection; at most 200 bytes"), Conditions),
+    responses((status = 200, description = "Its rules as they are now", body = DocumentCollection)))]
+async fn put(
+    State(app): State<App>,
+    caller: Caller<KEYS_WRITE>,
+    path: Keyed,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+    body: Json<Rules>,
+) -> Result<Response, Problem> {
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let name = key(path)?;
+    let Rules { retention_days, legal_hold } = body.value;
+    // A retention deletes documents.
+    if retention_days.flatten().is_some() && !caller.scopes().has(Scope::JobsWrite) {
+        return Err(Problem::scope_missing(Scope::JobsWrite.name()));
+    }
+    app.check_protocol(ProtocolRange::PROTECTION)?;
+    let checks = app.checks(caller.tenant, Policy::record(name.clone()), &conditions).await?;
+    let decide = || async {
+        let found = app.find::<Policy>(caller.tenant, name.clone()).await?;
+        let (before, version) = found.unwrap_or_default();
+        let policy = Policy {
+            name: name.clone(),
+            retention_days: retention_days.unwrap_or(before.retention_days),
+            legal_hold: legal_hold.unwrap_or(before.legal_hold),
+        };
+        let mut transaction = Transaction { checks: checks.clone(), ..Transaction::default() };
+        transaction.replace(&policy, version).map_err(internal)?;
+        if policy.legal_hold && !before.legal_hold {
+            transaction.writes.push(Write::put(&LatestHold {}).map_err(internal)?);
+        }
+        Ok((transaction, policy))
+    };
+    // A tenant at its quota must still be able to keep its documents from being deleted.
+    let keeps_documents = legal_hold == Some(true) || retention_days == Some(None);
+    let terms = (StatusCode::OK, if keeps_documents { Cost::Free } else { Cost::Units(0) });
+    let (written, policy) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
+    let shown = policy.show(written.versioned()?);
+    Ok(tagged(written.respond(StatusCode::OK, &shown), shown.versioned.version))
+}

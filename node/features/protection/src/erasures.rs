@@ -1,0 +1,125 @@
+//! `/v1/erasures`: deletes documents or a user, removes them from the files of all nodes, and certifies that.
+
+use api::List;
+use axum::Extension;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response};
+use documents::Redliner;
+use protocol::id::DocumentId;
+use protocol::records::{Collection as _, Record, RecordId, RecordKey};
+use protocol::versions::ProtocolRange;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ};
+use web::error::{Code, Problem};
+use web::grants::user_entry;
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::optimistic::Cost;
+use web::query::{Keyed, NoQuery, Page, Query, Read, key};
+use web::records::internal;
+
+mod certificate;
+mod clear;
+mod record;
+mod request;
+mod runner;
+
+use record::{DOCUMENTS_MAX, Erasure, Stage};
+use request::Request;
+pub(crate) use runner::run;
+
+/// The routes of this module.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(create, list)).routes(routes!(get))
+}
+
+request_schemas!(Request = "NewErasure");
+
+impl FromShape for Request {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let documents = object.optional("documents", |all| {
+            all.about("Ids of documents, also of deleted ones")
+                .list(0..=DOCUMENTS_MAX, |id| id.parsed(DocumentId::parse))
+        });
+        let user = object.optional("user", |name| {
+            name.about("The name of a user. Needs `keys:write`")
+                .example("author")
+                .parsed(RecordKey::parse)
+        });
+        Some(Self { documents: documents.into_iter().flatten().collect(), user })
+    }
+}
+
+/// Erase documents, or a user with the documents that the user owns
+#[utoipa::path(post, path = "/v1/erasures", tag = "erasures", operation_id = "erasures_create",
+    request_body = Request,
+    responses((status = 202, description = "The named documents and the user are deleted, and the erasure runs",
+            body = api::erasures::Erasure),
+        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+async fn create(
+    State(app): State<App>,
+    eraser: Redliner,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Result<Json<Request>, Problem>,
+) -> Result<Response, Problem> {
+    let body = eraser.or_missing_scope(body.and_then(|body| body.value.check().map(|()| body)))?;
+    let Redliner(caller) = eraser;
+    app.check_protocol(ProtocolRange::PROTECTION)?;
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let decide = || body.value.decide(&app, &caller);
+    let terms = (StatusCode::ACCEPTED, Cost::Free);
+    let committed = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await;
+    let (written, shown) = match committed {
+        // The first request may have deleted the document with the grant that allowed it.
+        Err(problem) if problem.code() == Code::ScopeMissing && write.key.is_some() => {
+            let first = app.first_decision(Problem::not_found(), caller.tenant, &write);
+            let first = Box::pin(first).await;
+            first.map_err(|other| if other.code() == Code::NotFound { problem } else { other })?
+        }
+        committed => committed?,
+    };
+    Ok(written.respond(StatusCode::ACCEPTED, &shown))
+}
+
+/// The erasures of the tenant, by time and without their certificates
+#[utoipa::path(get, path = "/v1/erasures", tag = "erasures", operation_id = "erasures_list",
+    params(Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<api::erasures::Erasure>)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(page): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    let own = caller.viewpoint(&app).await?.limited_to().map(|user| user_entry(user, ""));
+    let show = |_, record: Record| Some(record.value::<Erasure>().ok()?.shown());
+    app.record_page(caller.tenant, (Some(Erasure::NAME), own), page, show).await
+}
+
+/// One erasure, with its certificate when it is completed
+#[utoipa::path(get, path = "/v1/erasures/{id}", tag = "erasures", operation_id = "erasures_get",
+    params(("id" = String, Path, description = "The erasure"), Query<Read<()>>),
+    responses((status = 200, description = "The erasure", body = api::erasures::Erasure),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Keyed,
+    Query(Read { query: (), consistency }): Query<Read<()>>,
+) -> Result<Response, Problem> {
+    let id = RecordId::of::<Erasure>(key(path)?);
+    let (record, served) = app.record(caller.tenant, id, consistency).await?;
+    let erasure: Erasure = record.value().map_err(internal)?;
+    if !caller.viewpoint(&app).await?.reaches(erasure.requested_by.as_ref()) {
+        return Err(Problem::not_found());
+    }
+    let mut shown = erasure.shown();
+    if let Stage::Completed { certificate, .. } = erasure.stage {
+        shown.certificate = Some(app.system.blobs.of(caller.tenant).json(certificate).await?);
+    }
+    Ok((Extension(served), axum::Json(shown)).into_response())
+}

@@ -1,0 +1,162 @@
+//! Decides the first transaction of an erasure: it deletes the named documents and the user, and stores the erasure.
+//! The versions of the documents follow later, because those of many documents do not fit into one log entry.
+
+use std::collections::BTreeSet;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use people::erasure::UserErasure;
+use protocol::documents::{Access, Action, Document, Policy};
+use protocol::id::{DocumentId, base62_of_u128};
+use protocol::keys::Scope;
+use protocol::records::{Check, Collection, Query, RecordId, RecordKey, Transaction, Write};
+use protocol::{Refusal, TenantId};
+use web::app::{App, denied, refused};
+use web::auth::{Caller, JOBS_WRITE};
+use web::error::Problem;
+use web::grants::Viewpoint;
+use web::query::PAGE_LIMIT_MAX;
+use web::reads;
+use web::records::internal;
+use web::sweep::{Erased, ErasedUser};
+
+use super::clear::is_owner;
+use super::record::{Erasure, Stage};
+use crate::collections::LatestHold;
+
+/// Erasures of a tenant that run at a time. No quota limits them, and each one makes all nodes rewrite files.
+const RUNNING_MAX: usize = 100;
+const READS_AT_ONCE: usize = 8;
+
+/// Body of `POST /v1/erasures`.
+#[derive(Debug)]
+pub(super) struct Request {
+    pub(super) documents: BTreeSet<DocumentId>,
+    pub(super) user: Option<RecordKey>,
+}
+
+impl Request {
+    /// 422 if the request names nothing.
+    pub(super) fn check(&self) -> Result<(), Problem> {
+        if self.documents.is_empty() && self.user.is_none() {
+            return Err(Problem::invalid("/documents", "a document or a user is required"));
+        }
+        Ok(())
+    }
+
+    /// The transaction and the response.
+    pub(super) async fn decide(
+        &self,
+        app: &App,
+        caller: &Caller<JOBS_WRITE>,
+    ) -> Result<(Transaction, api::erasures::Erasure), Problem> {
+        let viewpoint = caller.viewpoint(app).await?;
+        let mut transaction = Transaction::default();
+        let mut erasure = Erasure {
+            id: RecordKey::of_id(format!("era_{}", base62_of_u128(uuid::Uuid::now_v7().as_u128()))),
+            erased: Erased::default(),
+            more_documents: 0,
+            address: None,
+            requested_by: viewpoint.user_id(),
+            requested_at: actors::clock::median_wall_clock(),
+            stage: Stage::Clearing,
+        };
+        if let Some(name) = &self.user {
+            let first = Box::pin(delete_user(app, caller, name)).await?;
+            transaction = first.transaction;
+            erasure.erased.user = Some(first.user);
+            erasure.address = first.address;
+        }
+        let deletions: Vec<_> =
+            self.documents.iter().map(|&id| delete_document(app, &viewpoint, id)).collect();
+        let deletions: Vec<_> =
+            stream::iter(deletions).buffered(READS_AT_ONCE).try_collect().await?;
+        for deletion in deletions {
+            transaction.checks.extend(deletion.checks);
+            transaction.writes.extend(deletion.writes);
+        }
+        check_running(app, caller.tenant).await?;
+        erasure.erased.documents = self.documents.iter().map(DocumentId::to_string).collect();
+        transaction.replace(&erasure, 0).map_err(internal)?;
+        Ok((transaction, erasure.shown()))
+    }
+}
+
+/// The deletion of a document without its versions, if the caller may delete it.
+async fn delete_document(
+    app: &App,
+    viewpoint: &Viewpoint,
+    id: DocumentId,
+) -> Result<Transaction, Problem> {
+    let record = Document::record(id);
+    let Some((document, version)) =
+        app.find::<Document>(viewpoint.tenant, record.key.clone()).await?
+    else {
+        // A limited user gets the same response as for a hidden document, for which no certificate may be made.
+        let access = Access { is_restricted: true, ..Access::default() };
+        access.check(viewpoint.user(), Action::Delete).map_err(denied)?;
+        return Ok(Transaction::default());
+    };
+    document.access.check(viewpoint.user(), Action::Delete).map_err(denied)?;
+    let checks = vec![(record, Check::Unchanged(version))];
+    let writes = document.current_records().map(Write::Delete).collect();
+    Ok(Transaction { checks, writes, ..Transaction::default() })
+}
+
+/// The deletion of a user, if the caller may delete users and documents, and no hold keeps a document of the user.
+async fn delete_user(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    name: &RecordKey,
+) -> Result<UserErasure, Problem> {
+    let mut needed = [Scope::JobsWrite, Scope::KeysWrite].into_iter();
+    if let Some(missing) = needed.find(|&scope| !caller.scopes().has(scope)) {
+        return Err(Problem::scope_missing(missing.name()));
+    }
+    let mut first = UserErasure::of(app, caller, name.clone()).await?;
+    let latest = LatestHold {}.key();
+    let read = app.find::<LatestHold>(caller.tenant, latest.clone()).await?;
+    let unchanged = Check::Unchanged(read.map_or(0, |(_, version)| version));
+    first.transaction.checks.push((RecordId::of::<LatestHold>(latest), unchanged));
+    for (policy, _) in app.all_records::<Policy>(caller.tenant, Some(Policy::held())).await? {
+        if owns_document_in(app, caller.tenant, &first.user, &policy.name).await? {
+            return Err(refused(Refusal::Held { collection: policy.name }));
+        }
+    }
+    Ok(first)
+}
+
+async fn owns_document_in(
+    app: &App,
+    tenant: TenantId,
+    user: &ErasedUser,
+    collection: &RecordKey,
+) -> Result<bool, Problem> {
+    let mut query = Query {
+        collection: Some(RecordKey::constant(Document::NAME)),
+        index: Some(Document::in_collection(collection.clone())),
+        after: None,
+        limit: PAGE_LIMIT_MAX as u32,
+        ascending: true,
+    };
+    loop {
+        let page = app.fetch(reads::records(tenant, query.clone())).await?.value;
+        for (id, record) in page.records {
+            if is_owner(user, &record.value().map_err(internal)?) {
+                return Ok(true);
+            }
+            query.after = Some(id);
+        }
+        if !page.has_more {
+            return Ok(false);
+        }
+    }
+}
+
+/// 429 if the tenant has too many running erasures.
+async fn check_running(app: &App, tenant: TenantId) -> Result<(), Problem> {
+    let running = app.all_records::<Erasure>(tenant, Some(Erasure::running())).await?;
+    if running.len() >= RUNNING_MAX {
+        return Err(Problem::share_used("erasures", RUNNING_MAX));
+    }
+    Ok(())
+}

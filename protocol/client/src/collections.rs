@@ -1,0 +1,41 @@
+//! Client calls for the retention and the legal hold of collections of documents.
+
+pub use api::collections::DocumentCollection;
+use serde::Serialize;
+
+use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};
+
+/// A change of the rules of a collection. `None` keeps a value.
+#[derive(Debug, Clone, Copy, Default, Serialize)]
+pub struct CollectionRules {
+    /// `Some(None)` ends the retention.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retention_days: Option<Option<u32>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub legal_hold: Option<bool>,
+}
+
+const COLLECTIONS: &str = "/v1/collections";
+
+impl Client {
+    /// A page of the collections that have rules, by name.
+    pub async fn collections(
+        &self,
+        cursor: Option<&str>,
+    ) -> Result<Answer<List<DocumentCollection>>, ClientError> {
+        self.json(Call::get(COLLECTIONS).query("cursor", cursor)).await
+    }
+
+    pub async fn collection(&self, name: &str) -> Result<Answer<DocumentCollection>, ClientError> {
+        self.json(Call::get(COLLECTIONS).segment(name)).await
+    }
+
+    pub async fn put_collection(
+        &self,
+        name: &str,
+        rules: CollectionRules,
+    ) -> Result<Answer<DocumentCollection>, ClientError> {
+        let call = Call::put(COLLECTIONS).segment(name).json(&rules)?;
+        self.json(call.idempotency_key(new_idempotency_key())).await
+    }
+}

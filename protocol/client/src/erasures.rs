@@ -1,0 +1,36 @@
+//! Client calls for erasures.
+
+pub use api::erasures::{Erasure, ErasureCertificate};
+use serde::Serialize;
+
+use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};
+
+/// The subject of an erasure: documents, a user, or both.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct NewErasure {
+    pub documents: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+}
+
+const ERASURES: &str = "/v1/erasures";
+
+impl Client {
+    /// Deletes the subject and begins to erase it.
+    pub async fn create_erasure(&self, new: &NewErasure) -> Result<Answer<Erasure>, ClientError> {
+        self.json(Call::post(ERASURES).json(new)?.idempotency_key(new_idempotency_key())).await
+    }
+
+    /// One erasure, with its certificate when it is completed.
+    pub async fn erasure(&self, id: &str) -> Result<Answer<Erasure>, ClientError> {
+        self.json(Call::get(ERASURES).segment(id)).await
+    }
+
+    /// A page of the erasures, the oldest first.
+    pub async fn erasures(
+        &self,
+        cursor: Option<&str>,
+    ) -> Result<Answer<List<Erasure>>, ClientError> {
+        self.json(Call::get(ERASURES).query("cursor", cursor)).await
+    }
+}

@@ -1,0 +1,69 @@
+//! Tests who may erase, and that no limit prevents it.
+
+use anyhow::ensure;
+use serde_json::{Value, json};
+
+use super::Desk;
+use crate::cli::Shell;
+use crate::stage::{on_shared_nodes, operator, same, text, unlimited_account};
+
+const ERASE: &str = "POST /v1/erasures";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_erasure_needs_the_rights_of_its_deletions() {
+    on_shared_nodes(async |cluster| {
+        let desk = Desk::of(cluster, &unlimited_account(cluster, "erases by grants").await?);
+        let editor = desk.user("editor", "editor").await?;
+        let viewer = desk.user("viewer", "viewer").await?;
+        let id = desk.store(json!({"text": "A secret."})).await?;
+        let access = json!({"restricted": true, "grants": [{"user": "viewer", "role": "owner"}]});
+        let named = json!({"documents": [id]});
+        viewer.send(ERASE, named.clone()).await?.problem(403, "scope_missing")?;
+        desk.send(&format!("PUT /v1/documents/{id}/access"), access).await?.ok(200)?;
+        editor.send(ERASE, named.clone()).await?.problem(404, "not_found")?;
+        editor.send(ERASE, json!({"user": "viewer"})).await?.problem(403, "scope_missing")?;
+        desk.send(ERASE, json!({})).await?.problem(422, "validation")?;
+
+        let erase = viewer.request(ERASE, &named).header("Idempotency-Key", "once");
+        let erasure = erase.send(&cluster.url(1)).await?.ok(202)?;
+        desk.get(&format!("/v1/documents/{id}")).await?.problem(404, "not_found")?;
+        same("repeated", &erase.send(&cluster.url(2)).await?.ok(202)?, &erasure)?;
+        editor.send(ERASE, named).await?.problem(404, "not_found")?;
+        let target = format!("/v1/erasures/{}", text(&erasure, "id")?);
+        viewer.get(&target).await?.ok(200)?;
+        editor.get(&target).await?.problem(404, "not_found")?;
+        same("list", &editor.get("/v1/erasures").await?.ok(200)?["data"], &json!([]))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tenant_at_its_quota_erases_a_deleted_document_with_its_upload() {
+    on_shared_nodes(async |cluster| {
+        let home = unlimited_account(cluster, "erases at its quota").await?;
+        let desk = Desk::of(cluster, &home);
+        let upload =
+            crate::uploads::upload(&desk.client()?, &[("a.txt", b"A text.".to_vec())]).await?;
+        let id = desk.store(json!({"file_id": upload.upload_urls[0].file_id})).await?;
+        desk.send(&format!("DELETE /v1/documents/{id}"), Value::Null).await?.ok(200)?;
+        let plan =
+            json!({"plan": "enterprise", "overrides": {"per_day": 1, "max_stored_bytes": 1}});
+        let target = format!("/v1/tenants/{}/plan", home.id);
+        operator(cluster, 0, "PUT", &target, Some(&plan)).await?.ok(200)?;
+        let refused = desk.send("POST /v1/documents", json!({"text": "More."})).await?;
+        ensure!([402, 429].contains(&refused.status), "{}", refused.text());
+
+        let directory = tempfile::tempdir()?;
+        let shell = Shell { node: &cluster.url(0), key: &home.key, directory: directory.path() };
+        let erasure = shell.json(&format!("erasure create {id} --wait --wait-timeout 90")).await?;
+        same("documents", &erasure[0]["certificate"]["documents"], &json!([id]))?;
+        same(
+            "get",
+            &shell.json(&format!("erasure get {}", text(&erasure[0], "id")?)).await?,
+            &erasure,
+        )?;
+        same("list", &shell.json("erasure list").await?[0]["status"], &json!("completed"))?;
+        same("uploads", &desk.get("/v1/uploads").await?.ok(200)?["data"], &json!([]))
+    })
+    .await;
+}
