@@ -14,6 +14,8 @@ pub const CHECKPOINT: u32 = 3;
 pub const CHECKPOINT_MIN: u32 = 1;
 /// `node.json`.
 pub const NODE_FILE: u32 = 2;
+/// `keys`, the keys of a node.
+pub const NODE_KEYS: u32 = 1;
 /// The blob store (`blobs/format`): its pack files and their content.
 pub const BLOB_STORE: u32 = 3;
 /// The result cache on disk (`cache/format`). Results of another version are deleted.
@@ -33,7 +35,7 @@ pub struct ProtocolRange {
 
 impl ProtocolRange {
     /// Versions that this build supports.
-    pub const SUPPORTED: Self = Self { min: 1, max: 10 };
+    pub const SUPPORTED: Self = Self { min: 1, max: 11 };
     /// First version in which jobs have more options than a priority, and plans a weight.
     pub const JOB_LIFECYCLE: u16 = 2;
     /// First version in which an operator's idempotency key is valid for the whole cluster.
@@ -74,6 +76,8 @@ impl ProtocolRange {
     /// First version with sessions, roles of tenants, grants on documents, mail, address lists, flags, a rate for each
     /// user, and user agents in the audit.
     pub const PEOPLE: u16 = 10;
+    /// First version in which files and backups are encrypted, and with erasures, retention and legal holds.
+    pub const PROTECTION: u16 = 11;
 
     /// Whether this version is supported.
     #[must_use]

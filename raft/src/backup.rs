@@ -7,12 +7,15 @@ use protocol::{BackupId, ClusterId, Digest, GroupId};
 use serde::{Deserialize, Serialize};
 
 pub mod file;
+mod keys;
+mod parts;
 pub mod restore;
 
 #[cfg(test)]
 mod tests;
 
 pub use file::{FileError, FileSummary, State, StateReader, StateWriter, WriteError};
+pub use keys::BackupKeys;
 pub use restore::{GroupRestoreError, RestorePlan, RestoreTarget};
 
 /// Identifies the file of one group in one backup.

@@ -27,6 +27,7 @@ pub(crate) use reader::Reader;
 pub(crate) use tests::MemoryFile;
 
 pub(crate) mod checkpointer;
+mod encrypted_pages;
 mod file;
 mod reader;
 mod rows;

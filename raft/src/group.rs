@@ -265,6 +265,14 @@ impl Group {
         read.map_err(|error| error.to_string())?.ok_or_else(nothing)
     }
 
+    /// Writes the whole state to a new checkpoint file.
+    pub(crate) async fn rewrite_checkpoint(&self) -> Result<(), String> {
+        if self.inner.stopped.load(Ordering::Acquire) {
+            return Err("its replica is stopped".to_owned());
+        }
+        self.inner.checkpointer.write_in_turn(true).await
+    }
+
     /// Effects of applied entries. Every replica sends them, but only the owner acts on them. A receiver that lags
     /// must read the state instead.
     #[must_use]

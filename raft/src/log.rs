@@ -1,10 +1,11 @@
-//! Implements openraft's log storage on top of the write-ahead log.
+//! Implements openraft's log storage on top of the write-ahead log. Each entry is encrypted for its place in the log.
 
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 
 use bytes::Bytes;
+use encryption::{Keyring, Undecryptable};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -18,16 +19,32 @@ use crate::wal;
 
 /// Approximate limit of one read for replication, because the size of a request frame is limited.
 const READ_BYTES_MAX: usize = 1024 * 1024;
+const PURPOSE: &[u8] = b"log";
 
 /// The log of one group. Clones read the same log.
 #[derive(Clone, Debug)]
 pub(crate) struct Log {
     log: wal::GroupLog,
+    keys: Keyring,
 }
 
 impl Log {
-    pub(crate) fn new(log: wal::GroupLog) -> Self {
-        Self { log }
+    pub(crate) fn new(log: wal::GroupLog, keys: Keyring) -> Self {
+        Self { log, keys }
+    }
+
+    /// Whether every entry can be decrypted. A change with a matching checksum shows only here. Blocks.
+    pub(crate) fn is_authentic(&self) -> Result<bool, io::Error> {
+        let mut span = self.log.span();
+        while !span.is_empty() {
+            for entry in self.log.read(span.clone(), READ_BYTES_MAX).map_err(io::Error::other)? {
+                span.start = entry.index + 1;
+                if self.decrypted(entry).is_err() {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
     }
 
     /// Whether this release can read the newest entry. Versions never decrease, so it can then read all entries.
@@ -51,7 +68,33 @@ impl Log {
             return Ok(Vec::new());
         }
         let entries = self.log.read(from..to, bytes_max).map_err(io::Error::other)?;
-        entries.into_iter().map(read_entry).collect()
+        entries.into_iter().map(|entry| self.read_entry(entry)).collect()
+    }
+
+    pub(crate) fn write_entry(&self, entry: &LogEntry) -> Result<wal::Entry, io::Error> {
+        let id = entry.log_id();
+        let term = id.committed_leader_id().term;
+        let plain = write(&entry.payload)?;
+        let encrypted = self.keys.encrypt(PURPOSE, &self.place(term, id.index), &plain);
+        Ok(wal::Entry { term, index: id.index, payload: encrypted.map_or(plain, Bytes::from) })
+    }
+
+    fn read_entry(&self, entry: wal::Entry) -> Result<LogEntry, io::Error> {
+        let id = log_id(entry.term, entry.index);
+        let payload: EntryPayload<_, _, _> = read(&self.decrypted(entry)?)?;
+        Ok(LogEntry::new(id, payload))
+    }
+
+    fn decrypted(&self, entry: wal::Entry) -> Result<Bytes, Undecryptable> {
+        let wal::Entry { term, index, payload } = entry;
+        if Keyring::key_of(&payload).is_none() {
+            return Ok(payload);
+        }
+        self.keys.decrypt(PURPOSE, &self.place(term, index), &payload).map(Bytes::from)
+    }
+
+    fn place(&self, term: u64, index: u64) -> Vec<u8> {
+        [self.log.id().into(), term, index].map(u64::to_le_bytes).concat()
     }
 }
 
@@ -111,7 +154,8 @@ impl RaftLogStorage<TypeConfig> for Log {
         I: IntoIterator<Item = LogEntry> + Send,
         I::IntoIter: Send,
     {
-        let entries: Result<Vec<_>, _> = entries.into_iter().map(write_entry).collect();
+        let entries: Result<Vec<_>, _> =
+            entries.into_iter().map(|entry| self.write_entry(&entry)).collect();
         // The write-ahead log ends the process if a sync fails, so there is no error to report.
         let done = move || callback.io_completed(Ok(()));
         self.log.append(entries?, done).await.map_err(io::Error::other)
@@ -132,17 +176,6 @@ impl RaftLogStorage<TypeConfig> for Log {
 
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(term), index)
-}
-
-pub(crate) fn write_entry(entry: LogEntry) -> Result<wal::Entry, io::Error> {
-    let id = entry.log_id();
-    let payload = write(&entry.payload)?;
-    Ok(wal::Entry { term: id.committed_leader_id().term, index: id.index, payload })
-}
-
-fn read_entry(entry: wal::Entry) -> Result<LogEntry, io::Error> {
-    let payload: EntryPayload<_, _, _> = read(&entry.payload)?;
-    Ok(LogEntry::new(log_id(entry.term, entry.index), payload))
 }
 
 fn write<T: Serialize>(value: &T) -> Result<Bytes, io::Error> {
@@ -176,7 +209,7 @@ mod tests {
 
     async fn append(log: &Log, index: u64, frame: Vec<u8>) {
         let payload = EntryPayload::Normal(Payload(Bytes::from(frame)));
-        let entry = write_entry(LogEntry::new(log_id(1, index), payload)).unwrap();
+        let entry = log.write_entry(&LogEntry::new(log_id(1, index), payload)).unwrap();
         let (done, synced) = tokio::sync::oneshot::channel();
         let accepted = log.log.append(vec![entry], move || {
             // The test waits for it.
@@ -190,11 +223,13 @@ mod tests {
     async fn an_entry_of_a_newer_release_is_distinguished_from_a_damaged_one() {
         let dir = tempfile::tempdir().unwrap();
         let (wal, _) = wal::Wal::open(dir.path()).unwrap();
-        let log = Log::new(wal.group(1));
+        let log = Log::new(wal.group(1), Keyring::random());
         log.log.host(1).await.unwrap();
         assert!(log.is_readable().is_ok(), "an empty log");
         append(&log, 1, codec::encode(&1u64).unwrap()).await;
         assert!(log.is_readable().is_ok());
+        assert!(log.is_authentic().unwrap());
+        assert!(!Log::new(wal.group(1), Keyring::random()).is_authentic().unwrap());
         let mut frame = codec::encode(&2u64).unwrap();
         frame[0] += 1;
         let sum = crc32c::crc32c_append(crc32c::crc32c(&frame[..1]), &frame[5..]);

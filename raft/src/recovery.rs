@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use encryption::Keyring;
 use openraft::entry::RaftEntry as _;
 use openraft::storage::RaftLogReader as _;
 use openraft::{EntryPayload, Membership};
@@ -14,7 +15,7 @@ use protocol::codec::{self, CodecError};
 use protocol::{GroupId, NodeId, ReplicaId};
 
 use crate::checkpoint::{Checkpoint, CheckpointError, FileOptions};
-use crate::log::{Log, log_id, write_entry};
+use crate::log::{Log, log_id};
 use crate::node::create_damaged_dir;
 use crate::types::{LogEntry, Member, Vote};
 use crate::wal::{Directory, OpenError, Record, SubmitError, Wal};
@@ -64,16 +65,17 @@ pub struct Copy {
 pub struct Recovery {
     data: PathBuf,
     wal: Wal,
+    keys: Keyring,
     groups: Vec<(GroupId, ReplicaId)>,
 }
 
 impl Recovery {
     /// Opens a data directory; fails if a node uses it. Blocks.
-    pub fn open(data: &Path) -> Result<Self, RecoveryError> {
+    pub fn open(data: &Path, keys: Keyring) -> Result<Self, RecoveryError> {
         let (wal, found) = Directory::lock(data, Duration::ZERO)?.open()?;
         let groups =
             found.groups.into_iter().map(|(id, replica)| (GroupId(id), ReplicaId(replica)));
-        Ok(Self { data: data.to_owned(), wal, groups: groups.collect() })
+        Ok(Self { data: data.to_owned(), wal, keys, groups: groups.collect() })
     }
 
     /// All copies in the directory. Blocks.
@@ -108,7 +110,7 @@ impl Recovery {
         group: GroupId,
         replica: ReplicaId,
     ) -> Result<Membership<u64, Member>, RecoveryError> {
-        let log = Log::new(self.wal.group(group.0));
+        let log = Log::new(self.wal.group(group.0), self.keys.clone());
         let span = self.wal.group(group.0).span();
         let mut end = span.end;
         while end > span.start {
@@ -120,8 +122,12 @@ impl Recovery {
             }
             end = begin;
         }
-        let (_, loaded) =
-            Checkpoint::open(&self.checkpoints(), group, replica, FileOptions::default())?;
+        let (_, loaded) = Checkpoint::open(
+            &self.checkpoints(),
+            group,
+            replica,
+            FileOptions::with_keys(&self.keys),
+        )?;
         let stored = loaded.map(|loaded| loaded.head.membership.membership().clone());
         Ok(stored.unwrap_or_default())
     }
@@ -137,7 +143,8 @@ impl Recovery {
         let replica = copy.replica;
         let node = copy.node.ok_or(RecoveryError::NoMember { group, replica })?;
         let log = self.wal.group(group.0);
-        let vote = Log::new(log.clone()).read_vote().await?;
+        let mut encoder = Log::new(log.clone(), self.keys.clone());
+        let vote = encoder.read_vote().await?;
         let voted = vote.map_or(0, |vote| vote.leader_id.term);
         // Use a term as if the replica had been elected: no other log has an entry of this term.
         let term = voted.max(copy.last.0) + 1;
@@ -150,7 +157,7 @@ impl Recovery {
         let entries = blanks.chain([(first + GAP, EntryPayload::Membership(alone))]);
         let mut records = Vec::new();
         for (index, payload) in entries {
-            let entry = write_entry(LogEntry::new(log_id(term, index), payload))?;
+            let entry = encoder.write_entry(&LogEntry::new(log_id(term, index), payload))?;
             records.push(Record::Entry { term, index, payload: entry.payload });
             if records.len() == BATCH {
                 log.sync(std::mem::take(&mut records)).await?;

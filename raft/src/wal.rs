@@ -26,6 +26,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -190,6 +191,27 @@ impl Wal {
         let shared = groups.entry(group).or_insert_with(|| Arc::new(Group::new(group)));
         GroupLog::new(Arc::clone(&self.inner), Arc::clone(shared))
     }
+
+    /// Begins a new segment and returns its number. The earlier ones are deleted in the background, after their live
+    /// records were moved.
+    pub(crate) async fn begin_segment(&self) -> Result<u64, SubmitError> {
+        self.inner.table.wants_segment.store(true, Ordering::SeqCst);
+        // The second batch begins after the commit thread has seen the wish.
+        for _ in 0..2 {
+            self.group(0).sync(Vec::new()).await?;
+        }
+        Ok(self.inner.table.first_kept.load(Ordering::SeqCst))
+    }
+}
+
+/// Whether the log in a data directory has the file of a segment before this one, also of one that is being deleted.
+pub(crate) fn has_file_before(data: &Path, sequence: u64) -> io::Result<bool> {
+    for file in std::fs::read_dir(data.join("wal"))? {
+        if segment::sequence(&file?.path()).is_some_and(|found| found < sequence) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 impl fmt::Debug for Wal {
@@ -204,6 +226,10 @@ impl fmt::Debug for Wal {
 struct Table {
     groups: Mutex<BTreeMap<u32, Arc<Group>>>,
     segments: Mutex<BTreeMap<u64, Arc<Segment>>>,
+    /// See [`Wal::begin_segment`].
+    wants_segment: AtomicBool,
+    /// Segments before this one are deleted, however many of their records are live.
+    first_kept: AtomicU64,
 }
 
 impl Table {

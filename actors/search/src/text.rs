@@ -14,12 +14,13 @@ use crate::query::{Pattern, Query};
 use crate::words::{fold, stems, words};
 use crate::{IsLate, Key, Passage};
 
+mod directory;
 mod near;
 mod store;
 mod tokenizer;
 mod visible;
 
-pub use store::{Error, Store};
+pub use store::{Error, OldFiles, Outdated, Store};
 pub use visible::Visible;
 
 /// Version of the terms and files. An index of another version is deleted and built again.

@@ -1,17 +1,19 @@
 //! The backup file of a group: a magic number and the format; the header; parts with rows in order of their
 //! keys; an empty part; the SHA-256 of everything before it. Header and parts are `length u32` (little-endian)
-//! and a frame of the codec, which has a checksum.
+//! and a frame of the codec, which has a checksum. From format 3 on, the frames are encrypted: see `parts.rs`.
 
 use std::path::{Path, PathBuf};
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use encryption::Keyring;
 use protocol::codec::{self, CodecError, FRAME_BYTES_MAX};
 use protocol::hash::Sha256;
 use protocol::nodes::ClusterMap;
 use protocol::{Digest, ReplicaId};
 use serde::{Deserialize, Serialize};
 
-use super::{BackupFileId, Summary};
+use super::parts::{Frames, Part};
+use super::{BackupFileId, BackupKeys, Summary};
 use crate::checkpoint::staging::StagingFile;
 use crate::checkpoint::{CheckpointError, CheckpointHeader, Row};
 use crate::node::group_snapshot::{GroupSnapshot, GroupSnapshotError};
@@ -19,8 +21,9 @@ use crate::state_machine::{Scalars, StateMachine};
 use crate::types::{LogId, StoredMembership};
 
 const MAGIC: &[u8; 8] = b"skepback";
-/// The format that this release writes.
-pub const FORMAT: u32 = 2;
+/// The format that this release writes, and the one that it writes while the cluster may have earlier releases.
+pub const FORMAT: u32 = 3;
+pub const PLAIN_FORMAT: u32 = 2;
 /// The oldest format that this release reads. In format 1 each audit record is a row.
 const FORMAT_MIN: u32 = 1;
 const SUM_BYTES: usize = 32;
@@ -90,10 +93,10 @@ pub struct StateWriter {
 }
 
 impl StateWriter {
-    /// Writes the file of a snapshot.
+    /// Writes the file of a snapshot, encrypted if there are keys.
     #[must_use]
-    pub fn new(label: BackupFileId, snapshot: GroupSnapshot) -> Self {
-        Self { label, snapshot, pen: FrameEncoder::default(), after: None, written: None }
+    pub fn new(label: BackupFileId, snapshot: GroupSnapshot, keys: Option<BackupKeys>) -> Self {
+        Self { label, snapshot, pen: FrameEncoder::new(label, keys), after: None, written: None }
     }
 
     /// The next bytes; `None` at the end of the file.
@@ -124,23 +127,30 @@ impl StateWriter {
 }
 
 /// Encodes the frames of a file, and keeps its running hash and length.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct FrameEncoder {
+    /// `None` if the file is not encrypted.
+    frames: Option<Frames>,
     hasher: Sha256,
     bytes: u64,
 }
 
 impl FrameEncoder {
+    pub(super) fn new(label: BackupFileId, keys: Option<BackupKeys>) -> Self {
+        Self { frames: keys.map(|keys| Frames::new(keys, label)), hasher: Sha256::new(), bytes: 0 }
+    }
+
     pub(super) fn begin(&mut self, header: &Header) -> Result<Bytes, CodecError> {
         let mut text = BytesMut::from(&MAGIC[..]);
-        text.put_u32_le(FORMAT);
-        frame(&mut text, header)?;
+        text.put_u32_le(if self.frames.is_some() { FORMAT } else { PLAIN_FORMAT });
+        self.frame(&mut text, codec::encode(header)?);
         Ok(self.note(text))
     }
 
     pub(super) fn part(&mut self, rows: &Vec<Row>) -> Result<Bytes, CodecError> {
         let mut text = BytesMut::new();
-        frame(&mut text, rows)?;
+        let frame = self.frames.as_ref().map_or_else(|| codec::encode(rows), |it| it.join(rows))?;
+        self.frame(&mut text, frame);
         Ok(self.note(text))
     }
 
@@ -160,19 +170,22 @@ impl FrameEncoder {
         self.bytes += text.len() as u64;
         text.freeze()
     }
-}
 
-fn frame<T: Serialize>(text: &mut BytesMut, value: &T) -> Result<(), CodecError> {
-    let frame = codec::encode(value)?;
-    text.put_u32_le(frame.len() as u32);
-    text.put_slice(&frame);
-    Ok(())
+    fn frame(&mut self, text: &mut BytesMut, plain: Vec<u8>) {
+        let frame = self.frames.as_mut().map(|frames| frames.encrypt(&plain)).unwrap_or(plain);
+        text.put_u32_le(frame.len() as u32);
+        text.put_slice(&frame);
+    }
 }
 
 /// Reads a backup file in parts. Its rows go to a temporary file, because they may not fit into memory.
 #[derive(Debug)]
 pub struct StateReader {
     expected: BackupFileId,
+    frames: Frames,
+    is_encrypted: bool,
+    /// Rows that are left out, because their tenant is erased.
+    erased: u64,
     buffer: BytesMut,
     hasher: Sha256,
     bytes: u64,
@@ -198,9 +211,12 @@ enum Stage {
 impl StateReader {
     /// Reads a file that must have this id. The temporary file is in `dir`, which only this user may write.
     #[must_use]
-    pub fn new(expected: BackupFileId, dir: &Path) -> Self {
+    pub fn new(expected: BackupFileId, dir: &Path, keys: BackupKeys) -> Self {
         Self {
             expected,
+            frames: Frames::new(keys, expected),
+            is_encrypted: false,
+            erased: 0,
             buffer: BytesMut::new(),
             hasher: Sha256::new(),
             bytes: 0,
@@ -247,6 +263,7 @@ impl StateReader {
         if !(FORMAT_MIN..=FORMAT).contains(&got) {
             return Err(FileError::UnsupportedFormat { got });
         }
+        self.is_encrypted = got > PLAIN_FORMAT;
         self.stage = Stage::Frames;
         Ok(true)
     }
@@ -265,9 +282,16 @@ impl StateReader {
             self.stage = Stage::Sum;
             return Ok(true);
         }
-        match &self.header {
-            None => self.open(read(&text[4..])?)?,
-            Some(_) => self.load(read(&text[4..])?, length)?,
+        let undecryptable = || damaged(&encryption::Undecryptable.to_string());
+        let decrypted = self.is_encrypted.then(|| self.frames.decrypt(&text[4..]));
+        let decrypted = decrypted.transpose().map_err(|_| undecryptable())?;
+        let frame = decrypted.as_deref().unwrap_or_else(|| &text[4..]);
+        match (&self.header, self.is_encrypted) {
+            (None, _) => self.open(read(frame)?)?,
+            (Some(_), true) => {
+                self.load(self.frames.split(frame).ok_or_else(undecryptable)?, length)?
+            }
+            (Some(_), false) => self.load(self.frames.without_erased(read(frame)?), length)?,
         }
         Ok(true)
     }
@@ -280,7 +304,11 @@ impl StateReader {
         Ok(())
     }
 
-    fn load(&mut self, rows: Vec<Row>, bytes: usize) -> Result<(), FileError> {
+    fn load(&mut self, Part { rows, erased }: Part, bytes: usize) -> Result<(), FileError> {
+        for (table, count) in erased {
+            self.erased += count;
+            self.header.iter_mut().for_each(|header| header.scalars.remove_rows(table, count));
+        }
         for (name, _) in &rows {
             if *name <= self.last {
                 return Err(damaged("rows are not in order"));
@@ -297,10 +325,10 @@ impl StateReader {
     }
 
     fn stage_rows(&mut self) -> Result<StagingFile, FileError> {
-        let file = self
-            .staging
-            .take()
-            .map_or_else(|| StagingFile::create(self.stem.clone()), |file| Ok(*file))?;
+        let file = self.staging.take().map_or_else(
+            || StagingFile::create(self.stem.clone(), &Keyring::random()),
+            |file| Ok(*file),
+        )?;
         file.receive(&std::mem::take(&mut self.unstaged))?;
         self.unstaged_bytes = 0;
         Ok(file)
@@ -341,11 +369,11 @@ impl StateReader {
             index: applied.index,
             term: applied.committed_leader_id().term,
             digest: machine.digest(),
-            rows: self.rows,
+            rows: self.rows + self.erased,
             bytes: self.bytes,
             sha256: self.hasher.finish(),
         };
-        Ok(State { label: self.expected, applied, machine, summary })
+        Ok(State { label: self.expected, applied, machine, summary, is_whole: self.erased == 0 })
     }
 }
 
@@ -364,6 +392,7 @@ pub struct State {
     pub(super) applied: LogId,
     pub(super) machine: StateMachine,
     summary: Summary,
+    is_whole: bool,
 }
 
 impl State {
@@ -371,6 +400,12 @@ impl State {
     #[must_use]
     pub fn summary(&self) -> Summary {
         self.summary
+    }
+
+    /// Whether it has all rows of the file. Without those of erased tenants it has another digest.
+    #[must_use]
+    pub fn is_whole(&self) -> bool {
+        self.is_whole
     }
 
     /// The state machine with this state.

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use encryption::Keyring;
 use openraft::Membership;
 use protocol::codec::{self, CodecError};
 use protocol::nodes::{ClusterMap, Registration};
@@ -90,16 +91,17 @@ impl RestorePlan {
 pub struct RestoreTarget {
     wal: Wal,
     checkpoints: PathBuf,
+    keys: Keyring,
 }
 
 impl RestoreTarget {
     /// Creates the log and the checkpoints in an empty directory. Blocks.
-    pub fn create(data: &Path) -> Result<Self, GroupRestoreError> {
+    pub fn create(data: &Path, keys: Keyring) -> Result<Self, GroupRestoreError> {
         let (wal, _) = Wal::open(data)?;
         let checkpoints = crate::node::checkpoints(data);
         let made = Checkpoint::make_dir(&checkpoints);
         made.map_err(|cause| GroupRestoreError::Io { file: checkpoints.clone(), cause })?;
-        Ok(Self { wal, checkpoints })
+        Ok(Self { wal, checkpoints, keys })
     }
 
     /// Writes the state of a group, with the new node as its only voter. Durable on return. Returns the digest that
@@ -116,8 +118,10 @@ impl RestoreTarget {
         let vote = codec::encode(&Vote::new(term, replica.0))?;
         let purged = codec::encode(&applied)?;
         let (checkpoints, plan) = (self.checkpoints.clone(), plan.clone());
-        let written =
-            tokio::task::spawn_blocking(move || write(&checkpoints, state, replica, &plan));
+        let options = FileOptions::with_keys(&self.keys);
+        let written = tokio::task::spawn_blocking(move || {
+            write(&checkpoints, options, state, replica, &plan)
+        });
         let digest = match written.await {
             Ok(written) => written?,
             Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
@@ -134,6 +138,7 @@ impl RestoreTarget {
 
 fn write(
     dir: &Path,
+    options: FileOptions,
     state: State,
     replica: ReplicaId,
     plan: &RestorePlan,
@@ -151,13 +156,13 @@ fn write(
     let membership = StoredMembership::new(Some(applied), membership);
     machine.change_all();
     let head = CheckpointHeader::new(group, replica, applied, membership, machine.freeze());
-    let (checkpoint, _) = Checkpoint::open(dir, group, replica, FileOptions::default())?;
+    let (checkpoint, _) = Checkpoint::open(dir, group, replica, options.clone())?;
     {
         let _hold = checkpoint.lock();
         checkpoint.write(head, true, || machine.take(SLICE))?;
     }
     drop(machine);
-    let (_, loaded) = Checkpoint::open(dir, group, replica, FileOptions::default())?;
+    let (_, loaded) = Checkpoint::open(dir, group, replica, options)?;
     match loaded {
         Some(loaded) if loaded.machine.digest() == digest => Ok(digest),
         Some(_) | None => Err(GroupRestoreError::Different { group }),

@@ -82,13 +82,24 @@ fn rows_of(machine: &mut StateMachine) -> Vec<Row> {
     }
 }
 
-/// The backup file of a state, in parts of a few rows.
+static KEYS: std::sync::LazyLock<BackupKeys> = std::sync::LazyLock::new(BackupKeys::default);
+
 fn file_of(label: BackupFileId, machine: &mut StateMachine, index: u64) -> (Vec<u8>, FileSummary) {
+    file_with(Some(KEYS.clone()), label, machine, index)
+}
+
+/// The backup file of a state, in parts of a few rows.
+fn file_with(
+    keys: Option<BackupKeys>,
+    label: BackupFileId,
+    machine: &mut StateMachine,
+    index: u64,
+) -> (Vec<u8>, FileSummary) {
     machine.change_all();
     let mut scalars = machine.freeze();
     scalars.set_counts(&machine.totals());
     let rows = rows_of(machine);
-    let mut pen = FrameEncoder::default();
+    let mut pen = FrameEncoder::new(label, keys);
     let head = Header { label, applied: applied(index), scalars };
     let mut file = pen.begin(&head).unwrap().to_vec();
     for part in rows.chunks(5) {
@@ -101,7 +112,7 @@ fn file_of(label: BackupFileId, machine: &mut StateMachine, index: u64) -> (Vec<
 
 fn read_in(label: BackupFileId, file: &[u8], piece: usize) -> Result<State, FileError> {
     let dir = TempDir::new().unwrap();
-    let mut reading = StateReader::new(label, dir.path());
+    let mut reading = StateReader::new(label, dir.path(), KEYS.clone());
     for piece in file.chunks(piece.max(1)) {
         reading.take(piece)?;
     }
@@ -118,6 +129,23 @@ fn a_written_backup_is_read_back_in_pieces_of_any_size() {
         assert_eq!((summary.index, summary.term), (index, TERM));
         assert_eq!((summary.digest, summary.sha256), (machine.digest(), written.sha256));
         assert_eq!(summary.bytes, written.bytes);
+    }
+}
+
+#[test]
+fn a_file_of_either_format_loses_an_erased_tenant_and_keeps_the_others() {
+    let (mut machine, index) = state_of(LABEL.group, 60);
+    let tenants: Vec<_> = machine.tenants.after(None).map(|tenant| tenant.id).collect();
+    let keys = BackupKeys::default();
+    let files = [Some(keys.clone()), None].map(|keys| file_with(keys, LABEL, &mut machine, index));
+    keys.erase(tenants[0]);
+    for (file, _) in files {
+        let dir = TempDir::new().unwrap();
+        let mut reading = StateReader::new(LABEL, dir.path(), keys.clone());
+        reading.take(&file).unwrap();
+        let state = reading.finish().unwrap();
+        let left: Vec<_> = state.machine().tenants.after(None).map(|tenant| tenant.id).collect();
+        assert_eq!((state.is_whole(), &left[..]), (false, &tenants[1..]));
     }
 }
 
@@ -148,8 +176,8 @@ fn the_file_of_another_group_backup_cluster_or_format_is_refused() {
         assert_eq!(read_in(LABEL, &file, 100).unwrap_err(), FileError::WrongFile(other));
     }
     let (mut file, _) = file_of(LABEL, &mut machine, index);
-    file[8] = 3;
-    assert_eq!(read_in(LABEL, &file, 100).unwrap_err(), FileError::UnsupportedFormat { got: 3 });
+    file[8] = 4;
+    assert_eq!(read_in(LABEL, &file, 100).unwrap_err(), FileError::UnsupportedFormat { got: 4 });
     assert_eq!(read_in(LABEL, b"PK\x03\x04 a zip", 3).unwrap_err(), FileError::Unknown);
 }
 
@@ -205,7 +233,7 @@ async fn a_state_that_is_seated_is_the_state_that_was_written_with_a_voter_of_it
     let plan = RestorePlan::from_map(&old, ClusterId(77), [7; 32], registration(), Time(5));
     let (mut shard, index) = state_of(LABEL.group, 30);
     {
-        let seats = RestoreTarget::create(dir.path()).unwrap();
+        let seats = RestoreTarget::create(dir.path(), Default::default()).unwrap();
         let (file, _) = file_of(LABEL, &mut shard, index);
         let digest = seats.restore_group(read_in(LABEL, &file, 100).unwrap(), &plan).await.unwrap();
         assert_eq!(digest, shard.digest());

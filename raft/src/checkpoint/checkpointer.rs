@@ -131,9 +131,14 @@ impl Checkpointer {
 
     /// Writes a checkpoint when no other group of the node is writing one.
     pub(crate) async fn turn(self: &Arc<Self>) -> Result<(), String> {
+        self.write_in_turn(false).await
+    }
+
+    /// The same; with `is_whole`, all rows go to a new file.
+    pub(crate) async fn write_in_turn(self: &Arc<Self>, is_whole: bool) -> Result<(), String> {
         let _one_of_few = self.permits.acquire().await.map_err(|closed| closed.to_string())?;
         let writer = Arc::clone(self);
-        let written = tokio::task::spawn_blocking(move || writer.write()).await;
+        let written = tokio::task::spawn_blocking(move || writer.write(is_whole)).await;
         let failure = match written {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => error.to_string(),
@@ -157,8 +162,8 @@ impl Checkpointer {
     }
 
     /// Writes a checkpoint if there is anything to write. Blocks.
-    fn write(&self) -> Result<(), CheckpointError> {
-        let (began, whole) = (Instant::now(), self.checkpoint.is_suspect());
+    fn write(&self, is_whole: bool) -> Result<(), CheckpointError> {
+        let (began, whole) = (Instant::now(), is_whole || self.checkpoint.is_suspect());
         let _hold = self.checkpoint.lock();
         let Some(head) = self.shared.freeze(&self.checkpoint, whole) else {
             self.stats.send_modify(|figures| figures.at = began);

@@ -4,11 +4,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use encryption::Keyring;
 use protocol::codec::{self, CodecError};
 use redb::backends::FileBackend;
 use redb::{Database, ReadTransaction, ReadableDatabase as _, TableDefinition, WriteTransaction};
 use serde::{Deserialize, Serialize};
 
+use super::encrypted_pages::EncryptedPages;
 use super::rows::{self, RowReader};
 use super::throttled_file::{self, ThrottledFile, WriteThrottle};
 use super::{CheckpointError, CheckpointHeader, FORMAT, FORMAT_MIN};
@@ -42,11 +44,17 @@ pub(crate) struct FileOptions {
     /// Size of redb's page cache.
     pub(super) cache_bytes: usize,
     pub(super) pace: WriteThrottle,
+    keys: Keyring,
 }
 
 impl FileOptions {
-    pub(crate) fn with_cache(cache_bytes: usize) -> Self {
-        Self { cache_bytes, pace: WriteThrottle::default() }
+    /// For a file that is open only for a while.
+    pub(crate) fn with_keys(keys: &Keyring) -> Self {
+        Self { cache_bytes: 8 << 20, pace: WriteThrottle::default(), keys: keys.clone() }
+    }
+
+    pub(crate) fn with_cache(self, cache_bytes: usize) -> Self {
+        Self { cache_bytes, ..self }
     }
 
     /// Lets writes use the ballast of this disk.
@@ -56,10 +64,10 @@ impl FileOptions {
     }
 }
 
-/// For files that are open only for a while.
+/// Without encryption.
 impl Default for FileOptions {
     fn default() -> Self {
-        Self::with_cache(8 << 20)
+        Self::with_keys(&Keyring::default())
     }
 }
 
@@ -127,6 +135,7 @@ fn try_open_file(path: &Path, verified: bool, how: &FileOptions) -> Result<Datab
     options.read(true).write(true).create(true).truncate(false).mode(0o600);
     let file = options.open(path).map_err(redb::Error::Io)?;
     let backend = ThrottledFile::new(FileBackend::new(file)?, how.pace.clone());
+    let backend = EncryptedPages::open(backend, how.keys.clone()).map_err(redb::Error::Io)?;
     let mut builder = redb::Builder::new();
     builder.set_cache_size(how.cache_bytes).set_check_integrity_on_open(verified);
     Ok(builder.create_with_backend(backend)?)

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use encryption::Keyring;
 use protocol::GroupId;
 use redb::{Database, WriteTransaction};
 use tokio::time::Instant;
@@ -44,6 +45,7 @@ pub(crate) enum StagingError {
 #[derive(Debug)]
 pub(crate) struct IncomingSnapshots {
     dir: PathBuf,
+    keys: Keyring,
     of: Mutex<BTreeMap<GroupId, Arc<Mutex<IncomingSnapshot>>>>,
 }
 
@@ -65,14 +67,20 @@ impl std::fmt::Debug for IncomingSnapshot {
 
 impl IncomingSnapshots {
     /// Deletes partial snapshots in `dir` that an earlier process left.
-    pub(crate) fn open(dir: &Path) -> std::io::Result<Self> {
+    pub(crate) fn open(dir: &Path, keys: Keyring) -> std::io::Result<Self> {
         for entry in std::fs::read_dir(dir)? {
             let path = entry?.path();
             if path.extension().is_some_and(|extension| extension == "incoming") {
                 std::fs::remove_file(path)?;
             }
         }
-        Ok(Self { dir: dir.to_owned(), of: Mutex::default() })
+        Ok(Self { dir: dir.to_owned(), keys, of: Mutex::default() })
+    }
+
+    /// Deletes the transfers that have lost their sender.
+    pub(crate) fn remove_abandoned(&self) {
+        locked(&self.of)
+            .retain(|_, arrival| locked(arrival).received_at.elapsed() < ABANDONED_AFTER);
     }
 
     /// Begins or resumes a transfer; returns the key of the last received row.
@@ -97,7 +105,7 @@ impl IncomingSnapshots {
         if all.values().filter(|arrival| comes(arrival)).count() >= INCOMING_SNAPSHOTS_MAX {
             return Err(StagingError::Busy);
         }
-        let file = StagingFile::create(self.dir.join(group.to_string()))?;
+        let file = StagingFile::create(self.dir.join(group.to_string()), &self.keys)?;
         let (last, received_at) = (Bytes::new(), Instant::now());
         let arrival = IncomingSnapshot { head, file, last, received_at };
         all.insert(group, Arc::new(Mutex::new(arrival)));
@@ -163,6 +171,7 @@ pub(crate) struct StagingFile {
     rows: WriteTransaction,
     database: Database,
     staged: Staged,
+    keys: Keyring,
 }
 
 impl std::fmt::Debug for StagingFile {
@@ -173,14 +182,14 @@ impl std::fmt::Debug for StagingFile {
 
 impl StagingFile {
     /// Creates the file `STEM.incoming`.
-    pub(crate) fn create(stem: PathBuf) -> Result<Self, CheckpointError> {
+    pub(crate) fn create(stem: PathBuf, keys: &Keyring) -> Result<Self, CheckpointError> {
         let staged = Staged { path: stem.with_extension("incoming") };
-        let mut options = FileOptions::default();
+        let mut options = FileOptions::with_keys(keys);
         options.pace.pause_factor = SYNC_PAUSE_FACTOR;
         let begun = open_file(&staged.path, false, &options)
             .and_then(|database| Ok((database.begin_write()?, database)));
         let (rows, database) = begun.map_err(|failure| staged.failure(failure))?;
-        let file = Self { rows, database, staged };
+        let file = Self { rows, database, staged, keys: keys.clone() };
         // Creates the table even if the state has no rows.
         file.receive(&[])?;
         Ok(file)
@@ -196,8 +205,9 @@ impl StagingFile {
         head: &CheckpointHeader,
         of: Option<&Checkpoint>,
     ) -> Result<ReceivedSnapshot, CheckpointError> {
-        let Self { rows, database, staged } = self;
-        let options = of.map(|of| of.inner.options.clone()).unwrap_or_default();
+        let Self { rows, database, staged, keys } = self;
+        let options =
+            of.map_or_else(|| FileOptions::with_keys(&keys), |of| of.inner.options.clone());
         let read_back = || {
             file::commit(rows, head, None)?;
             drop(database);

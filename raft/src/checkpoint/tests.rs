@@ -273,7 +273,7 @@ fn a_state_arrives_in_parts_and_goes_on_where_it_was_cut_off() {
     // Later writes do not affect an open reader.
     world.create(1_000);
     world.write(&checkpoint);
-    let arrivals = IncomingSnapshots::open(to.path()).unwrap();
+    let arrivals = IncomingSnapshots::open(to.path(), Default::default()).unwrap();
     let head = reader.head().clone();
     let applied = head.applied;
     let mut after = arrivals.begin(GROUP, head.clone()).unwrap();
@@ -326,7 +326,7 @@ fn a_state_without_rows_arrives_too() {
     let mut world = World::new();
     world.write(&checkpoint);
     let reader = checkpoint.reader().unwrap().unwrap();
-    let arrivals = IncomingSnapshots::open(to.path()).unwrap();
+    let arrivals = IncomingSnapshots::open(to.path(), Default::default()).unwrap();
     let applied = reader.head().applied;
     let after = arrivals.begin(GROUP, reader.head().clone()).unwrap();
     assert!(reader.rows(&after, usize::MAX).unwrap().is_empty());
@@ -342,7 +342,7 @@ fn a_state_with_a_row_less_is_not_taken() {
     (0..20).for_each(|tenant| world.create(tenant));
     world.write(&checkpoint);
     let reader = checkpoint.reader().unwrap().unwrap();
-    let arrivals = IncomingSnapshots::open(to.path()).unwrap();
+    let arrivals = IncomingSnapshots::open(to.path(), Default::default()).unwrap();
     let applied = reader.head().applied;
     let after = arrivals.begin(GROUP, reader.head().clone()).unwrap();
     let mut rows = reader.rows(&after, usize::MAX).unwrap();
@@ -384,7 +384,7 @@ fn two_states_arrive_at_a_time_and_one_without_a_sender_loses_its_place() {
     let (checkpoint, _) = open(&from);
     world.write(&checkpoint);
     let head = checkpoint.head().unwrap();
-    let arrivals = IncomingSnapshots::open(to.path()).unwrap();
+    let arrivals = IncomingSnapshots::open(to.path(), Default::default()).unwrap();
     let begin = |group| arrivals.begin(GroupId(group), (*head).clone());
     assert!(begin(1).is_ok() && begin(2).is_ok());
     assert!(matches!(begin(3), Err(StagingError::Busy)));

@@ -86,11 +86,14 @@ impl NodeHost {
         replica: ReplicaId,
     ) -> Result<(), HostError> {
         let damaged = match self.run(group, replica).await {
-            Err(HostError::Checkpoint(damaged @ CheckpointError::Damaged { .. })) => damaged,
+            Err(
+                damaged @ (HostError::Checkpoint(CheckpointError::Damaged { .. })
+                | HostError::Undecryptable(_)),
+            ) => damaged,
             run => return run.map(drop),
         };
         if self.peers.known().iter().all(|&node| node == self.node()) {
-            return Err(damaged.into());
+            return Err(damaged);
         }
         error!(%group, %replica, %damaged, "replica is corrupt; replacing it from its peers");
         self.wal.group(group.0).retire(replica.0).await?;

@@ -41,6 +41,16 @@ impl Scalars {
         self.counts = counts(totals);
     }
 
+    /// Accounts for rows of a table that are left out on purpose.
+    pub(crate) fn remove_rows(&mut self, table: u8, rows: u64) {
+        if let Some(count) = self.counts.get_mut(usize::from(table)) {
+            *count = count.saturating_sub(rows);
+        }
+        while self.counts.len() > FIRST_TABLES && self.counts.pop_if(|count| *count == 0).is_some()
+        {
+        }
+    }
+
     /// Fails if rows are missing.
     pub(crate) fn check_counts(&self, totals: &Totals) -> Result<(), CodecError> {
         let (found, mut wanted) = (counts(totals), self.counts.clone());

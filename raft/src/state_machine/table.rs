@@ -97,6 +97,9 @@ pub(super) trait CheckpointTable {
 
 /// A table without the types of its rows.
 pub(super) trait AnyTable: CheckpointTable {
+    /// The tenant that owns the row with this encoded key.
+    fn tenant_of(&self, key: &[u8]) -> Option<TenantId>;
+
     /// Removes up to `most` rows of a tenant, and returns their number.
     fn remove_tenant(&mut self, tenant: TenantId, most: usize) -> usize;
 
@@ -110,6 +113,10 @@ pub(super) trait AnyTable: CheckpointTable {
 }
 
 impl<T: Rows + CheckpointTable> AnyTable for T {
+    fn tenant_of(&self, key: &[u8]) -> Option<TenantId> {
+        codec::decode_key::<T::Key>(key).ok()?.tenant()
+    }
+
     fn remove_tenant(&mut self, tenant: TenantId, most: usize) -> usize {
         let keys = self.keys_of(tenant, most);
         keys.iter().for_each(|key| self.delete(key));

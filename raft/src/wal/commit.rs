@@ -48,6 +48,7 @@ impl Committer {
         while let Some(first) = self.next() {
             self.gather(first);
             self.commit();
+            self.tail.roll_if_wanted();
             self.reclaim();
         }
         self.tail.flush(true);

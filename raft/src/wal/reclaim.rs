@@ -6,6 +6,7 @@
 //! named one is damage, and an existing one before it is a leftover.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tracing::error;
@@ -57,6 +58,7 @@ impl Committer {
         let live = self.usage.of(self.tail.oldest);
         let lag = self.tail.sequence() - self.tail.oldest;
         live.entries == 0
+            || self.tail.oldest < self.tail.table.first_kept.load(Ordering::SeqCst)
             || lag > self.tail.options.lag_segments
                 && live.bytes <= u64::from(self.tail.options.segment_bytes) / 4
             || self.makes_room(live.bytes)

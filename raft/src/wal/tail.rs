@@ -7,7 +7,7 @@
 
 use std::{
     io,
-    sync::{Arc, mpsc::SyncSender},
+    sync::{Arc, atomic::Ordering, mpsc::SyncSender},
 };
 
 use super::{
@@ -142,6 +142,19 @@ impl Tail {
         record::encode(&mut self.buffer, seed, offset, synced, head, payload);
         self.offset += record::size(payload.len()) as u64;
         RecordLocation { segment: self.current.sequence, offset, length: payload.len() as u32 }
+    }
+
+    /// See [`super::Wal::begin_segment`].
+    pub(super) fn roll_if_wanted(&mut self) {
+        if !self.table.wants_segment.swap(false, Ordering::SeqCst) {
+            return;
+        }
+        if self.offset > HEADER_BYTES {
+            self.roll();
+            self.mark();
+            self.flush(true);
+        }
+        self.table.first_kept.store(self.sequence(), Ordering::SeqCst);
     }
 
     fn roll(&mut self) {

@@ -5,9 +5,10 @@ use std::collections::{BTreeSet, HashSet};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use encryption::Keyring;
 pub use tantivy::TantivyError as Error;
 use tantivy::columnar::Column;
-use tantivy::directory::{Directory as _, META_LOCK, MmapDirectory};
+use tantivy::directory::{Directory as _, META_LOCK};
 use tantivy::indexer::{IndexWriterOptions, LogMergePolicy};
 use tantivy::postings::{Postings as _, TermInfo};
 use tantivy::query::{EnableScoring, PhraseQuery, Query as _};
@@ -18,11 +19,16 @@ use tantivy::{
     DocSet as _, Index, IndexWriter, InvertedIndexReader, SegmentReader, TERMINATED, Term, doc,
 };
 
+use super::directory::EncryptedDirectory;
 use super::near::Near;
 use super::tokenizer::Prefixed;
 use super::{Changes, FORMAT, Level, Posting};
 use crate::query::Pattern;
 use crate::{Key, Passage};
+
+mod rewrite;
+
+pub use rewrite::{OldFiles, Outdated};
 
 const WRITER_BYTES: usize = 32 << 20;
 /// Fields, in the order of [`schema`]. `SET` has the prefix of a unit's terms, `TEXT` the name of its text.
@@ -34,6 +40,7 @@ const COLUMNS: [&str; 4] = ["key", "start", "end", "length"];
 /// The index files of a node.
 pub struct Store {
     index: Index,
+    directory: EncryptedDirectory,
     /// Those of the last commit.
     segments: Mutex<Arc<[Segment]>>,
     /// Started by the first commit, and after a failed one. It stays, because dropping it stops merges.
@@ -55,14 +62,15 @@ impl std::fmt::Debug for Store {
 
 impl Store {
     /// Opens or creates the index in a directory. Fails if it is damaged or of another format.
-    pub fn open(dir: &Path) -> Result<Self, Error> {
-        let index = Index::open_or_create(MmapDirectory::open(dir)?, schema())?;
+    pub fn open(dir: &Path, keys: Keyring) -> Result<Self, Error> {
+        let directory = EncryptedDirectory::open(dir, keys)?;
+        let index = Index::open_or_create(directory.clone(), schema())?;
         // Reading a damaged file could panic.
         if let Some(file) = index.validate_checksum()?.iter().next() {
             return Err(std::io::Error::other(format!("{} is damaged", file.display())).into());
         }
         index.tokenizers().register(FORMAT, Prefixed);
-        let store = Self { index, segments: Mutex::default(), writer: Mutex::default() };
+        let store = Self { index, directory, segments: Mutex::default(), writer: Mutex::default() };
         store.reload()?;
         Ok(store)
     }
@@ -93,12 +101,22 @@ impl Store {
     }
 
     fn write(&self, change: impl FnOnce(&IndexWriter) -> Result<(), Error>) -> Result<(), Error> {
+        self.with_writer(|writer| {
+            change(writer)?;
+            writer.commit()?;
+            self.reload()
+        })
+    }
+
+    fn with_writer<T>(
+        &self,
+        work: impl FnOnce(&mut IndexWriter) -> Result<T, Error>,
+    ) -> Result<T, Error> {
         let mut kept = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
         let mut writer = kept.take().map_or_else(|| self.start_writer(), Ok)?;
-        change(&writer)?;
-        writer.commit()?;
+        let done = work(&mut writer)?;
         *kept = Some(writer);
-        self.reload()
+        Ok(done)
     }
 
     /// Opens the segments that are new or have new deletions. tantivy's own reader would open all again.

@@ -88,8 +88,11 @@ fn a_sentence_about_another_thing_or_fact_is_no_answer() {
 #[test]
 fn a_passage_is_found_by_its_title_and_its_headings() {
     let dir = tempfile::tempdir().unwrap();
-    let mut index =
-        TextIndex::open(Arc::new(Store::open(dir.path()).unwrap()), "a".to_owned()).unwrap();
+    let mut index = TextIndex::open(
+        Arc::new(Store::open(dir.path(), encryption::Keyring::random()).unwrap()),
+        "a".to_owned(),
+    )
+    .unwrap();
     index.insert(1, Analysed::new("Handbook", RUNBOOK));
     let found = |word| index.rank(&terms(word), &|| false).unwrap().unwrap().scores.len();
     assert_eq!(["Handbook", "Torley", "logging"].map(found), [2, 2, 1]);

@@ -89,7 +89,7 @@ fn the_boolean_syntax_has_alternatives_and_exclusions() {
 #[test]
 fn scores_depend_on_neither_history_nor_commits_nor_other_tenants() {
     let (dir, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(1));
-    let store = Arc::new(Store::open(dir.path()).unwrap());
+    let store = Arc::new(Store::open(dir.path(), encryption::Keyring::random()).unwrap());
     let open = |tenant: &str| TextIndex::open(Arc::clone(&store), tenant.to_owned()).unwrap();
     let (mut index, mut other, mut texts) = (open("a"), open("ab"), BTreeMap::new());
     for step in 1..=310 {
@@ -193,8 +193,11 @@ fn the_best_passage_by_words_stays_among_the_hybrid_hits() {
 #[test]
 fn a_search_of_changing_rows_skips_most_of_them_and_no_match() {
     let (dir, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(4));
-    let mut index =
-        RowIndex::new(Store::open(dir.path()).unwrap().into(), "rows".to_owned()).unwrap();
+    let mut index = RowIndex::new(
+        Store::open(dir.path(), encryption::Keyring::random()).unwrap().into(),
+        "rows".to_owned(),
+    )
+    .unwrap();
     let mut rows: BTreeMap<u128, _> = (1..=5_000).map(|row| (2 * row, "hay".to_owned())).collect();
     for round in 0..40 {
         let (row, word) = (random.random_range(1..11_000), format!("needle{round}"));
@@ -234,7 +237,7 @@ fn a_search_of_changing_rows_skips_most_of_them_and_no_match() {
 #[test]
 fn sets_with_all_terms_are_found_before_and_after_a_commit() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Arc::new(Store::open(dir.path()).unwrap());
+    let store = Arc::new(Store::open(dir.path(), encryption::Keyring::random()).unwrap());
     let mut index = TextIndex::open(store, "sets".to_owned()).unwrap();
     let owned = |terms: &str| terms.split(' ').map(str::to_owned).collect::<Vec<_>>();
     for (key, terms) in [(1, "a b c"), (2, "a b"), (3, "a c"), (4, "a c d")] {
@@ -250,7 +253,7 @@ fn sets_with_all_terms_are_found_before_and_after_a_commit() {
 #[test]
 fn a_late_search_ends_without_a_result() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Arc::new(Store::open(dir.path()).unwrap());
+    let store = Arc::new(Store::open(dir.path(), encryption::Keyring::random()).unwrap());
     let index = TextIndex::open(store, "late".to_owned()).unwrap();
     let query = Query::parse("rent due").unwrap();
     let stems = terms("rent due");

@@ -61,7 +61,8 @@ fn a_replica_on_disk_equals_one_in_memory_and_derives_the_same_indexes() {
     }
     paged.write(&checkpoint);
     let reader = checkpoint.reader().unwrap().unwrap();
-    let staging = staging::StagingFile::create(dir.path().join("peer")).unwrap();
+    let staging =
+        staging::StagingFile::create(dir.path().join("peer"), &Default::default()).unwrap();
     staging.receive(&reader.rows(&[], usize::MAX).unwrap()).unwrap();
     for state in [staging.finish(reader.head(), None).unwrap().loaded.machine, loaded(&dir).machine]
     {

@@ -1,0 +1,69 @@
+//! Writes segments anew. A deleted text is only marked in its segment, and its terms stay there until a merge.
+
+use std::collections::HashSet;
+use std::path::PathBuf;
+
+use tantivy::index::{SegmentComponent, SegmentId};
+
+use super::{Error, Store};
+
+/// The segments that [`Store::rewrite`] replaces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outdated {
+    WithDeletedTexts,
+    WithAnOldKey,
+}
+
+/// The files of the index that may have what a rewrite removes.
+#[derive(Debug)]
+pub struct OldFiles {
+    names: HashSet<PathBuf>,
+}
+
+impl Store {
+    /// Merges each outdated segment alone. It fails if another merge has taken one meanwhile; then try again. Commits
+    /// and searches go on. Blocks.
+    pub fn rewrite(&self, outdated: Outdated) -> Result<OldFiles, Error> {
+        let mut names = HashSet::new();
+        for file in std::fs::read_dir(&self.directory.path)? {
+            names.insert(PathBuf::from(file?.file_name()));
+        }
+        // The lists and the locks belong to no segment.
+        names.retain(|name| {
+            name.to_str().is_some_and(|it| !it.starts_with('.') && it != "meta.json")
+        });
+        for segment in self.outdated(outdated)? {
+            self.with_writer(|writer| Ok(writer.merge(&[segment])))?.wait()?;
+        }
+        self.with_writer(|_| self.reload())?;
+        Ok(OldFiles { names })
+    }
+
+    /// Deletes the old files that no segment uses, and returns whether all are gone. Another merge may still write or
+    /// read some. Blocks.
+    pub fn remove_old(&self, old: &OldFiles) -> Result<bool, Error> {
+        self.with_writer(|writer| Ok(writer.garbage_collect_files()))?.wait()?;
+        let segments = self.index.searchable_segment_metas()?;
+        let used: HashSet<String> = segments.iter().map(|meta| meta.id().uuid_string()).collect();
+        // The name of a file begins with the id of its segment.
+        let is_used = |name: &PathBuf| {
+            name.file_prefix().is_some_and(|id| used.contains(&*id.to_string_lossy()))
+        };
+        Ok(old.names.iter().all(|name| is_used(name) || !self.directory.path.join(name).exists()))
+    }
+
+    fn outdated(&self, outdated: Outdated) -> Result<Vec<SegmentId>, Error> {
+        let mut found = Vec::new();
+        for meta in self.index.searchable_segment_metas()? {
+            let is_outdated = match outdated {
+                Outdated::WithDeletedTexts => meta.has_deletes(),
+                // A segment's store is the file that is begun first.
+                Outdated::WithAnOldKey => {
+                    !self.directory.has_newest_key(&meta.relative_path(SegmentComponent::Store))?
+                }
+            };
+            found.extend(is_outdated.then(|| meta.id()));
+        }
+        Ok(found)
+    }
+}

@@ -1,0 +1,50 @@
+//! The settings of the files in which a node keeps its replicas.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use encryption::Keyring;
+
+use crate::space::Space;
+
+/// Where checkpoints are written, and how often.
+#[derive(Debug, Clone)]
+pub struct Storage {
+    /// The data directory.
+    pub data: PathBuf,
+    /// A checkpoint is written after this many bytes of applied entries.
+    pub log_bytes: u64,
+    /// Longest time between two checkpoints, if any entry was applied.
+    pub every: Duration,
+    /// Entries that stay in the log behind a checkpoint, for followers that lag a little.
+    pub keep_entries: u64,
+    /// Memory for pages of checkpoints; each group gets an equal part.
+    pub cache_bytes: usize,
+    pub space: Space,
+    pub keys: Keyring,
+}
+
+impl Storage {
+    /// The default settings.
+    #[must_use]
+    pub fn at(data: PathBuf) -> Self {
+        Self {
+            data,
+            log_bytes: 2 << 20,
+            every: Duration::from_secs(60),
+            keep_entries: 1_000,
+            cache_bytes: 32 << 20,
+            space: Space::default(),
+            keys: Keyring::default(),
+        }
+    }
+
+    pub(super) fn checkpoints(&self) -> PathBuf {
+        checkpoints(&self.data)
+    }
+}
+
+/// Directory of the checkpoints in a data directory.
+pub(crate) fn checkpoints(data: &Path) -> PathBuf {
+    data.join("checkpoint")
+}
