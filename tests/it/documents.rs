@@ -357,7 +357,7 @@ async fn metadata_is_kept_or_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_is_replayed_after_a_deletion() {
+async fn a_restore_is_replayed_until_its_document_is_deleted() {
     on_three_nodes(Options::default(), async |cluster| {
         let client = cluster.clients()?;
         let id = create(&client, "first").await?;
@@ -367,9 +367,10 @@ async fn a_restore_is_replayed_after_a_deletion() {
         };
         let first = restore("restore", 1).await?.ok(200)?;
         restore("restore", 9).await?.problem(422, "idempotency_mismatch")?;
+        same("repeated", restore("restore", 1).await?.ok(200)?, first)?;
         client.delete_document(&id, None).await?;
         restore("too late", 1).await?.problem(404, "not_found")?;
-        same("repeated", restore("restore", 1).await?.ok(200)?, first)
+        restore("restore", 1).await?.problem(410, "gone").map(drop)
     })
     .await;
 }
