@@ -10,16 +10,15 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::{BackupId, ClusterId, GroupId, NodeId, codec};
+use protocol::{BackupId, ClusterId, GroupId, NodeId, TenantId, codec};
 use raft::NodeHost;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, MissedTickBehavior};
 use tracing::{error, info, warn};
 
-mod cause;
 mod check;
-mod credentials;
 mod https;
+mod keys;
 mod location;
 mod manifest;
 mod names;
@@ -29,8 +28,8 @@ mod run;
 mod store;
 mod uploads;
 
+pub use crate::credentials::CredentialsError;
 pub use check::{Gaps, ModelFiles};
-pub use credentials::CredentialsError;
 pub use https::{S3ClientError, S3RequestError};
 pub use location::{BackupLocation, BackupLocationError, Bucket, S3};
 pub use manifest::{Group, Manifest};
@@ -42,6 +41,8 @@ use crate::blobs::Blobs;
 use crate::clock;
 use crate::metrics::metrics;
 use crate::remote::{Envelope, PeerTransport, ReplyFrame};
+use crate::root_key::RootKeys;
+use keys::KeyFile;
 use reader::Stage;
 use run::RunError;
 use store::Store;
@@ -71,6 +72,7 @@ pub struct Settings {
     pub every: Option<Duration>,
     /// Number of complete backups that are kept; 0 keeps all.
     pub keep: usize,
+    pub root: RootKeys,
 }
 
 /// Why backups cannot be listed or started.
@@ -201,6 +203,20 @@ impl Backups {
         // Requested before the location is read: a backup that ends in between has its final state by then.
         let running = self.running().await?;
         Ok(status(&store, cluster, backup, running).await?)
+    }
+
+    /// Wraps the keys of the backups again. With a tenant, it also gets a new key, which the next backup uses.
+    pub async fn rotate_keys(&self, tenant: Option<TenantId>) -> Result<(), BackupError> {
+        if !self.has_place() {
+            return Ok(());
+        }
+        let root = &self.inner.settings.root;
+        let mut file = KeyFile::read(&self.store().await?, self.cluster()?, root).await?;
+        if file.exists() {
+            tenant.into_iter().for_each(|tenant| file.keys.rotate(tenant));
+            file.write().await?;
+        }
+        Ok(())
     }
 
     /// Fails if the location is a directory that this node lacks. A backup could not even record its failure there.

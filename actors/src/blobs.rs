@@ -2,7 +2,8 @@
 //!
 //! A write goes to all of these nodes and succeeds when a majority has synced the blob. A read takes the local copy,
 //! or fetches one from another node and stores it here. Every name starts with the tenant. On disk, many blobs share
-//! a file and a sync. A checksum detects damage on disk, and the hash detects wrong content from a peer.
+//! a file and a sync. Each is encrypted for its name, which detects damage on disk, and the hash detects wrong content
+//! from a peer.
 
 use std::io;
 use std::path::Path;
@@ -12,6 +13,7 @@ use std::time::Duration;
 use crate::admission::Grant;
 use crate::shares::Busy;
 use bytes::{Bytes, BytesMut};
+use encryption::Keyring;
 use futures::future::BoxFuture;
 use protocol::jobs::Blob;
 use protocol::nodes::ClusterMap;
@@ -22,10 +24,12 @@ use tokio::sync::mpsc;
 use tracing::{debug, warn};
 
 mod disk;
+mod erasure;
 mod gc;
 mod index;
 mod lost;
 mod pack;
+mod pending;
 mod repair;
 mod run;
 mod scrub;
@@ -37,7 +41,9 @@ mod writer;
 
 use disk::Disk;
 pub use disk::OpenError;
+pub(crate) use gc::OPERATION_MAX;
 pub use gc::ORPHAN_AGE;
+pub use pending::operation;
 pub(crate) use repair::BlobWatermarks;
 pub use share::disk_share;
 pub use tenant::TenantBlobs;
@@ -118,6 +124,9 @@ pub struct Blobs {
     settings: Settings,
     lost: Arc<lost::LostBlobs>,
     refusals: Arc<share::Refusals>,
+    pending: Arc<pending::Pending>,
+    /// Held by a sweep, an erasure or a change of keys.
+    removal_turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// The intervals of the work in the background.
@@ -132,8 +141,9 @@ pub struct Settings {
 impl Blobs {
     /// Opens the blobs in `dir`, which is created if it is missing.
     pub fn open(dir: &Path, host: Arc<NodeHost>, settings: Settings) -> Result<Self, OpenError> {
-        let disk = Disk::open_on(dir, host.space().clone())?;
-        Ok(Self { host, disk, settings, lost: Arc::default(), refusals: Arc::default() })
+        let disk = Disk::open_on(dir, host.space().clone(), host.keys().clone())?;
+        let (lost, refusals, pending, removal_turn) = Default::default();
+        Ok(Self { host, disk, settings, lost, refusals, pending, removal_turn })
     }
 
     /// Whether the disk of this node takes new content of this size. It is cheap enough for every request.
@@ -167,6 +177,7 @@ impl Blobs {
         }
         self.check_share(tenant, grant.room(), content.len() as u64)?;
         let blob = Blob::plain(Digest::blake3(&content), content.len() as u64);
+        let ticket = self.pending.ticket(tenant);
         let nodes = self.nodes(group)?;
         let wanted = nodes.len() / 2 + 1;
         let (synced, mut outcomes) = mpsc::channel(nodes.len().max(1));
@@ -175,8 +186,10 @@ impl Blobs {
         for node in nodes {
             let (blobs, synced) = (self.clone(), synced.clone());
             let (content, message) = (content.clone(), message.clone());
+            let ticket = ticket.clone();
             tokio::spawn(async move {
                 let stored = blobs.put_on(node, group, tenant, blob.digest, content, message).await;
+                drop(ticket);
                 // The write may have succeeded already; the additional copy is useful all the same.
                 let _ = synced.send((node, stored)).await;
             });
@@ -371,8 +384,8 @@ pub struct OfflineBlobs(Disk);
 
 impl OfflineBlobs {
     /// Opens the blobs in `dir`, which is created if it is missing.
-    pub fn open(dir: &Path) -> Result<Self, OpenError> {
-        Disk::open(dir).map(Self)
+    pub fn open(dir: &Path, keys: Keyring) -> Result<Self, OpenError> {
+        Disk::open_on(dir, raft::space::Space::default(), keys).map(Self)
     }
 
     /// Stores content under its digest `name`; it is durable on return.
@@ -427,6 +440,7 @@ async fn serve(disk: &Disk, kind: Kind, body: Bytes) -> Result<Bytes, String> {
         | Kind::TakeSnapshot
         | Kind::SnapshotRows
         | Kind::Join
+        | Kind::JoinWithProof
         | Kind::Directory => Err("not on this connection".to_owned()),
     }
 }

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use encryption::Keyring;
 use protocol::NodeId;
 use raft::space::Space;
 use tokio::sync::Semaphore;
@@ -49,6 +50,7 @@ pub struct Settings {
     pub dir: PathBuf,
     /// While this disk is low, results are kept in memory only.
     pub space: Space,
+    pub keys: Keyring,
 }
 
 /// The result cache of a node. Clones share their state.
@@ -62,6 +64,7 @@ struct Inner {
     /// `None` if the cache is disabled.
     memory: Option<Memory>,
     disk: Option<Disk>,
+    dir: PathBuf,
     ttl: Duration,
     flights: SingleFlight,
     workers: Workers,
@@ -80,16 +83,17 @@ impl std::fmt::Debug for ResultCache {
 impl ResultCache {
     /// Starts a cache that is not connected to other nodes yet.
     pub fn start(me: NodeId, settings: Settings, workers: Workers) -> std::io::Result<Self> {
-        let Settings { memory_bytes, disk_bytes, ttl, dir, space } = settings;
+        let Settings { memory_bytes, disk_bytes, ttl, dir, space, keys } = settings;
         let memory = (memory_bytes > 0).then(|| Memory::new(memory_bytes, ttl));
         let disk = match memory.is_some() && disk_bytes > 0 {
-            true => Some(Disk::start(dir, disk_bytes, space)?),
+            true => Some(Disk::start(dir.clone(), disk_bytes, space, keys)?),
             false => None,
         };
         let inner = Inner {
             me,
             memory,
             disk,
+            dir,
             ttl,
             flights: SingleFlight::default(),
             workers,
@@ -103,6 +107,14 @@ impl ResultCache {
     pub(crate) fn set_transport(&self, transport: Arc<dyn PeerTransport>) {
         // Set once, at start.
         let _ = self.inner.transport.set(transport);
+    }
+
+    /// Deletes all results on disk, also those from a time when the disk cache was enabled.
+    pub(crate) async fn clear_disk(&self) -> std::io::Result<()> {
+        match &self.inner.disk {
+            Some(disk) => disk.clear().await,
+            None => disk::remove_generations(&self.inner.dir),
+        }
     }
 
     /// Bytes of results in memory.

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use encryption::Keyring;
 use protocol::documents::Document;
 use protocol::records::Collection as _;
 use protocol::{GroupId, TenantId};
@@ -31,6 +32,7 @@ mod embed;
 mod encoders;
 mod histories;
 mod queries;
+mod rewrite;
 mod texts;
 mod vector_file;
 mod vectors;
@@ -218,7 +220,9 @@ impl Indexes {
 
     async fn store(&self) -> Result<Arc<Store>, IndexError> {
         let dir = self.dir.clone();
-        let open = || async { Ok(Arc::new(spawn_blocking(move || open_store(&dir)).await??)) };
+        let keys = self.host.keys().clone();
+        let open =
+            || async { Ok(Arc::new(spawn_blocking(move || open_store(&dir, keys)).await??)) };
         self.store.get_or_try_init(open).await.cloned()
     }
 
@@ -255,16 +259,16 @@ fn changed_tenants(group: &Group, seen: &mut u64, is_sweep: bool) -> BTreeSet<Te
     tenants
 }
 
-fn open_store(dir: &Path) -> Result<Store, search::text::Error> {
+fn open_store(dir: &Path, keys: Keyring) -> Result<Store, search::text::Error> {
     std::fs::create_dir_all(dir)?;
     // tantivy panics on some damaged files.
-    let opened = std::panic::catch_unwind(|| Store::open(dir));
+    let opened = std::panic::catch_unwind(|| Store::open(dir, keys.clone()));
     opened.unwrap_or_else(|_| Err(std::io::Error::other("a file is damaged").into())).or_else(
         |error| {
             warn!(%error, "search index cannot be opened and is built again");
             std::fs::remove_dir_all(dir)?;
             std::fs::create_dir(dir)?;
-            Store::open(dir)
+            Store::open(dir, keys)
         },
     )
 }

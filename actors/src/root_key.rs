@@ -7,12 +7,6 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-#[allow(clippy::duplicate_mod, reason = "key services fail as S3 services do")]
-#[path = "backup/cause.rs"]
-mod cause;
-#[allow(clippy::duplicate_mod, unreachable_pub, reason = "KMS has the credentials of S3")]
-#[path = "backup/credentials.rs"]
-mod credentials;
 mod file;
 mod kms;
 mod reference;

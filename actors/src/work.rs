@@ -153,7 +153,7 @@ impl Worker {
         self.running().insert(key, held);
         let local_worker = self.clone();
         tokio::spawn(async move {
-            local_worker.run(task).await;
+            crate::blobs::operation(local_worker.run(task)).await;
             let mut running = local_worker.running();
             if running.get(&key).is_some_and(|held| held.attempt == task.attempt) {
                 running.remove(&key);

@@ -14,6 +14,7 @@ use actors::blobs::{Blobs, OpenError};
 use actors::cache::ResultCache;
 use actors::jobs::Workers;
 use actors::models::Models;
+use actors::node_keys::NodeKeys;
 use actors::remote::{ClusterTransport, Inbound, PeerId, PeerTransport, Settings};
 use actors::router::Router;
 use actors::slots::{self, Slots};
@@ -36,15 +37,20 @@ use tracing::info;
 use crate::identity::{self, NodeFile};
 
 mod join;
+mod keys;
 mod log;
 mod membership;
 mod peer_services;
+mod rotation;
 mod settings;
 
 use log::{Log, LostData};
 use membership::{EntryRequest, Member};
 use peer_services::PeerServices;
-use settings::{backup_settings, blob_settings, cache_settings, model_settings, outbox, storage};
+use settings::{
+    backup_settings, blob_settings, cache_settings, erasure_settings, model_settings, outbox,
+    storage,
+};
 
 /// Most threads of the runtime for Raft and the peer port. It has one thread per two cores.
 const RAFT_THREADS_MAX: usize = 2;
@@ -159,12 +165,15 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     make_dir(&data)?;
     let space = Space::open(&data, u64::from(config.storage.reserve_mib) << 20);
     let space = space.map_err(|cause| BootError::Io { what: "free space".to_owned(), cause })?;
-    web::telemetry::keep_small_on(space.clone());
+    telemetry::keep_small_on(space.clone());
     let log = Log::open(&data, space.clone()).await?;
-    let asked = EntryRequest { data: &data, used: log.is_used(), join, cluster };
+    let root_keys = &config.encryption.root_keys;
+    let asked = EntryRequest { data: &data, used: log.is_used(), join, cluster, root_keys };
     let term = Duration::from_secs(u64::from(config.node.certificate_ttl_s));
     // Peers are asked before a port is opened: a process that may not run as this node must not answer for it.
     let known = membership::resume(&asked, term, &dial, &candidates).await?;
+    let protocol = known.as_ref().map(|member| member.trust.directory().protocol_version);
+    let keys = keys::open(&data, &config.encryption.root_keys, protocol).await?;
     let http = bind(&config.node.http).await?;
     let peer = bind(&config.node.peer).await?;
     let secret = identity::signing_secret(&data);
@@ -176,6 +185,9 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
             (LostData::Nothing, membership::join_or_bootstrap(&asked, term, &registration).await?)
         }
     };
+    if protocol.is_none() {
+        keys::begin(&keys, &member).await?;
+    }
     member.stands_in(&mut registration);
     let Member { mut file, trust } = member;
     file.write(&data).map_err(|error| BootError::Refused(error.to_string()))?;
@@ -185,6 +197,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let peers = Peers::with_candidates(Arc::clone(&trust), dial, candidates);
 
     let peer_services = PeerServices::default();
+    join::require_root_key(&peer_services.raft, root_keys);
     let services = Services {
         raft: Arc::new(peer_services.raft.clone()),
         bulk: Arc::new(peer_services.bulk.clone()),
@@ -194,7 +207,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     raft.handle().spawn(Listener::new(peer, trust, services).run());
 
     tokio::spawn(space.clone().watch(data.clone()));
-    let storage = storage(&config, &data, &space);
+    let storage = storage(&config, &data, &space, &keys);
     let host = open_host(storage, &data, log, lost, &mut file, peers, raft.handle()).await?;
     peer_services.raft.set(Arc::clone(&host));
     let cookie = file.cookie().ok_or_else(|| failed("node.json has no cookie"))?;
@@ -206,7 +219,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     peer_services.bulk.set(blobs.service());
     let me = NodeInstance { node: identity.node, incarnation: identity.start.incarnation };
     let signer = Signer::new(identity.node, identity.cluster, &secret);
-    let system = start_actors(&config, &data, &space, &host, blobs, signer, me).await?;
+    let system = start_actors(&config, &data, keys, &host, blobs, signer, me).await?;
     let transport = connect(&host, &system, &peer_services, me, cookie).await?;
     let replace_after = Some(config.cluster.replace_after_s).filter(|&seconds| seconds > 0);
     let replace_after = replace_after.map(|seconds| Duration::from_secs(u64::from(seconds)));
@@ -218,7 +231,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
 async fn start_actors(
     config: &Config,
     data: &Path,
-    space: &Space,
+    keys: NodeKeys,
     host: &Arc<NodeHost>,
     blobs: Blobs,
     signer: Signer,
@@ -232,7 +245,7 @@ async fn start_actors(
     let backups = Backups::new(Arc::clone(host), blobs.clone(), backup_settings(config));
     tokio::spawn(backups.clone().schedule(cluster::backups::backup_id));
     let workers = Workers::new(me);
-    let cache = ResultCache::start(me.node, cache_settings(config, data, space), workers.clone());
+    let cache = ResultCache::start(me.node, cache_settings(config, data, host), workers.clone());
     let cache = cache.map_err(|cause| BootError::Io { what: "cache".to_owned(), cause })?;
     let system = System::start(SystemDeps {
         host: Arc::clone(host),
@@ -246,6 +259,7 @@ async fn start_actors(
         signer,
         backups,
         outbox: outbox(config),
+        erasure: erasure_settings(config, data, keys),
     });
     system.await.map_err(|error| failed(&error.to_string()))
 }

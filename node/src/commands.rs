@@ -69,7 +69,7 @@ enum Command {
 pub async fn main() -> ExitCode {
     let cli = Cli::read();
     let context = Context::new(cli.global);
-    match dispatch(cli.command, &context).await {
+    match Box::pin(dispatch(cli.command, &context)).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(),
     }

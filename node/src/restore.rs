@@ -9,7 +9,10 @@ use std::path::{Path, PathBuf};
 use actors::audit::Signer;
 use actors::backup::{BackupLocation, BackupReadError, BackupReader, Gaps, ModelFiles};
 use actors::blobs;
+use actors::node_keys::{NodeKeys, NodeKeysError};
+use actors::root_key::RootKeys;
 use api::backups::BackupLoss;
+use encryption::Keyring;
 use protocol::jobs::Blob;
 use protocol::nodes::{ClusterMap, Registration, StartId};
 use protocol::{BackupId, ClusterId, GroupId, TenantId};
@@ -28,6 +31,7 @@ pub(crate) struct Wanted {
     pub backup: Option<BackupId>,
     pub cluster: Option<ClusterId>,
     pub models: ModelFiles,
+    pub root: RootKeys,
 }
 
 /// Why a restore failed; it leaves nothing behind.
@@ -45,6 +49,8 @@ pub(crate) enum RestoreError {
     Identity(#[from] IdentityError),
     #[error(transparent)]
     Key(#[from] KeyError),
+    #[error(transparent)]
+    NodeKeys(#[from] NodeKeysError),
     #[error("{}: {cause}", path.display())]
     Io { path: PathBuf, cause: io::Error },
     /// The written data differs from the backup.
@@ -62,6 +68,7 @@ impl RestoreError {
             Self::Group(_)
             | Self::Identity(_)
             | Self::Key(_)
+            | Self::NodeKeys(_)
             | Self::Io { .. }
             | Self::Different(_) => false,
         }
@@ -91,7 +98,7 @@ pub(crate) struct RestoredGroup {
     pub index: u64,
     pub rows: u64,
     /// Digest of the restored state. It equals the digest in the backup, except for the meta group, whose cluster map
-    /// names the new cluster.
+    /// names the new cluster, and for a shard of which a tenant was erased.
     pub digest: String,
 }
 
@@ -109,7 +116,8 @@ pub(crate) struct VerifiedBackup {
 
 /// Reads and checks a backup like the first step of a restore, blobs of earlier backups included.
 pub(crate) async fn check(wanted: &Wanted) -> Result<VerifiedBackup, RestoreError> {
-    let source = BackupReader::find(&wanted.from, wanted.backup, wanted.cluster).await?;
+    let source =
+        BackupReader::find(&wanted.from, wanted.backup, wanted.cluster, &wanted.root).await?;
     // A container with a read-only root still has `/dev/shm`.
     let staging = tempfile::tempdir()
         .or_else(|cause| tempfile::tempdir_in("/dev/shm").or(Err(cause)))
@@ -129,12 +137,15 @@ pub(crate) async fn check(wanted: &Wanted) -> Result<VerifiedBackup, RestoreErro
 /// Restores a backup into a directory that is empty or does not exist.
 pub(crate) async fn restore(wanted: &Wanted, data: &Path) -> Result<Restored, RestoreError> {
     must_be_empty(data)?;
-    let source = BackupReader::find(&wanted.from, wanted.backup, wanted.cluster).await?;
+    let source =
+        BackupReader::find(&wanted.from, wanted.backup, wanted.cluster, &wanted.root).await?;
     let claim = TargetDirectory::take(data)?;
     let staging = tempfile::tempdir_in(data);
     let staging = staging.map_err(|cause| RestoreError::Io { path: data.to_owned(), cause })?;
     let gaps = source.verify(staging.path(), wanted.models).await?;
-    let restored = make(&source, gaps, data, staging.path()).await?;
+    let keys = NodeKeys::create(data, &wanted.root).await?;
+    keys.begin_empty().await?;
+    let restored = make(&source, gaps, keys.keyring(), data, staging.path()).await?;
     claim.keep();
     Ok(restored)
 }
@@ -142,21 +153,24 @@ pub(crate) async fn restore(wanted: &Wanted, data: &Path) -> Result<Restored, Re
 async fn make(
     source: &BackupReader,
     gaps: Gaps,
+    keys: &Keyring,
     data: &Path,
     staging: &Path,
 ) -> Result<Restored, RestoreError> {
     let manifest = source.manifest();
     // This comes first: no node starts from a directory with a log and without `node.json`.
-    let target = RestoreTarget::create(data)?;
+    let target = RestoreTarget::create(data, keys.clone())?;
     let (mut plan, file) = create_identity(&map_of(source, staging).await?, data)?;
     plan.missing_parts = gaps.model_parts;
     let mut groups = Vec::new();
     for group in &manifest.groups {
-        let digest = target.restore_group(source.state(group, staging).await?, &plan).await?;
-        if digest != group.digest && !GroupId(group.group).is_meta() {
+        let state = source.state(group, staging).await?;
+        let read = state.summary().digest;
+        let digest = target.restore_group(state, &plan).await?;
+        if digest != read && !GroupId(group.group).is_meta() {
             return Err(RestoreError::Different(group.group));
         }
-        fetch_blobs(source, group, &plan, data).await?;
+        fetch_blobs(source, group, &plan, keys, data).await?;
         let shard = group.group;
         let index = group.index;
         let rows = group.rows;
@@ -214,11 +228,13 @@ async fn fetch_blobs(
     source: &BackupReader,
     group: &actors::backup::Group,
     plan: &RestorePlan,
+    keys: &Keyring,
     data: &Path,
 ) -> Result<(), RestoreError> {
     let dir = data.join("blobs");
     let failed = |cause| RestoreError::Io { path: dir.clone(), cause };
-    let store = blobs::OfflineBlobs::open(&dir).map_err(|error| failed(io::Error::other(error)))?;
+    let store = blobs::OfflineBlobs::open(&dir, keys.clone())
+        .map_err(|error| failed(io::Error::other(error)))?;
     for (tenant, digest, bytes) in source.blobs(group).await? {
         if tenant == TenantId::CLUSTER && plan.missing_parts.contains(&digest) {
             continue;

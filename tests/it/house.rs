@@ -13,10 +13,11 @@ mod imports;
 mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 29] = [
+const CRATES: [&str; 30] = [
     "protocol",
     "protocol/api",
     "protocol/client",
+    "protocol/encryption",
     "raft",
     "actors",
     "actors/formats",

@@ -55,8 +55,18 @@ async fn opens_whole(archive: &[u8]) -> Result<()> {
     let join = vec!["--join".to_owned(), peers.join(",")];
     let options = Options { ports: Some(ports), arguments: vec![join; 3], ..Options::default() };
     let options = options.set(&format!("backup.location={}", backup.display()));
-    let cluster = Cluster::revive(home, &admin, &tenant, options).await?;
+    let mut cluster = Cluster::revive(home, &admin, &tenant, options).await?;
     is_whole(&cluster, &truth).await.context("the data")?;
+    crate::encryption::is_encrypted(&cluster.admins()?).await?;
+    // Every checkpoint and every segment of the released log had the id of a request, and every pack a result.
+    for (path, bytes) in (0..3).flat_map(|i| tests::disk::files(&cluster.data(i))) {
+        let has = |word: &str| memchr::memmem::find(&bytes, word.as_bytes()).is_some();
+        let is_log = path.extension().is_some_and(|it| it == "log" || it == "jsonl");
+        ensure!(is_log || !["req_", "\"risk\"", SEARCHED].into_iter().any(has), "{path:?}");
+    }
+    cluster.kill_all().await?;
+    cluster.restart_all().await?;
+    is_whole(&cluster, &truth).await.context("the encrypted data")?;
     let backups = cluster.admins()?.backups().await?.body.data;
     is_as_backed_up(&report, backups.first().context("no backup")?)?;
     drop(cluster);

@@ -56,7 +56,7 @@ impl BackupReader {
                 }
             }
             let listed = self.blobs(group).await?;
-            let lost = self.lost_blobs(group, &named(&state).await?, &listed)?;
+            let lost = self.lost_blobs(group, state.is_whole(), &named(&state).await?, &listed)?;
             let unreadable = self.read_blobs(listed).await?;
             unreadable_models.extend(owners(&state, &unreadable).await?);
             let lacking = &lost | &unreadable;
@@ -82,11 +82,14 @@ impl BackupReader {
     fn lost_blobs(
         &self,
         group: &Group,
+        is_whole: bool,
         named: &BlobSet,
         listed: &BlobSet,
     ) -> Result<BlobSet, BackupReadError> {
         let lost = named - listed;
-        if !listed.is_subset(named) || lost.len() as u64 != group.blobs.lost {
+        // Some of them may have been those of an erased tenant.
+        let least = if is_whole { group.blobs.lost } else { 0 };
+        if !listed.is_subset(named) || !(least..=group.blobs.lost).contains(&(lost.len() as u64)) {
             let what = "its blobs differ from those of the state".to_owned();
             return Err(BackupReadError::Other { name: self.list_of(group), what });
         }

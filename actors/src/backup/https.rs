@@ -26,7 +26,7 @@ use object_store::{ClientOptions, HeaderValue};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::time::{Instant, timeout};
 
-use super::cause::plain;
+use crate::cause::plain;
 
 /// Time limit for connecting to one address of a host.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

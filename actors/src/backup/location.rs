@@ -9,7 +9,7 @@ use std::time::Duration;
 use object_store::client::HttpClient;
 use serde::Deserialize;
 
-use super::credentials::{Credentials, CredentialsError};
+use crate::credentials::{Credentials, CredentialsError};
 
 /// Allowed values of `s3.timeout_s`: the time that a request may take in addition to its transfer time.
 const TIMEOUT_S: std::ops::RangeInclusive<u16> = 1..=300;

@@ -9,11 +9,10 @@ use std::fmt::Display;
 use api::backups::BackupLoss;
 use protocol::{BackupId, ClusterId, Digest, GroupId, NodeId};
 use raft::backup::Summary;
+pub(super) use raft::backup::file::{FORMAT, PLAIN_FORMAT};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-/// The format version that is written.
-pub(super) const FORMAT: u32 = 2;
 /// Maximum length of a manifest, which has some hundred bytes for each group.
 pub(super) const BYTES_MAX: u64 = 4 << 20;
 /// Most owners of lost blobs that a manifest names.
@@ -24,7 +23,7 @@ pub(super) const LOSSES_MAX: usize = 1_000;
 pub enum ManifestError {
     #[error("it is damaged: {0}")]
     Damaged(String),
-    #[error("it has format {got}, this release reads {FORMAT}")]
+    #[error("it has format {got}, this release reads {PLAIN_FORMAT} to {FORMAT}")]
     Format { got: u32 },
 }
 
@@ -120,7 +119,7 @@ impl Manifest {
             return Err(damaged("its SHA-256 differs".to_owned()));
         }
         let Versioned { format } = serde_json::from_str(text).map_err(shape)?;
-        if format != FORMAT {
+        if !(PLAIN_FORMAT..=FORMAT).contains(&format) {
             return Err(ManifestError::Format { got: format });
         }
         let manifest: Self = serde_json::from_str(text).map_err(shape)?;

@@ -31,6 +31,11 @@ pub(super) fn list(BackupFileId { cluster, backup, group }: BackupFileId) -> Str
     format!("{cluster}/{backup}/blobs-{group}")
 }
 
+/// The folder of the file with the keys of all backups.
+pub(super) fn keys(cluster: ClusterId) -> String {
+    format!("{cluster}/keys")
+}
+
 pub(super) fn blobs(cluster: ClusterId) -> String {
     format!("{cluster}/blobs")
 }

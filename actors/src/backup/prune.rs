@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::nodes::ClusterMap;
 use protocol::{BackupId, ClusterId, Digest, GroupId, TenantId};
+use raft::backup::BackupKeys;
 use tracing::{info, warn};
 
 use super::manifest::Manifest;
@@ -15,13 +16,14 @@ use super::store::Store;
 /// One complete backup stays in any case, because `new` may yet fail its check. No other backup may be in progress.
 pub(super) async fn prune(
     store: &Store,
+    keys: &BackupKeys,
     map: &ClusterMap,
     new: BackupId,
     keep: usize,
 ) -> Result<(), BackupReadError> {
     let keep = if keep == 1 { 2 } else { keep };
     let kept = retire(store, map.cluster, new, keep).await?;
-    sweep(store, map, &kept).await
+    sweep(store, keys, map, &kept).await
 }
 
 /// Deletes all backups but `new` and the newest complete ones, and no blobs. Returns those that remain.
@@ -47,7 +49,12 @@ pub(super) async fn retire(
     Ok(kept)
 }
 
-async fn sweep(store: &Store, map: &ClusterMap, kept: &[BackupId]) -> Result<(), BackupReadError> {
+async fn sweep(
+    store: &Store,
+    keys: &BackupKeys,
+    map: &ClusterMap,
+    kept: &[BackupId],
+) -> Result<(), BackupReadError> {
     let cluster = map.cluster;
     let mut manifests = Vec::new();
     for &backup in kept {
@@ -66,7 +73,7 @@ async fn sweep(store: &Store, map: &ClusterMap, kept: &[BackupId]) -> Result<(),
         tenants.entry(map.group_of_blobs(tenant)).or_default().push(tenant);
     }
     for (group, tenants) in tenants {
-        let needed = needed(store, &manifests, group).await?;
+        let needed = needed(store, keys, &manifests, group).await?;
         for tenant in tenants {
             sweep_tenant(store, map, tenant, &needed).await?;
         }
@@ -80,12 +87,13 @@ type Needed = BTreeSet<(TenantId, Digest)>;
 /// The blobs of one group that the remaining backups reference.
 async fn needed(
     store: &Store,
+    keys: &BackupKeys,
     manifests: &[Manifest],
     group: GroupId,
 ) -> Result<Needed, BackupReadError> {
     let mut needed = Needed::new();
     for manifest in manifests {
-        let source = BackupReader::new(store.clone(), manifest.clone());
+        let source = BackupReader::new(store.clone(), manifest.clone(), keys.clone());
         for of in manifest.groups.iter().filter(|of| of.group == group.0) {
             let listed = source.blobs(of).await?;
             needed.extend(listed.into_iter().map(|(tenant, digest, _)| (tenant, digest)));

@@ -4,17 +4,20 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use bytes::Bytes;
+use encryption::{KeyId, Keyring};
 use futures::StreamExt as _;
 use protocol::jobs::Blob;
 use protocol::{BackupId, ClusterId, Digest, GroupId, TenantId};
-use raft::backup::{BackupFileId, FileError, State, StateReader};
+use raft::backup::{BackupFileId, BackupKeys, FileError, State, StateReader, Summary};
 use tokio::sync::mpsc;
 
+use super::keys::KeyFile;
 use super::location::BackupLocation;
 use super::manifest::{self, Manifest, ManifestError};
 use super::names;
 use super::store::{Store, StoreError};
 use crate::blobs::BLOB_BYTES_MAX;
+use crate::root_key::{RootKeyError, RootKeys};
 
 /// The content of [`names::check`] before and after the check.
 pub(super) const PENDING: &[u8] = b"pending\n";
@@ -40,6 +43,8 @@ pub enum BackupReadError {
     None(String),
     #[error("reading failed: {0}")]
     Broken(String),
+    #[error("the keys of the backups: {0}")]
+    RootKey(RootKeyError),
     /// Everything else is intact.
     #[error("the backup lacks files of {0}")]
     Models(String),
@@ -59,6 +64,7 @@ impl BackupReadError {
             Self::Store(error) => {
                 matches!(error, StoreError::Gone(_) | StoreError::TooLong { .. })
             }
+            Self::RootKey(error) => matches!(error, RootKeyError::Refused(_)),
             Self::Broken(_) => false,
         }
     }
@@ -82,6 +88,7 @@ pub(super) enum Stage {
 pub struct BackupReader {
     store: Store,
     manifest: Manifest,
+    keys: BackupKeys,
 }
 
 impl BackupReader {
@@ -91,6 +98,7 @@ impl BackupReader {
         location: &BackupLocation,
         backup: Option<BackupId>,
         cluster: Option<ClusterId>,
+        root: &RootKeys,
     ) -> Result<Self, BackupReadError> {
         let store = Store::open(location).await?;
         let mut found = Vec::new();
@@ -125,11 +133,18 @@ impl BackupReader {
             )));
         };
         let manifest = manifest(&store, id, made).await?;
-        Ok(Self { store, manifest })
+        let file = KeyFile::read(&store, id, root).await?;
+        if manifest.format > manifest::PLAIN_FORMAT && !file.exists() {
+            let folder = names::keys(id);
+            return Err(BackupReadError::None(format!(
+                "{location} lacks {folder}, the keys of the backup"
+            )));
+        }
+        Ok(Self { store, manifest, keys: file.keys })
     }
 
-    pub(super) fn new(store: Store, manifest: Manifest) -> Self {
-        Self { store, manifest }
+    pub(super) fn new(store: Store, manifest: Manifest, keys: BackupKeys) -> Self {
+        Self { store, manifest, keys }
     }
 
     /// The manifest of the backup.
@@ -146,8 +161,11 @@ impl BackupReader {
         staging: &Path,
     ) -> Result<State, BackupReadError> {
         let label = self.label(group);
-        let state = read_state(&self.store, label, staging).await?;
-        let (found, wanted) = (state.summary(), group.summary());
+        let state = read_state(&self.store, &self.keys, label, staging).await?;
+        let found = state.summary();
+        // The SHA-256 still covers the whole file if a tenant was erased.
+        let digest = if state.is_whole() { group.digest } else { found.digest };
+        let wanted = Summary { digest, ..group.summary() };
         if found != wanted {
             let what = format!("{found:?} instead of {wanted:?}");
             return Err(BackupReadError::Other { name: self.name_of(group), what });
@@ -155,7 +173,7 @@ impl BackupReader {
         Ok(state)
     }
 
-    /// The blobs that the state of a group references.
+    /// The blobs that the state of a group references, without those of erased tenants.
     pub async fn blobs(&self, group: &manifest::Group) -> Result<BlobSet, BackupReadError> {
         let name = self.list_of(group);
         let text = self.store.get(&name, LIST_BYTES_MAX).await?;
@@ -164,17 +182,19 @@ impl BackupReader {
         if Digest::of(&text) != group.blobs.sha256 {
             return Err(other("its SHA-256 differs"));
         }
-        let listed = read_list(&text).ok_or_else(|| other("it is not a list of blobs"))?;
+        let mut listed = read_list(&text).ok_or_else(|| other("it is not a list of blobs"))?;
         let bytes: u64 = listed.iter().map(|(_, _, bytes)| bytes).sum();
         if (listed.len() as u64, bytes) != (group.blobs.count, group.blobs.bytes) {
             return Err(other("its length differs"));
         }
+        listed.retain(|&(tenant, ..)| !self.keys.is_erased(tenant));
         Ok(listed)
     }
 
     /// Reads a blob and checks its digest.
     pub async fn blob(&self, tenant: TenantId, blob: Blob) -> Result<Bytes, BackupReadError> {
-        read_blob(&self.store, self.manifest.cluster, tenant, blob).await
+        let read = read_blob(&self.store, &self.keys, self.manifest.cluster, tenant, blob).await;
+        read.map(|(content, _)| content)
     }
 
     fn label(&self, group: &manifest::Group) -> BackupFileId {
@@ -242,13 +262,14 @@ pub(super) async fn manifest(
 /// Reads the state of a group into a temporary file in `dir`.
 pub(super) async fn read_state(
     store: &Store,
+    keys: &BackupKeys,
     label: BackupFileId,
     dir: &Path,
 ) -> Result<State, BackupReadError> {
     let name = names::group(label);
     let mut pieces = store.read(&name).await?;
     let (send, mut taken) = mpsc::channel::<Bytes>(CHUNKS_MAX);
-    let mut reading = StateReader::new(label, dir);
+    let mut reading = StateReader::new(label, dir, keys.clone());
     let reading = tokio::task::spawn_blocking(move || {
         while let Some(piece) = taken.blocking_recv() {
             reading.take(&piece)?;
@@ -266,20 +287,27 @@ pub(super) async fn read_state(
     read.map_err(|cause| BackupReadError::File { name, cause })
 }
 
+/// The content of a blob, and its key if it is encrypted.
 pub(super) async fn read_blob(
     store: &Store,
+    keys: &BackupKeys,
     cluster: ClusterId,
     tenant: TenantId,
     blob: Blob,
-) -> Result<Bytes, BackupReadError> {
+) -> Result<(Bytes, Option<KeyId>), BackupReadError> {
     let name = names::blob(cluster, tenant, blob.digest);
-    let content = store.get(&name, BLOB_BYTES_MAX as u64).await?;
+    let stored = store.get(&name, (BLOB_BYTES_MAX + Keyring::OVERHEAD) as u64).await?;
+    // The hash decides about a blob that does not decrypt: an earlier release may have written it.
+    let (content, key) = match keys.decrypt(tenant, &blob.digest.0, &stored) {
+        Ok(content) => (content.into(), Keyring::key_of(&stored)),
+        Err(_) => (stored, None),
+    };
     let sound = content.len() as u64 == blob.bytes && Digest::blake3(&content) == blob.digest;
     if !sound {
         let cause = FileError::Damaged("its content belongs to another blob".to_owned());
         return Err(BackupReadError::File { name, cause });
     }
-    Ok(content)
+    Ok((content, key))
 }
 
 /// Writes one line for each blob: tenant, digest, bytes.

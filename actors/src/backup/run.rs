@@ -9,13 +9,15 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, future, stream};
 use protocol::jobs::Blob;
 use protocol::nodes::ClusterMap;
+use protocol::versions::ProtocolRange;
 use protocol::{BackupId, Digest, GroupId, TenantId};
-use raft::backup::{BackupFileId, FileSummary, StateWriter, WriteError};
+use raft::backup::{BackupFileId, BackupKeys, FileSummary, StateWriter, WriteError};
 use raft::node::group_snapshot::GroupSnapshotError;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::check::{self, ModelFiles};
+use super::keys::KeyFile;
 use super::manifest::{self, Manifest};
 use super::reader::{self, BackupReadError, BackupReader, BlobSet};
 use super::store::{Store, StoreError};
@@ -50,6 +52,8 @@ pub(super) enum RunError {
     /// Either the blobs are lost, or their records were deleted after the snapshot.
     #[error("no replica of group {group} has {} blobs of its snapshot", blobs.len())]
     Vanished { group: GroupId, blobs: BlobSet },
+    #[error(transparent)]
+    Keys(BackupReadError),
     #[error("the check after pruning failed: {0}")]
     Check(BackupReadError),
     #[error("{0} changed while the backup was made")]
@@ -75,6 +79,58 @@ impl RunError {
 struct SavedGroup {
     group: manifest::Group,
     lost: BTreeSet<BackupLoss>,
+    /// Tenants of the group that had keys before its snapshot, and are not in it.
+    deleted: Vec<TenantId>,
+}
+
+/// The keys during one backup.
+struct RunKeys {
+    file: KeyFile,
+    /// While the cluster may have earlier releases, backups must stay readable for them.
+    is_encrypting: bool,
+    /// The tenants that had keys at the start, each with its shard.
+    earlier: Vec<(TenantId, GroupId)>,
+    /// See [`BackupKeys::owners`], when the file was last written.
+    owners_written: usize,
+}
+
+impl RunKeys {
+    async fn read(inner: &Inner, store: &Store, map: &ClusterMap) -> Result<Self, RunError> {
+        let file = KeyFile::read(store, map.cluster, &inner.settings.root).await;
+        let file = file.map_err(RunError::Keys)?;
+        let earlier = file.keys.tenants().into_iter().map(|it| (it, map.shard_of(it))).collect();
+        let is_encrypting = map.protocol_version >= ProtocolRange::PROTECTION;
+        // With 0, each backup wraps the keys with the current root key.
+        Ok(Self { file, is_encrypting, earlier, owners_written: 0 })
+    }
+
+    fn for_writing(&self) -> Option<&BackupKeys> {
+        self.is_encrypting.then_some(&self.file.keys)
+    }
+
+    /// Stores new keys, before any blob depends on them.
+    async fn write_new(&mut self) -> Result<(), RunError> {
+        let owners = self.file.keys.owners();
+        if owners != self.owners_written {
+            self.file.write().await.map_err(RunError::Keys)?;
+            self.owners_written = owners;
+        }
+        Ok(())
+    }
+
+    /// Makes deleted tenants unreadable in all backups.
+    async fn erase(&mut self, map: &ClusterMap, deleted: &[TenantId]) -> Result<(), RunError> {
+        if deleted.is_empty() {
+            return Ok(());
+        }
+        let keys = &self.file.keys;
+        deleted.iter().for_each(|&tenant| keys.erase(tenant));
+        let groups: BTreeSet<GroupId> = deleted.iter().map(|&it| map.shard_of(it)).collect();
+        groups.into_iter().for_each(|group| keys.erase(keys.owner_of_outcomes(group)));
+        self.file.write().await.map_err(RunError::Keys)?;
+        info!(tenants = deleted.len(), "deleted tenants erased from all backups");
+        Ok(())
+    }
 }
 
 /// Makes a backup, prunes the location, and checks the backup. The caller must lead the meta group.
@@ -86,8 +142,10 @@ pub(super) async fn run(
     let map = inner.host.map().borrow().clone().ok_or(RunError::NoMap)?;
     let cluster = map.cluster;
     let keep = inner.settings.keep;
-    let manifest = write(inner, store, &map, backup).await?;
-    if let Err(why) = prune::prune(store, &map, backup, keep).await {
+    let mut keys = RunKeys::read(inner, store, &map).await?;
+    let (manifest, deleted) = write(inner, store, &mut keys, &map, backup).await?;
+    keys.erase(&map, &deleted).await?;
+    if let Err(why) = prune::prune(store, &keys.file.keys, &map, backup, keep).await {
         warn!(%backup, %why, "old backups not removed");
     }
     raft::failpoint::hit("backup-check");
@@ -111,18 +169,21 @@ async fn verify(
     written: &Manifest,
 ) -> Result<Manifest, BackupReadError> {
     let manifest = reader::manifest(store, written.cluster, written.backup).await?;
-    let source = BackupReader::new(store.clone(), manifest.clone());
+    let file = KeyFile::read(store, written.cluster, &inner.settings.root).await?;
+    let source = BackupReader::new(store.clone(), manifest.clone(), file.keys);
     source.verify(&inner.host.staging_dir(), ModelFiles::Required).await?;
     Ok(manifest)
 }
 
-/// Writes all objects of a backup, and reads each of them back.
+/// Writes all objects of a backup, and reads each of them back. Also returns the tenants that were deleted.
 async fn write(
     inner: &Inner,
     store: &Store,
+    keys: &mut RunKeys,
     map: &ClusterMap,
     backup: BackupId,
-) -> Result<Manifest, RunError> {
+) -> Result<(Manifest, Vec<TenantId>), RunError> {
+    let mut deleted = Vec::new();
     let started_at = clock::wall();
     let mut groups = Vec::new();
     let mut lost = Vec::new();
@@ -131,14 +192,15 @@ async fn write(
     let shards = map.groups.keys().filter(|group| !group.is_meta());
     for &group in shards.chain([&GroupId::META]) {
         let label = BackupFileId { cluster: map.cluster, backup, group };
-        let saved = back_up_with_retries(inner, store, label).await?;
+        let saved = back_up_with_retries(inner, store, keys, label).await?;
+        deleted.extend(saved.deleted);
         groups.push(saved.group);
         lost.extend(saved.lost.into_iter().take(manifest::LOSSES_MAX - lost.len()));
         raft::failpoint::hit("backup-group");
     }
     groups.sort_by_key(|group| group.group);
     let manifest = Manifest {
-        format: manifest::FORMAT,
+        format: if keys.is_encrypting { manifest::FORMAT } else { manifest::PLAIN_FORMAT },
         backup,
         cluster: map.cluster,
         node: inner.host.node(),
@@ -159,18 +221,19 @@ async fn write(
     if read != manifest {
         return Err(RunError::Changed(name));
     }
-    Ok(manifest)
+    Ok((manifest, deleted))
 }
 
 async fn back_up_with_retries(
     inner: &Inner,
     store: &Store,
+    keys: &mut RunKeys,
     label: BackupFileId,
 ) -> Result<SavedGroup, RunError> {
     let mut attempt = 1;
     let mut vanished = BlobSet::new();
     loop {
-        match back_up(inner, store, label, &vanished).await {
+        match back_up(inner, store, keys, label, &vanished).await {
             Err(error) if error.may_pass() && attempt < ATTEMPTS_MAX => {
                 debug!(group = %label.group, %error, attempt, "retrying the backup of a group");
                 if let RunError::Vanished { blobs, .. } = error {
@@ -188,19 +251,22 @@ async fn back_up_with_retries(
 async fn back_up(
     inner: &Inner,
     store: &Store,
+    keys: &mut RunKeys,
     label: BackupFileId,
     vanished: &BlobSet,
 ) -> Result<SavedGroup, RunError> {
     let began = Instant::now();
-    let (index, written) = write_state(inner, store, label).await?;
-    let state = Arc::new(reader::read_state(store, label, &inner.host.staging_dir()).await?);
+    let (index, written) = write_state(inner, store, keys, label).await?;
+    keys.write_new().await?;
+    let staging = inner.host.staging_dir();
+    let state = Arc::new(reader::read_state(store, &keys.file.keys, label, &staging).await?);
     let summary = state.summary();
     let found = FileSummary { bytes: summary.bytes, sha256: summary.sha256 };
     if found != written || summary.index != index {
         return Err(RunError::Changed(names::group(label)));
     }
     let named = check::named(&state).await?;
-    let lost = back_up_blobs(inner, store, label, &named).await?;
+    let lost = back_up_blobs(inner, store, keys, label, &named).await?;
     if !lost.is_subset(vanished) {
         return Err(RunError::Vanished { group: label.group, blobs: lost });
     }
@@ -208,19 +274,23 @@ async fn back_up(
     let (group, rows, took) = (label.group, summary.rows, began.elapsed());
     info!(%group, index, rows, bytes = summary.bytes, blobs = blobs.count, ?took, "group backed up");
     let lost = check::owners(&state, &lost).await?;
-    Ok(SavedGroup { group: manifest::Group::new(group, &summary, blobs), lost })
+    let of_group = keys.earlier.iter().filter(|(_, shard)| *shard == group).map(|&(it, _)| it);
+    let deleted =
+        of_group.filter(|&tenant| state.machine().tenants.get(tenant).is_none()).collect();
+    Ok(SavedGroup { group: manifest::Group::new(group, &summary, blobs), lost, deleted })
 }
 
 /// Writes the state file of a group. Also returns the log index of the state.
 async fn write_state(
     inner: &Inner,
     store: &Store,
+    keys: &RunKeys,
     label: BackupFileId,
 ) -> Result<(u64, FileSummary), RunError> {
     let cut = inner.host.snapshot_group(label.group).await?;
     let index = cut.index();
     let name = names::group(label);
-    let mut writing = StateWriter::new(label, cut);
+    let mut writing = StateWriter::new(label, cut, keys.for_writing().cloned());
     let mut file = store.writer(&name);
     while let Some(bytes) = writing.next().await? {
         inner.host.pace(bytes.len()).await;
@@ -235,11 +305,12 @@ async fn write_state(
 async fn back_up_blobs(
     inner: &Inner,
     store: &Store,
+    keys: &RunKeys,
     label: BackupFileId,
     named: &BlobSet,
 ) -> Result<BlobSet, RunError> {
     let written = stream::iter(named.iter().copied()).map(|(tenant, digest, bytes)| async move {
-        match back_up_blob(inner, store, label, tenant, Blob::plain(digest, bytes)).await {
+        match back_up_blob(inner, store, keys, label, tenant, Blob::plain(digest, bytes)).await {
             Ok(()) => Ok(None),
             Err(RunError::Blob { cause: BlobError::Lost(_), .. }) => {
                 Ok(Some((tenant, digest, bytes)))
@@ -250,28 +321,37 @@ async fn back_up_blobs(
     written.buffer_unordered(BLOBS_MAX).try_filter_map(future::ok).try_collect().await
 }
 
-/// Writes a blob, unless the location has an intact copy from an earlier backup.
+/// Writes a blob, unless the location has an intact copy with the newest key from an earlier backup.
 async fn back_up_blob(
     inner: &Inner,
     store: &Store,
+    keys: &RunKeys,
     label: BackupFileId,
     tenant: TenantId,
     blob: Blob,
 ) -> Result<(), RunError> {
     let BackupFileId { cluster, group, .. } = label;
-    match reader::read_blob(store, cluster, tenant, blob).await {
-        Ok(_) => return Ok(()),
+    let read = || reader::read_blob(store, &keys.file.keys, cluster, tenant, blob);
+    let mut earlier = None;
+    match read().await {
+        Ok((_, key)) if key == keys.file.keys.newest(tenant) => return Ok(()),
+        Ok((content, _)) => earlier = Some(content),
         Err(BackupReadError::Store(StoreError::Gone(_))) => {}
         Err(error) if error.is_refusal() => {
             warn!(%error, "damaged blob of backups is written again")
         }
         Err(error) => return Err(error.into()),
     }
-    let content = inner.blobs.get(group, tenant, blob).await;
+    let content = match earlier {
+        Some(content) => Ok(content),
+        None => inner.blobs.get(group, tenant, blob).await,
+    };
     let content = content.map_err(|cause| RunError::Blob { tenant, group, cause })?;
     inner.host.pace(content.len()).await;
-    store.put(&names::blob(cluster, tenant, blob.digest), content).await?;
-    reader::read_blob(store, cluster, tenant, blob).await?;
+    let encrypted = keys.for_writing().and_then(|it| it.encrypt(tenant, &blob.digest.0, &content));
+    let stored = encrypted.map_or(content, Bytes::from);
+    store.put(&names::blob(cluster, tenant, blob.digest), stored).await?;
+    read().await?;
     Ok(())
 }
 

@@ -21,10 +21,10 @@ use object_store::{
 use tokio::io::AsyncWriteExt as _;
 use tracing::debug;
 
-use super::cause::plain;
-use super::credentials::CredentialsError;
 use super::https::{self, S3ClientError, S3RequestError};
 use super::location::{BackupLocation, Bucket};
+use crate::cause::plain;
+use crate::credentials::CredentialsError;
 
 /// Part size of longer objects. A bucket takes ten thousand parts per object.
 const PART_BYTES: usize = 8 << 20;

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use encryption::Keyring;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::versions::BLOB_STORE;
 use protocol::{Digest, TenantId};
@@ -19,8 +20,10 @@ use tokio::sync::Semaphore;
 use tracing::{info, warn};
 
 use super::index::Index;
-use super::pack::{self, Head};
+use super::pack;
 use super::writer::Writer;
+
+mod rewrite;
 
 /// Blobs that are read in parallel; each occupies a blocking thread.
 const READS_MAX: usize = 16;
@@ -55,19 +58,21 @@ struct Inner {
     writer: Writer,
     reads: Semaphore,
     space: Space,
+    keys: Keyring,
     corruptions: AtomicU64,
     /// Blobs that the start found with a wrong checksum. Those that nothing refers to may be torn writes.
     unsound: Mutex<BTreeSet<(TenantId, Digest)>>,
 }
 
 impl Disk {
-    /// Opens the store without a reserve.
+    /// Opens the store without a reserve and without keys.
+    #[cfg(test)]
     pub(super) fn open(dir: &Path) -> Result<Self, OpenError> {
-        Self::open_on(dir, Space::default())
+        Self::open_on(dir, Space::default(), Keyring::default())
     }
 
     /// Lists the blobs in a directory, which is created if it is missing, and starts the writer thread.
-    pub(super) fn open_on(dir: &Path, space: Space) -> Result<Self, OpenError> {
+    pub(super) fn open_on(dir: &Path, space: Space, keys: Keyring) -> Result<Self, OpenError> {
         make_dir(dir)?;
         check_format(dir)?;
         let index = Arc::new(Index::open(dir)?);
@@ -89,14 +94,15 @@ impl Disk {
             }
         }
         let next = packs.last().copied().max(index.last_listed_pack()).map_or(0, |last| last + 1);
-        let writer = Writer::start(dir.to_owned(), next, Arc::clone(&index), space.clone())?;
+        let writer =
+            Writer::start(dir.to_owned(), next, Arc::clone(&index), space.clone(), keys.clone())?;
         let reads = Semaphore::new(READS_MAX);
         let unsound = unsound.iter().map(|head| (head.tenant, head.digest));
         let unsound = unsound.filter(|&(tenant, digest)| index.get(tenant, digest).is_none());
         let unsound = Mutex::new(unsound.collect());
         let corruptions = AtomicU64::new(0);
         let inner =
-            Inner { dir: dir.to_owned(), index, writer, reads, space, corruptions, unsound };
+            Inner { dir: dir.to_owned(), index, writer, reads, space, keys, corruptions, unsound };
         Ok(Self { inner: Arc::new(inner) })
     }
 
@@ -108,14 +114,18 @@ impl Disk {
         digest: Digest,
         content: Bytes,
     ) -> io::Result<()> {
-        if !self.inner.index.mark_used(tenant, digest) {
+        if !self.inner.index.claim(tenant, digest) {
             self.inner.index.count(tenant, content.len() as u64);
             return self.inner.writer.write(tenant, digest, content).await;
         }
         if let Ok(Some(_)) = self.read_sound(tenant, digest).await {
             return Ok(());
         }
-        self.inner.writer.rewrite(Head::of(tenant, digest, &content), content).await
+        self.inner.writer.rewrite(tenant, digest, content).await
+    }
+
+    pub(super) fn index(&self) -> Arc<Index> {
+        Arc::clone(&self.inner.index)
     }
 
     /// Number of damaged blobs that were found.
@@ -165,11 +175,17 @@ impl Disk {
 
     /// Reads a blob, if it is here. Damaged content is an error, and counts as missing from then on.
     pub(super) async fn read(&self, tenant: TenantId, digest: Digest) -> io::Result<Option<Bytes>> {
-        let Inner { dir, index, reads, .. } = &*self.inner;
+        let Inner { dir, index, reads, keys, .. } = &*self.inner;
         let _permit = reads.acquire().await.map_err(io::Error::other)?;
         while let Some(location) = index.get(tenant, digest) {
             let path = pack::path(dir, location.pack);
-            let read = move || pack::read(&path, location.at, location.bytes, location.sum);
+            let keys = keys.clone();
+            let read = move || {
+                let stored = pack::read(&path, location.at, location.bytes, location.sum)?;
+                Ok::<_, io::Error>(
+                    stored.map(|it| pack::decrypt(&keys, tenant, digest, it)).transpose()?,
+                )
+            };
             match tokio::task::spawn_blocking(read).await.map_err(io::Error::other)? {
                 Ok(Some(content)) => return Ok(Some(content)),
                 // The blob was moved meanwhile, or its file was deleted from outside.
@@ -237,8 +253,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Copies the blobs of a pack that are still in use to the newest one.
-    async fn empty_pack(&self, number: u32) -> io::Result<()> {
+    /// Copies the blobs of a pack that are still in use to the newest one. Returns whether all but damaged ones were read.
+    async fn empty_pack(&self, number: u32) -> io::Result<bool> {
         let Inner { dir, index, writer, .. } = &*self.inner;
         let (path, index_now) = (pack::path(dir, number), Arc::clone(index));
         let in_use = move || -> io::Result<Vec<_>> {
@@ -251,18 +267,23 @@ impl Disk {
         let in_use = tokio::task::spawn_blocking(in_use).await?;
         let in_use =
             in_use.inspect_err(|error| warn!(%error, pack = number, "pack of blobs not read"));
-        let copies = stream::iter(in_use.unwrap_or_default()).map(|(head, location)| async move {
+        let Ok(in_use) = in_use else { return Ok(false) };
+        let copies = stream::iter(in_use).map(|(head, location)| async move {
             match self.read(head.tenant, head.digest).await {
                 Ok(Some(content)) => {
-                    writer.rewrite(head, content).await?;
+                    writer.rewrite(head.tenant, head.digest, content).await?;
                     index.forget(location);
                 }
                 Ok(None) => {}
-                Err(error) => warn!(%error, "damaged blob deleted with its pack"),
+                Err(error) if is_damage(&error) => {
+                    warn!(%error, "damaged blob deleted with its pack")
+                }
+                Err(_) => return Ok(false),
             }
-            Ok::<_, io::Error>(())
+            Ok::<_, io::Error>(true)
         });
-        copies.buffer_unordered(COPIES_MAX).try_collect().await
+        let copies = copies.buffer_unordered(COPIES_MAX);
+        copies.try_fold(true, async |all, one| Ok(all && one)).await
     }
 }
 

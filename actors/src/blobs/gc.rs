@@ -20,9 +20,9 @@ use super::{BlobError, Blobs};
 /// Younger parts of models may belong to an upload that is under way. The largest upload takes three days at 1 kB/s,
 /// the slowest speed that is accepted; an hour is added for the rest.
 pub const ORPHAN_AGE: Duration = Duration::from_secs(ARTEFACT_BYTES_MAX / 1_000 + 3_600);
-/// While the disk is low or a tenant has used its share of it, blobs are kept only for this long. No log entry for them
-/// comes later: the slowest request, a submission of files, reads them for ten minutes.
-const KEPT_IF_LOW: Duration = Duration::from_secs(660);
+/// No log entry for a blob comes later than this: the slowest request, a submission of files, reads them for ten
+/// minutes. While the disk is low or a tenant has used its share of it, blobs are kept only for this long.
+pub(crate) const OPERATION_MAX: Duration = Duration::from_secs(660);
 /// Interval of the sweeps while the disk is low.
 const ROUND_IF_LOW: Duration = Duration::from_secs(30);
 /// Interval of the checks whether a sweep is due.
@@ -40,7 +40,7 @@ impl Blobs {
                 tokio::time::sleep(INTERVAL).await;
                 let is_hurried = self.host.space().is_low() || self.refusals.are_recent();
                 if is_hurried && began.elapsed() >= every.min(ROUND_IF_LOW) {
-                    break every.min(KEPT_IF_LOW);
+                    break every.min(OPERATION_MAX);
                 }
                 if began.elapsed() >= every {
                     break every;
@@ -56,6 +56,7 @@ impl Blobs {
 
     /// Ends a round, and deletes the blobs that were unused for `kept`.
     async fn sweep(&self, round: Duration, kept: Duration) -> Result<usize, BlobError> {
+        let _turn = self.removal_turn.lock().await;
         let mut marked = BTreeSet::new();
         for group in self.host.groups() {
             if self.mark_all_used(&group, kept / 2).await {

@@ -14,6 +14,8 @@ use tracing::{error, warn};
 use super::pack::{self, HEAD_BYTES, Head};
 use super::run::{self, BlobLocation, Entry, ListedPack, Name, Run};
 
+mod erasure;
+
 /// Blobs of closed packs from which on they are written to a run; fewer in tests, so that they cover both places.
 const UNLISTED_MAX: u32 = if cfg!(test) { 16 } else { 16_384 };
 const EXTENSION: &str = "run";
@@ -51,6 +53,8 @@ struct Pack {
     known: (u32, u64),
     removed: Bits,
     unused: Bits,
+    /// See [`Index::begin_erasure`].
+    unclaimed: Bits,
     /// No more blobs are added to the pack.
     is_closed: bool,
     is_listed: bool,
@@ -133,37 +137,41 @@ impl Index {
         round_s: u32,
         kept_s: impl Fn(TenantId) -> Option<u32>,
     ) -> io::Result<usize> {
-        let (unlisted, runs) = {
-            let state = self.state();
-            state.check()?;
-            (state.unlisted.clone(), state.runs.clone())
-        };
         let mut removed = 0;
         let mut of_tenants = BTreeMap::new();
         let mut idle_s = BTreeMap::new();
-        let listed = runs.iter().flat_map(|run| {
-            run.iter().map(|entry| entry.inspect_err(|error| self.state().give_up(run, error)))
-        });
-        for entry in unlisted.into_iter().map(Ok).chain(listed) {
-            let ((_, tenant), location) = entry?;
+        self.for_each(|((_, tenant), location)| {
             let mut state = self.state();
-            let Some(pack) = state.pack_of(location) else { continue };
+            let Some(pack) = state.pack_of(location) else { return };
             if let Some(kept_s) = pack.unused.has(location.slot).then(|| kept_s(tenant)).flatten() {
                 let idle = state.idle_s.get(&location).unwrap_or(&0).saturating_add(round_s);
                 if idle >= kept_s {
                     state.forget(location);
                     removed += 1;
-                    continue;
+                    return;
                 }
                 idle_s.insert(location, idle);
             }
             *of_tenants.entry(tenant).or_default() += u64::from(location.bytes);
-        }
+        })?;
         let mut state = self.state();
         state.idle_s = idle_s;
         state.of_tenants = of_tenants;
         state.packs.values_mut().for_each(|pack| pack.unused = Bits::below(pack.all.0));
         Ok(removed)
+    }
+
+    /// Visits all copies of blobs, also removed ones, without holding the lock. Blocks.
+    fn for_each(&self, mut visit: impl FnMut(Entry)) -> io::Result<()> {
+        let (unlisted, runs) = {
+            let state = self.state();
+            state.check()?;
+            (state.unlisted.clone(), state.runs.clone())
+        };
+        let listed = runs.iter().flat_map(|run| {
+            run.iter().map(|entry| entry.inspect_err(|error| self.state().give_up(run, error)))
+        });
+        unlisted.into_iter().map(Ok).chain(listed).try_for_each(|entry| entry.map(&mut visit))
     }
 
     /// Number of blobs on this node, and their bytes with heads.
@@ -197,14 +205,19 @@ impl Index {
 
     /// Removes a closed pack without blobs from the index. Returns whether it did.
     pub(super) fn forget_if_empty(&self, number: u32) -> bool {
-        let mut state = self.state();
         let is_empty =
-            state.packs.get(&number).is_some_and(|pack| pack.is_closed && pack.known.0 == 0);
+            self.state().packs.get(&number).is_some_and(|pack| pack.is_closed && pack.known.0 == 0);
         if is_empty {
-            state.packs.remove(&number);
-            state.unlisted.retain(|(_, location)| location.pack != number);
+            self.forget_pack(number);
         }
         is_empty
+    }
+
+    /// Removes a closed pack and its blobs from the index.
+    pub(super) fn forget_pack(&self, number: u32) {
+        let mut state = self.state();
+        state.packs.remove(&number);
+        state.unlisted.retain(|(_, location)| location.pack != number);
     }
 
     /// Moves the blobs of closed packs from memory to a run, if there are enough. If that fails, they stay. Blocks.

@@ -8,13 +8,14 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use encryption::{KeyId, Keyring, Undecryptable};
 use protocol::{Digest, TenantId};
 use rustix::fs::Advice;
 use tracing::{debug, warn};
 
 use super::BLOB_BYTES_MAX;
 
-/// Checksum of the head, length and checksum of the content, tenant, BLAKE3 of the content.
+/// Checksum of the head, length and checksum of the stored bytes, tenant, BLAKE3 of the content.
 pub(super) const HEAD_BYTES: usize = 4 + 4 + 4 + 16 + 32;
 /// Start of a seal, before the repeated heads.
 const SEAL: &[u8; 8] = b"skepseal";
@@ -57,7 +58,8 @@ impl Head {
         let (sum, names) = rest.split_first_chunk::<4>()?;
         let (tenant, digest) = names.split_first_chunk::<16>()?;
         let [of_head, bytes, sum] = [of_head, bytes, sum].map(|word| u32::from_le_bytes(*word));
-        let sound = crc32c::crc32c(said) == of_head && bytes as usize <= BLOB_BYTES_MAX;
+        let sound =
+            crc32c::crc32c(said) == of_head && bytes as usize <= BLOB_BYTES_MAX + Keyring::OVERHEAD;
         let tenant = TenantId(u128::from_be_bytes(*tenant));
         let digest = Digest(digest.try_into().ok()?);
         sound.then_some(Self { tenant, digest, bytes, sum })
@@ -113,6 +115,42 @@ pub(super) fn seal(heads: impl ExactSizeIterator<Item = Head>) -> Vec<u8> {
     let sum = crc32c::crc32c(&seal);
     seal.extend_from_slice(&sum.to_le_bytes());
     seal
+}
+
+/// Length of the seal of a pack with so many blobs.
+pub(super) fn seal_bytes(blobs: u32) -> u64 {
+    (SEAL.len() + blobs as usize * HEAD_BYTES + SEAL_END_BYTES) as u64
+}
+
+/// The bytes that are stored for a blob. Each tenant has a key of its own, which is derived from the node's.
+pub(super) fn encrypt(keys: &Keyring, tenant: TenantId, digest: Digest, content: Bytes) -> Bytes {
+    keys.encrypt(&tenant.0.to_be_bytes(), &digest.0, &content).map_or(content, Bytes::from)
+}
+
+/// The content of a blob. One that an earlier release has stored may look encrypted, so its hash decides.
+pub(super) fn decrypt(
+    keys: &Keyring,
+    tenant: TenantId,
+    digest: Digest,
+    stored: Bytes,
+) -> Result<Bytes, Undecryptable> {
+    match keys.decrypt(&tenant.0.to_be_bytes(), &digest.0, &stored) {
+        Err(_) if Digest::blake3(&stored) == digest => Ok(stored),
+        decrypted => decrypted.map(Bytes::from),
+    }
+}
+
+/// The key of the first blob of a pack, which is the oldest of its keys. `None` if that blob is not encrypted.
+pub(super) fn oldest_key(path: &Path) -> io::Result<Option<KeyId>> {
+    let mut start = [0; Keyring::HEAD_BYTES];
+    match File::open(path).and_then(|file| file.read_exact_at(&mut start, HEAD_BYTES as u64)) {
+        Err(error)
+            if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof) =>
+        {
+            Ok(None)
+        }
+        read => read.map(|()| Keyring::key_of(&start)),
+    }
 }
 
 /// Lists the blobs of a pack that no process writes to. A pack without a seal is read completely, and sealed if it is
@@ -223,7 +261,7 @@ fn scan(file: &File, bytes: u64, unsound: &mut Vec<Head>) -> io::Result<(Vec<Fou
 }
 
 /// Finds the blobs behind a damaged head, in the bytes from the offset `start` on. Content may imitate a head, so
-/// each blob must match its digest.
+/// each blob must match its digest, or be encrypted: then reading it proves its name.
 fn salvage(bytes: &[u8], start: u64) -> Vec<Found> {
     let mut found = Vec::new();
     let mut at = 0;
@@ -234,7 +272,9 @@ fn salvage(bytes: &[u8], start: u64) -> Vec<Found> {
             at += 1;
             continue;
         };
-        if crc32c::crc32c(content) != head.sum || Digest::blake3(content) != head.digest {
+        let is_named =
+            || Keyring::key_of(content).is_some() || Digest::blake3(content) == head.digest;
+        if crc32c::crc32c(content) != head.sum || !is_named() {
             at += 1;
             continue;
         }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
+use encryption::Keyring;
 use protocol::{Digest, TenantId};
 use raft::failpoint;
 use raft::space::{Space, no_room};
@@ -48,7 +49,8 @@ enum Request {
 /// A request to write one blob.
 #[derive(Debug)]
 struct Order {
-    head: Head,
+    tenant: TenantId,
+    digest: Digest,
     content: Bytes,
     /// Writes the blob even if it is already here.
     is_rewrite: bool,
@@ -62,9 +64,10 @@ impl Writer {
         next: u32,
         index: Arc<Index>,
         space: Space,
+        keys: Keyring,
     ) -> io::Result<Self> {
         let (orders, queue) = mpsc::channel(ORDERS_MAX);
-        let packer = Packer { dir, next, index, space, pack: None, spilling: None };
+        let packer = Packer { dir, next, index, space, keys, pack: None, spilling: None };
         let thread = std::thread::Builder::new().name("skep-blobs".to_owned());
         let thread = thread.spawn(move || packer.run(queue))?;
         Ok(Self { orders: Some(orders), thread: Some(thread) })
@@ -77,12 +80,17 @@ impl Writer {
         digest: Digest,
         content: Bytes,
     ) -> io::Result<()> {
-        self.order(Head::of(tenant, digest, &content), content, false).await
+        self.order(tenant, digest, content, false).await
     }
 
     /// Copies a blob that is already here to the newest pack.
-    pub(super) async fn rewrite(&self, head: Head, content: Bytes) -> io::Result<()> {
-        self.order(head, content, true).await
+    pub(super) async fn rewrite(
+        &self,
+        tenant: TenantId,
+        digest: Digest,
+        content: Bytes,
+    ) -> io::Result<()> {
+        self.order(tenant, digest, content, true).await
     }
 
     /// Seals the open pack.
@@ -94,12 +102,18 @@ impl Writer {
         let _ = sealed.await;
     }
 
-    async fn order(&self, head: Head, content: Bytes, is_rewrite: bool) -> io::Result<()> {
+    async fn order(
+        &self,
+        tenant: TenantId,
+        digest: Digest,
+        content: Bytes,
+        is_rewrite: bool,
+    ) -> io::Result<()> {
         let ended = || io::Error::other("no more blobs can be written");
         let (done, written) = oneshot::channel();
         let orders = self.orders.as_ref().ok_or_else(ended)?;
         orders
-            .send(Request::Write(Order { head, content, is_rewrite, done }))
+            .send(Request::Write(Order { tenant, digest, content, is_rewrite, done }))
             .await
             .map_err(|_| ended())?;
         written.await.map_err(|_| ended())?
@@ -123,6 +137,7 @@ struct Packer {
     next: u32,
     index: Arc<Index>,
     space: Space,
+    keys: Keyring,
     pack: Option<Open>,
     /// The thread that writes the index, which may take long.
     spilling: Option<JoinHandle<()>>,
@@ -201,11 +216,16 @@ impl Packer {
 
     fn write(&mut self, batch: &[Order]) -> io::Result<()> {
         let mut seen = BTreeSet::new();
-        let new = batch.iter().filter(|Order { head, is_rewrite, .. }| {
-            let is_new = *is_rewrite || !self.index.mark_used(head.tenant, head.digest);
-            is_new && seen.insert((head.tenant, head.digest))
+        let new = batch.iter().filter(|&&Order { tenant, digest, is_rewrite, .. }| {
+            let is_new = is_rewrite || !self.index.claim(tenant, digest);
+            is_new && seen.insert((tenant, digest))
         });
-        let new: Vec<&Order> = new.collect();
+        // Only this thread encrypts, so the keys in a pack never get older.
+        let encrypted = new.map(|&Order { tenant, digest, ref content, .. }| {
+            let stored = pack::encrypt(&self.keys, tenant, digest, content.clone());
+            (Head::of(tenant, digest, &stored), stored)
+        });
+        let new: Vec<(Head, Bytes)> = encrypted.collect();
         if new.is_empty() {
             return Ok(());
         }
@@ -222,8 +242,8 @@ impl Packer {
                 return Err(error);
             }
         };
-        for (order, at) in new.iter().zip(offsets) {
-            self.index.insert(&order.head, pack.number, at);
+        for ((head, _), at) in new.iter().zip(offsets) {
+            self.index.insert(head, pack.number, at);
         }
         if u64::from(pack.bytes) < self.pack_bytes() && pack.heads.len() < PACK_BLOBS {
             self.pack = Some(pack);
@@ -284,9 +304,9 @@ impl Packer {
 
 impl Open {
     /// Appends blobs and returns their offsets; they are durable on return.
-    fn append(&mut self, orders: &[&Order]) -> io::Result<Vec<u32>> {
-        let mut offsets = Vec::with_capacity(orders.len());
-        for Order { head, content, .. } in orders {
+    fn append(&mut self, blobs: &[(Head, Bytes)]) -> io::Result<Vec<u32>> {
+        let mut offsets = Vec::with_capacity(blobs.len());
+        for (head, content) in blobs {
             self.file.write_all(&head.encode())?;
             self.file.write_all(content)?;
             let at = self.bytes + HEAD_BYTES as u32;

@@ -1,5 +1,5 @@
 //! Disk cache of this node: results in sled, written by a thread of its own. Its content may be lost or damaged at
-//! any time. So each value has a checksum that covers its key, and after an error or a panic the cache is deleted and
+//! any time. So each value is encrypted for its key, and after an error or a panic the cache is deleted and
 //! started again. Invariant: no call waits for the disk longer than its caller allows.
 //!
 //! sled does not free disk space. So there are two generations: the older one is deleted when the newer one has used
@@ -10,6 +10,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use encryption::Keyring;
 use protocol::codec;
 use protocol::versions::CACHE;
 use raft::space::Space;
@@ -31,6 +32,7 @@ const PAGES_BYTES: u64 = 4 << 20;
 const SYNC_EVERY_MS: u64 = 2_000;
 /// Number of results that are stored between two checks of the size.
 const SIZE_CHECK_INTERVAL: u32 = 256;
+const PURPOSE: &[u8] = b"cache";
 
 /// Handle to the thread of the disk cache.
 #[derive(Debug)]
@@ -44,15 +46,16 @@ pub(super) struct Disk {
 enum DiskRequest {
     Get(Vec<Key>, oneshot::Sender<Vec<Option<CachedResult>>>),
     Put(Vec<(Key, CachedResult)>),
+    Clear(oneshot::Sender<()>),
 }
 
 impl Disk {
     /// Starts the thread, which opens the existing cache.
-    pub(super) fn start(dir: PathBuf, bytes: u64, space: Space) -> io::Result<Self> {
+    pub(super) fn start(dir: PathBuf, bytes: u64, space: Space, keys: Keyring) -> io::Result<Self> {
         let (orders, queue) = mpsc::channel(ORDERS_MAX);
-        std::thread::Builder::new()
-            .name("skep-cache".to_owned())
-            .spawn(move || DiskWorker { dir, bytes, store: None, rests_until: None }.run(queue))?;
+        std::thread::Builder::new().name("skep-cache".to_owned()).spawn(move || {
+            DiskWorker { dir, bytes, keys, store: None, rests_until: None }.run(queue)
+        })?;
         Ok(Self { orders, space })
     }
 
@@ -69,6 +72,14 @@ impl Disk {
         }
     }
 
+    /// Deletes all results.
+    pub(super) async fn clear(&self) -> io::Result<()> {
+        let (reply, cleared) = oneshot::channel();
+        // Without the thread, the reply is dropped.
+        let _ = self.orders.send(DiskRequest::Clear(reply)).await;
+        cleared.await.map_err(|_| io::Error::other("the disk cache is not cleared"))
+    }
+
     /// Stores results if there is room in the queue and on the disk.
     pub(super) fn put(&self, entries: Vec<(Key, CachedResult)>) {
         if self.space.is_low() {
@@ -83,6 +94,7 @@ impl Disk {
 struct DiskWorker {
     dir: PathBuf,
     bytes: u64,
+    keys: Keyring,
     store: Option<Store>,
     /// End of the pause after an error.
     rests_until: Option<Instant>,
@@ -105,13 +117,13 @@ impl DiskWorker {
     }
 
     fn open(&mut self) {
-        let opened = guarded(|| Store::open(&self.dir, self.bytes));
+        let opened = guarded(|| Store::open(&self.dir, self.bytes, &self.keys));
         let opened = opened.or_else(|why| {
             warn!(why, "disk cache is unreadable; starting an empty one");
             metrics().cache.rebuilds.inc();
             guarded(|| {
                 wipe(&self.dir)?;
-                Store::open(&self.dir, self.bytes)
+                Store::open(&self.dir, self.bytes, &self.keys)
             })
         });
         match opened {
@@ -172,6 +184,7 @@ enum StoreError {
 struct Store {
     dir: PathBuf,
     bytes: u64,
+    keys: Keyring,
     newer: (u64, sled::Db),
     older: Option<(u64, sled::Db)>,
     /// Results that were stored since the last check of the size.
@@ -179,15 +192,10 @@ struct Store {
 }
 
 impl Store {
-    fn open(dir: &Path, bytes: u64) -> Result<Self, StoreError> {
+    fn open(dir: &Path, bytes: u64, keys: &Keyring) -> Result<Self, StoreError> {
         std::fs::create_dir_all(dir)?;
         check_format(dir)?;
-        let mut numbers = Vec::new();
-        for entry in std::fs::read_dir(dir)? {
-            let name = entry?.file_name();
-            numbers.extend(name.to_str().and_then(|name| name.parse::<u64>().ok()));
-        }
-        numbers.sort_unstable_by(|a, b| b.cmp(a));
+        let numbers = generations(dir)?;
         for number in numbers.iter().skip(2) {
             wipe(&path(dir, *number))?;
         }
@@ -195,7 +203,7 @@ impl Store {
         let newer = generation(numbers.first().copied().unwrap_or(1))?;
         let older = numbers.get(1).map(|&number| generation(number)).transpose()?;
         info!(results = newer.1.len(), "disk cache opened");
-        Ok(Self { dir: dir.to_owned(), bytes, newer, older, unseen: 0 })
+        Ok(Self { dir: dir.to_owned(), bytes, keys: keys.clone(), newer, older, unseen: 0 })
     }
 
     fn serve(&mut self, order: DiskRequest) -> Result<(), StoreError> {
@@ -211,6 +219,14 @@ impl Store {
             DiskRequest::Put(entries) => {
                 entries.iter().try_for_each(|(key, entry)| self.put(key, entry))
             }
+            DiskRequest::Clear(reply) => {
+                // The first turn makes the newer generation the older one, and the second deletes it.
+                self.turn()?;
+                self.turn()?;
+                // The caller may have stopped waiting.
+                let _ = reply.send(());
+                Ok(())
+            }
         }
     }
 
@@ -218,14 +234,19 @@ impl Store {
         for (_, generation) in [Some(&self.newer), self.older.as_ref()].into_iter().flatten() {
             if let Some(value) = generation.get(key.0)? {
                 // A value that is damaged or belongs to another key counts as missing.
-                return Ok(codec::decode_row(&key.0, &value).ok());
+                let plain = match self.keys.newest() {
+                    Some(_) => self.keys.decrypt(PURPOSE, &key.0, &value).ok(),
+                    None => Some(value.to_vec()),
+                };
+                return Ok(plain.and_then(|plain| codec::decode_row(&key.0, &plain).ok()));
             }
         }
         Ok(None)
     }
 
     fn put(&mut self, key: &Key, entry: &CachedResult) -> Result<(), StoreError> {
-        self.newer.1.insert(key.0, codec::encode_row(&key.0, entry)?)?;
+        let plain = codec::encode_row(&key.0, entry)?;
+        self.newer.1.insert(key.0, self.keys.encrypt(PURPOSE, &key.0, &plain).unwrap_or(plain))?;
         self.unseen += 1;
         if self.unseen < SIZE_CHECK_INTERVAL {
             return Ok(());
@@ -245,6 +266,23 @@ impl Store {
         }
         Ok(())
     }
+}
+
+/// The numbers of the generations in a directory, the newest first.
+fn generations(dir: &Path) -> io::Result<Vec<u64>> {
+    let mut numbers = Vec::new();
+    for entry in std::fs::read_dir(dir)? {
+        let name = entry?.file_name();
+        numbers.extend(name.to_str().and_then(|name| name.parse::<u64>().ok()));
+    }
+    numbers.sort_unstable_by(|a, b| b.cmp(a));
+    Ok(numbers)
+}
+
+/// Deletes the generations of a cache that is not open.
+pub(super) fn remove_generations(dir: &Path) -> io::Result<()> {
+    let numbers = if dir.exists() { generations(dir)? } else { Vec::new() };
+    numbers.into_iter().try_for_each(|number| std::fs::remove_dir_all(path(dir, number)))
 }
 
 fn path(dir: &Path, generation: u64) -> PathBuf {
@@ -280,6 +318,10 @@ mod tests {
     use super::super::memory::tests::entry;
     use super::*;
 
+    fn keys() -> Keyring {
+        Keyring::from_iter([[7; 32].into()])
+    }
+
     fn key(number: u32) -> Key {
         let mut bytes = [9; 32];
         bytes[..4].copy_from_slice(&number.to_be_bytes());
@@ -293,12 +335,12 @@ mod tests {
     #[test]
     fn a_stored_result_survives_a_restart_under_its_own_name_only() {
         let dir = tempfile::tempdir().unwrap();
-        let mut store = Store::open(dir.path(), 1 << 30).unwrap();
+        let mut store = Store::open(dir.path(), 1 << 30, &keys()).unwrap();
         put(&mut store, 1);
         let value = store.newer.1.get(key(1).0).unwrap().unwrap();
         store.newer.1.insert(key(2).0, value).unwrap();
         drop(store);
-        let store = Store::open(dir.path(), 1 << 30).unwrap();
+        let store = Store::open(dir.path(), 1 << 30, &keys()).unwrap();
         assert_eq!(store.get(&key(1)).unwrap(), Some(entry(1, 5, "x")));
         assert_eq!(store.get(&key(2)).unwrap(), None, "the value of another name");
         assert_eq!(store.get(&key(3)).unwrap(), None);
@@ -307,7 +349,7 @@ mod tests {
     #[test]
     fn the_oldest_goes_when_the_room_is_used() {
         let dir = tempfile::tempdir().unwrap();
-        let mut store = Store::open(dir.path(), 1 << 20).unwrap();
+        let mut store = Store::open(dir.path(), 1 << 20, &keys()).unwrap();
         let first = store.newer.0;
         for number in 0..40_000 {
             put(&mut store, number);
@@ -326,13 +368,13 @@ mod tests {
         for damage in ["format", "1/db", "1/conf"] {
             let home = tempfile::tempdir().unwrap();
             let dir = home.path().join("cache");
-            let mut store = Store::open(&dir, 1 << 30).unwrap();
+            let mut store = Store::open(&dir, 1 << 30, &keys()).unwrap();
             (0..2_000).for_each(|number| put(&mut store, number));
             drop(store);
             let file = dir.join(damage);
             let bytes = std::fs::read(&file).unwrap();
             std::fs::write(&file, bytes.iter().map(|byte| !byte).collect::<Vec<_>>()).unwrap();
-            let disk = Disk::start(dir.clone(), 1 << 30, Space::default()).unwrap();
+            let disk = Disk::start(dir.clone(), 1 << 30, Space::default(), keys()).unwrap();
             let found = disk.get(vec![key(1)], within).await;
             assert_eq!(found, [None], "{damage}");
             disk.put(vec![(key(1), entry(2, 5, "x"))]);

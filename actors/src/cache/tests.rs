@@ -25,6 +25,7 @@ fn start(memory_bytes: u64, disk_bytes: u64, dir: PathBuf) -> ResultCache {
         ttl: Duration::from_secs(60),
         dir,
         space: Space::default(),
+        keys: Default::default(),
     };
     ResultCache::start(me, settings, Workers::new(NodeInstance { node: me, incarnation: 1 }))
         .unwrap()

@@ -57,6 +57,13 @@ impl Indexes {
         self.commit(vec![part], self.writer.lock().await).await
     }
 
+    /// Commits the changes of one tenant, and waits for its locks.
+    pub(super) async fn commit_one(&self, corpus: &Arc<Corpus>) -> Result<(), IndexError> {
+        let turn = Arc::clone(&corpus.commit_turn).lock_owned().await;
+        let part = Part::of(corpus, &*corpus.state.read().await, turn);
+        self.commit(vec![part], self.writer.lock().await).await
+    }
+
     /// Commits the changes of all tenants. One whose locks are taken is left for the next commit.
     pub(super) async fn commit_all(&self) -> Result<(), IndexError> {
         let writer = self.writer.lock().await;

@@ -9,9 +9,9 @@ use http::Request;
 use object_store::aws::AwsAuthorizer;
 use serde_json::{Value, json};
 
-use super::credentials::Credentials;
 use super::service::{Response, Service, is_temporary};
 use super::{RootKeyError, Variables, blocking, decode_key, refused};
+use crate::credentials::Credentials;
 
 pub(super) const KIND: &str = "aws-kms";
 /// The variables that replace the endpoint of the region, the stronger one first.

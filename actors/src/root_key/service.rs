@@ -15,8 +15,8 @@ use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 use url::{Host, Url};
 
-use super::cause::plain;
 use super::{RootKeyError, blocking, refused};
+use crate::cause::plain;
 
 /// Longest time for a request, from connecting to the end of the response.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -4,17 +4,19 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use actors::backup::{self, BackupLocation};
+use actors::node_keys::NodeKeys;
 use actors::outbound::{self, Outbound};
 use actors::outbox::Outbox;
 use actors::slots::Slots;
-use actors::{blobs, cache, models};
+use actors::{blobs, cache, erasure, models};
 use config::Config;
 use inference::process::Launch;
+use raft::NodeHost;
 use raft::node::Storage;
 use raft::space::Space;
 use tracing::error;
 
-pub(super) fn storage(config: &Config, data: &Path, space: &Space) -> Storage {
+pub(super) fn storage(config: &Config, data: &Path, space: &Space, keys: &NodeKeys) -> Storage {
     let storage = &config.storage;
     Storage {
         data: data.to_owned(),
@@ -22,6 +24,7 @@ pub(super) fn storage(config: &Config, data: &Path, space: &Space) -> Storage {
         every: Duration::from_secs(u64::from(storage.checkpoint_interval_s.max(1))),
         keep_entries: u64::from(storage.log_retained_entries),
         cache_bytes: usize::from(storage.cache_mib) << 20,
+        keys: keys.keyring().clone(),
         space: space.clone(),
     }
 }
@@ -40,15 +43,21 @@ pub(super) fn outbox(config: &Config) -> Outbox {
     }
 }
 
-pub(super) fn cache_settings(config: &Config, data: &Path, space: &Space) -> cache::Settings {
+pub(super) fn cache_settings(config: &Config, data: &Path, host: &NodeHost) -> cache::Settings {
     let config::Cache { memory_mib, disk_mib, ttl_s } = config.cache;
     cache::Settings {
         memory_bytes: u64::from(memory_mib) << 20,
         disk_bytes: u64::from(disk_mib) << 20,
         ttl: Duration::from_secs(u64::from(ttl_s)),
         dir: data.join("cache"),
-        space: space.clone(),
+        space: host.space().clone(),
+        keys: host.keys().clone(),
     }
+}
+
+pub(super) fn erasure_settings(config: &Config, data: &Path, keys: NodeKeys) -> erasure::Settings {
+    let within = Duration::from_secs(config.storage.erase_within_s.max(1).into());
+    erasure::Settings { data: data.to_owned(), keys, within }
 }
 
 pub(super) fn blob_settings(config: &Config) -> blobs::Settings {
@@ -70,6 +79,7 @@ pub(super) fn backup_settings(config: &Config) -> backup::Settings {
         to: parsed_location.clone(),
         every: Some(Duration::from_secs(u64::from(*interval_s))).filter(|every| !every.is_zero()),
         keep: *retained_backups as usize,
+        root: config.encryption.root_keys.clone(),
     }
 }
 

@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
+use actors::node_keys::NodeKeys;
 use cli::failure::{Exit, Failure};
 use cli::output::Output;
 use protocol::GroupId;
@@ -10,6 +11,7 @@ use raft::recovery::{Copy, Recovery, RecoveryError};
 use raft::wal::OpenError;
 use serde::Serialize;
 
+use crate::commands::settings::Settings;
 use crate::identity::NodeFile;
 
 /// Warning before the copy of one node becomes the shard.
@@ -25,6 +27,8 @@ pub(crate) struct Args {
     /// The data directory of the stopped node
     #[arg(long, env = "SKEP_DATA", value_name = "DIR")]
     data: PathBuf,
+    #[command(flatten)]
+    settings: Settings,
     /// The shards to recover; 0 is the meta group. Without any, the copies in the directory are listed
     #[arg(long = "shard", env = "SKEP_SHARD", value_name = "N", value_delimiter = ',')]
     shards: Vec<u32>,
@@ -55,13 +59,13 @@ impl From<Copy> for Row {
 }
 
 pub(super) async fn run(args: Args, output: Output) -> Result<(), Failure> {
-    let Args { data, mut shards, give_up, yes } = args;
+    let Args { data, settings, mut shards, give_up, yes } = args;
     let file =
         NodeFile::read(&data).map_err(|error| Failure::new(Exit::Refused, error.to_string()))?;
     let file = file.ok_or_else(|| {
         Failure::new(Exit::Refused, format!("{} is no data directory of a node", data.display()))
     })?;
-    let recovery = open(&data).await?;
+    let recovery = open(&data, &settings).await?;
     if shards.is_empty() {
         let copies = recovery.copies().map_err(failure)?;
         return show(copies.into_iter().map(Row::from).collect(), output);
@@ -83,9 +87,12 @@ pub(super) async fn run(args: Args, output: Output) -> Result<(), Failure> {
     show(done, output)
 }
 
-async fn open(data: &Path) -> Result<Recovery, Failure> {
+async fn open(data: &Path, settings: &Settings) -> Result<Recovery, Failure> {
+    let keys = NodeKeys::open(data, &settings.root_keys()?).await;
+    let keys = keys.map_err(|error| Failure::new(Exit::Refused, error.to_string()))?;
+    let keys = keys.map(|keys| keys.keyring().clone()).unwrap_or_default();
     let data = data.to_owned();
-    let opened = tokio::task::spawn_blocking(move || Recovery::open(&data)).await;
+    let opened = tokio::task::spawn_blocking(move || Recovery::open(&data, keys)).await;
     opened.map_err(|error| Failure::failed(error.to_string()))?.map_err(failure)
 }
 

@@ -50,7 +50,8 @@ pub(super) async fn run(args: Args, output: Output) -> Result<(), Failure> {
     let from = config::backup_location("--from", &from, &settings.sources(&[]));
     let from = from.map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
     let models = if without_models { ModelFiles::Optional } else { ModelFiles::Required };
-    let wanted = Wanted { from, backup, cluster, models };
+    let root = settings.root_keys()?;
+    let wanted = Wanted { from, backup, cluster, models, root };
     let Some(data) = data.filter(|_| !check) else {
         let sound = restore::check(&wanted).await.map_err(failure)?;
         if output.is_json() {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
+use cli::failure::{Exit, Failure};
 use config::Sources;
 
 /// Flags that say where settings come from.
@@ -24,6 +25,12 @@ pub(super) struct Settings {
 struct Pairs(Vec<(String, String)>);
 
 impl Settings {
+    /// The root keys, for a command that reads encrypted files without a node.
+    pub(super) fn root_keys(&self) -> Result<actors::root_key::RootKeys, Failure> {
+        let root = config::root_keys(&self.sources(&[]));
+        root.map_err(|error| Failure::new(Exit::Usage, error.to_string()))
+    }
+
     /// All sources, weakest first. `named` has the settings with a flag of their own.
     pub(super) fn sources(&self, named: &[(&str, &Option<String>)]) -> Sources<'_> {
         let mut flags: Vec<_> = self.set.iter().flat_map(|pairs| pairs.0.clone()).collect();

@@ -104,7 +104,7 @@ async fn wake<R: Routine>(app: App, tenant: TenantId, id: RecordId) {
         let Some(due) = record.due.filter(|&due| due <= now) else { return Ok(()) };
         R::step(Step { app: &app, tenant, due, now, version: stored.version }, record).await
     };
-    if let Err(problem) = step.await {
+    if let Err(problem) = actors::blobs::operation(step).await {
         debug!(%tenant, queue = ?R::QUEUE, code = ?problem.code(), "step not committed yet");
         tokio::time::sleep(FAILURE_PAUSE).await;
     }

@@ -1,4 +1,4 @@
-//! The cause of a failure at a backup location, in words that an operator can act on.
+//! The cause of a failure at a backup location or a key service, in words that an operator can act on.
 //!
 //! The libraries wrap the cause in errors that name their own types and repeat the path or the URL.
 
@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use rustls::CertificateError;
 
 /// The innermost cause of an error, in plain words.
-pub(super) fn plain(error: &(dyn Error + 'static)) -> String {
+pub(crate) fn plain(error: &(dyn Error + 'static)) -> String {
     let mut cause = error;
     while let Some(deeper) = inside(cause) {
         cause = deeper;

@@ -1,4 +1,4 @@
-//! Credentials for an S3 service. Invariants: no error or `{:?}` output contains a secret, and a file that other
+//! Credentials for an S3 service or KMS. Invariants: no error or `{:?}` output contains a secret, and a file that other
 //! users can access is rejected.
 
 use std::fmt;
@@ -39,7 +39,7 @@ pub enum CredentialsError {
 }
 
 /// Source of the credentials.
-pub(super) enum Credentials {
+pub(crate) enum Credentials {
     Nowhere,
     /// Copied from the environment when the process started.
     Environment(Keys),
@@ -49,7 +49,7 @@ pub(super) enum Credentials {
 
 /// An access key and its secret, with a session token if they are temporary.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct Keys {
+pub(crate) struct Keys {
     id: String,
     secret: String,
     token: Option<String>,
@@ -58,7 +58,7 @@ pub(super) struct Keys {
 impl Credentials {
     /// Selects the file if one is configured, otherwise the environment. Missing credentials are reported only by
     /// [`Self::read`], so that settings can be checked on a machine without credentials.
-    pub(super) fn find(file: &str, variable: &dyn Fn(&str) -> Option<String>) -> Self {
+    pub(crate) fn find(file: &str, variable: &dyn Fn(&str) -> Option<String>) -> Self {
         if !file.is_empty() {
             return Self::File(PathBuf::from(file));
         }
@@ -70,7 +70,7 @@ impl Credentials {
     }
 
     /// Reads the current credentials. Blocks on a small file, so it must not run on an executor thread.
-    pub(super) fn read(&self) -> Result<Keys, CredentialsError> {
+    pub(crate) fn read(&self) -> Result<Keys, CredentialsError> {
         match self {
             Self::Nowhere => Err(CredentialsError::None),
             Self::Environment(keys) => keys.clone().sound(),
@@ -91,7 +91,7 @@ impl Keys {
         Ok(self)
     }
 
-    pub(super) fn into_credential(self) -> AwsCredential {
+    pub(crate) fn into_credential(self) -> AwsCredential {
         AwsCredential { key_id: self.id, secret_key: self.secret, token: self.token }
     }
 }

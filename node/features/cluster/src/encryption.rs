@@ -1,0 +1,238 @@
+//! `/admin/v1/encryption`: how far the files of the nodes are encrypted, and the rotation of keys.
+//!
+//! A rotation is a record of the directory. Its owner gives the order to all nodes, so it goes on after any failure.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use actors::clock::median_wall_clock;
+use actors::system::SupervisedTask;
+use api::encryption::{Encryption, KeyRotation, KeyRotationStatus, NodeEncryption};
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use futures::future::join_all;
+use protocol::erasure::{Order, Report, Work};
+use protocol::nodes::Command;
+use protocol::records::timers::{Action, Queue, Timer};
+use protocol::records::{Collection, RecordId, RecordKey, Transaction, Write};
+use protocol::versions::ProtocolRange;
+use protocol::{Digest, NodeId, TenantId, Time};
+use serde::{Deserialize, Serialize};
+use tracing::{debug, info, warn};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::Operator;
+use web::error::{Code, Problem};
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::optimistic::replacing;
+use web::query::NoQuery;
+use web::reads;
+use web::records::internal;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Rotations that are driven at a time; the others follow.
+const RUNNING_MAX: usize = 64;
+const KEPT_MS: u64 = 30 * 24 * 60 * 60 * 1000;
+
+/// The routes of this file.
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(status)).routes(routes!(rotate))
+}
+
+/// The latest rotation of a tenant, or of the cluster.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Rotation {
+    tenant: Option<String>,
+    subject: Digest,
+    started_at: Time,
+    completed_at: Option<Time>,
+}
+
+impl Collection for Rotation {
+    const NAME: &'static str = "directory_rotations";
+    const IS_PERSONAL: bool = false;
+    const RECORDS_MAX: u64 = 9_000;
+
+    fn key(&self) -> RecordKey {
+        RecordKey::of_id(self.tenant.as_deref().unwrap_or("cluster"))
+    }
+
+    fn timer(&self) -> Option<Timer> {
+        Some(match self.completed_at {
+            Some(at) => RecordId::of::<Self>(self.key()).expiry(at.plus_ms(KEPT_MS)),
+            None => Timer { due: Time(0), action: Action::Wake(Queue::Rotations) },
+        })
+    }
+}
+
+impl Rotation {
+    fn shown(&self) -> KeyRotation {
+        let status =
+            self.completed_at.map_or(KeyRotationStatus::Running, |_| KeyRotationStatus::Completed);
+        KeyRotation {
+            tenant: self.tenant.clone(),
+            status,
+            started_at: self.started_at.to_string(),
+            completed_at: self.completed_at.map(|at| at.to_string()),
+        }
+    }
+}
+
+/// The part of the directory that has all rotations.
+fn directory() -> TenantId {
+    TenantId::directory_of(&Digest::of(Rotation::NAME))
+}
+
+/// The root key, the files that are not encrypted yet, and the rotations
+#[utoipa::path(get, path = "/admin/v1/encryption", tag = "cluster",
+    operation_id = "encryption_get",
+    responses((status = 200, description = "The state of all nodes", body = Encryption)))]
+async fn status(
+    State(app): State<App>,
+    _: Operator,
+    _: NoQuery,
+) -> Result<axum::Json<Encryption>, Problem> {
+    let map = app.map()?;
+    let nodes = join_all(map.nodes.keys().map(|&node| of_node(&app, node))).await;
+    let sum = nodes.iter().filter_map(|node| node.unencrypted_bytes).sum();
+    let is_known = sum > 0 || nodes.iter().all(|node| node.unencrypted_bytes.is_some());
+    let mut rotations = Vec::new();
+    if map.protocol_version >= ProtocolRange::PROTECTION {
+        let all = app.all_records::<Rotation>(directory(), None).await?;
+        rotations.extend(all.iter().map(|(rotation, _)| rotation.shown()));
+    }
+    let own = of_node(&app, app.system.host.node()).await;
+    let root_key = own.root_key.unwrap_or_default();
+    Ok(Encryption { root_key, unencrypted_bytes: is_known.then_some(sum), rotations, nodes }.into())
+}
+
+async fn of_node(app: &App, node: NodeId) -> NodeEncryption {
+    let status = app.system.erasure.status(node).await;
+    let node = node.to_string();
+    let Some(status) = status else { return NodeEncryption { node, ..NodeEncryption::default() } };
+    NodeEncryption {
+        node,
+        root_key: Some(status.root_key),
+        unencrypted_bytes: Some(status.unencrypted_bytes),
+        erased_until: (status.erased_until > Time(0)).then(|| status.erased_until.to_string()),
+        failure: status.failure,
+    }
+}
+
+/// The body of a rotation.
+#[derive(Debug)]
+struct Rotate(Option<TenantId>);
+
+request_schemas!(Rotate = "RotateKeys");
+
+impl FromShape for Rotate {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        Some(Self(object.optional("tenant", |id| {
+            let id = id.about("Without it, all keys are wrapped again");
+            let id = id.example("tnt_035L2ZKvnbzUxNp7bkLi1U");
+            id.parsed(|text| TenantId::parse(text).map_err(|_| "must be the id of a tenant"))
+        })))
+    }
+}
+
+/// Encrypt the data of a tenant with a new key, or wrap all keys again
+#[utoipa::path(post, path = "/admin/v1/encryption/rotate", tag = "cluster",
+    operation_id = "encryption_rotate",
+    responses((status = 202, description = "Under way; done when its status is completed", body = KeyRotation),
+        (status = 404, response = ProblemResponse)))]
+async fn rotate(
+    State(app): State<App>,
+    operator: Operator,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Rotate>,
+) -> Result<Response, Problem> {
+    app.check_protocol(ProtocolRange::PROTECTION)?;
+    let Rotate(tenant) = body.value;
+    if let Some(tenant) = tenant {
+        app.fetch(reads::tenant(tenant)).await?;
+    }
+    let write = operator.idempotent_write(&idempotency, body.digests);
+    // The log entry only records the request. A repeated one gets the subject of the first.
+    let mut subject = Digest(rand::random());
+    let secret = subject.to_string();
+    let accepted = StatusCode::ACCEPTED;
+    let written = app.propose_meta(Command::DigestMarker, &write, Some(&secret), accepted).await?;
+    if let Some(Some(sealed)) = &written.replayed {
+        subject = Digest::parse(&app.unseal(&write, sealed)?).map_err(internal)?;
+    }
+    let tenant = tenant.map(|tenant| tenant.to_string());
+    let new = Rotation { tenant, subject, started_at: median_wall_clock(), completed_at: None };
+    let stored = app.find::<Rotation>(directory(), new.key()).await?;
+    if let Some((first, _)) = stored.filter(|(stored, _)| stored.subject == subject) {
+        return Ok(written.respond(accepted, &first.shown()));
+    }
+    let writes = vec![Write::put(&new).map_err(internal)?];
+    let transaction = Transaction { writes, ..Transaction::default() };
+    app.propose_transaction(directory(), transaction).await?.written()?;
+    Ok(written.respond(accepted, &new.shown()))
+}
+
+/// Drives the running rotations while this node owns them, until the result is dropped.
+pub fn start(app: &App) -> SupervisedTask {
+    let for_task = app.clone();
+    app.system.supervise("rotations", move || drive(for_task.clone()))
+}
+
+async fn drive(app: App) {
+    let mut reports = BTreeMap::<Digest, Vec<Report>>::new();
+    let mut ticks = raft::ticks::ticks(INTERVAL);
+    loop {
+        ticks.tick().await;
+        let mut earlier = std::mem::take(&mut reports);
+        for (rotation, version) in running(&app) {
+            let subject = rotation.subject;
+            let of_nodes = reports
+                .entry(subject)
+                .or_insert_with(|| earlier.remove(&subject).unwrap_or_default());
+            if let Err(problem) = Box::pin(advance(&app, rotation, version, of_nodes)).await {
+                debug!(code = ?problem.code(), "rotation not completed yet");
+            }
+        }
+    }
+}
+
+/// The running rotations with the versions of their records, if this node owns them.
+fn running(app: &App) -> Vec<(Rotation, u64)> {
+    let group = app.map().ok().and_then(|map| app.system.host.group(map.shard_of(directory())));
+    let Some(group) = group.filter(raft::Group::is_owner) else { return Vec::new() };
+    let view = group.view();
+    // Without any timer, the disk is not read.
+    if view.timers.next_due().is_none() {
+        return Vec::new();
+    }
+    let woken = view.timers.woken(Queue::Rotations, Time(0)).take(RUNNING_MAX);
+    let records = woken.filter_map(|(tenant, id)| view.records.get(tenant, &id));
+    records.filter_map(|record| Some((record.value().ok()?, record.version))).collect()
+}
+
+async fn advance(
+    app: &App,
+    mut rotation: Rotation,
+    version: u64,
+    reports: &mut Vec<Report>,
+) -> Result<(), Problem> {
+    let tenant = rotation.tenant.as_deref().map(TenantId::parse).transpose().map_err(internal)?;
+    let order = Order { subject: rotation.subject, tenant, work: Work::Rotate };
+    if !app.system.erasure.collect(&order, reports).await {
+        return Ok(());
+    }
+    if let Err(why) = app.system.backups.rotate_keys(tenant).await {
+        warn!(%why, "rotation waits for the keys of the backups");
+        return Err(Code::NotReady.into());
+    }
+    raft::failpoint::hit("rotate-backups");
+    rotation.completed_at = Some(median_wall_clock());
+    app.propose_transaction(directory(), replacing(&rotation, version)?).await?.written()?;
+    info!(tenant = rotation.tenant, "keys rotated");
+    Ok(())
+}

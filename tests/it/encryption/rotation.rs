@@ -1,0 +1,89 @@
+//! The key of a tenant is rotated under load, and a node dies at each step.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use ::encryption::Keyring;
+use anyhow::{Result, ensure};
+use client::encryption::KeyRotationStatus;
+use client::{Call, new_idempotency_key};
+use protocol::TenantId;
+use serde_json::{Value, json};
+use tests::{Cluster, Options, disk};
+
+use crate::backup::WITHIN;
+use crate::stage::{eventually, on_three_nodes, same, text, unlimited_account};
+
+/// The id and the text of each acknowledged document.
+type Written = Mutex<Vec<(String, String)>>;
+
+/// Stores documents, and reads and finds each. It returns only with a failure.
+pub(super) async fn keep_writing(cluster: &Cluster, key: &str, written: &Written) -> Result<()> {
+    let client = cluster.clients_of(key)?;
+    loop {
+        let word = format!("w{:x}", protocol::Digest::of(new_idempotency_key()).prefix());
+        let create = Call::post("/v1/documents").idempotency_key(new_idempotency_key());
+        let stored: Value = client.json(create.json(&json!({"text": word}))?).await?.body;
+        written.lock().unwrap().push((text(&stored, "id")?, word.clone()));
+        let search = Call::get("/v1/documents/search").query("q", Some(&word));
+        let found: Value = client.json(search).await?.body;
+        same("hit", &found["data"][0]["document_id"], &stored["id"])?;
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+pub(super) async fn are_readable(cluster: &Cluster, key: &str, written: &Written) -> Result<()> {
+    let client = cluster.clients_of(key)?;
+    let written = written.lock().unwrap().clone();
+    ensure!(!written.is_empty(), "nothing was written");
+    for (id, word) in written {
+        let read: Value = client
+            .json(Call::get(&format!("/v1/documents/{id}")).query("text", Some(true)))
+            .await?
+            .body;
+        same(&id, text(&read, "text")?, word)?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rotation_ends_and_loses_nothing_although_a_node_dies_at_each_step() {
+    on_three_nodes(Options::default(), async |cluster| {
+        let tenant = unlimited_account(cluster, "rotating").await?;
+        let admin = cluster.admins()?;
+        let written = Written::default();
+        super::send(cluster, &tenant.key, "POST /v1/documents", json!({"text": "Old."})).await?;
+        let first: Vec<_> = (0..3).map(|i| disk::keys(&cluster.data(i)).newest()).collect();
+        cluster.kill(2).await?;
+        admin.rotate_keys(Some(&tenant.id), &new_idempotency_key()).await?;
+        for step in ["key", "states", "index", "done", "none"] {
+            let failpoint = ("SKEP_FAILPOINTS".to_owned(), format!("rotate-{step}=abort"));
+            cluster.launcher().set_variables(2, vec![failpoint]);
+            cluster.launcher().start(2)?;
+            let is_last = step == "none";
+            let wanted =
+                if is_last { KeyRotationStatus::Completed } else { KeyRotationStatus::Running };
+            let is_reached = eventually(step, WITHIN, async || {
+                same("alive", cluster.is_alive(2), is_last)?;
+                same("status", admin.encryption().await?.body.rotations[0].status, wanted)
+            });
+            tokio::select! {
+                reached = is_reached => reached?,
+                failed = keep_writing(cluster, &tenant.key, &written) => failed?,
+            }
+        }
+        cluster.kill_all().await?;
+        let id = TenantId::parse(&tenant.id)?.0;
+        for (i, old) in first.into_iter().enumerate() {
+            let mut keys = Vec::new();
+            for (_, pack) in disk::files(&cluster.data(i).join("blobs")) {
+                let own = disk::blobs(&pack).filter(|blob| blob.tenant == id);
+                keys.extend(own.map(|blob| Keyring::key_of(&pack[blob.content.start..])));
+            }
+            ensure!(!keys.is_empty() && !keys.contains(&old), "node {i}: {keys:?} has {old:?}");
+        }
+        cluster.restart_all().await?;
+        are_readable(cluster, &tenant.key, &written).await
+    })
+    .await;
+}

@@ -1,0 +1,125 @@
+//! Reads the files of a node as an attacker would who has its directory and its keys. It decrypts whatever can be
+//! decrypted, whether the node still uses it or not.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use actors::node_keys::NodeKeys;
+use actors::root_key::RootKeys;
+use encryption::Keyring;
+use encryption::file::{EncryptedFile, key_of};
+
+const VALUE_MARK: &[u8] = b"\xF5sk\x01";
+const LOG_HEAD_BYTES: usize = 40;
+const BLOB_HEAD_BYTES: usize = 60;
+const PAGE_BYTES: usize = 4096;
+
+/// All files below a folder as they are, and after each dictionary of an index its terms. One that is deleted meanwhile is left out.
+pub fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+    let paths = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|file| file.path());
+    let read = |path: PathBuf| match std::fs::read(&path) {
+        Ok(bytes) if path.extension().is_some_and(|it| it == "term") => {
+            let terms = terms(&bytes).unwrap_or_default();
+            vec![(path, [bytes, terms].concat())]
+        }
+        Ok(bytes) => vec![(path, bytes)],
+        Err(_) => files(&path),
+    };
+    // The reserve of disk space has only zeros.
+    paths.filter(|path| !path.ends_with("ballast")).flat_map(read).collect()
+}
+
+/// The files of a node without a root key, each followed by its decrypted parts. Cached results stay encrypted.
+pub fn readable(data: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+    let keys = keys(data);
+    let mut all = files(data);
+    for (path, bytes) in &mut all {
+        let decrypted = match path.parent().and_then(Path::file_name).and_then(|it| it.to_str()) {
+            Some("wal") => entries(&keys, bytes),
+            Some("blobs") => {
+                blobs(bytes).filter_map(|it| it.decrypt(&keys, bytes)).flatten().collect()
+            }
+            Some("checkpoint") => pages(&keys, bytes),
+            Some("index") => {
+                let content = whole_file(&keys, path).unwrap_or_default();
+                [terms(&content).unwrap_or_default(), content].concat()
+            }
+            Some(_) | None => Vec::new(),
+        };
+        bytes.extend(decrypted);
+    }
+    all
+}
+
+/// The keys of a node without a root key.
+#[expect(clippy::expect_used, reason = "without the keys, a test that finds nothing would pass")]
+pub fn keys(data: &Path) -> Keyring {
+    let open = || {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().ok()?;
+        runtime.block_on(NodeKeys::open(data, &RootKeys::default())).ok()?
+    };
+    let opened = std::thread::scope(|scope| scope.spawn(open).join().ok().flatten());
+    opened.expect("the keys of the node").keyring().clone()
+}
+
+/// An encrypted blob in a pack.
+#[derive(Clone, Debug)]
+pub struct StoredBlob {
+    pub tenant: u128,
+    pub head: std::ops::Range<usize>,
+    pub content: std::ops::Range<usize>,
+}
+
+impl StoredBlob {
+    pub fn decrypt(&self, keys: &Keyring, pack: &[u8]) -> Option<Vec<u8>> {
+        let digest = &pack[self.head.end - 32..self.head.end];
+        keys.decrypt(&self.tenant.to_be_bytes(), digest, pack.get(self.content.clone())?).ok()
+    }
+}
+
+/// The encrypted blobs of a pack.
+pub fn blobs(pack: &[u8]) -> impl Iterator<Item = StoredBlob> {
+    memchr::memmem::find_iter(pack, VALUE_MARK).filter_map(|at| {
+        let start = at.checked_sub(BLOB_HEAD_BYTES)?;
+        let length = u32::from_le_bytes(*pack[start + 4..].first_chunk()?) as usize;
+        let tenant = u128::from_be_bytes(*pack[start + 12..].first_chunk()?);
+        Some(StoredBlob { tenant, head: start..at, content: at..at + length })
+    })
+}
+
+fn entries(keys: &Keyring, segment: &[u8]) -> Vec<u8> {
+    let entry = |at: usize| {
+        let head = &segment[at.checked_sub(LOG_HEAD_BYTES)?..at];
+        let length = u32::from_le_bytes(*head.first_chunk()?) as usize;
+        let place = [&head[12..16], &[0; 4], &head[24..]].concat();
+        keys.decrypt(b"log", &place, segment.get(at..at + length)?).ok()
+    };
+    memchr::memmem::find_iter(segment, VALUE_MARK).filter_map(entry).flatten().collect()
+}
+
+fn pages(keys: &Keyring, checkpoint: &[u8]) -> Vec<u8> {
+    let stored = checkpoint.get(512 + PAGE_BYTES..).unwrap_or_default();
+    let page = |(number, page): (u64, &[u8])| {
+        keys.decrypt(b"checkpoint", &[&checkpoint[8..24], &number.to_le_bytes()].concat(), page)
+            .ok()
+    };
+    (1..).zip(stored.chunks(PAGE_BYTES + Keyring::OVERHEAD)).filter_map(page).flatten().collect()
+}
+
+/// The terms of the dictionary with which a file begins. It is an automaton, in which no word stands as it is written.
+fn terms(file: &[u8]) -> Option<Vec<u8>> {
+    // An automaton ends with the address of its root, which lies before 16 bytes of footer.
+    let is_end = |&end: &usize| file[end - 8..end] == (end as u64 - 17).to_le_bytes();
+    let end = (33..=file.len()).find(is_end)?;
+    let dictionary = tantivy_fst::Map::from_bytes(file[..end].to_vec()).ok()?;
+    Some(dictionary.stream().into_byte_keys().join(&b' '))
+}
+
+fn whole_file(keys: &Keyring, path: &Path) -> Option<Vec<u8>> {
+    let file = File::open(path).ok()?;
+    let key = keys.get(key_of(&file).ok()??)?;
+    let mut content = Vec::new();
+    EncryptedFile::open(file, &key).ok()?.read_to_end(&mut content).ok()?;
+    Some(content)
+}
