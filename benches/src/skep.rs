@@ -78,9 +78,18 @@ impl Skep {
 
     /// Starts a cluster with this number of nodes and these settings.
     pub(crate) async fn start_with(nodes: usize, settings: &[String]) -> Result<Skep> {
+        Self::start_binary(binary()?, nodes, settings).await
+    }
+
+    /// The same with any build.
+    pub(crate) async fn start_binary(
+        binary: PathBuf,
+        nodes: usize,
+        settings: &[String],
+    ) -> Result<Skep> {
         let directory = tempfile::Builder::new().prefix("skep-bench-").tempdir()?;
         let cluster = Cluster::open(Spec {
-            binary: binary()?,
+            binary,
             directory: directory.path().to_owned(),
             ports: free_ports(nodes)?,
             settings: settings.to_vec(),

@@ -146,7 +146,10 @@ struct Place<'a> {
 impl Examples {
     fn add(&mut self, set: &Set) -> Result<()> {
         let folder = tempfile::tempdir()?;
-        let mut index = TextIndex::open(Arc::new(Store::open(folder.path())?), "set".to_owned())?;
+        let mut index = TextIndex::open(
+            Arc::new(Store::open(folder.path(), Default::default())?),
+            "set".to_owned(),
+        )?;
         let mut places = HashMap::new();
         for (key, document) in (0..).zip(&set.documents) {
             index.insert(key, Analysed::new(document.title(), &document.text));
