@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import field
 from typing import TYPE_CHECKING, Any, Literal, overload
 
 from ._client import Client, JobHelpers, Pages, Resource
@@ -24,9 +25,12 @@ from .types import (
     AuditClusterListQuery,
     AuditListQuery,
     AuditRecord,
+    AuditRetention,
     Backup,
     BatchResults,
     Begun,
+    CertificateRotation,
+    CertificateRotationBegun,
     ChangePassword,
     Checked,
     CheckLimits,
@@ -58,6 +62,7 @@ from .types import (
     DeletedWebhook,
     DocumentAccess,
     DocumentBatch,
+    DocumentCollection,
     DocumentDiff,
     DocumentResult,
     DocumentsDiffQuery,
@@ -67,6 +72,8 @@ from .types import (
     DocumentsSearchOneQuery,
     DocumentsSearchQuery,
     DocumentVersion,
+    Encryption,
+    Erasure,
     Event,
     Explained,
     ExplainLimits,
@@ -84,6 +91,7 @@ from .types import (
     FlagVersion,
     Health,
     IdentityProvider,
+    ImportedPart,
     IndexStatus,
     Initialised,
     Job,
@@ -94,6 +102,7 @@ from .types import (
     JoinToken,
     Key,
     KeyDeleted,
+    KeyRotation,
     KeysCreateNamedQuery,
     KeyUsage,
     Limit,
@@ -110,6 +119,7 @@ from .types import (
     ModelsCreateVersionQuery,
     ModelVersion,
     Move,
+    NewErasure,
     NewFeedback,
     NewKey,
     NewOperatorKey,
@@ -124,8 +134,10 @@ from .types import (
     PlacementPlan,
     Plan,
     PublishedKey,
+    PutAuditRetention,
     PutDataset,
     PutDocumentAccess,
+    PutDocumentCollection,
     PutDocumentText,
     PutFlag,
     PutPlan,
@@ -154,6 +166,7 @@ from .types import (
     ReviewSummary,
     Role,
     RotateKey,
+    RotateKeys,
     RotateWebhook,
     ScanAnswer,
     ScanDocuments,
@@ -181,6 +194,8 @@ from .types import (
     TenantConfig,
     TenantDeleted,
     TenantsConfigQuery,
+    TenantsExportQuery,
+    TenantsImportQuery,
     TenantsListQuery,
     TokenKeys,
     Transfer,
@@ -304,6 +319,26 @@ class AuditApi(Resource):
         call = Call("GET", "/v1/audit/export")
         return self._client.lines(call)
 
+    def retention(self) -> AuditRetention:
+        """The retention of the tenant's audit records."""
+        call = Call("GET", "/v1/audit/retention")
+        return self._client.json(AuditRetention, call)
+
+    def put_retention(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[PutAuditRetention],
+    ) -> AuditRetention:
+        """Set the retention of the tenant's audit records; older ones are dropped at once."""
+        call = Call(
+            "PUT",
+            "/v1/audit/retention",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(AuditRetention, call)
+
 
 class ClusterApi(Resource):
     def backups_list(self) -> Pages[Backup]:
@@ -330,6 +365,26 @@ class ClusterApi(Resource):
         """Let a restored cluster send webhooks and callbacks and run schedules and watches."""
         call = Call("POST", "/admin/v1/cluster/resume", key=idempotency_key or new_key())
         return self._client.json(Resumed, call)
+
+    def encryption_get(self) -> Encryption:
+        """The root key, the files that are not encrypted yet, and the rotations."""
+        call = Call("GET", "/admin/v1/encryption")
+        return self._client.json(Encryption, call)
+
+    def encryption_rotate(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[RotateKeys],
+    ) -> KeyRotation:
+        """Encrypt the data of a tenant with a new key, or wrap all keys again."""
+        call = Call(
+            "POST",
+            "/admin/v1/encryption/rotate",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(KeyRotation, call)
 
     def events(self, **query: Unpack[ClusterEventsQuery]) -> Pages[ClusterEvent]:
         """Events in the life of the cluster."""
@@ -489,6 +544,51 @@ class ClusterApi(Resource):
         """Public keys that verify the signatures of an audit export."""
         call = Call("GET", "/admin/v1/trust")
         return self._client.json(Trust, call)
+
+    def rotate_certificates(
+        self,
+        *,
+        idempotency_key: str | None = None,
+    ) -> CertificateRotationBegun:
+        """Give every node a new key and the cluster a new certificate authority."""
+        call = Call("POST", "/admin/v1/trust/rotate", key=idempotency_key or new_key())
+        return self._client.json(CertificateRotationBegun, call)
+
+    def get_certificate_rotation(self) -> CertificateRotation:
+        """The newest rotation of the certificates."""
+        call = Call("GET", "/admin/v1/trust/rotation")
+        return self._client.json(CertificateRotation, call)
+
+
+class CollectionsApi(Resource):
+    def list(self, **query: Unpack[ListQuery]) -> Pages[DocumentCollection]:
+        """The collections that have rules, by name."""
+        call = Call("GET", "/v1/collections", query=query)
+        return Pages(self._client, DocumentCollection, call)
+
+    def get(self, name: str, /, **query: Unpack[ReadQuery]) -> DocumentCollection:
+        """The retention and the legal hold of a collection."""
+        call = Call("GET", f"/v1/collections/{segment(name)}", query=query)
+        return self._client.json(DocumentCollection, call)
+
+    def put(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[PutDocumentCollection],
+    ) -> DocumentCollection:
+        """Set the retention or the legal hold of a collection; an absent field keeps its value."""
+        call = Call(
+            "PUT",
+            f"/v1/collections/{segment(name)}",
+            body=given(body, "retention_days"),
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(DocumentCollection, call)
 
 
 class ConversationsApi(Resource):
@@ -747,6 +847,28 @@ class DocumentsApi(Resource):
         """The kept versions of a document."""
         call = Call("GET", f"/v1/documents/{segment(id)}/versions", query=query)
         return Pages(self._client, DocumentVersion, call)
+
+
+class ErasuresApi(Resource):
+    def list(self, **query: Unpack[ListQuery]) -> Pages[Erasure]:
+        """The erasures of the tenant, by time and without their certificates."""
+        call = Call("GET", "/v1/erasures", query=query)
+        return Pages(self._client, Erasure, call)
+
+    def create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[NewErasure],
+    ) -> Erasure:
+        """Erase documents, or a user with the documents that the user owns."""
+        call = Call("POST", "/v1/erasures", body=given(body), key=idempotency_key or new_key())
+        return self._client.json(Erasure, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Erasure:
+        """One erasure, with its certificate when it is completed."""
+        call = Call("GET", f"/v1/erasures/{segment(id)}", query=query)
+        return self._client.json(Erasure, call)
 
 
 class ExtractApi(Resource):
@@ -1608,6 +1730,19 @@ class SourcesApi(Resource):
 
 
 class TenantsApi(Resource):
+    def export(self, **query: Unpack[TenantsExportQuery]) -> bytes:
+        """Export the data of the tenant or of one user."""
+        call = Call("GET", "/v1/export", query=query)
+        return self._client.content(call)
+
+    def export_to_file(self, path: FilePath, /, **query: Unpack[TenantsExportQuery]) -> None:
+        """Export the data of the tenant or of one user.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", "/v1/export", query=query)
+        return save(self._client, call, path)
+
     def list(self, **query: Unpack[TenantsListQuery]) -> Pages[ListedTenant]:
         """Tenants, by default in the order they were made."""
         call = Call("GET", "/v1/tenants", query=query)
@@ -1775,6 +1910,27 @@ class TenantsApi(Resource):
             query=query,
         )
         return Pages(self._client, FlagVersion, call)
+
+    def import(
+        self,
+        id: str,
+        body: bytes,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **query: Unpack[TenantsImportQuery],
+    ) -> ImportedPart:
+        """Import one part of an export into an empty tenant; `skep tenant import` sends them all.
+        """
+        call = Call(
+            "POST",
+            f"/v1/tenants/{segment(id)}/import",
+            query=query,
+            body=body,
+            media="application/x-tar",
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(ImportedPart, call)
 
     def set_plan(
         self,
@@ -2137,6 +2293,10 @@ class Skep(Client):
         return ClusterApi(self)
 
     @property
+    def collections(self) -> CollectionsApi:
+        return CollectionsApi(self)
+
+    @property
     def conversations(self) -> ConversationsApi:
         return ConversationsApi(self)
 
@@ -2147,6 +2307,10 @@ class Skep(Client):
     @property
     def documents(self) -> DocumentsApi:
         return DocumentsApi(self)
+
+    @property
+    def erasures(self) -> ErasuresApi:
+        return ErasuresApi(self)
 
     @property
     def extract(self) -> ExtractApi:

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
+from dataclasses import field
 from typing import TYPE_CHECKING, Any, Literal, overload
 
 from ._async_client import AsyncClient, AsyncJobHelpers, AsyncPages, AsyncResource
@@ -24,9 +25,12 @@ from .types import (
     AuditClusterListQuery,
     AuditListQuery,
     AuditRecord,
+    AuditRetention,
     Backup,
     BatchResults,
     Begun,
+    CertificateRotation,
+    CertificateRotationBegun,
     ChangePassword,
     Checked,
     CheckLimits,
@@ -58,6 +62,7 @@ from .types import (
     DeletedWebhook,
     DocumentAccess,
     DocumentBatch,
+    DocumentCollection,
     DocumentDiff,
     DocumentResult,
     DocumentsDiffQuery,
@@ -67,6 +72,8 @@ from .types import (
     DocumentsSearchOneQuery,
     DocumentsSearchQuery,
     DocumentVersion,
+    Encryption,
+    Erasure,
     Event,
     Explained,
     ExplainLimits,
@@ -84,6 +91,7 @@ from .types import (
     FlagVersion,
     Health,
     IdentityProvider,
+    ImportedPart,
     IndexStatus,
     Initialised,
     Job,
@@ -94,6 +102,7 @@ from .types import (
     JoinToken,
     Key,
     KeyDeleted,
+    KeyRotation,
     KeysCreateNamedQuery,
     KeyUsage,
     Limit,
@@ -110,6 +119,7 @@ from .types import (
     ModelsCreateVersionQuery,
     ModelVersion,
     Move,
+    NewErasure,
     NewFeedback,
     NewKey,
     NewOperatorKey,
@@ -124,8 +134,10 @@ from .types import (
     PlacementPlan,
     Plan,
     PublishedKey,
+    PutAuditRetention,
     PutDataset,
     PutDocumentAccess,
+    PutDocumentCollection,
     PutDocumentText,
     PutFlag,
     PutPlan,
@@ -154,6 +166,7 @@ from .types import (
     ReviewSummary,
     Role,
     RotateKey,
+    RotateKeys,
     RotateWebhook,
     ScanAnswer,
     ScanDocuments,
@@ -181,6 +194,8 @@ from .types import (
     TenantConfig,
     TenantDeleted,
     TenantsConfigQuery,
+    TenantsExportQuery,
+    TenantsImportQuery,
     TenantsListQuery,
     TokenKeys,
     Transfer,
@@ -304,6 +319,26 @@ class AsyncAuditApi(AsyncResource):
         call = Call("GET", "/v1/audit/export")
         return self._client.lines(call)
 
+    async def retention(self) -> AuditRetention:
+        """The retention of the tenant's audit records."""
+        call = Call("GET", "/v1/audit/retention")
+        return await self._client.json(AuditRetention, call)
+
+    async def put_retention(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[PutAuditRetention],
+    ) -> AuditRetention:
+        """Set the retention of the tenant's audit records; older ones are dropped at once."""
+        call = Call(
+            "PUT",
+            "/v1/audit/retention",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(AuditRetention, call)
+
 
 class AsyncClusterApi(AsyncResource):
     def backups_list(self) -> AsyncPages[Backup]:
@@ -330,6 +365,26 @@ class AsyncClusterApi(AsyncResource):
         """Let a restored cluster send webhooks and callbacks and run schedules and watches."""
         call = Call("POST", "/admin/v1/cluster/resume", key=idempotency_key or new_key())
         return await self._client.json(Resumed, call)
+
+    async def encryption_get(self) -> Encryption:
+        """The root key, the files that are not encrypted yet, and the rotations."""
+        call = Call("GET", "/admin/v1/encryption")
+        return await self._client.json(Encryption, call)
+
+    async def encryption_rotate(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[RotateKeys],
+    ) -> KeyRotation:
+        """Encrypt the data of a tenant with a new key, or wrap all keys again."""
+        call = Call(
+            "POST",
+            "/admin/v1/encryption/rotate",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(KeyRotation, call)
 
     def events(self, **query: Unpack[ClusterEventsQuery]) -> AsyncPages[ClusterEvent]:
         """Events in the life of the cluster."""
@@ -489,6 +544,51 @@ class AsyncClusterApi(AsyncResource):
         """Public keys that verify the signatures of an audit export."""
         call = Call("GET", "/admin/v1/trust")
         return await self._client.json(Trust, call)
+
+    async def rotate_certificates(
+        self,
+        *,
+        idempotency_key: str | None = None,
+    ) -> CertificateRotationBegun:
+        """Give every node a new key and the cluster a new certificate authority."""
+        call = Call("POST", "/admin/v1/trust/rotate", key=idempotency_key or new_key())
+        return await self._client.json(CertificateRotationBegun, call)
+
+    async def get_certificate_rotation(self) -> CertificateRotation:
+        """The newest rotation of the certificates."""
+        call = Call("GET", "/admin/v1/trust/rotation")
+        return await self._client.json(CertificateRotation, call)
+
+
+class AsyncCollectionsApi(AsyncResource):
+    def list(self, **query: Unpack[ListQuery]) -> AsyncPages[DocumentCollection]:
+        """The collections that have rules, by name."""
+        call = Call("GET", "/v1/collections", query=query)
+        return AsyncPages(self._client, DocumentCollection, call)
+
+    async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> DocumentCollection:
+        """The retention and the legal hold of a collection."""
+        call = Call("GET", f"/v1/collections/{segment(name)}", query=query)
+        return await self._client.json(DocumentCollection, call)
+
+    async def put(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[PutDocumentCollection],
+    ) -> DocumentCollection:
+        """Set the retention or the legal hold of a collection; an absent field keeps its value."""
+        call = Call(
+            "PUT",
+            f"/v1/collections/{segment(name)}",
+            body=given(body, "retention_days"),
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DocumentCollection, call)
 
 
 class AsyncConversationsApi(AsyncResource):
@@ -747,6 +847,28 @@ class AsyncDocumentsApi(AsyncResource):
         """The kept versions of a document."""
         call = Call("GET", f"/v1/documents/{segment(id)}/versions", query=query)
         return AsyncPages(self._client, DocumentVersion, call)
+
+
+class AsyncErasuresApi(AsyncResource):
+    def list(self, **query: Unpack[ListQuery]) -> AsyncPages[Erasure]:
+        """The erasures of the tenant, by time and without their certificates."""
+        call = Call("GET", "/v1/erasures", query=query)
+        return AsyncPages(self._client, Erasure, call)
+
+    async def create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[NewErasure],
+    ) -> Erasure:
+        """Erase documents, or a user with the documents that the user owns."""
+        call = Call("POST", "/v1/erasures", body=given(body), key=idempotency_key or new_key())
+        return await self._client.json(Erasure, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Erasure:
+        """One erasure, with its certificate when it is completed."""
+        call = Call("GET", f"/v1/erasures/{segment(id)}", query=query)
+        return await self._client.json(Erasure, call)
 
 
 class AsyncExtractApi(AsyncResource):
@@ -1608,6 +1730,19 @@ class AsyncSourcesApi(AsyncResource):
 
 
 class AsyncTenantsApi(AsyncResource):
+    async def export(self, **query: Unpack[TenantsExportQuery]) -> bytes:
+        """Export the data of the tenant or of one user."""
+        call = Call("GET", "/v1/export", query=query)
+        return await self._client.content(call)
+
+    async def export_to_file(self, path: FilePath, /, **query: Unpack[TenantsExportQuery]) -> None:
+        """Export the data of the tenant or of one user.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", "/v1/export", query=query)
+        return await save(self._client, call, path)
+
     def list(self, **query: Unpack[TenantsListQuery]) -> AsyncPages[ListedTenant]:
         """Tenants, by default in the order they were made."""
         call = Call("GET", "/v1/tenants", query=query)
@@ -1775,6 +1910,27 @@ class AsyncTenantsApi(AsyncResource):
             query=query,
         )
         return AsyncPages(self._client, FlagVersion, call)
+
+    async def import(
+        self,
+        id: str,
+        body: bytes,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **query: Unpack[TenantsImportQuery],
+    ) -> ImportedPart:
+        """Import one part of an export into an empty tenant; `skep tenant import` sends them all.
+        """
+        call = Call(
+            "POST",
+            f"/v1/tenants/{segment(id)}/import",
+            query=query,
+            body=body,
+            media="application/x-tar",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(ImportedPart, call)
 
     async def set_plan(
         self,
@@ -2137,6 +2293,10 @@ class AsyncSkep(AsyncClient):
         return AsyncClusterApi(self)
 
     @property
+    def collections(self) -> AsyncCollectionsApi:
+        return AsyncCollectionsApi(self)
+
+    @property
     def conversations(self) -> AsyncConversationsApi:
         return AsyncConversationsApi(self)
 
@@ -2147,6 +2307,10 @@ class AsyncSkep(AsyncClient):
     @property
     def documents(self) -> AsyncDocumentsApi:
         return AsyncDocumentsApi(self)
+
+    @property
+    def erasures(self) -> AsyncErasuresApi:
+        return AsyncErasuresApi(self)
 
     @property
     def extract(self) -> AsyncExtractApi:

@@ -46,7 +46,20 @@ class Client:
         self._tenant = tenant
         self._timeout = timeout
         self._retry_for = retry_for
-        self._http = http_client or httpx.Client()
+        self._given_http = http_client
+        self._http_of_loops: dict[time.AbstractEventLoop, httpx.Client] = {}
+
+    @property
+    def _http(self) -> httpx.Client:
+        """Connections belong to their event loop, and `time.run` makes a new one each time."""
+        if self._given_http is not None:
+            return self._given_http
+        loop = time.get_running_loop()
+        if loop not in self._http_of_loops:
+            for ended in [other for other in list(self._http_of_loops) if other.is_closed()]:
+                self._http_of_loops.pop(ended, None)
+            self._http_of_loops[loop] = httpx.Client()
+        return self._http_of_loops[loop]
 
     def with_options(
         self: Self,

@@ -13,6 +13,8 @@ if TYPE_CHECKING:
 
 Action = Literal["allow", "quarantine"]
 BackupState = Literal["running", "complete", "failed", "cut_off", "damaged"]
+CertificateRotationStatus = Literal["none", "running", "completed"]
+CertificateRotationStep = Literal["prepare", "accept", "switch", "retire"]
 Decider = Literal["model", "rules"]
 Depth = Literal["fast", "thorough"]
 #: The role of a user on a document: a viewer reads it, an editor also changes it, and an owner also
@@ -32,6 +34,8 @@ EntityType = Literal[
 FailureCode = Literal["worker_lost", "task_failed", "deadline_exceeded"]
 Feature = Literal["jobs", "documents", "answers", "extract", "analyses", "webhooks", "pipelines"]
 JobStatus = Literal["queued", "running", "paused", "completed", "failed", "cancelled"]
+#: A rotation is completed when every node and the backup location have the new keys.
+KeyRotationStatus = Literal["running", "completed"]
 LimitName = Literal[
     "rate",
     "key_rate",
@@ -318,6 +322,14 @@ class AuditRecord:
 
 
 @dataclass(frozen=True, kw_only=True)
+class AuditRetention:
+    """The retention of a tenant's audit records."""
+
+    retention_days: int | None = None
+    """Older records are dropped; null keeps all."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Backup:
     """A backup."""
 
@@ -432,6 +444,27 @@ class Canary:
     per_mille: int
     """Documents out of 1,000. The content of a document decides whether it belongs to them."""
     version: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class CertificateRotation:
+    """The newest rotation of the nodes' keys and of their certificate authority."""
+
+    completed_at: str | None = None
+    started_at: str | None = None
+    status: CertificateRotationStatus
+    """`none` if the cluster has its first authority, else `running` or `completed`."""
+    step: CertificateRotationStep | None = None
+    waiting_for: list[str]
+    """The nodes that have not taken this step yet."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class CertificateRotationBegun:
+    """Response of `POST /admin/v1/trust/rotate`."""
+
+    status: CertificateRotationStatus
+    """Always `running`."""
 
 
 class ChangePassword(TypedDict):
@@ -970,6 +1003,83 @@ class DocumentsSearchQuery(TypedDict):
     """`next_cursor` of the page before"""
 
 
+@dataclass(frozen=True, kw_only=True)
+class Encryption:
+    """Response of `GET /admin/v1/encryption`."""
+
+    nodes: list[NodeEncryption]
+    root_key: str
+    """The root key of the node that answers: `file`, `vault`, `aws-kms`, or `cluster` if none is
+    set.
+    """
+    rotations: list[KeyRotation]
+    """The latest rotation of each tenant and of the cluster, for 30 days after its end."""
+    unencrypted_bytes: int | None = None
+    """The sum over the nodes. It is 0 only if every node says so, and `null` if the rest say so and
+    one is silent.
+    """
+
+
+@dataclass(frozen=True, kw_only=True)
+class Erasure:
+    """The erasure of documents, of a user, or of both."""
+
+    certificate: ErasureCertificate | None = None
+    created_at: str
+    documents: list[str]
+    """The named documents, and those of the user when they are deleted."""
+    id: str
+    status: str
+    """`running` or `completed`."""
+    user: str | None = None
+    waiting_for: list[str]
+    """The nodes that have not reported yet, or `legal_hold`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ErasureCertificate:
+    """The statement of all nodes that they have erased something. Their signatures cover every
+    field.
+    """
+
+    backups: list[str]
+    """The backups that began before `deleted_at` and may still have the data; at most the newest
+    1,000.
+    """
+    cluster_id: str
+    deleted_at: str
+    """When the last copy had left the replicated state."""
+    documents: list[str]
+    erasure_id: str
+    more_documents: int
+    """Erased documents of the user that did not fit into `documents`."""
+    nodes: list[ErasureReport]
+    remains: list[str]
+    """The data that an erasure keeps."""
+    requested_at: str
+    subject: str
+    """SHA-256 of the fields above and of the names of the nodes."""
+    tenant_id: str
+    type: str
+    """Always `erasure_certificate`."""
+    user: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class ErasureReport:
+    """The part of a certificate that one node has written."""
+
+    erased_at: str
+    key_id: str
+    node: str
+    public_key: str
+    """64 hex digits."""
+    sig: str
+    """Ed25519, 128 hex digits."""
+    stores: list[str]
+    """The parts of its data directory that the node has gone through."""
+
+
 class ExplainLimits(TypedDict):
     route: Literal["/v1/limits/check", "/v1/scan", "/v1/analyze", "/v1/anonymize", "/v1/jobs"]
     units: NotRequired[int | None]
@@ -1177,6 +1287,20 @@ class HttpCertificate:
     expires_at: str
     problem: str | None = None
     """Why the files cannot be used; the node keeps the certificate from before."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ImportedPart:
+    """The response to one part of an export."""
+
+    bytes: int
+    """The bytes that this part stores."""
+    parts_done: int
+    """The parts of this export that the tenant has. The next one to send has this number plus 1."""
+    room: int | None = None
+    """The bytes that the tenant could still store before this part; null without a limit."""
+    skipped: list[str]
+    """The records of this part that this cluster cannot use, each as `collection/key: reason`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1394,6 +1518,17 @@ class KeyLimitOverrides(TypedDict, total=False):
     """Requests per calendar day in the tenant's time zone"""
     per_minute: int | None
     """Requests per minute"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class KeyRotation:
+    """A rotation of keys."""
+
+    completed_at: str | None = None
+    started_at: str
+    status: KeyRotationStatus
+    tenant: str | None = None
+    """`null` for the rotation that wraps all keys again."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1792,6 +1927,13 @@ class NewDocument(TypedDict):
     """The parts of its file that the caller left out; its result repeats them"""
 
 
+class NewErasure(TypedDict, total=False):
+    documents: Sequence[str] | None
+    """Ids of documents, also of deleted ones"""
+    user: str | None
+    """The name of a user. Needs `keys:write`"""
+
+
 class NewFeedback(TypedDict):
     comment: NotRequired[str | None]
     rating: Literal["up", "down"]
@@ -1869,6 +2011,22 @@ class NodeChange:
     id: str
     state: PlannedNodeState
     """`active`, `draining`, `drained` or `removing`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeEncryption:
+    """The files of one node. All but `node` is `null` if the node does not answer or has an earlier
+    release.
+    """
+
+    erased_until: str | None = None
+    """No file of the node has anything that left the state of the cluster before this time."""
+    failure: str | None = None
+    """Why its last attempt to erase or encrypt has failed. It tries again every second."""
+    node: str
+    root_key: str | None = None
+    unencrypted_bytes: int | None = None
+    """The size of all its stores until the last of them is encrypted; then 0."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2169,6 +2327,11 @@ class PublishedKey(Key):
     """The `per_minute` of the key; `null` if it has none."""
 
 
+class PutAuditRetention(TypedDict, total=False):
+    retention_days: int | None
+    """Older records are dropped; all are kept if absent"""
+
+
 class PutDataset(TypedDict, total=False):
     description: str | None
     expires_at: datetime | str | None
@@ -2183,6 +2346,13 @@ class PutDocumentAccess(TypedDict):
     """They replace all earlier grants"""
     restricted: bool
     """The document exists only for users with a grant, admins and API keys"""
+
+
+class PutDocumentCollection(TypedDict, total=False):
+    legal_hold: bool | None
+    """No document of the collection can be deleted"""
+    retention_days: int | None
+    """Days from the newest version of a document to its deletion; `null` keeps documents"""
 
 
 class PutDocumentGrant(TypedDict):
@@ -2645,6 +2815,11 @@ class Role:
 class RotateKey(TypedDict, total=False):
     overlap_s: int | None
     """Seconds for which the old key still works"""
+
+
+class RotateKeys(TypedDict, total=False):
+    tenant: str | None
+    """Without it, all keys are wrapped again"""
 
 
 class RotateWebhook(TypedDict, total=False):
@@ -3132,6 +3307,16 @@ class TenantsConfigQuery(TypedDict, total=False):
     """A version in the history instead of the current one"""
 
 
+class TenantsExportQuery(TypedDict, total=False):
+    user: str | None
+    """Only the data of this user; every user may name itself"""
+
+
+class TenantsImportQuery(TypedDict, total=False):
+    dry_run: bool | None
+    """Checks the part and stores nothing"""
+
+
 class TenantsListQuery(TypedDict, total=False):
     consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
@@ -3435,6 +3620,17 @@ class Dataset(Versioned):
     name: str
     status: str
     """`draft`, `approved` or `rejected`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class DocumentCollection(Versioned):
+    """The rules of a collection of documents."""
+
+    legal_hold: bool
+    """No document of the collection can be deleted or erased, and retention waits."""
+    name: str
+    retention_days: int | None = None
+    """A document is deleted so many days after its newest version; `null` keeps it."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -17,9 +17,12 @@ import type {
   AuditClusterListQuery,
   AuditListQuery,
   AuditRecord,
+  AuditRetention,
   Backup,
   BatchResults,
   Begun,
+  CertificateRotation,
+  CertificateRotationBegun,
   ChangePassword,
   CheckLimits,
   Checked,
@@ -51,6 +54,7 @@ import type {
   DeletedWebhook,
   DocumentAccess,
   DocumentBatch,
+  DocumentCollection,
   DocumentDiff,
   DocumentResult,
   DocumentVersion,
@@ -60,6 +64,8 @@ import type {
   DocumentsListQuery,
   DocumentsSearchOneQuery,
   DocumentsSearchQuery,
+  Encryption,
+  Erasure,
   Event,
   ExplainLimits,
   Explained,
@@ -77,6 +83,7 @@ import type {
   FlagsEvaluateQuery,
   Health,
   IdentityProvider,
+  ImportedPart,
   IndexStatus,
   Initialised,
   Job,
@@ -87,6 +94,7 @@ import type {
   JoinToken,
   Key,
   KeyDeleted,
+  KeyRotation,
   KeyUsage,
   KeysCreateNamedQuery,
   Limit,
@@ -103,6 +111,7 @@ import type {
   ModelVersion,
   ModelsCreateVersionQuery,
   Move,
+  NewErasure,
   NewFeedback,
   NewKey,
   NewOperatorKey,
@@ -117,8 +126,10 @@ import type {
   PlacementPlan,
   Plan,
   PublishedKey,
+  PutAuditRetention,
   PutDataset,
   PutDocumentAccess,
+  PutDocumentCollection,
   PutDocumentText,
   PutFlag,
   PutPlan,
@@ -147,6 +158,7 @@ import type {
   ReviewSummary,
   Role,
   RotateKey,
+  RotateKeys,
   RotateWebhook,
   ScanAnswer,
   ScanDocuments,
@@ -174,6 +186,8 @@ import type {
   TenantConfig,
   TenantDeleted,
   TenantsConfigQuery,
+  TenantsExportQuery,
+  TenantsImportQuery,
   TenantsListQuery,
   TokenKeys,
   Transfer,
@@ -265,6 +279,16 @@ export class AuditApi extends Resource {
   export(options?: CallOptions): AsyncGenerator<string> {
     return this.client.lines({ method: 'GET', path: '/v1/audit/export', options });
   }
+
+  /** The retention of the tenant's audit records. */
+  retention(options?: CallOptions): Promise<AuditRetention> {
+    return this.client.json({ method: 'GET', path: '/v1/audit/retention', options });
+  }
+
+  /** Set the retention of the tenant's audit records; older ones are dropped at once. */
+  putRetention(body: PutAuditRetention = {}, options?: CallOptions): Promise<AuditRetention> {
+    return this.client.json({ method: 'PUT', path: '/v1/audit/retention', body, options });
+  }
 }
 
 export class ClusterApi extends Resource {
@@ -291,6 +315,16 @@ export class ClusterApi extends Resource {
   /** Let a restored cluster send webhooks and callbacks and run schedules and watches. */
   resume(options?: CallOptions): Promise<Resumed> {
     return this.client.json({ method: 'POST', path: '/admin/v1/cluster/resume', options });
+  }
+
+  /** The root key, the files that are not encrypted yet, and the rotations. */
+  encryptionGet(options?: CallOptions): Promise<Encryption> {
+    return this.client.json({ method: 'GET', path: '/admin/v1/encryption', options });
+  }
+
+  /** Encrypt the data of a tenant with a new key, or wrap all keys again. */
+  encryptionRotate(body: RotateKeys = {}, options?: CallOptions): Promise<KeyRotation> {
+    return this.client.json({ method: 'POST', path: '/admin/v1/encryption/rotate', body, options });
   }
 
   /** Events in the life of the cluster. */
@@ -398,6 +432,37 @@ export class ClusterApi extends Resource {
   /** Public keys that verify the signatures of an audit export. */
   trust(options?: CallOptions): Promise<Trust> {
     return this.client.json({ method: 'GET', path: '/admin/v1/trust', options });
+  }
+
+  /** Give every node a new key and the cluster a new certificate authority. */
+  rotateCertificates(options?: CallOptions): Promise<CertificateRotationBegun> {
+    return this.client.json({ method: 'POST', path: '/admin/v1/trust/rotate', options });
+  }
+
+  /** The newest rotation of the certificates. */
+  getCertificateRotation(options?: CallOptions): Promise<CertificateRotation> {
+    return this.client.json({ method: 'GET', path: '/admin/v1/trust/rotation', options });
+  }
+}
+
+export class CollectionsApi extends Resource {
+  /** The collections that have rules, by name. */
+  list(query: ListQuery = {}, options?: CallOptions): List<DocumentCollection> {
+    return new List(this.client, { method: 'GET', path: '/v1/collections', query, options });
+  }
+
+  /** The retention and the legal hold of a collection. */
+  get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<DocumentCollection> {
+    return this.client.json({ method: 'GET', path: path`/v1/collections/${name}`, query, options });
+  }
+
+  /** Set the retention or the legal hold of a collection; an absent field keeps its value. */
+  put(
+    name: string,
+    body: PutDocumentCollection = {},
+    options?: CallOptions,
+  ): Promise<DocumentCollection> {
+    return this.client.json({ method: 'PUT', path: path`/v1/collections/${name}`, body, options });
   }
 }
 
@@ -563,6 +628,23 @@ export class DocumentsApi extends Resource {
       query,
       options,
     });
+  }
+}
+
+export class ErasuresApi extends Resource {
+  /** The erasures of the tenant, by time and without their certificates. */
+  list(query: ListQuery = {}, options?: CallOptions): List<Erasure> {
+    return new List(this.client, { method: 'GET', path: '/v1/erasures', query, options });
+  }
+
+  /** Erase documents, or a user with the documents that the user owns. */
+  create(body: NewErasure = {}, options?: CallOptions): Promise<Erasure> {
+    return this.client.json({ method: 'POST', path: '/v1/erasures', body, options });
+  }
+
+  /** One erasure, with its certificate when it is completed. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Erasure> {
+    return this.client.json({ method: 'GET', path: path`/v1/erasures/${id}`, query, options });
   }
 }
 
@@ -1242,6 +1324,20 @@ export class SourcesApi extends Resource {
 }
 
 export class TenantsApi extends Resource {
+  /** Export the data of the tenant or of one user. */
+  export(query: TenantsExportQuery = {}, options?: CallOptions): Promise<Bytes> {
+    return this.client.bytes({ method: 'GET', path: '/v1/export', query, options });
+  }
+
+  /**
+   * Export the data of the tenant or of one user.
+   *
+   * Writes the response to a file, whole or not at all.
+   */
+  exportToFile(file: string, query: TenantsExportQuery = {}, options?: CallOptions): Promise<void> {
+    return save(this.client, file, { method: 'GET', path: '/v1/export', query, options });
+  }
+
   /** Tenants, by default in the order they were made. */
   list(query: TenantsListQuery = {}, options?: CallOptions): List<ListedTenant> {
     return new List(this.client, { method: 'GET', path: '/v1/tenants', query, options });
@@ -1355,6 +1451,22 @@ export class TenantsApi extends Resource {
     return new List(this.client, {
       method: 'GET',
       path: path`/v1/tenants/${id}/features/${flag}/versions`,
+      query,
+      options,
+    });
+  }
+
+  /** Import one part of an export into an empty tenant; `skep tenant import` sends them all. */
+  import(
+    id: string,
+    body: Blob,
+    query: TenantsImportQuery = {},
+    options?: CallOptions,
+  ): Promise<ImportedPart> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/tenants/${id}/import`,
+      body, media: 'application/x-tar',
       query,
       options,
     });
@@ -1590,9 +1702,11 @@ export class Skep extends Client {
   readonly answers = new AnswersApi(this);
   readonly audit = new AuditApi(this);
   readonly cluster = new ClusterApi(this);
+  readonly collections = new CollectionsApi(this);
   readonly conversations = new ConversationsApi(this);
   readonly datasets = new DatasetsApi(this);
   readonly documents = new DocumentsApi(this);
+  readonly erasures = new ErasuresApi(this);
   readonly extract = new ExtractApi(this);
   readonly facades = new FacadesApi(this);
   readonly feedback = new FeedbackApi(this);

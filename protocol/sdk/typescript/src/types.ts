@@ -227,6 +227,12 @@ export interface AuditRecord {
   user_agent?: string | null;
 }
 
+/** The retention of a tenant's audit records. */
+export interface AuditRetention {
+  /** Older records are dropped; null keeps all. */
+  retention_days?: number | null;
+}
+
 /** A backup. */
 export interface Backup {
   blobs?: number | null;
@@ -330,6 +336,27 @@ export interface Canary {
   per_mille: number;
   version: number;
 }
+
+/** The newest rotation of the nodes' keys and of their certificate authority. */
+export interface CertificateRotation {
+  completed_at?: string | null;
+  started_at?: string | null;
+  /** `none` if the cluster has its first authority, else `running` or `completed`. */
+  status: CertificateRotationStatus;
+  step?: CertificateRotationStep | null;
+  /** The nodes that have not taken this step yet. */
+  waiting_for: string[];
+}
+
+/** Response of `POST /admin/v1/trust/rotate`. */
+export interface CertificateRotationBegun {
+  /** Always `running`. */
+  status: CertificateRotationStatus;
+}
+
+export type CertificateRotationStatus = 'none' | 'running' | 'completed';
+
+export type CertificateRotationStep = 'prepare' | 'accept' | 'switch' | 'retire';
 
 export interface ChangePassword {
   current_password: string;
@@ -731,6 +758,15 @@ export interface DocumentBatch {
   documents: BatchDocument[];
 }
 
+/** The rules of a collection of documents. */
+export interface DocumentCollection extends Versioned {
+  /** No document of the collection can be deleted or erased, and retention waits. */
+  legal_hold: boolean;
+  name: string;
+  /** A document is deleted so many days after its newest version; `null` keeps it. */
+  retention_days?: number | null;
+}
+
 /** The redline that turns one version into another. */
 export interface DocumentDiff {
   changes: Replacement[];
@@ -897,6 +933,22 @@ export interface DocumentsSearchQuery {
   cursor?: string | null | undefined;
 }
 
+/** Response of `GET /admin/v1/encryption`. */
+export interface Encryption {
+  nodes: NodeEncryption[];
+  /**
+   * The root key of the node that answers: `file`, `vault`, `aws-kms`, or `cluster` if none is set.
+   */
+  root_key: string;
+  /** The latest rotation of each tenant and of the cluster, for 30 days after its end. */
+  rotations: KeyRotation[];
+  /**
+   * The sum over the nodes. It is 0 only if every node says so, and `null` if the rest say so and
+   * one is silent.
+   */
+  unencrypted_bytes?: number | null;
+}
+
 export type EntityType =
   | 'PERSON'
   | 'EMAIL_ADDRESS'
@@ -906,6 +958,61 @@ export type EntityType =
   | 'IBAN'
   | 'IP_ADDRESS'
   | 'SECRET';
+
+/** The erasure of documents, of a user, or of both. */
+export interface Erasure {
+  certificate?: ErasureCertificate | null;
+  created_at: string;
+  /** The named documents, and those of the user when they are deleted. */
+  documents: string[];
+  id: string;
+  /** `running` or `completed`. */
+  status: string;
+  user?: string | null;
+  /** The nodes that have not reported yet, or `legal_hold`. */
+  waiting_for: string[];
+}
+
+/**
+ * The statement of all nodes that they have erased something. Their signatures cover every field.
+ */
+export interface ErasureCertificate {
+  /**
+   * The backups that began before `deleted_at` and may still have the data; at most the newest
+   * 1,000.
+   */
+  backups: string[];
+  cluster_id: string;
+  /** When the last copy had left the replicated state. */
+  deleted_at: string;
+  documents: string[];
+  erasure_id: string;
+  /** Erased documents of the user that did not fit into `documents`. */
+  more_documents: number;
+  nodes: ErasureReport[];
+  /** The data that an erasure keeps. */
+  remains: string[];
+  requested_at: string;
+  /** SHA-256 of the fields above and of the names of the nodes. */
+  subject: string;
+  tenant_id: string;
+  /** Always `erasure_certificate`. */
+  type: string;
+  user?: string | null;
+}
+
+/** The part of a certificate that one node has written. */
+export interface ErasureReport {
+  erased_at: string;
+  key_id: string;
+  node: string;
+  /** 64 hex digits. */
+  public_key: string;
+  /** Ed25519, 128 hex digits. */
+  sig: string;
+  /** The parts of its data directory that the node has gone through. */
+  stores: string[];
+}
 
 /** Data of a job event. */
 export interface Event extends Job {
@@ -1141,6 +1248,18 @@ export interface IdentityProvider extends Versioned {
   start_url: string;
 }
 
+/** The response to one part of an export. */
+export interface ImportedPart {
+  /** The bytes that this part stores. */
+  bytes: number;
+  /** The parts of this export that the tenant has. The next one to send has this number plus 1. */
+  parts_done: number;
+  /** The bytes that the tenant could still store before this part; null without a limit. */
+  room?: number | null;
+  /** The records of this part that this cluster cannot use, each as `collection/key: reason`. */
+  skipped: string[];
+}
+
 /** One index of a tenant. */
 export interface IndexStatus {
   /** Documents that are in the index. */
@@ -1335,6 +1454,18 @@ export interface KeyLimitOverrides {
   /** Requests per minute */
   per_minute?: number | null;
 }
+
+/** A rotation of keys. */
+export interface KeyRotation {
+  completed_at?: string | null;
+  started_at: string;
+  status: KeyRotationStatus;
+  /** `null` for the rotation that wraps all keys again. */
+  tenant?: string | null;
+}
+
+/** A rotation is completed when every node and the backup location have the new keys. */
+export type KeyRotationStatus = 'running' | 'completed';
 
 /** Usage in the format of the published client. */
 export interface KeyUsage {
@@ -1703,6 +1834,13 @@ export interface NewDocument {
   unread?: UnreadPart[];
 }
 
+export interface NewErasure {
+  /** Ids of documents, also of deleted ones */
+  documents?: string[];
+  /** The name of a user. Needs `keys:write` */
+  user?: string;
+}
+
 export interface NewFeedback {
   comment?: string;
   rating: 'up' | 'down';
@@ -1792,6 +1930,21 @@ export interface NodeChange {
   id: string;
   /** `active`, `draining`, `drained` or `removing`. */
   state: PlannedNodeState;
+}
+
+/**
+ * The files of one node. All but `node` is `null` if the node does not answer or has an earlier
+ * release.
+ */
+export interface NodeEncryption {
+  /** No file of the node has anything that left the state of the cluster before this time. */
+  erased_until?: string | null;
+  /** Why its last attempt to erase or encrypt has failed. It tries again every second. */
+  failure?: string | null;
+  node: string;
+  root_key?: string | null;
+  /** The size of all its stores until the last of them is encrypted; then 0. */
+  unencrypted_bytes?: number | null;
 }
 
 export type NodeState = 'up' | 'draining' | 'drained' | 'removing' | 'down' | 'lost';
@@ -2044,6 +2197,11 @@ export interface PublishedKey extends Key {
   rate_limit_per_minute?: number | null;
 }
 
+export interface PutAuditRetention {
+  /** Older records are dropped; all are kept if absent */
+  retention_days?: number;
+}
+
 export interface PutDataset {
   description?: string;
   /** When the entry is deleted */
@@ -2058,6 +2216,13 @@ export interface PutDocumentAccess {
   grants: PutDocumentGrant[];
   /** The document exists only for users with a grant, admins and API keys */
   restricted: boolean;
+}
+
+export interface PutDocumentCollection {
+  /** No document of the collection can be deleted */
+  legal_hold?: boolean;
+  /** Days from the newest version of a document to its deletion; `null` keeps documents */
+  retention_days?: number | null;
 }
 
 export interface PutDocumentGrant {
@@ -2502,6 +2667,11 @@ export interface Role {
 export interface RotateKey {
   /** Seconds for which the old key still works */
   overlap_s?: number;
+}
+
+export interface RotateKeys {
+  /** Without it, all keys are wrapped again */
+  tenant?: string;
 }
 
 export interface RotateWebhook {
@@ -2991,6 +3161,16 @@ export interface TenantsConfigQuery {
   consistency?: 'linearizable' | 'stale' | null | undefined;
   /** A version in the history instead of the current one */
   version?: number | null | undefined;
+}
+
+export interface TenantsExportQuery {
+  /** Only the data of this user; every user may name itself */
+  user?: string | null | undefined;
+}
+
+export interface TenantsImportQuery {
+  /** Checks the part and stores nothing */
+  dry_run?: boolean | null | undefined;
 }
 
 export interface TenantsListQuery {
