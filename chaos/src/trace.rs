@@ -1,4 +1,4 @@
-//! Parses the output of `strace -f -ttt -T -y`, to check that a log record was synced before its write was
+//! Parses the output of `strace -f -ttt -T -y -x`, to check that a log record was synced before its write was
 //! acknowledged.
 
 use std::collections::BTreeMap;
@@ -23,6 +23,12 @@ struct Unfinished {
 }
 
 impl Call {
+    /// The bytes that strace has printed in hexadecimal.
+    pub(crate) fn binary_data(&self) -> Vec<u8> {
+        let digits = self.arguments.split("\\x").skip(1).filter_map(|part| part.get(..2));
+        digits.filter_map(|digits| u8::from_str_radix(digits, 16).ok()).collect()
+    }
+
     /// The file descriptor with its path, such as `12</data/wal/0000000000000001.seg>`.
     fn file(&self) -> &str {
         self.arguments.split_once('>').map_or(self.arguments.as_str(), |(file, _)| file)

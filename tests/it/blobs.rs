@@ -72,9 +72,9 @@ async fn unreferenced_blobs_are_deleted_from_every_disk() {
         let stored =
             call(cluster, 1, &home.key, "POST", "/v1/documents", document.as_ref()).await?;
         let document = format!("/v1/documents/{}", text(&stored.ok(201)?, "id")?);
-        let copies =
+        let mut copies =
             (0..cluster.len()).map(|i| holds(&cluster.data(i).join("blobs"), vain.as_bytes()));
-        ensure!(copies.collect::<Result<Vec<_>>>()?.contains(&true), "it was never stored");
+        ensure!(copies.any(|is_there| is_there), "it was never stored");
         call(cluster, 1, &home.key, "DELETE", &document, None).await?.ok(200)?;
         // The documents of the only task, and their results.
         keep(cluster, 2).await?;
@@ -186,7 +186,7 @@ impl Play {
     }
 
     async fn goes_on(self, cluster: &Cluster, content: &[u8]) -> Result<()> {
-        ensure!(!holds(&self.away, content)?, "it was stored there before");
+        ensure!(!holds(&self.away, content), "it was stored there before");
         self.admin.remove_node(&self.old).await?;
         let stays = until("a node that cannot bring blobs", DONE_WITHIN, async || {
             let seen = match self.admin.cluster().await {
@@ -201,7 +201,7 @@ impl Play {
         ensure!(stays.await?, "{} went, and nobody has its blobs instead", self.old);
         std::fs::rename(&self.away, &self.blobs)?;
         wait("the removal", &self.admin, |view| view.nodes.len() == 3 && whole(view, 3)).await?;
-        ensure!(holds(&self.blobs, content)?, "{} went too early", self.old);
+        ensure!(holds(&self.blobs, content), "{} went too early", self.old);
         cluster.clients()?.usage().await.map(drop).context("the cluster without it")
     }
 }
@@ -210,13 +210,7 @@ fn shard<'a>(view: &'a ClusterView, id: &str) -> Result<&'a ShardView> {
     view.shards.iter().find(|shard| shard.id == id).with_context(|| format!("no shard {id}"))
 }
 
-/// Whether a file in the directory contains these bytes.
-fn holds(dir: &Path, content: &[u8]) -> Result<bool> {
-    for entry in std::fs::read_dir(dir)? {
-        let bytes = std::fs::read(entry?.path())?;
-        if bytes.windows(content.len()).any(|window| window == content) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+/// Whether a blob in the directory contains these bytes.
+fn holds(dir: &Path, content: &[u8]) -> bool {
+    !tests::disk::blobs_with(dir, content).is_empty()
 }

@@ -11,7 +11,9 @@ use tests::host::steal_time;
 use tests::raw::Request;
 use tests::{Cluster, Options, Probe, until};
 
-use crate::stage::{Account, account, call, on_shared_nodes, on_three_nodes, operator, same, text};
+use crate::stage::{
+    Account, account, call, eventually, on_shared_nodes, on_three_nodes, operator, same, text,
+};
 
 const WITHIN: Duration = Duration::from_secs(30);
 /// Number of documents in each scan.
@@ -358,23 +360,13 @@ async fn a_lost_node_delays_no_request() {
 async fn a_restart_keeps_the_results_on_intact_disks_only() {
     on_three_nodes(Options::default(), async |cluster| {
         let home = &account(cluster, "disks", json!({})).await?;
-        // Each text has its own number, and its verdict quotes that number.
         let texts: Vec<String> =
             (0..3 * DOCUMENTS).map(|i| format!("My number is 123-45-{}.", 6000 + i)).collect();
-        let results = scan(cluster, 0, home, &texts).await?;
-        let quoted = results.as_array().into_iter().flatten();
-        let quoted: BTreeSet<String> = quoted
-            .filter_map(|result| result["spans"][0]["text"].as_str())
-            .map(str::to_owned)
-            .collect();
-        same("verdicts that quote", quoted.len(), texts.len())?;
-        until("results do not come to the disks", WITHIN, async || {
-            let missing = missing_on_disk(cluster, &quoted);
-            Ok(if missing.is_empty() {
-                Probe::Done(())
-            } else {
-                Probe::NotYet(format!("{missing:?}"))
-            })
+        scan(cluster, 0, home, &texts).await?;
+        eventually("the results on the disks", WITHIN, async || {
+            let stored: usize = (0..3).map(|i| on_disk(&cluster.data(i))).sum();
+            ensure!(stored >= texts.len(), "{stored} results");
+            Ok(())
         })
         .await?;
         cluster.kill_all().await?;
@@ -384,8 +376,7 @@ async fn a_restart_keeps_the_results_on_intact_disks_only() {
             let bytes = std::fs::read(&file)?;
             std::fs::write(&file, bytes.iter().map(|byte| !byte).collect::<Vec<_>>())?;
         }
-        let own = quoted.iter().filter(|text| on_disk(&cluster.data(0), text)).count();
-        same("what the damaged disk has", own, 0)?;
+        same("what the damaged disk has", on_disk(&cluster.data(0)), 0)?;
         cluster.restart_all().await?;
         let found = until("nothing is answered", WITHIN, async || {
             let found = scan(cluster, 1, home, &texts).await.map(|found| hits(&found));
@@ -413,13 +404,9 @@ async fn a_restart_keeps_the_results_on_intact_disks_only() {
     .await;
 }
 
-/// The quoted numbers that are on no disk.
-fn missing_on_disk(cluster: &Cluster, quoted: &BTreeSet<String>) -> BTreeSet<String> {
-    let missing = |text: &&String| (0..3).all(|i| !on_disk(&cluster.data(i), text));
-    quoted.iter().filter(missing).cloned().collect()
-}
-
-fn on_disk(data: &Path, text: &str) -> bool {
-    let Ok(bytes) = std::fs::read(data.join("cache/1/db")) else { return false };
-    bytes.windows(text.len()).any(|window| window == text.as_bytes())
+/// The number of results in the cache of a node. sled may write one several times; its salt stays the same.
+fn on_disk(data: &Path) -> usize {
+    let bytes = std::fs::read(data.join("cache/1/db")).unwrap_or_default();
+    let values = memchr::memmem::find_iter(&bytes, tests::disk::VALUE_MARK);
+    values.filter_map(|at| bytes.get(at..at + 24)).collect::<BTreeSet<_>>().len()
 }

@@ -1,7 +1,5 @@
 //! Tests the feedback on answers.
 
-use std::path::Path;
-
 use anyhow::Result;
 use client::feedback::Rating;
 use client::search::Question;
@@ -10,7 +8,7 @@ use protocol::id::AnswerId;
 use serde_json::json;
 use tests::{Cluster, Options};
 
-use crate::backup::back_up;
+use crate::backup::{back_up, restored};
 use crate::cli::Shell;
 use crate::documents::kill_owner;
 use crate::stage::{account, call, on_shared_nodes, on_three_nodes, operator, same};
@@ -106,19 +104,9 @@ async fn feedback_is_deleted_with_its_tenant() -> Result<()> {
     }
     operator(&cluster, 0, "DELETE", &format!("/v1/tenants/{}", leaving.id), None).await?.ok(200)?;
     back_up(&cluster, 0).await?;
-    let kept = [holds(to.path(), comments[0])?, holds(to.path(), comments[1])?];
-    same("comments in the backup", kept, [false, true])
-}
-
-/// Whether a file below a folder has a text.
-fn holds(path: &Path, text: &str) -> Result<bool> {
-    if path.is_file() {
-        return Ok(String::from_utf8_lossy(&std::fs::read(path)?).contains(text));
-    }
-    for entry in path.read_dir()? {
-        if holds(&entry?.path(), text)? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    let data = tempfile::tempdir()?;
+    restored(to.path(), None, data.path()).await?;
+    let files = tests::disk::readable(data.path());
+    let holds = |text| files.iter().any(|(_, it)| String::from_utf8_lossy(it).contains(text));
+    same("comments in the backup", comments.map(holds), [false, true])
 }

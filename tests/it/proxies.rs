@@ -1,9 +1,7 @@
 //! Clients behind proxies with default settings: nginx, which uses HTTP/1.0 to the node, and Varnish, which caches
 //! every response that it may. Also clients that keep their connections open.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{Seek as _, SeekFrom, Write as _};
-use std::path::Path;
+use std::fs::{self, File};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -15,6 +13,7 @@ use hyper::body::Frame;
 use hyper::client::conn::http1::handshake;
 use hyper_util::rt::TokioIo;
 use serde_json::json;
+use tests::damage::flip_bit_in_blobs;
 use tests::events::Events;
 use tests::raw::{Request, Response};
 use tests::{Cluster, Options, Probe, free_ports, until};
@@ -250,27 +249,9 @@ async fn results_come_through_a_proxy_whole_or_as_an_error() {
         // Damages the result of the last task on every node, so that the response starts with good results.
         let last = format!("\"doc_id\":\"doc-{}\"", DOCUMENTS - 1);
         for i in 0..cluster.len() {
-            damage(&cluster.data(i).join("blobs"), last.as_bytes())?;
+            ensure!(flip_bit_in_blobs(&cluster.data(i), &last)? > 0, "no blob has {last}");
         }
         results(NDJSON).await?.problem(410, "content_lost").map(drop)
     })
     .await;
-}
-
-/// Changes one byte of every occurrence of a text in the files of a directory.
-fn damage(directory: &Path, text: &[u8]) -> Result<()> {
-    let mut changed = 0;
-    for entry in fs::read_dir(directory)? {
-        let path = entry?.path();
-        let bytes = fs::read(&path)?;
-        let places = bytes.windows(text.len()).enumerate().filter(|(_, window)| *window == text);
-        let mut file = OpenOptions::new().write(true).open(&path)?;
-        for (at, _) in places {
-            file.seek(SeekFrom::Start(at as u64))?;
-            file.write_all(b"#")?;
-            changed += 1;
-        }
-    }
-    ensure!(changed > 0, "no file has {}", String::from_utf8_lossy(text));
-    Ok(())
 }

@@ -1,5 +1,6 @@
-//! Damages files of a stopped node.
+//! Damages files of a node.
 
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -13,6 +14,18 @@ pub fn segments(data: &Path) -> Result<Vec<PathBuf>> {
     found.retain(|path| path.extension().is_some_and(|extension| extension == "seg"));
     found.sort();
     Ok(found)
+}
+
+/// Flips one bit in each intact blob that has a text, and returns their number. The node may be running.
+pub fn flip_bit_in_blobs(data: &Path, text: &str) -> Result<usize> {
+    let found = crate::disk::blobs_with(&data.join("blobs"), text.as_bytes());
+    for (path, at) in &found {
+        let pack = std::fs::File::options().read(true).write(true).open(path)?;
+        let mut byte = [0];
+        pack.read_exact_at(&mut byte, *at)?;
+        pack.write_all_at(&[byte[0] ^ 1], *at)?;
+    }
+    Ok(found.len())
 }
 
 /// Flips one bit in the middle of the oldest segment. Returns the file and its content before the change.

@@ -10,7 +10,8 @@ use actors::root_key::RootKeys;
 use encryption::Keyring;
 use encryption::file::{EncryptedFile, key_of};
 
-const VALUE_MARK: &[u8] = b"\xF5sk\x01";
+/// The beginning of every encrypted value. The id of its key and its salt follow.
+pub const VALUE_MARK: &[u8] = b"\xF5sk\x01";
 const LOG_HEAD_BYTES: usize = 40;
 const BLOB_HEAD_BYTES: usize = 60;
 const PAGE_BYTES: usize = 4096;
@@ -78,6 +79,20 @@ impl StoredBlob {
     }
 }
 
+/// The blobs in a folder of packs that have a text: each with its pack and the offset of its last byte.
+pub fn blobs_with(folder: &Path, text: &[u8]) -> Vec<(PathBuf, u64)> {
+    let keys = keys(folder.parent().unwrap_or(folder));
+    let mut found = Vec::new();
+    for (path, pack) in files(folder) {
+        let has_text = |blob: &StoredBlob| {
+            blob.decrypt(&keys, &pack).is_some_and(|it| memchr::memmem::find(&it, text).is_some())
+        };
+        let ends = blobs(&pack).filter(has_text).map(|blob| blob.content.end as u64 - 1);
+        found.extend(ends.map(|at| (path.clone(), at)));
+    }
+    found
+}
+
 /// The encrypted blobs of a pack.
 pub fn blobs(pack: &[u8]) -> impl Iterator<Item = StoredBlob> {
     memchr::memmem::find_iter(pack, VALUE_MARK).filter_map(|at| {
@@ -88,7 +103,8 @@ pub fn blobs(pack: &[u8]) -> impl Iterator<Item = StoredBlob> {
     })
 }
 
-fn entries(keys: &Keyring, segment: &[u8]) -> Vec<u8> {
+/// The decrypted entries in a part of the log.
+pub fn entries(keys: &Keyring, segment: &[u8]) -> Vec<u8> {
     let entry = |at: usize| {
         let head = &segment[at.checked_sub(LOG_HEAD_BYTES)?..at];
         let length = u32::from_le_bytes(*head.first_chunk()?) as usize;

@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn another_format_says_so_whatever_else_is_in_it() {
-        for got in [FORMAT - 1, FORMAT + 1] {
+        for got in [PLAIN_FORMAT - 1, FORMAT + 1] {
             let text = format!("{{\"format\":{got},\"something\":\"else\"}}");
             let sum = Digest::of(text.as_bytes());
             let sealed = format!("{{\"sha256\":\"{sum}\",\"manifest\":{text}}}\n");

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use client::keys::NewKey;
 use rustix::process::{Pid, Signal, kill_process};
+use tests::disk;
 
 use super::Run;
 use crate::live::Live;
@@ -62,10 +63,15 @@ async fn play(live: &Live, nodes: usize, summary: &mut String) -> Result<()> {
     }
     let acks = write(live, nodes).await?;
     let mut calls = Vec::new();
-    for trace in traces {
+    for (i, trace) in traces.into_iter().enumerate() {
         let path = trace.detach().await?;
         let text = fs::read(&path).with_context(|| path.display().to_string())?;
-        calls.push(trace::read(&String::from_utf8_lossy(&text)));
+        let keys = disk::keys(&live.cluster.data(i));
+        let mut of_node = trace::read(&String::from_utf8_lossy(&text));
+        for call in of_node.iter_mut().filter(|call| call.name == "pwrite64") {
+            call.arguments += &String::from_utf8_lossy(&disk::entries(&keys, &call.binary_data()));
+        }
+        calls.push(of_node);
     }
     let quorum = nodes / 2 + 1;
     let mut margin = u64::MAX;
@@ -118,7 +124,7 @@ impl Trace {
     async fn attach(pid: u32, path: PathBuf) -> Result<Trace> {
         let messages = path.with_extension("messages");
         let child = Command::new("strace")
-            .args(["-f", "-ttt", "-T", "-y", "-s", SHOWN_BYTES, "-e", CALLS])
+            .args(["-f", "-ttt", "-T", "-y", "-x", "-s", SHOWN_BYTES, "-e", CALLS])
             .arg("-o")
             .arg(&path)
             .args(["-p", &pid.to_string()])

@@ -116,7 +116,10 @@ impl Game<'_> {
     /// Creates one small thing of each kind, for the routes that name one.
     async fn fixtures(&self, routes: &[Route<'_>]) -> Result<Ids> {
         let mut ids = Ids::from([("site", format!("http://{}", self.site.address))]);
-        ids.extend(["users", "roles", "datasets", "sources", "collections"].map(|kind| (kind, "web".to_owned())));
+        ids.extend(
+            ["users", "roles", "datasets", "sources", "collections"]
+                .map(|kind| (kind, "web".to_owned())),
+        );
         let create = async |name: &str, ids: &Ids| {
             let route = routes.iter().find(|route| route.name() == name).context("no route")?;
             let response =

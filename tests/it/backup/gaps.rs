@@ -9,6 +9,7 @@ use client::new_idempotency_key;
 use protocol::TenantId;
 use serde_json::json;
 use tests::Cluster;
+use tests::damage::flip_bit_in_blobs;
 
 use super::skep::{against, check, restore_with};
 use super::{WITHIN, back_up, folder, options, revived, send};
@@ -59,13 +60,16 @@ async fn a_backup_that_loses_a_blob_after_pruning_fails_and_the_next_one_heals()
     restart_with(&mut cluster, "backup-check=stop").await?;
     let id = begin_and_freeze(&mut cluster).await?;
     // It keeps its length.
-    fs::write(copy_of_text(&cluster, to.path())?, TEXT.to_uppercase())?;
+    let copy = copy_of_text(&cluster, to.path())?;
+    let damaged = fs::read(&copy)?.into_iter().rev().collect::<Vec<_>>();
+    fs::write(&copy, &damaged)?;
     cluster.launcher().thaw(0);
     let reason = has_state(&cluster, &id, "failed").await?.reason.unwrap_or_default();
     ensure!(reason.contains("after pruning") && reason.contains("another blob"), "{reason}");
 
     back_up(&cluster, 0).await?;
-    same("the copy", fs::read_to_string(copy_of_text(&cluster, to.path())?)?.as_str(), TEXT)
+    ensure!(fs::read(&copy)? != damaged, "the copy is still damaged");
+    same("the check", check(to.path(), None).await?.code, Some(0))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -120,25 +124,6 @@ async fn a_backup_without_files_of_models_restores_with_a_flag() -> Result<()> {
     )
 }
 
-/// Changes a byte of a text in all files below a folder, and returns their number.
-fn damage(folder: &Path, part: &[u8]) -> Result<usize> {
-    let mut damaged = 0;
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
-        if path.is_dir() {
-            damaged += damage(&path, part)?;
-            continue;
-        }
-        let mut bytes = fs::read(&path)?;
-        if let Some(at) = bytes.windows(part.len()).position(|window| window == part) {
-            bytes[at] ^= 0x20;
-            fs::write(&path, bytes)?;
-            damaged += 1;
-        }
-    }
-    Ok(damaged)
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_text_that_is_lost_everywhere_is_named_and_the_rest_is_restored() -> Result<()> {
     let to = tempfile::tempdir()?;
@@ -146,7 +131,7 @@ async fn a_text_that_is_lost_everywhere_is_named_and_the_rest_is_restored() -> R
     let lost = store(&old, TEXT).await?;
     let kept = store(&old, "The rent of flat 3 is due weekly.").await?;
     old.stop(0).await?;
-    same("damaged files", damage(&old.data(0).join("blobs"), b"flat 2")?, 1)?;
+    same("damaged blobs", flip_bit_in_blobs(&old.data(0), "flat 2")?, 1)?;
     old.restart(0).await?;
     let named = format!("document {lost} of {}", old.tenant()?.id);
     let ended = against(&old, &["cluster", "backup", "--wait"]).await?;

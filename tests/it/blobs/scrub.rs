@@ -1,10 +1,10 @@
 //! Damaged blobs are healed without a read, and lost ones are named.
 
-use std::os::unix::fs::FileExt as _;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use tests::damage::flip_bit_in_blobs;
 use tests::raw::Request;
 use tests::{Cluster, Options};
 
@@ -23,7 +23,7 @@ async fn a_flipped_byte_on_one_node_is_healed_without_a_read() {
     on_three_nodes(options(), async |cluster| {
         store(cluster).await?;
         flip(cluster, 1)?;
-        eventually("a sound copy", WITHIN, async || same("healed", has_text(cluster, 1)?, true))
+        eventually("a sound copy", WITHIN, async || same("healed", has_text(cluster, 1), true))
             .await?;
         let metrics = Request::get("/metrics").send(&cluster.url(1)).await?.text();
         ensure!(!metrics.contains("\nskep_storage_corruptions_total 0"), "it is not counted");
@@ -85,21 +85,17 @@ async fn store(cluster: &Cluster) -> Result<String> {
     let body = json!({"text": TEXT});
     let made = call(cluster, 0, key, "POST", "/v1/documents", Some(&body)).await?.ok(201)?;
     for i in 0..NODES {
-        eventually("a copy", WITHIN, async || same("copied", has_text(cluster, i)?, true)).await?;
+        eventually("a copy", WITHIN, async || same("copied", has_text(cluster, i), true)).await?;
     }
     text(&made, "id")
 }
 
-fn has_text(cluster: &Cluster, i: usize) -> Result<bool> {
+fn has_text(cluster: &Cluster, i: usize) -> bool {
     holds(&cluster.data(i).join("blobs"), TEXT.as_bytes())
 }
 
 fn flip(cluster: &Cluster, i: usize) -> Result<()> {
-    let pack = cluster.data(i).join("blobs/0000000000.pack");
-    let bytes = std::fs::read(&pack)?;
-    let at = bytes.windows(TEXT.len()).position(|window| window == TEXT.as_bytes());
-    let file = std::fs::File::options().write(true).open(pack)?;
-    Ok(file.write_all_at(b"t", at.context("the text is not in the pack")? as u64)?)
+    same("damaged blobs", flip_bit_in_blobs(&cluster.data(i), TEXT)?, 1)
 }
 
 /// The disk in the report of node 0, which must be ready and name no document.

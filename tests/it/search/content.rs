@@ -2,28 +2,12 @@
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use tests::damage::flip_bit_in_blobs;
 use tests::raw::Request;
 use tests::{Cluster, Options};
 
 use crate::shares::{rows, send, send_as, store};
 use crate::stage::{operator, same, text};
-
-/// Changes the first byte of each occurrence of a word in the files below a directory.
-fn damage(dir: &std::path::Path, word: &str) -> Result<()> {
-    for entry in std::fs::read_dir(dir)? {
-        let path = entry?.path();
-        if path.is_dir() {
-            damage(&path, word)?;
-            continue;
-        }
-        let mut bytes = std::fs::read(&path)?;
-        while let Some(at) = bytes.windows(word.len()).position(|part| part == word.as_bytes()) {
-            bytes[at] ^= 0x20;
-        }
-        std::fs::write(path, bytes)?;
-    }
-    Ok(())
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_document_with_lost_content_fails_alone_with_the_old_index_and_with_a_new_one()
@@ -39,7 +23,7 @@ async fn a_document_with_lost_content_fails_alone_with_the_old_index_and_with_a_
     send(&cluster, "GET /v1/indexes", Value::Null).await?.ok(200)?;
     for keeps_index in [true, false] {
         cluster.stop(0).await?;
-        damage(&cluster.data(0).join("blobs"), "Walnut")?;
+        flip_bit_in_blobs(&cluster.data(0), "Walnut")?;
         if !keeps_index {
             std::fs::remove_dir_all(cluster.data(0).join("index"))?;
         }
