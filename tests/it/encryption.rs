@@ -132,7 +132,7 @@ async fn a_deleted_document_leaves_all_files_in_time_while_others_are_written() 
         eventually("the word in the index", WITHIN, is_indexed).await?;
         send(cluster, key, &format!("DELETE /v1/documents/{id}"), Value::Null).await?;
 
-        let written = std::sync::Mutex::new(Vec::new());
+        let written = tokio::sync::Mutex::new(Vec::new());
         let is_gone = eventually("the erasure", WITHIN, async || {
             same("stores", BTreeSet::from_iter((0..3).flat_map(found)), BTreeSet::new())
         });

@@ -86,6 +86,8 @@ struct Planted {
     id: String,
     /// Requests whose first responses are kept.
     repeatable: Vec<Request>,
+    /// Its kept response goes with the upload.
+    extraction: Request,
     advice: String,
 }
 
@@ -114,11 +116,14 @@ impl Planted {
             ensure!(last.to_string().contains(word), "{last}");
         }
         repeatable.push(create);
+        let file = json!({"file_id": upload.upload_urls[0].file_id});
+        let extraction = keyed(4, "POST /v1/extract", file);
+        extraction.send(&desk.cluster.url(0)).await?.ok(200)?;
         let feedback = format!("POST /v1/answers/{}/feedback", text(&last, "id")?);
         desk.send(&feedback, json!({"rating": "up", "comment": word})).await?.ok(200)?;
         let advice = desk.send("POST /apfa/generate-advice/async", json!({"query": QUESTION}));
         let advice = format!("/apfa{}", text(&advice.await?.ok(200)?, "status_url")?);
-        Ok(Self { id, repeatable, advice })
+        Ok(Self { id, repeatable, extraction, advice })
     }
 
     async fn is_on_no_route(&self, desk: &Desk<'_>) -> Result<()> {
@@ -168,6 +173,8 @@ async fn an_erasure_outlives_its_owner_waits_for_every_node_and_leaves_no_copy()
             same(word, files_with(cluster, word), Vec::new())?;
         }
         planted.is_on_no_route(&Desk::of(cluster, &home)).await?;
+        planted.extraction.send(&cluster.url(0)).await?.problem(410, "gone")?;
+        kept.extraction.send(&cluster.url(0)).await?.ok(200)?;
         only_ids_are_left(cluster, &home).await?;
         for request in &kept.repeatable {
             let repeated = request.send(&cluster.url(0)).await?.text();
@@ -226,6 +233,7 @@ async fn the_copies_of_a_deleted_document_leave_the_routes_at_once_and_the_files
         // Only an erasure deletes the upload.
         let file = text(&desk.get("/v1/uploads").await?.ok(200)?["data"][0], "file_id")?;
         desk.client()?.delete_file(&file).await?;
+        planted.extraction.send(&cluster.url(0)).await?.problem(410, "gone")?;
         eventually("files without the word", WITHIN, async || {
             same("files", files_with(cluster, "marzipan"), Vec::new())
         })

@@ -62,7 +62,7 @@ pub enum Command {
     Backups,
     /// Let a restored cluster send webhooks and callbacks and run schedules and watches
     Resume,
-    /// Show the root key of each node, its unencrypted bytes and its last erasure
+    /// Show the root key of each node, its unencrypted bytes and its last periodic erasing
     Encryption,
     /// Encrypt the data of a tenant with a new key, or wrap all keys with the root key again
     RotateKeys(encryption::Args),

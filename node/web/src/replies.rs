@@ -17,7 +17,7 @@ use protocol::idempotency::RETENTION_MS;
 use protocol::jobs::Blob;
 use protocol::people::UserId;
 use protocol::records::timers::Timer;
-use protocol::records::{Collection, RecordId, RecordKey, Transaction, Write};
+use protocol::records::{Check, Collection, RecordId, RecordKey, Transaction, Write};
 use protocol::{Digest, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use tracing::warn;
@@ -29,6 +29,7 @@ use crate::error::{Code, Problem};
 use crate::grants::user_key;
 use crate::idempotency::Idempotency;
 use crate::json::BodyDigests;
+use crate::query::Consistency;
 use crate::quoted::Quoted;
 use crate::records::internal;
 use crate::served::IDEMPOTENT_REPLAYED;
@@ -47,6 +48,9 @@ struct KeptReply {
     quoted: Quoted,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     user: Option<UserId>,
+    /// The record from which the response was made, such as an upload.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    source: Option<RecordId>,
     /// Earlier releases name no user, and the documents only for users.
     #[serde(default)]
     is_traced: bool,
@@ -96,6 +100,7 @@ pub struct Keeper {
     pub grant: Grant,
     /// The documents that the response quotes.
     pub quoted: Quoted,
+    source: Option<RecordId>,
     user: Option<UserId>,
     key: Option<RecordKey>,
 }
@@ -132,7 +137,8 @@ impl<'a, const S: u8> Once<'a, S> {
         Self { media_type, ..self }
     }
 
-    /// Admits the request and runs `compute`, which charges it and returns its response.
+    /// Admits the request and runs `compute`, which charges it and returns its response. A [`RecordId`] in the
+    /// extensions of the response names its source, with which the kept response is deleted.
     pub async fn respond<F: Future<Output = Result<Response, Problem>>>(
         self,
         compute: impl FnOnce(Grant) -> F,
@@ -152,6 +158,7 @@ impl<'a, const S: u8> Once<'a, S> {
         }
         let (mut head, body) = response.into_parts();
         keeper.quoted = head.extensions.remove().unwrap_or_default();
+        keeper.source = head.extensions.remove();
         let body = axum::body::to_bytes(body, usize::MAX).await.map_err(internal)?;
         Box::pin(keeper.keep(app, body.clone())).await;
         Ok(Response::from_parts(head, Body::from(body)))
@@ -185,6 +192,7 @@ impl<'a, const S: u8> Once<'a, S> {
             let viewpoint = caller.viewpoint(app).await?;
             if let Some(body) = kept.body
                 && viewpoint.sees_all(app, &kept.quoted).await?
+                && has_source(app, tenant, kept.source).await?
             {
                 return Ok(Step::Repeat(first, app.system.blobs.of(tenant).get(body).await?));
             }
@@ -197,6 +205,14 @@ impl<'a, const S: u8> Once<'a, S> {
     }
 }
 
+async fn has_source(app: &App, tenant: TenantId, id: Option<RecordId>) -> Result<bool, Problem> {
+    let Some(id) = id else { return Ok(true) };
+    match Box::pin(app.record(tenant, id, Consistency::Linearizable)).await {
+        Err(problem) if problem.code() == Code::NotFound => Ok(false),
+        found => found.map(|_| true),
+    }
+}
+
 /// The 410 for a repeated request whose first response has content that was deleted since.
 #[must_use]
 pub fn first_response_gone() -> Problem {
@@ -204,17 +220,19 @@ pub fn first_response_gone() -> Problem {
     Problem::new(Code::Gone).detail(detail).replayed(true)
 }
 
-/// Empties the kept responses that quote a deleted document, and deletes those of an erased user. An erasure also
-/// deletes those whose sources are unknown.
+/// Empties the kept responses whose documents or source are deleted, and deletes those of an erased user. An erasure
+/// also deletes those whose sources are unknown.
 pub async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
     let decide = |kept: KeptReply| {
         if sweep.erases(kept.user.as_ref()) || (sweep.erased.is_some() && !kept.is_traced) {
             return Ok(vec![deletion_of(&kept)]);
         }
-        if !sweep.is_gone(&kept.quoted.0) {
+        let is_missing = |id| sweep.group.view().records.get(sweep.tenant, id).is_none();
+        if !sweep.is_gone(&kept.quoted.0) && !kept.source.as_ref().is_some_and(is_missing) {
             return Ok(Vec::new());
         }
-        let emptied = KeptReply { body: None, quoted: Quoted::default(), is_traced: true, ..kept };
+        let quoted = Quoted::default();
+        let emptied = KeptReply { body: None, quoted, source: None, is_traced: true, ..kept };
         Ok(vec![Write::put(&emptied).map_err(internal)?])
     };
     sweep.rewrite(None, |kept| std::future::ready(decide(kept))).await
@@ -293,19 +311,20 @@ impl<'a> NamedReply<'a> {
 
 impl Keeper {
     fn new(grant: Grant, user: Option<UserId>, key: Option<RecordKey>) -> Self {
-        Self { grant, quoted: Quoted::default(), user, key }
+        Self { grant, quoted: Quoted::default(), source: None, user, key }
     }
 
     /// A failure is only logged, because the request is already charged.
     pub async fn keep(self, app: &App, body: Bytes) {
         debug_assert!(REPLY_COLLECTIONS.contains(&KeptReply::NAME));
-        let Self { grant, quoted, user, key: Some(key) } = self else { return };
+        let Self { grant, quoted, source, user, key: Some(key) } = self else { return };
         let tenant = grant.tenant();
         let kept = async {
             let body = Some(app.system.blobs.put(grant, body).await?);
             let expires_at = actors::clock::wall().plus_ms(RETENTION_MS);
-            let checks = quoted.checks(user.as_ref());
-            let kept = KeptReply { key, body, expires_at, quoted, user, is_traced: true };
+            let mut checks = quoted.checks(user.as_ref());
+            checks.extend(source.clone().map(|id| (id, Check::Exists)));
+            let kept = KeptReply { key, body, expires_at, quoted, user, source, is_traced: true };
             let writes = vec![Write::put(&kept).map_err(internal)?];
             let transaction = Transaction { checks, writes, ..Transaction::default() };
             app.propose_transaction(tenant, transaction).await?.written()

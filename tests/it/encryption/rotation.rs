@@ -1,6 +1,5 @@
 //! The key of a tenant is rotated under load, and a node dies at each step.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use ::encryption::Keyring;
@@ -10,6 +9,7 @@ use client::{Call, new_idempotency_key};
 use protocol::TenantId;
 use serde_json::{Value, json};
 use tests::{Cluster, Options, disk};
+use tokio::sync::Mutex;
 
 use crate::backup::WITHIN;
 use crate::stage::{eventually, on_three_nodes, same, text, unlimited_account};
@@ -24,7 +24,7 @@ pub(super) async fn keep_writing(cluster: &Cluster, key: &str, written: &Written
         let word = format!("w{:x}", protocol::Digest::of(new_idempotency_key()).prefix());
         let create = Call::post("/v1/documents").idempotency_key(new_idempotency_key());
         let stored: Value = client.json(create.json(&json!({"text": word}))?).await?.body;
-        written.lock().unwrap().push((text(&stored, "id")?, word.clone()));
+        written.lock().await.push((text(&stored, "id")?, word.clone()));
         let search = Call::get("/v1/documents/search").query("q", Some(&word));
         let found: Value = client.json(search).await?.body;
         same("hit", &found["data"][0]["document_id"], &stored["id"])?;
@@ -34,7 +34,7 @@ pub(super) async fn keep_writing(cluster: &Cluster, key: &str, written: &Written
 
 pub(super) async fn are_readable(cluster: &Cluster, key: &str, written: &Written) -> Result<()> {
     let client = cluster.clients_of(key)?;
-    let written = written.lock().unwrap().clone();
+    let written = written.lock().await.clone();
     ensure!(!written.is_empty(), "nothing was written");
     for (id, word) in written {
         let read: Value = client

@@ -52,6 +52,12 @@ async fn a_tenant_at_its_quota_erases_a_deleted_document_with_its_upload() {
         operator(cluster, 0, "PUT", &target, Some(&plan)).await?.ok(200)?;
         let refused = desk.send("POST /v1/documents", json!({"text": "More."})).await?;
         ensure!([402, 429].contains(&refused.status), "{}", refused.text());
+        for rules in
+            [json!({"legal_hold": true}), json!({"legal_hold": false, "retention_days": 1})]
+        {
+            desk.send("PUT /v1/collections/cases", rules).await?.ok(200)?;
+        }
+        desk.send("PUT /v1/audit/retention", json!({"retention_days": 1})).await?.ok(200)?;
 
         let directory = tempfile::tempdir()?;
         let shell = Shell { node: &cluster.url(0), key: &home.key, directory: directory.path() };

@@ -7,8 +7,9 @@ use api::extract::{Extraction, Format};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use jobs::uploads::file_bytes;
+use jobs::uploads::{File, file_bytes};
 use protocol::keys::Scope;
+use protocol::records::{RecordId, RecordKey};
 use protocol::usage::{Cached, Command};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -101,9 +102,15 @@ async fn extract(
     }
     caller.check_size(1, body.digests.bytes)?;
     let write = caller.idempotent_write(&idempotency, body.digests);
+    let upload = if let Input::File(id) = &input { RecordKey::parse(id).ok() } else { None };
     let compute = async |grant| {
         let page = page_of(&app, &caller, grant, input, options).await?;
-        Ok(charge(&app, &caller, &write, &[&page]).await?.respond(StatusCode::OK, &page))
+        let charged = charge(&app, &caller, &write, &[&page]).await?;
+        let mut response = charged.respond(StatusCode::OK, &page);
+        if let Some(upload) = upload {
+            response.extensions_mut().insert(RecordId::of::<File>(upload));
+        }
+        Ok(response)
     };
     let once = Once::new(&app, &caller, &idempotency, body.digests).demand(pages(1));
     once.respond(compute).await

@@ -133,9 +133,8 @@ async fn put(
         }
         Ok((transaction, policy))
     };
-    // A tenant at its quota must still be able to keep its documents from being deleted.
-    let keeps_documents = legal_hold == Some(true) || retention_days == Some(None);
-    let terms = (StatusCode::OK, if keeps_documents { Cost::Free } else { Cost::Units(0) });
+    // A tenant at its quota must still be able to keep its documents, and to have them deleted.
+    let terms = (StatusCode::OK, Cost::Free);
     let (written, policy) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
     let shown = policy.show(written.versioned()?);
     Ok(tagged(written.respond(StatusCode::OK, &shown), shown.versioned.version))

@@ -91,6 +91,9 @@ impl Shard {
         let ids = changed.map(|keys| keys.iter().map(RecordKey::to_string).collect::<Vec<_>>());
         if ids.is_none_or(|ids| sweep.is_gone(&ids)) {
             actors::blobs::operation(copies::sweep(sweep, facades)).await?;
+        } else {
+            // A kept response may also be that of a deleted upload.
+            Box::pin(web::replies::sweep(sweep)).await?;
         }
         self.swept.insert(sweep.tenant, position);
         Ok(())

@@ -3,9 +3,12 @@
 use std::collections::HashSet;
 use std::path::PathBuf;
 
+use tantivy::TantivyError;
 use tantivy::index::{SegmentComponent, SegmentId};
 
 use super::{Error, Store};
+
+const CONFLICTS_MAX: u32 = 16;
 
 /// The segments that [`Store::rewrite`] replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,8 +24,7 @@ pub struct OldFiles {
 }
 
 impl Store {
-    /// Merges each outdated segment alone. It fails if another merge has taken one meanwhile; then try again. Commits
-    /// and searches go on. Blocks.
+    /// Merges each outdated segment alone. Commits and searches go on. Blocks.
     pub fn rewrite(&self, outdated: Outdated) -> Result<OldFiles, Error> {
         let mut names = HashSet::new();
         for file in std::fs::read_dir(&self.directory.path)? {
@@ -32,8 +34,17 @@ impl Store {
         names.retain(|name| {
             name.to_str().is_some_and(|it| !it.starts_with('.') && it != "meta.json")
         });
-        for segment in self.outdated(outdated)? {
-            self.with_writer(|writer| Ok(writer.merge(&[segment])))?.wait()?;
+        let mut segments = self.outdated(outdated)?;
+        let mut conflicts = 0;
+        while let Some(segment) = segments.pop() {
+            match self.with_writer(|writer| Ok(writer.merge(&[segment])))?.wait() {
+                // Another merge has taken the segment, and its result may be outdated too.
+                Err(TantivyError::InvalidArgument(_)) if conflicts < CONFLICTS_MAX => {
+                    conflicts += 1;
+                    segments = self.outdated(outdated)?;
+                }
+                merged => drop(merged?),
+            }
         }
         self.with_writer(|_| self.reload())?;
         Ok(OldFiles { names })

@@ -5,7 +5,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::audit::retention::{DAYS_MAX, Retention};
-use protocol::records::Write;
+use protocol::records::{Transaction, Write};
 use protocol::versions::ProtocolRange;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -14,6 +14,7 @@ use web::auth::{AUDIT_READ, Caller, KEYS_WRITE};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
+use web::optimistic::Cost;
 use web::portable::{Kind, require};
 use web::query::NoQuery;
 use web::reads;
@@ -79,8 +80,12 @@ async fn put(
     app.check_protocol(ProtocolRange::PROTECTION)?;
     let write = caller.idempotent_write(&idempotency, body.digests);
     let Put(retention) = body.value;
-    let writes = vec![Write::put(&retention).map_err(internal)?];
-    let written = app.transact(&caller, Vec::new(), writes, &write).await?;
+    let decide = || async {
+        let writes = vec![Write::put(&retention).map_err(internal)?];
+        Ok((Transaction { writes, ..Transaction::default() }, ()))
+    };
+    let terms = (StatusCode::OK, Cost::Free);
+    let (written, ()) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
     let shown = AuditRetention { retention_days: retention.retention_days };
     Ok(written.respond(StatusCode::OK, &shown))
 }
