@@ -63,11 +63,12 @@ impl FromShape for Request {
 async fn create(
     State(app): State<App>,
     eraser: Redliner,
-    _: NoQuery,
+    query: Result<NoQuery, Problem>,
     idempotency: Idempotency,
     body: Result<Json<Request>, Problem>,
 ) -> Result<Response, Problem> {
-    let body = eraser.or_missing_scope(body.and_then(|body| body.value.check().map(|()| body)))?;
+    let body = query.and(body).and_then(|body| body.value.check().map(|()| body));
+    let body = eraser.or_missing_scope(body)?;
     let Redliner(caller) = eraser;
     app.check_protocol(ProtocolRange::PROTECTION)?;
     let write = caller.idempotent_write(&idempotency, body.digests);
