@@ -144,7 +144,7 @@ impl Asker {
     async fn ask(&mut self) -> Result<()> {
         let since = Instant::now();
         match self.connection.ask(&self.cycle[self.next]).await? {
-            200 => self.seen.success(since.elapsed()),
+            200 | 201 => self.seen.success(since.elapsed()),
             status => self.seen.error(|| format!("{status} {}", self.connection.text())),
         }
         self.next = (self.next + 1) % self.cycle.len();
