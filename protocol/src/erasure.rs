@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::records::timers::Timer;
+use crate::records::{Collection, RecordId, RecordKey};
 use crate::{ClusterId, Digest, NodeId, ReplicaId, TenantId, Time};
 
 /// An order to every node of a cluster. A node carries it out with the state that the cluster has after the order's
@@ -13,6 +15,39 @@ pub struct Order {
     /// `None` stands for the whole cluster.
     pub tenant: Option<TenantId>,
     pub work: Work,
+}
+
+/// Says in the directory that an operator has asked to delete a tenant. A backup destroys the key of a missing tenant
+/// only with this record, because a shard that was recovered from an old copy lacks tenants too.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct TenantDeletion {
+    pub tenant: RecordKey,
+    pub at: Time,
+}
+
+impl TenantDeletion {
+    const KEPT_MS: u64 = 400 * 86_400_000;
+
+    /// The part of the directory and the id of the record for a tenant.
+    #[must_use]
+    pub fn place(tenant: TenantId) -> (TenantId, RecordId) {
+        let part = TenantId::directory_of(&Digest::of(tenant.0.to_be_bytes()));
+        (part, RecordId::of::<Self>(RecordKey::of_id(tenant)))
+    }
+}
+
+impl Collection for TenantDeletion {
+    const NAME: &'static str = "directory_deletions";
+    const IS_PERSONAL: bool = false;
+    const RECORDS_MAX: u64 = 1_000_000;
+
+    fn key(&self) -> RecordKey {
+        self.tenant.clone()
+    }
+
+    fn timer(&self) -> Option<Timer> {
+        Some(RecordId::of::<Self>(self.key()).expiry(self.at.plus_ms(Self::KEPT_MS)))
+    }
 }
 
 /// The work of an [`Order`].

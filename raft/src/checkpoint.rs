@@ -112,6 +112,8 @@ struct Inner {
     open: Mutex<Weak<Database>>,
     /// See [`Checkpoint::mark_suspect`].
     suspect: AtomicBool,
+    /// See [`Checkpoint::retire`].
+    is_retired: AtomicBool,
     options: FileOptions,
 }
 
@@ -142,8 +144,9 @@ impl Checkpoint {
 
     fn at(dir: &Path, group: GroupId, replica: ReplicaId, options: FileOptions) -> Self {
         let path = dir.join(format!("{}.redb", group.0));
-        let (write_lock, head, open, suspect) = Default::default();
-        let inner = Inner { path, group, replica, write_lock, head, open, suspect, options };
+        let (write_lock, head, open, suspect, is_retired) = Default::default();
+        let inner =
+            Inner { path, group, replica, write_lock, head, open, suspect, is_retired, options };
         Self { inner: Arc::new(inner) }
     }
 
@@ -228,17 +231,40 @@ impl Checkpoint {
     ) -> Result<u64, CheckpointError> {
         let path = self.inner.path.with_extension("new");
         let failed = |failure: Failure| failure.of(path.clone());
-        match std::fs::remove_file(&path) {
+        self.remove_unfinished()?;
+        let write = || {
+            let database = open_file(&path, false, &self.inner.options).map_err(failed)?;
+            let written = file::write(&database, &mut head, next).map_err(failed)?;
+            drop(database);
+            self.replace_file(&path, head, Weak::new()).map(|()| written)
+        };
+        // A file that has filled the disk must not stay.
+        write().or_else(|error| self.remove_unfinished().and(Err(error)))
+    }
+
+    fn remove_unfinished(&self) -> Result<(), CheckpointError> {
+        let file = self.inner.path.with_extension("new");
+        match std::fs::remove_file(&file) {
             Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
-                return Err(CheckpointError::Io { file: path, cause });
+                Err(CheckpointError::Io { file, cause })
             }
-            Ok(()) | Err(_) => {}
+            Ok(()) | Err(_) => Ok(()),
         }
-        let database = open_file(&path, false, &self.inner.options).map_err(failed)?;
-        let written = file::write(&database, &mut head, next).map_err(failed)?;
-        drop(database);
-        self.replace_file(&path, head, Weak::new())?;
-        Ok(written)
+    }
+
+    /// The size of the file; 0 if there is none.
+    pub(crate) fn file_bytes(&self) -> u64 {
+        std::fs::metadata(&self.inner.path).map_or(0, |file| file.len())
+    }
+
+    /// Keeps a write that has begun, or waits for its turn, from bringing the file back after its deletion.
+    pub(crate) fn retire(&self) {
+        let _no_replacement = locked(&self.inner.open);
+        self.inner.is_retired.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_retired(&self) -> bool {
+        self.inner.is_retired.load(Ordering::Relaxed)
     }
 
     /// Bytes that this process has written to disk for this checkpoint.
@@ -293,6 +319,10 @@ impl Checkpoint {
         database: Weak<Database>,
     ) -> Result<(), CheckpointError> {
         let mut open = locked(&self.inner.open);
+        if self.is_retired() {
+            let cause = io::Error::other("its replica is retired");
+            return Err(CheckpointError::Io { file: self.inner.path.clone(), cause });
+        }
         let moved = std::fs::rename(file, &self.inner.path).and_then(|()| self.sync_dir());
         moved.map_err(|cause| CheckpointError::Io { file: self.inner.path.clone(), cause })?;
         *open = database;
@@ -304,6 +334,7 @@ impl Checkpoint {
     pub(crate) fn remove(&self) -> Result<(), CheckpointError> {
         *locked(&self.inner.open) = Weak::new();
         *locked(&self.inner.head) = None;
+        self.remove_unfinished()?;
         match std::fs::remove_file(&self.inner.path).and_then(|()| self.sync_dir()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed

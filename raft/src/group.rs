@@ -233,6 +233,11 @@ impl Group {
         (counts.sent.load(Ordering::Relaxed), counts.installed.load(Ordering::Relaxed))
     }
 
+    /// Whether a peer is receiving a snapshot from this replica.
+    pub(crate) fn is_sending_snapshot(&self) -> bool {
+        self.inner.shared.counts().sending.load(Ordering::Relaxed) > 0
+    }
+
     /// Number of entries in the local log.
     #[must_use]
     pub fn log_entries(&self) -> u64 {

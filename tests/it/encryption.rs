@@ -177,3 +177,29 @@ async fn the_next_backup_erases_a_deleted_tenant_from_an_earlier_one() -> Result
     .await;
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tenant_that_an_old_copy_of_its_shard_lacks_stays_in_earlier_backups() -> Result<()> {
+    let to = tempfile::tempdir()?;
+    let options = Options::default().set(&format!("backup.location={}", to.path().display()));
+    on_nodes(1, options, async |cluster| {
+        let data = cluster.data(0);
+        let old = data.with_file_name("old");
+        cluster.stop(0).await?;
+        ensure!(std::process::Command::new("cp").arg("-a").args([&data, &old]).status()?.success());
+        cluster.restart(0).await?;
+        let late = account(cluster, "late", json!({})).await?;
+        send(cluster, &late.key, "POST /v1/documents", json!({"text": WORD})).await?;
+        let earlier = back_up(cluster, 0).await?;
+        cluster.stop(0).await?;
+        std::fs::remove_dir_all(&data)?;
+        std::fs::rename(&old, &data)?;
+        cluster.restart(0).await?;
+        same("backup", back_up(cluster, 0).await?.state.as_str(), "complete")?;
+        let home = tempfile::tempdir()?;
+        restored(to.path(), Some(&earlier.id), home.path()).await?;
+        same("restored", folders_with(disk::readable(home.path()), WORD).contains("blobs"), true)
+    })
+    .await;
+    Ok(())
+}

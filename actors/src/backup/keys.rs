@@ -109,6 +109,8 @@ impl KeyFile {
         for name in &new {
             self.store.put(name, content.clone()).await?;
             if self.store.get(name, BYTES_MAX).await? != content {
+                // It would count as a damaged file with keys that no other has.
+                self.store.remove(name).await?;
                 let what = "it changed after it was written".to_owned();
                 return Err(BackupReadError::Other { name: name.clone(), what });
             }

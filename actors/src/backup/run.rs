@@ -7,12 +7,14 @@ use std::time::Duration;
 use api::backups::BackupLoss;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, future, stream};
+use protocol::erasure::TenantDeletion;
 use protocol::jobs::Blob;
 use protocol::nodes::ClusterMap;
 use protocol::versions::ProtocolRange;
 use protocol::{BackupId, Digest, GroupId, TenantId};
 use raft::backup::{BackupFileId, BackupKeys, FileSummary, StateWriter, WriteError};
 use raft::node::group_snapshot::GroupSnapshotError;
+use raft::state_machine::StateMachine;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
@@ -56,6 +58,10 @@ pub(super) enum RunError {
     Keys(BackupReadError),
     #[error("the check after pruning failed: {0}")]
     Check(BackupReadError),
+    #[error(
+        "{0} was deleted and erased from the backups, and a recovery has brought it back: delete it again"
+    )]
+    Returned(TenantId),
     #[error("{0} changed while the backup was made")]
     Changed(String),
     #[error("cannot encode the manifest: {0}")]
@@ -79,8 +85,6 @@ impl RunError {
 struct SavedGroup {
     group: manifest::Group,
     lost: BTreeSet<BackupLoss>,
-    /// Tenants of the group that had keys before its snapshot, and are not in it.
-    deleted: Vec<TenantId>,
 }
 
 /// The keys during one backup.
@@ -90,6 +94,10 @@ struct RunKeys {
     is_encrypting: bool,
     /// The tenants that had keys at the start, each with its shard.
     earlier: Vec<(TenantId, GroupId)>,
+    /// Those of them that the snapshot of their shard lacks.
+    missing: BTreeSet<TenantId>,
+    /// Those of them that have a [`TenantDeletion`].
+    announced: BTreeSet<TenantId>,
     /// See [`BackupKeys::owners`], when the file was last written.
     owners_written: usize,
 }
@@ -101,7 +109,8 @@ impl RunKeys {
         let earlier = file.keys.tenants().into_iter().map(|it| (it, map.shard_of(it))).collect();
         let is_encrypting = map.protocol_version >= ProtocolRange::PROTECTION;
         // With 0, each backup wraps the keys with the current root key.
-        Ok(Self { file, is_encrypting, earlier, owners_written: 0 })
+        let (missing, announced) = Default::default();
+        Ok(Self { file, is_encrypting, earlier, missing, announced, owners_written: 0 })
     }
 
     fn for_writing(&self) -> Option<&BackupKeys> {
@@ -118,8 +127,24 @@ impl RunKeys {
         Ok(())
     }
 
+    /// Notes what the snapshot of a group says about deleted tenants.
+    fn inspect(&mut self, group: GroupId, state: &StateMachine) -> Result<(), RunError> {
+        let mut present = state.tenants.after(None).map(|tenant| tenant.id);
+        if let Some(tenant) = present.find(|&tenant| self.file.keys.is_erased(tenant)) {
+            return Err(RunError::Returned(tenant));
+        }
+        for &(tenant, shard) in &self.earlier {
+            let (part, id) = TenantDeletion::place(tenant);
+            self.announced.extend(state.records.get(part, &id).map(|_| tenant));
+            let is_missing = shard == group && state.tenants.get(tenant).is_none();
+            self.missing.extend(is_missing.then_some(tenant));
+        }
+        Ok(())
+    }
+
     /// Makes deleted tenants unreadable in all backups.
-    async fn erase(&mut self, map: &ClusterMap, deleted: &[TenantId]) -> Result<(), RunError> {
+    async fn erase(&mut self, map: &ClusterMap) -> Result<(), RunError> {
+        let deleted = Vec::from_iter(self.missing.intersection(&self.announced).copied());
         if deleted.is_empty() {
             return Ok(());
         }
@@ -143,8 +168,8 @@ pub(super) async fn run(
     let cluster = map.cluster;
     let keep = inner.settings.keep;
     let mut keys = RunKeys::read(inner, store, &map).await?;
-    let (manifest, deleted) = write(inner, store, &mut keys, &map, backup).await?;
-    keys.erase(&map, &deleted).await?;
+    let manifest = write(inner, store, &mut keys, &map, backup).await?;
+    keys.erase(&map).await?;
     if let Err(why) = prune::prune(store, &keys.file.keys, &map, backup, keep).await {
         warn!(%backup, %why, "old backups not removed");
     }
@@ -175,15 +200,14 @@ async fn verify(
     Ok(manifest)
 }
 
-/// Writes all objects of a backup, and reads each of them back. Also returns the tenants that were deleted.
+/// Writes all objects of a backup, and reads each of them back.
 async fn write(
     inner: &Inner,
     store: &Store,
     keys: &mut RunKeys,
     map: &ClusterMap,
     backup: BackupId,
-) -> Result<(Manifest, Vec<TenantId>), RunError> {
-    let mut deleted = Vec::new();
+) -> Result<Manifest, RunError> {
     let started_at = clock::wall();
     let mut groups = Vec::new();
     let mut lost = Vec::new();
@@ -193,7 +217,6 @@ async fn write(
     for &group in shards.chain([&GroupId::META]) {
         let label = BackupFileId { cluster: map.cluster, backup, group };
         let saved = back_up_with_retries(inner, store, keys, label).await?;
-        deleted.extend(saved.deleted);
         groups.push(saved.group);
         lost.extend(saved.lost.into_iter().take(manifest::LOSSES_MAX - lost.len()));
         raft::failpoint::hit("backup-group");
@@ -221,7 +244,7 @@ async fn write(
     if read != manifest {
         return Err(RunError::Changed(name));
     }
-    Ok((manifest, deleted))
+    Ok(manifest)
 }
 
 async fn back_up_with_retries(
@@ -274,10 +297,8 @@ async fn back_up(
     let (group, rows, took) = (label.group, summary.rows, began.elapsed());
     info!(%group, index, rows, bytes = summary.bytes, blobs = blobs.count, ?took, "group backed up");
     let lost = check::owners(&state, &lost).await?;
-    let of_group = keys.earlier.iter().filter(|(_, shard)| *shard == group).map(|&(it, _)| it);
-    let deleted =
-        of_group.filter(|&tenant| state.machine().tenants.get(tenant).is_none()).collect();
-    Ok(SavedGroup { group: manifest::Group::new(group, &summary, blobs), lost, deleted })
+    keys.inspect(group, state.machine())?;
+    Ok(SavedGroup { group: manifest::Group::new(group, &summary, blobs), lost })
 }
 
 /// Writes the state file of a group. Also returns the log index of the state.

@@ -63,7 +63,7 @@ impl Erasure {
         let groups = self.groups_of(&map, &tenants)?;
         self.rewrite_states(&groups).await?;
         self.deps.indexes.erase(tenants.as_ref()).await?;
-        self.remove_leftovers().await?;
+        self.remove_leftovers(&map).await?;
         self.erase_blobs(&map, &groups, tenants).await?;
         Ok(map)
     }
@@ -74,7 +74,7 @@ impl Erasure {
         self.rewrite_states(&self.groups_of(&map, &tenants)?).await?;
         raft::failpoint::hit("rotate-states");
         self.deps.indexes.rewrite(Outdated::WithAnOldKey).await?;
-        self.remove_leftovers().await?;
+        self.remove_leftovers(&map).await?;
         raft::failpoint::hit("rotate-index");
         self.deps.blobs.encrypt_again(tenants).await?;
         Ok(map)
@@ -133,7 +133,8 @@ impl Erasure {
         }
     }
 
-    async fn remove_leftovers(&self) -> io::Result<()> {
+    async fn remove_leftovers(&self, map: &ClusterMap) -> io::Result<()> {
+        self.deps.host.discard_retired(map).await?;
         self.deps.cache.clear_disk().await?;
         let host = Arc::clone(&self.deps.host);
         spawn_blocking(move || host.remove_unused_states()).await?
@@ -159,8 +160,13 @@ impl Erasure {
         if replicas(&self.groups_of(&*self.current_map().await?, &tenants)?) != replicas(groups) {
             return Err(FileError::Moved);
         }
-        let is_covered = move |tenant| {
-            tenant != TenantId::CLUSTER && tenants.as_ref().is_none_or(|all| all.contains(&tenant))
+        // A node that was lost may have the last copy of a blob of another shard, so only an order removes those.
+        let map = Arc::clone(map);
+        let local: BTreeSet<GroupId> = groups.iter().map(Group::id).collect();
+        let is_covered = move |tenant| match &tenants {
+            _ if tenant == TenantId::CLUSTER => false,
+            Some(ordered) => ordered.contains(&tenant),
+            None => local.contains(&map.shard_of(tenant)),
         };
         Ok(erasure.finish(is_covered).await?)
     }

@@ -14,6 +14,7 @@ use super::files::{FileError, STORES, Tenants};
 
 /// Longest time between two looks at the clock, which may jump.
 const IDLE_MAX: Duration = Duration::from_secs(60);
+/// It doubles with each failure in a row, because each attempt writes the healthy checkpoints again.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 /// A node rests after a pass for as long as it took, so that orders cannot keep its disk busy, but no longer than this.
 const REST_MAX: Duration = Duration::from_secs(60);
@@ -29,6 +30,7 @@ impl Erasure {
             return;
         }
         let mut with_new_key = BTreeSet::new();
+        let mut failure_pause = FAILURE_PAUSE;
         loop {
             let began = Instant::now();
             // One kind of work that fails must not hold up the others.
@@ -45,9 +47,12 @@ impl Erasure {
                 if failure != earlier {
                     warn!(why, "files not erased or encrypted yet");
                 }
-                sleep(FAILURE_PAUSE).await;
+                sleep(failure_pause).await;
+                failure_pause =
+                    (2 * failure_pause).min(REST_MAX).min(FAILURE_PAUSE + self.within() / 8);
                 continue;
             }
+            failure_pause = FAILURE_PAUSE;
             sleep(began.elapsed().min(REST_MAX).min(self.within() / 8)).await;
             let idle = self.due_in().await.min(IDLE_MAX);
             // Either way there may be work.

@@ -25,7 +25,7 @@ pub struct NodeEncryption {
     /// No file of the node has anything that left the state of the cluster before this time.
     #[schema(format = DateTime)]
     pub erased_until: Option<String>,
-    /// Why its last attempt to erase or encrypt has failed. It tries again every second.
+    /// Why its last attempt to erase or encrypt has failed. It tries again within a minute.
     pub failure: Option<String>,
 }
 

@@ -140,6 +140,7 @@ impl Checkpointer {
         let writer = Arc::clone(self);
         let written = tokio::task::spawn_blocking(move || writer.write(is_whole)).await;
         let failure = match written {
+            _ if self.checkpoint.is_retired() => return Ok(()),
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => error.to_string(),
             Err(panicked) => panicked.to_string(),
@@ -165,6 +166,9 @@ impl Checkpointer {
     fn write(&self, is_whole: bool) -> Result<(), CheckpointError> {
         let (began, whole) = (Instant::now(), is_whole || self.checkpoint.is_suspect());
         let _hold = self.checkpoint.lock();
+        if self.checkpoint.is_retired() {
+            return Ok(());
+        }
         let Some(head) = self.shared.freeze(&self.checkpoint, whole) else {
             self.stats.send_modify(|figures| figures.at = began);
             return Ok(());

@@ -59,6 +59,7 @@ impl NodeHost {
         };
         let Some(found) = found else { return Ok(()) };
         found.stop().await;
+        found.file().retire();
         crate::failpoint::hit("retire-stopped");
         self.wal.group(group.0).retire(found.replica().0).await?;
         self.discard_state(group).await?;

@@ -5,6 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use protocol::GroupId;
+use protocol::nodes::ClusterMap;
 use tokio::time::{Instant, sleep};
 
 use super::NodeHost;
@@ -14,6 +15,8 @@ use crate::wal::SubmitError;
 const PAUSE: Duration = Duration::from_millis(50);
 /// Longest wait for followers. One that is behind the purged log needs a whole snapshot.
 const FOLLOWERS_WAIT: Duration = Duration::from_secs(2);
+/// Longest wait for a snapshot that is being sent. Its receiver needs the entries after it.
+const SNAPSHOT_WAIT: Duration = Duration::from_secs(600);
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why files were not written anew. A later attempt may succeed.
@@ -35,8 +38,16 @@ impl NodeHost {
     /// Writes the state of a replica to a new file, and purges its log up to an entry that it has applied.
     pub async fn rewrite_state(&self, group: &Group, applied: u64) -> Result<(), RewriteError> {
         let id = group.id();
+        if !self.space().has_room_in_reserve(group.file().file_bytes()) {
+            let why = crate::space::no_room().to_string();
+            return Err(RewriteError::Checkpoint { group: id, why });
+        }
         let written = group.rewrite_checkpoint().await;
         written.map_err(|why| RewriteError::Checkpoint { group: id, why })?;
+        let began = Instant::now();
+        while group.is_sending_snapshot() && began.elapsed() < SNAPSHOT_WAIT {
+            sleep(PAUSE).await;
+        }
         let began = Instant::now();
         let is_behind = |lag: u64| group.last_index().saturating_sub(lag) < applied;
         while began.elapsed() < FOLLOWERS_WAIT
@@ -67,6 +78,17 @@ impl NodeHost {
                 return Err(RewriteError::SegmentsStay);
             }
             sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// Deletes the checkpoints that a crash has left of retired replicas.
+    pub async fn discard_retired(&self, map: &ClusterMap) -> io::Result<()> {
+        let _no_new_replica = self.hosting.lock().await;
+        for &id in map.groups.keys().filter(|&&id| map.replica_on(id, self.node()).is_none()) {
+            if self.group(id).is_none() && self.wal.group(id.0).retired().is_some() {
+                self.discard_state(id).await.map_err(io::Error::other)?;
+            }
         }
         Ok(())
     }

@@ -94,6 +94,10 @@ async fn fill(cluster: &Cluster, site: &Site) -> Result<Ids> {
     let imported = [crate::portability::dataset("imported")];
     crate::portability::import(cluster, &cluster.tenant()?.id, 1, &imported, &[]).await?.ok(200)?;
     send(cluster, "PUT /v1/audit/retention", json!({"retention_days": 400})).await?;
+    let gone = crate::stage::account(cluster, "gone", json!({})).await?.id;
+    crate::stage::operator(cluster, 0, "DELETE", &format!("/v1/tenants/{gone}"), None)
+        .await?
+        .ok(200)?;
     crate::search::serve(cluster, "encoder", bundle("vector.tar")?).await?;
     crate::search::serve(cluster, "mood", bundle("small.tar")?).await?;
     let webhook = json!({"url": site.url("/webhook"), "events": ["analysis.finding"]});

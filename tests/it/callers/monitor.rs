@@ -10,9 +10,10 @@ use crate::stage::call;
 
 const SECRET: &str = "confidential";
 /// The beginnings of all paths that such a key may read.
-const ALLOWED: [&str; 13] = [
+const ALLOWED: [&str; 14] = [
     "/admin/v1/backups",
     "/admin/v1/cluster",
+    "/admin/v1/encryption",
     "/admin/v1/events",
     "/admin/v1/plan",
     "/admin/v1/shards",

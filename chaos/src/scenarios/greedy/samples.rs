@@ -39,7 +39,12 @@ pub(super) fn sample(route: &str) -> Option<Value> {
         }
         "PATCH /v1/documents/{id}" => json!({"title": "Lease…", "metadata": {"note": "A note…"}}),
         "POST /v1/documents/batch" => json!({"documents": [{"text": "The rent # is due…"}]}),
-        "PUT /v1/documents/{id}/access" => json!({"restricted": false}),
+        "PUT /v1/documents/{id}/access" => {
+            json!({"restricted": false, "grants": [{"user": "web", "role": "viewer"}]})
+        }
+        "PUT /v1/identity-provider" => {
+            json!({"issuer": "$site", "client_id": "skep…", "client_secret": "A secret…"})
+        }
         "POST /v1/answers/{id}/feedback" => json!({"rating": "up", "comment": "Fine…"}),
         "POST /v1/documents/{id}/restore" => json!({"version": 1}),
         "POST /v1/documents/redline" => json!({"documents": [{"id": "$documents",

@@ -115,7 +115,18 @@ impl Site {
 async fn answer(mut stream: TcpStream, page: Arc<str>) -> std::io::Result<()> {
     let mut request = Vec::with_capacity(1 << 16);
     stream.read_buf(&mut request).await?;
-    let body = if request.starts_with(b"GET /page") { &*page } else { "" };
+    let issuer = format!("http://{}", stream.local_addr()?);
+    // One document serves as the discovery document of an identity provider and as its keys.
+    let key = json!({"kty": "OKP", "crv": "Ed25519", "x": "A".repeat(43)});
+    let provider =
+        json!({"issuer": issuer, "authorization_endpoint": issuer, "token_endpoint": issuer,
+        "jwks_uri": format!("{issuer}/.well-known/keys"), "keys": [key]})
+        .to_string();
+    let body = match request.strip_prefix(b"GET /") {
+        Some(path) if path.starts_with(b"page") => &*page,
+        Some(path) if path.starts_with(b".well-known/") => &provider,
+        Some(_) | None => "",
+    };
     let head = "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Type: text/html";
     stream
         .write_all(format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).as_bytes())

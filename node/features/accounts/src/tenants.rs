@@ -5,7 +5,9 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::addresses::Addresses;
 use protocol::audit::{Call, CallWithResponse};
+use protocol::erasure::TenantDeletion;
 use protocol::plans::{Limits, Override, Overrides};
+use protocol::records::{Transaction, Write};
 use protocol::tenants::{Change, Command, NewTenant, Status, Tenant};
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, Name, Reply, TenantId};
@@ -21,6 +23,7 @@ use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, Empty, Json};
 use web::openapi::ProblemResponse;
 use web::query::{NoQuery, Query, Read, Segments};
+use web::records::internal;
 use web::served::NotInLog;
 use web::{domains, model_choice, reads};
 
@@ -305,7 +308,11 @@ async fn delete(
 ) -> Result<Response, Problem> {
     let write = operator.idempotent_write(&idempotency, BodyDigests::of_nothing());
     let command = bound(&app, &path, &conditions, Command::Delete).await?;
+    let is_stored = version(&app, &path).await?.is_some();
     let Segments((tenant,)) = path?;
+    if is_stored && app.check_protocol(ProtocolRange::PROTECTION).is_ok() {
+        Box::pin(announce_deletion(&app, tenant)).await?;
+    }
     let command = protocol::Command::Tenant(tenant, command);
     let result = app.propose(tenant, command, &write, None, StatusCode::OK).await;
     let written = result.and_then(Proposed::written).map_err(Problem::needs_audit)?;
@@ -323,6 +330,14 @@ async fn delete(
         response.extensions_mut().remove::<NotInLog>();
     }
     Ok(response)
+}
+
+async fn announce_deletion(app: &App, tenant: TenantId) -> Result<(), Problem> {
+    let (part, id) = TenantDeletion::place(tenant);
+    let deletion = TenantDeletion { tenant: id.key, at: actors::clock::median_wall_clock() };
+    let writes = vec![Write::put(&deletion).map_err(internal)?];
+    let transaction = Transaction { writes, ..Transaction::default() };
+    app.propose_transaction(part, transaction).await?.written().map(drop)
 }
 
 /// The current version of the tenant in the path; `None` if there is none.

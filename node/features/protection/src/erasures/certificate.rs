@@ -21,9 +21,10 @@ const REMAINS: [&str; 3] = [
     "other uploads and documents with the same content",
 ];
 /// The data that the erasure of a user keeps in addition.
-const REMAINS_OF_USER: [&str; 2] = [
+const REMAINS_OF_USER: [&str; 3] = [
     "the name of the user in the versions and grants of documents that others own",
     "undelivered mail to the user, until the outbox drops it",
+    "a keyed hash of the user's address in old files of another shard, until their periodic erasing",
 ];
 
 /// A certificate that lacks signatures, and the reports so far.
