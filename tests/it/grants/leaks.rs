@@ -156,6 +156,7 @@ fn additions(document: &str, file: &str) -> Value {
         "PUT /v1/documents/{id}/text": {"text": "a"},
         "POST /v1/documents/redline": {"documents": [{"id": document, "changes": [change]}]},
         "PATCH /redline/documents/{id}": {"changes": [change]},
+        "POST /v1/erasures": {"documents": [document]},
         "POST /v1/jobs": {"inputs": [file]},
         "POST /v1/schedules": {"every_s": 86_400, "job": {"type": "scan", "documents": [{"id": "a", "content": "a"}]}},
     })

@@ -145,7 +145,7 @@ impl FromQuery for Mode {
 
 /// Import one part of an export into an empty tenant; `skep tenant import` sends them all
 #[utoipa::path(post, path = "/v1/tenants/{id}/import", tag = "tenants",
-    operation_id = "tenants_import",
+    operation_id = "tenants_import_part",
     params(("id" = String, Path, description = "The tenant"), Query<Mode>),
     request_body(content = inline(Binary), content_type = "application/x-tar"),
     responses((status = 200, description = "The part is valid, and stored unless this is a dry run", body = ImportedPart),

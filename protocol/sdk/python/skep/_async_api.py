@@ -195,7 +195,7 @@ from .types import (
     TenantDeleted,
     TenantsConfigQuery,
     TenantsExportQuery,
-    TenantsImportQuery,
+    TenantsImportPartQuery,
     TenantsListQuery,
     TokenKeys,
     Transfer,
@@ -1911,14 +1911,14 @@ class AsyncTenantsApi(AsyncResource):
         )
         return AsyncPages(self._client, FlagVersion, call)
 
-    async def import(
+    async def import_part(
         self,
         id: str,
         body: bytes,
         /,
         *,
         idempotency_key: str | None = None,
-        **query: Unpack[TenantsImportQuery],
+        **query: Unpack[TenantsImportPartQuery],
     ) -> ImportedPart:
         """Import one part of an export into an empty tenant; `skep tenant import` sends them all.
         """

@@ -13,6 +13,7 @@ from typing import Any, Generic, TypeVar
 import httpx
 
 from . import _core, _secrets
+from ._connections import AsyncConnections
 from ._core import Attempts, Call, EventReader, Page
 from .errors import ApiError, NetworkError, SkepError
 from .types import Job
@@ -46,20 +47,11 @@ class AsyncClient:
         self._tenant = tenant
         self._timeout = timeout
         self._retry_for = retry_for
-        self._given_http = http_client
-        self._http_of_loops: dict[asyncio.AbstractEventLoop, httpx.AsyncClient] = {}
+        self._connections = AsyncConnections(http_client)
 
     @property
     def _http(self) -> httpx.AsyncClient:
-        """Connections belong to their event loop, and `asyncio.run` makes a new one each time."""
-        if self._given_http is not None:
-            return self._given_http
-        loop = asyncio.get_running_loop()
-        if loop not in self._http_of_loops:
-            for ended in [other for other in list(self._http_of_loops) if other.is_closed()]:
-                self._http_of_loops.pop(ended, None)
-            self._http_of_loops[loop] = httpx.AsyncClient()
-        return self._http_of_loops[loop]
+        return self._connections.http
 
     def with_options(
         self: Self,

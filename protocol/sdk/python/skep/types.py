@@ -2022,7 +2022,7 @@ class NodeEncryption:
     erased_until: str | None = None
     """No file of the node has anything that left the state of the cluster before this time."""
     failure: str | None = None
-    """Why its last attempt to erase or encrypt has failed. It tries again every second."""
+    """Why its last attempt to erase or encrypt has failed. It tries again within a minute."""
     node: str
     root_key: str | None = None
     unencrypted_bytes: int | None = None
@@ -3312,7 +3312,7 @@ class TenantsExportQuery(TypedDict, total=False):
     """Only the data of this user; every user may name itself"""
 
 
-class TenantsImportQuery(TypedDict, total=False):
+class TenantsImportPartQuery(TypedDict, total=False):
     dry_run: bool | None
     """Checks the part and stores nothing"""
 

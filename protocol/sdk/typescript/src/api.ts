@@ -187,7 +187,7 @@ import type {
   TenantDeleted,
   TenantsConfigQuery,
   TenantsExportQuery,
-  TenantsImportQuery,
+  TenantsImportPartQuery,
   TenantsListQuery,
   TokenKeys,
   Transfer,
@@ -1457,10 +1457,10 @@ export class TenantsApi extends Resource {
   }
 
   /** Import one part of an export into an empty tenant; `skep tenant import` sends them all. */
-  import(
+  importPart(
     id: string,
     body: Blob,
-    query: TenantsImportQuery = {},
+    query: TenantsImportPartQuery = {},
     options?: CallOptions,
   ): Promise<ImportedPart> {
     return this.client.json({

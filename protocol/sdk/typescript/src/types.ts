@@ -1939,7 +1939,7 @@ export interface NodeChange {
 export interface NodeEncryption {
   /** No file of the node has anything that left the state of the cluster before this time. */
   erased_until?: string | null;
-  /** Why its last attempt to erase or encrypt has failed. It tries again every second. */
+  /** Why its last attempt to erase or encrypt has failed. It tries again within a minute. */
   failure?: string | null;
   node: string;
   root_key?: string | null;
@@ -3168,7 +3168,7 @@ export interface TenantsExportQuery {
   user?: string | null | undefined;
 }
 
-export interface TenantsImportQuery {
+export interface TenantsImportPartQuery {
   /** Checks the part and stores nothing */
   dry_run?: boolean | null | undefined;
 }
