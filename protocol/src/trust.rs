@@ -61,7 +61,7 @@ impl std::fmt::Debug for Authority {
     }
 }
 
-/// What each node does next.
+/// The next step of each node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Step {
     /// It makes its new key and trusts both authorities.

@@ -10,7 +10,7 @@ use super::reference::read_file;
 use super::{RootKeyError, damaged, decode_key, refused};
 
 pub(super) const KIND: &str = "file";
-/// What the ciphertext is for, so that no other ciphertext of the same key is taken for a wrapped key.
+/// The purpose of the ciphertext, so that no other ciphertext of the same key is taken for a wrapped key.
 const PLACE: &[u8] = b"wrapped key";
 
 #[derive(Debug)]

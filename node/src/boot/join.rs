@@ -29,7 +29,7 @@ struct Candidate<'a> {
     silence: String,
 }
 
-/// What a new node gets from its cluster.
+/// The cluster's reply to a new node.
 pub(super) struct Welcome {
     pub(super) info: Box<JoinInfo>,
     pub(super) rotation: Option<Box<Progress>>,

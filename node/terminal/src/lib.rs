@@ -1,4 +1,4 @@
-//! What all commands share: the global flags, the files that they read, their output, and their failures.
+//! The shared parts of all commands: the global flags, the files that they read, their output, and their failures.
 
 mod context;
 pub mod failure;

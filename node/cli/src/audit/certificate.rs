@@ -14,7 +14,7 @@ use super::signature_of;
 /// The longest file with a certificate.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// What is wrong with a certificate.
+/// A defect of a certificate.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Fault {
     #[error("the erasure has no certificate: it is not completed, or the file is from a list")]

@@ -22,7 +22,7 @@ pub struct Credentials {
     pub rotations: Option<Rotations>,
 }
 
-/// What a node has saved of rotations.
+/// A node's saved state of rotations.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Rotations {
     /// Digests of the authorities that were replaced.
