@@ -13,6 +13,7 @@ use crate::backup::site::Site;
 use crate::backup::{WITHIN, back_up, job_ends, restored};
 use crate::stage::{account, call, eventually, on_nodes, on_three_nodes, operator, same, text};
 
+mod fields;
 mod rotation;
 mod tampering;
 
@@ -45,7 +46,7 @@ pub(crate) async fn is_encrypted(admin: &Client) -> Result<()> {
     eventually("the encryption", WITHIN, state).await
 }
 
-/// Puts the word into every field that takes content.
+/// Puts the word into each store.
 async fn plant(cluster: &Cluster, key: &str, site: &Site) -> Result<()> {
     let post = async |target: &str, body| send(cluster, key, &format!("POST {target}"), body).await;
     let sentence = format!("The phrase is {WORD}.");
@@ -105,6 +106,7 @@ async fn a_planted_word_is_in_no_file_of_a_node_or_a_backup() -> Result<()> {
     let options = Options::default().set(&format!("backup.location={}", to.path().display()));
     on_three_nodes(options.set(&site.allowed()), async |cluster| {
         plant(cluster, &cluster.tenant()?.api_key, &site).await?;
+        fields::plant_in_all(cluster, &site).await?;
         same("backup", back_up(cluster, 0).await?.state.as_str(), "complete")?;
         let stores = BTreeSet::from(["blobs", "checkpoint", "index", "wal"].map(String::from));
         eventually("the word under the keys", WITHIN, async || {
@@ -138,7 +140,7 @@ async fn a_deleted_document_leaves_all_files_in_time_while_others_are_written() 
         });
         tokio::select! {
             gone = is_gone => gone?,
-            failed = rotation::keep_writing(cluster, key, &written) => failed?,
+            failed = rotation::keep_writing(cluster.clients_of(key)?, &written) => failed?,
         }
         rotation::are_readable(cluster, key, &written).await
     })

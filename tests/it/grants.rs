@@ -10,7 +10,6 @@ use crate::stage::{call, on_three_nodes, same, text, unlimited_account};
 mod answers;
 mod commands;
 mod leaks;
-mod requests;
 mod roles;
 
 /// A tenant with users.

@@ -1,6 +1,7 @@
 //! The API document matches the behaviour of the nodes, and its pages load nothing from other sites.
 
 mod pages;
+pub(crate) mod requests;
 
 use std::collections::BTreeSet;
 
@@ -41,6 +42,11 @@ pub(crate) struct Operation {
 }
 
 impl Operation {
+    /// The method and the path, such as `POST /v1/jobs`.
+    pub(crate) fn line(&self) -> String {
+        format!("{} {}", self.method, self.path)
+    }
+
     /// Names of its parameters of one kind: `query`, `header` or `path`.
     pub(crate) fn parameters(&self, kind: &str) -> Vec<&str> {
         let all = self.described["parameters"].as_array().map(Vec::as_slice).unwrap_or_default();

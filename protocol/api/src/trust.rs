@@ -19,7 +19,7 @@ pub struct CertificateRotation {
     /// `none` if the cluster has its first authority, else `running` or `completed`.
     #[schema(value_type = CertificateRotationStatus)]
     pub status: String,
-    /// What the nodes do while it runs: `prepare`, `accept`, `switch`, then `retire`.
+    /// The current step of a running rotation: `prepare`, `accept`, `switch`, then `retire`.
     #[schema(value_type = Option<CertificateRotationStep>)]
     pub step: Option<String>,
     /// The nodes that have not taken this step yet.

@@ -164,7 +164,8 @@ impl Checkpointer {
 
     /// Writes a checkpoint if there is anything to write. Blocks.
     fn write(&self, is_whole: bool) -> Result<(), CheckpointError> {
-        let (began, whole) = (Instant::now(), is_whole || self.checkpoint.is_suspect());
+        let began = Instant::now();
+        let whole = is_whole || self.checkpoint.is_suspect();
         let _hold = self.checkpoint.lock();
         if self.checkpoint.is_retired() {
             return Ok(());

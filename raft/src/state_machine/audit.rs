@@ -123,7 +123,8 @@ impl Tables {
 
     /// Number of the first record that was written at `since` or later. Times never decrease along a chain.
     fn first_since(&self, tenant: TenantId, since: Time) -> u64 {
-        let (mut begin, mut end) = (self.first(tenant), self.head(tenant).0 + 1);
+        let mut begin = self.first(tenant);
+        let mut end = self.head(tenant).0 + 1;
         let mut chain = self.chain(tenant);
         while begin < end {
             let middle = begin.midpoint(end);

@@ -5,21 +5,20 @@ use std::time::Duration;
 use ::encryption::Keyring;
 use anyhow::{Result, ensure};
 use client::encryption::KeyRotationStatus;
-use client::{Call, new_idempotency_key};
+use client::{Call, Client, new_idempotency_key};
 use protocol::TenantId;
 use serde_json::{Value, json};
 use tests::{Cluster, Options, disk};
 use tokio::sync::Mutex;
 
-use crate::backup::WITHIN;
+use crate::backup::{WITHIN, back_up, restored};
 use crate::stage::{eventually, on_three_nodes, same, text, unlimited_account};
 
 /// The id and the text of each acknowledged document.
 type Written = Mutex<Vec<(String, String)>>;
 
 /// Stores documents, and reads and finds each. It returns only with a failure.
-pub(super) async fn keep_writing(cluster: &Cluster, key: &str, written: &Written) -> Result<()> {
-    let client = cluster.clients_of(key)?;
+pub(super) async fn keep_writing(client: Client, written: &Written) -> Result<()> {
     loop {
         let word = format!("w{:x}", protocol::Digest::of(new_idempotency_key()).prefix());
         let create = Call::post("/v1/documents").idempotency_key(new_idempotency_key());
@@ -69,7 +68,7 @@ async fn a_rotation_ends_and_loses_nothing_although_a_node_dies_at_each_step() {
             });
             tokio::select! {
                 reached = is_reached => reached?,
-                failed = keep_writing(cluster, &tenant.key, &written) => failed?,
+                failed = keep_writing(cluster.clients_of(&tenant.key)?, &written) => failed?,
             }
         }
         cluster.kill_all().await?;
@@ -86,4 +85,57 @@ async fn a_rotation_ends_and_loses_nothing_although_a_node_dies_at_each_step() {
         are_readable(cluster, &tenant.key, &written).await
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rotation_ends_although_its_owner_dies_after_the_keys_of_the_backups() -> Result<()> {
+    let to = tempfile::tempdir()?;
+    let options = Options::default().set(&format!("backup.location={}", to.path().display()));
+    on_three_nodes(options, async |cluster| {
+        let tenant = unlimited_account(cluster, "rotating").await?;
+        let admin = cluster.admins()?;
+        let written = Written::default();
+        super::send(cluster, &tenant.key, "POST /v1/documents", json!({"text": super::WORD}))
+            .await?;
+        let earlier = back_up(cluster, 0).await?;
+        cluster.kill_all().await?;
+        for i in 0..3 {
+            let failpoint = ("SKEP_FAILPOINTS".to_owned(), "rotate-backups=abort".to_owned());
+            cluster.launcher().set_variables(i, vec![failpoint]);
+        }
+        cluster.restart_all().await?;
+        admin.rotate_keys(Some(&tenant.id), &new_idempotency_key()).await?;
+
+        // Each node that comes to own the rotation dies once.
+        let mut deaths = 0;
+        let writer = cluster.clients_of(&tenant.key)?;
+        let is_completed = async {
+            loop {
+                let dead = eventually("a death or the end", WITHIN, async || {
+                    let dead = (0..3).find(|&i| !cluster.is_alive(i));
+                    if dead.is_none() {
+                        let status = admin.encryption().await?.body.rotations[0].status;
+                        same("status", status, KeyRotationStatus::Completed)?;
+                    }
+                    Ok(dead)
+                });
+                let Some(i) = dead.await? else { return anyhow::Ok(()) };
+                deaths += 1;
+                cluster.launcher().set_variables(i, Vec::new());
+                cluster.restart(i).await?;
+            }
+        };
+        tokio::select! {
+            completed = is_completed => completed?,
+            failed = keep_writing(writer, &written) => failed?,
+        }
+        ensure!(deaths > 0, "no node has died");
+        are_readable(cluster, &tenant.key, &written).await?;
+        let home = tempfile::tempdir()?;
+        restored(to.path(), Some(&earlier.id), home.path()).await?;
+        let stores = super::folders_with(disk::readable(home.path()), super::WORD);
+        same("restored", stores.contains("blobs"), true)
+    })
+    .await;
+    Ok(())
 }

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use tests::raw::{Request, Response};
 use tests::{Cluster, Options};
 
-use super::requests::{Builder, Probe};
 use super::{Team, grant};
+use crate::openapi::requests::{Builder, Probe};
 use crate::openapi::{Operation, operations};
 use crate::stage::{on_nodes, on_shared_nodes, same, text};
 use crate::uploads::{announcement, upload};
@@ -91,6 +91,7 @@ impl<'a> Scene<'a> {
             ids: vec![document.clone(), file.clone(), answer, text(&advice, "request_id")?],
             additions: additions(&document, &file),
             url,
+            word: None,
         };
         Ok(Self { team, owner, document, file, builder })
     }
@@ -173,10 +174,6 @@ fn refusal(response: &Response) -> Value {
     json!([response.status, problem["code"], problem["detail"]])
 }
 
-fn line(operation: &Operation) -> String {
-    format!("{} {}", operation.method, operation.path)
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn no_operation_shows_a_restricted_document() {
     on_nodes(1, Options::default(), async |cluster| {
@@ -186,7 +183,7 @@ async fn no_operation_shows_a_restricted_document() {
         // An operation without a credential knows no user.
         all.retain(|operation| operation.described["security"] != json!([]));
         for name in REVEALING {
-            let operation = all.iter().find(|operation| line(operation) == name).context(name)?;
+            let operation = all.iter().find(|operation| operation.line() == name).context(name)?;
             ensure!(
                 scene.reveals(&scene.owner, operation).await?,
                 "{name} shows its owner nothing"
@@ -197,12 +194,12 @@ async fn no_operation_shows_a_restricted_document() {
         let mut faults = Vec::new();
         for operation in &all {
             if let Err(error) = scene.check(&outsider, operation).await {
-                faults.push(format!("{}: {error:#}", line(operation)));
+                faults.push(format!("{}: {error:#}", operation.line()));
             }
         }
         for operation in all.iter().filter(|it| it.method == "GET" && !it.path.contains("{id}")) {
             if scene.reveals(&outsider, operation).await? {
-                faults.push(format!("{} shows the secret after the writes", line(operation)));
+                faults.push(format!("{} shows the secret after the writes", operation.line()));
             }
         }
         ensure!(faults.is_empty(), "{}", faults.join("\n"));

@@ -43,7 +43,8 @@ pub(super) fn apply(tables: &mut Tables, now: Time, command: Command) -> Outcome
 
 /// Begins the next step if no node holds it back.
 pub(super) fn advance(tables: &mut Tables, now: Time) {
-    let (Some(progress), Some(map)) = (tables.running_rotation(), tables.map()) else { return };
+    let Some(progress) = tables.running_rotation() else { return };
+    let Some(map) = tables.map() else { return };
     if progress.waiting_for(&map.nodes).next().is_some() {
         return;
     }

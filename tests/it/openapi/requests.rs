@@ -4,13 +4,11 @@ use anyhow::{Context, Result, bail};
 use serde_json::{Map, Value, json};
 use tests::raw::Request;
 
-use crate::openapi::Operation;
-
-const FORM: &str = "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a.txt\"\r\n\r\na\r\n--b--\r\n";
+use super::Operation;
 
 /// One request, without its credential.
 #[derive(Debug, Clone)]
-pub(super) struct Probe {
+pub(crate) struct Probe {
     method: String,
     target: String,
     body: Body,
@@ -20,26 +18,35 @@ pub(super) struct Probe {
 enum Body {
     None,
     Json(String),
-    Form,
+    /// A file with this name and content.
+    Form(&'static str),
 }
 
 impl Probe {
-    pub(super) fn request(&self) -> Request {
+    pub(crate) fn request(&self) -> Request {
         let request = Request::new(&self.method, &self.target);
         match &self.body {
             Body::None => request,
             Body::Json(json) => request.json(json),
-            Body::Form => {
-                request.header("Content-Type", "multipart/form-data; boundary=b").body(FORM)
+            Body::Form(word) => {
+                let disposition = format!(r#"form-data; name="file"; filename="{word}.txt""#);
+                let form =
+                    format!("--b\r\nContent-Disposition: {disposition}\r\n\r\n{word}\r\n--b--\r\n");
+                request.header("Content-Type", "multipart/form-data; boundary=b").body(form)
             }
         }
     }
 
-    pub(super) fn contains(&self, text: &str) -> bool {
-        self.target.contains(text) || matches!(&self.body, Body::Json(json) if json.contains(text))
+    pub(crate) fn contains(&self, text: &str) -> bool {
+        let body = match &self.body {
+            Body::None => "",
+            Body::Json(json) => json,
+            Body::Form(word) => word,
+        };
+        self.target.contains(text) || body.contains(text)
     }
 
-    pub(super) fn replace(mut self, old: &str, new: &str) -> Self {
+    pub(crate) fn replace(mut self, old: &str, new: &str) -> Self {
         self.target = self.target.replace(old, new);
         if let Body::Json(json) = &mut self.body {
             *json = json.replace(old, new);
@@ -49,21 +56,23 @@ impl Probe {
 }
 
 /// Makes the requests.
-pub(super) struct Builder {
+pub(crate) struct Builder {
     /// The API document.
-    pub(super) document: Value,
+    pub(crate) document: Value,
     /// The values of fields and parameters, by their names. They serve if their types fit.
-    pub(super) planted: Value,
+    pub(crate) planted: Value,
     /// The values of `{id}` in a path. The first one gets all queries and bodies.
-    pub(super) ids: Vec<String>,
+    pub(crate) ids: Vec<String>,
     /// For operations whose schemas do not say all that a body needs: the members to add, by method and path.
-    pub(super) additions: Value,
+    pub(crate) additions: Value,
     /// Takes the place of each URL in an example, so that no request names another host.
-    pub(super) url: String,
+    pub(crate) url: String,
+    /// Fills every other text and map, also the optional ones, each in a request of its own.
+    pub(crate) word: Option<&'static str>,
 }
 
 impl Builder {
-    pub(super) fn probes(&self, operation: &Operation) -> Result<Vec<Probe>> {
+    pub(crate) fn probes(&self, operation: &Operation) -> Result<Vec<Probe>> {
         let queries = self.queries(operation)?;
         let bodies = self.bodies(operation)?;
         let probe = |id: &str, query: &str, body: &Body| {
@@ -120,15 +129,14 @@ impl Builder {
     fn bodies(&self, operation: &Operation) -> Result<Vec<Body>> {
         let content = &operation.described["requestBody"]["content"];
         if content["multipart/form-data"].is_object() {
-            return Ok(vec![Body::Form]);
+            return Ok(vec![Body::Form(self.word.unwrap_or("a"))]);
         }
         let schema = &content["application/json"]["schema"];
         if schema.is_null() {
             return Ok(vec![Body::None]);
         }
         let mut bodies = self.values("", schema)?;
-        let line = format!("{} {}", operation.method, operation.path);
-        if let Some(added) = self.additions[line].as_object() {
+        if let Some(added) = self.additions[operation.line()].as_object() {
             for mut body in bodies.clone() {
                 body.as_object_mut().context("no object")?.extend(added.clone());
                 bodies.push(body);
@@ -163,6 +171,18 @@ impl Builder {
             return Ok(telling);
         }
         let schema = self.resolved(schema);
+        if let Some(word) = self.word {
+            match (kind(schema), &schema["examples"][0]) {
+                ("string", Value::String(example)) if !example.contains("://") => {
+                    return Ok(vec![json!(example), json!(word)]);
+                }
+                ("string", Value::Null) => return Ok(vec![json!(word)]),
+                ("object" | "", _) if schema["properties"].is_null() => {
+                    return Ok(vec![json!({word: word}), json!(word)]);
+                }
+                _ => {}
+            }
+        }
         Ok(match (kind(schema), &schema["examples"][0]) {
             ("string", Value::String(url)) if url.contains("://") => vec![json!(self.url)],
             ("string", Value::String(example)) => vec![json!(example)],
@@ -190,6 +210,8 @@ impl Builder {
                 let mut values = self.values(name, member)?;
                 least.insert(name.clone(), values.remove(0));
                 values
+            } else if self.word.is_some() {
+                self.values(name, member)?
             } else {
                 self.telling(name, member)
             };
