@@ -16,6 +16,7 @@ use protocol::documents::{
 use protocol::id::DocumentId;
 use protocol::idempotency::{IdempotencyRecord, RETENTION_MS};
 use protocol::peer::{ChangeRequest, OwnerResponse};
+use protocol::prices::Meter;
 use protocol::records::{Admission, Check, RecordId, Transaction, Write};
 use protocol::versions::ProtocolRange;
 use protocol::{Command, Refusal, TenantId, codec};
@@ -148,6 +149,11 @@ impl DocumentStore {
         let is_free = is_deletion || is_revocation;
         let admission =
             if is_free { Admission::Free } else { Admission::Request { billing, units: 0 } };
+        let redlines = changed.redlines.iter().filter(|it| it.status == "changed").count() as u64;
+        // A dry run writes nothing.
+        if redlines > 0 && !writes.is_empty() && owned.supports_protocol(ProtocolRange::BILLING) {
+            writes.push(Write::Meter(Meter::Redlines, redlines));
+        }
         let request_info = with_status(request_info, &changed);
 
         let json = serde_json::to_vec(&changed)?;

@@ -28,6 +28,7 @@ mod cached_key;
 mod lease;
 mod quota;
 mod renewal;
+mod reports;
 mod sessions;
 mod table;
 mod terms;

@@ -49,6 +49,7 @@ pub mod shares;
 pub mod slots;
 mod state_query;
 pub mod system;
+pub mod tallies;
 pub mod task_lines;
 mod tenants;
 pub mod texts;

@@ -116,7 +116,8 @@ pub struct Response {
 
 impl Response {
     /// The time for which the server asks its client to wait.
-    pub(crate) fn retry_after(&self) -> Option<Duration> {
+    #[must_use]
+    pub fn retry_after(&self) -> Option<Duration> {
         retry_after::retry_after(&self.headers, crate::clock::wall())
     }
 }
@@ -220,6 +221,28 @@ impl Outbound {
             Ok(part.map_err(|error| body_error(&*error, bytes_max))?.map(|part| (part, body)))
         });
         Ok((head.status.as_u16(), parts.boxed()))
+    }
+
+    /// Like [`Self::stream_trusted`], for a whole response with its headers.
+    pub async fn send_trusted(
+        &self,
+        request: &Request<'_>,
+        limit: Duration,
+    ) -> Result<Response, OutboundError> {
+        let bytes_max = self.0.settings.bytes_max;
+        let exchange = async {
+            let url = parse_url(request.url)?;
+            let (head, body) = self.exchange(&url, request, NamedBy::Operator).await?.into_parts();
+            let body = Limited::new(body, bytes_max).collect().await;
+            let body = body.map_err(|error| body_error(&*error, bytes_max))?.to_bytes();
+            Ok(Response {
+                status: head.status.as_u16(),
+                headers: head.headers,
+                body,
+                redirect: None,
+            })
+        };
+        timeout(limit, exchange).await.map_err(|_| OutboundError::Timeout(limit))?
     }
 
     /// The time limit of a request.

@@ -10,6 +10,7 @@ use protocol::owner::Owner;
 use protocol::peer::{Invalidation, OwnerRequest, OwnerResponse};
 use protocol::people::changes_rights;
 use protocol::records::Admission;
+use protocol::versions::ProtocolRange;
 use protocol::{Command, CommandTime, KeyId, Refusal, TenantId, keys, limits, tenants, usage};
 use raft::state_machine::StateMachine;
 use raft::{Group, ProposeError};
@@ -90,6 +91,17 @@ impl OwnedShard {
         self.replicate(command, idempotency, request_info).await
     }
 
+    /// Makes the shard keep accounts as soon as every node can apply the entries.
+    pub(crate) async fn begin_billing(&self) -> Result<(), OwnerError> {
+        if self.group.view().billing.is_active() || !self.supports_protocol(ProtocolRange::BILLING)
+        {
+            return Ok(());
+        }
+        let proposal = Encoded::of(self.clock.stamp(), None, &Command::BeginBilling, None);
+        self.group.propose(self.owner.epoch, proposal.map_err(ProposeError::from)?).await?;
+        Ok(())
+    }
+
     /// Replicates any command in this epoch. The caller performs its [invalidation](invalidation_of).
     pub(crate) async fn replicate(
         &self,
@@ -97,6 +109,10 @@ impl OwnedShard {
         idempotency: Option<&IdempotencyRecord>,
         request_info: Option<&RequestInfo>,
     ) -> OwnerResult {
+        if matches!(command, Command::Tenant(..)) {
+            // The first tenant of a new cluster must not work before its account exists.
+            Box::pin(self.begin_billing()).await?;
+        }
         let at = match command.tenant() {
             Some(tenant) => self.stamp(&self.group.view(), tenant),
             None => self.clock.stamp(),
@@ -134,8 +150,12 @@ struct BilledKey {
 
 fn billed_key(command: &Command) -> Option<BilledKey> {
     use protocol::jobs::Command::{Enqueue, EnqueueWithDetails, Retry, Submit};
-    use usage::Command::{Approve, Scan};
-    if let Command::Usage(tenant, Scan { billing, .. } | Approve { billing }) = command {
+    use usage::Command::{Approve, Extract, Scan};
+    if let Command::Usage(
+        tenant,
+        Scan { billing, .. } | Extract { billing, .. } | Approve { billing },
+    ) = command
+    {
         return Some(BilledKey { tenant: *tenant, key: billing.key? });
     }
     if let Command::Transact(tenant, transaction) = command
@@ -181,6 +201,9 @@ pub(crate) fn invalidation_of(command: &Command) -> Option<Invalidation> {
         | Command::FireTimer(..)
         | Command::Outbox(..)
         | Command::EraseOutcomes(_)
+        | Command::BeginBilling
+        | Command::Billing(..)
+        | Command::Tally(_)
         | Command::KeysUsed(_) => None,
     }
 }

@@ -106,7 +106,10 @@ async fn with_parser<T: Send + 'static>(
     })?;
     let done = tokio::task::spawn_blocking(move || {
         let mut parser = idle().pop().unwrap_or_default();
+        let began = std::time::Instant::now();
         let outcome = work(&mut parser);
+        // The reader is another process, so the time for which the tenant has held it stands for its CPU time.
+        crate::tallies::spend_cpu(grant.tenant(), began.elapsed());
         idle().push(parser);
         // The thread holds the turn, because it goes on when the caller has gone.
         drop(turn);

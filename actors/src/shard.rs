@@ -201,6 +201,7 @@ impl Mailboxes {
             | OwnerRequest::Records(..)
             | OwnerRequest::Outbox(..)
             | OwnerRequest::UsageDays(_)
+            | OwnerRequest::Billing(..)
             | OwnerRequest::Usage { .. } => self.deliver_to_tenants(request),
         }
     }

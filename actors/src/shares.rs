@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout_at};
 mod cpu_time;
 
 pub use cpu_time::CpuTime;
+pub(crate) use cpu_time::thread_time;
 
 /// Requests of one tenant that wait for one pool.
 const WAITERS_MAX: usize = 1024;

@@ -55,6 +55,7 @@ pub enum SlotError {
 /// Documents for one slot. Dropped before it runs if its caller no longer waits.
 #[derive(Debug)]
 pub struct Batch {
+    tenant: TenantId,
     texts: Texts,
     work: Work,
     _counted: Expected,
@@ -189,7 +190,7 @@ impl Slots {
         // Batches behind a document that hangs would wait for long.
         let slot = live.min_by_key(|(slot, busy)| (busy.is_stuck(), slot.depth()));
         let (slot, _) = slot.ok_or(SlotError::Ended)?;
-        let batch = Batch { texts, work, _counted: counted, _share: share };
+        let batch = Batch { tenant, texts, work, _counted: counted, _share: share };
         slot.try_send(batch).map_err(|error| match error {
             TrySendError::Overloaded { .. } => SlotError::Overloaded,
             TrySendError::Stopped => SlotError::Ended,
@@ -305,14 +306,14 @@ fn run(
         warn!(%error, "inference keeps its priority");
     }
     while let Ok((batch, place)) = queue.recv() {
-        let Batch { texts, work, _counted: counted, _share } = batch;
+        let Batch { tenant, texts, work, _counted: counted, _share } = batch;
         if work.is_unwanted() {
             continue;
         }
         busy.begin(if work.is_scan() { texts.len() } else { 0 });
         let began = Instant::now();
         // The caller may have stopped waiting.
-        match work {
+        crate::tallies::timed(tenant, || match work {
             Work::Scan(source, reply) => {
                 let scanned = scan(scanner, source, &texts);
                 hold(delay * texts.len() as u32);
@@ -327,7 +328,7 @@ fn run(
                 hold(delay * texts.len() as u32);
                 let _ = reply.send(scored);
             }
-        }
+        });
         busy.end();
         drop((counted, place));
     }

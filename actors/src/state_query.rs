@@ -140,6 +140,10 @@ impl StateQuery<'_> {
                 let now = stamp(view, tenant.id, self.now);
                 OwnerResponse::UsageDays(Box::new(view.usage.days.report(query, now)))
             }),
+            OwnerRequest::Billing(tenant, query) => {
+                let report = view.billing_report(*tenant, query, stamp(view, *tenant, self.now));
+                report.map(|report| OwnerResponse::Billing(Box::new(report)))
+            }
             OwnerRequest::FindTenants(query) => {
                 let page = tenants::page(view, query, self.now, bounded(query.limit));
                 Some(OwnerResponse::TenantPage(Box::new(page)))

@@ -145,7 +145,7 @@ pub(crate) async fn restore(wanted: &Wanted, data: &Path) -> Result<Restored, Re
     let gaps = source.verify(staging.path(), wanted.models).await?;
     let keys = NodeKeys::create(data, &wanted.root).await?;
     keys.begin_empty().await?;
-    let restored = make(&source, gaps, keys.keyring(), data, staging.path()).await?;
+    let restored = Box::pin(make(&source, gaps, keys.keyring(), data, staging.path())).await?;
     claim.keep();
     Ok(restored)
 }

@@ -37,6 +37,9 @@ pub(crate) fn features(config: &Config, data: &Path) -> Result<Extensions, Strin
     if let Some(model) = LanguageModel::of(&config.answers)? {
         features.insert(Arc::new(model));
     }
+    if let Some(provider) = billing::provider::Provider::of(config) {
+        features.insert(Arc::new(provider));
+    }
     Ok(features)
 }
 
@@ -60,6 +63,7 @@ fn table() -> OpenApiRouter<App> {
         .merge(docs::routes())
         .merge(records::routes())
         .merge(accounts::routes())
+        .merge(billing::routes())
         .merge(people::routes())
         .merge(cluster::routes())
         .merge(jobs::routes())

@@ -299,7 +299,7 @@ fn refused(refusal: &Refusal) -> (u16, &'static str) {
         Refusal::IdempotencyMismatch => (422, "idempotency_mismatch"),
         Refusal::VersionMismatch { .. } => (412, "precondition_failed"),
         Refusal::TooMany { .. } => (413, "too_large"),
-        Refusal::Quota { .. } => (429, "quota_exceeded"),
+        Refusal::Quota { .. } | Refusal::Meter { .. } => (429, "quota_exceeded"),
         Refusal::Rate { .. } => (429, "rate_limited"),
         Refusal::Concurrency { .. } => (429, "concurrency_exceeded"),
         Refusal::Budget { .. } => (402, "plan_limit"),

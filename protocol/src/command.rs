@@ -13,14 +13,15 @@ use crate::operators::OperatorKey;
 use crate::owner::{Epoch, OpenEpoch, Owner};
 use crate::peer::{LimitsView, QuotaBatch};
 use crate::plans::Plan;
+use crate::prices::Meter;
 use crate::records::timers::TimerId;
 use crate::records::{RecordKey, RecordVersion, Transaction};
 use crate::tenants::Tenant;
 use crate::usage::Cached;
 use crate::versions::ProtocolRange;
 use crate::{
-    CommandTime, GroupId, JobId, KeyId, NodeId, ReplicaId, TenantId, Time, audit, jobs, keys,
-    limits, models, nodes, outbox, tenants, usage,
+    CommandTime, GroupId, JobId, KeyId, NodeId, ReplicaId, TenantId, Time, audit, billing, jobs,
+    keys, limits, models, nodes, outbox, tenants, usage,
 };
 
 /// Most proposals in one log entry.
@@ -130,6 +131,12 @@ pub enum Command {
     Outbox(TenantId, outbox::Command),
     /// Empties the stored responses of these outcomes, and removes outcomes that have expired.
     EraseOutcomes(Vec<OutcomeId>),
+    /// From this entry on, the shard keeps the accounts of its tenants. The owner proposes it once, when the protocol
+    /// version is [`ProtocolRange::BILLING`].
+    BeginBilling,
+    Billing(TenantId, billing::Command),
+    /// Work that a node has counted without log entries.
+    Tally(Vec<(billing::Tallied, billing::Tally)>),
 }
 
 impl Command {
@@ -166,6 +173,7 @@ impl Command {
             | Self::Transact(tenant, _)
             | Self::Outbox(tenant, _)
             | Self::FireTimer(tenant, _)
+            | Self::Billing(tenant, _)
             | Self::Audit(tenant, _) => Some(*tenant),
             Self::OpenEpoch(_)
             | Self::DigestMarker
@@ -175,6 +183,8 @@ impl Command {
             | Self::ReturnQuota { .. }
             | Self::Upgrade
             | Self::EraseOutcomes(_)
+            | Self::BeginBilling
+            | Self::Tally(_)
             | Self::KeysUsed(_) => None,
         }
     }
@@ -235,6 +245,8 @@ pub enum Reply {
     /// One version for each record that was put, in order.
     Transacted(Vec<RecordVersion>),
     Delivery(Box<outbox::Delivery>),
+    Invoice(Box<billing::Invoice>),
+    Credit(Box<billing::Credit>),
 }
 
 /// The state machine rejected the command; nothing changed. The client gets a 4xx.
@@ -329,6 +341,8 @@ pub enum Refusal {
     StoredBytes { limit: u64, used: u64, requested: u64 },
     #[error("the collection {collection} is under a legal hold")]
     Held { collection: RecordKey },
+    #[error("{meter}: {used} of {limit} are used, {requested} more do not fit")]
+    Meter { meter: Meter, limit: u64, used: u64, requested: u64, retry_after_ms: u64 },
 }
 
 /// The kind of item whose fixed maximum was exceeded.
@@ -344,6 +358,7 @@ pub enum LimitedItem {
     Records,
     RecordBytes,
     Messages,
+    Credits,
 }
 
 impl std::fmt::Display for LimitedItem {
@@ -359,6 +374,7 @@ impl std::fmt::Display for LimitedItem {
             Self::Records => "records",
             Self::RecordBytes => "bytes of a record",
             Self::Messages => "undelivered messages",
+            Self::Credits => "credits",
         })
     }
 }

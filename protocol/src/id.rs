@@ -119,6 +119,16 @@ uuid_id!(
     "ses_"
 );
 uuid_id!(
+    /// An invoice: `inv_` and 22 base62 digits.
+    InvoiceId,
+    "inv_"
+);
+uuid_id!(
+    /// A payment among those of its tenant: a version 7 UUID as `pay_` and 22 base62 digits.
+    PaymentId,
+    "pay_"
+);
+uuid_id!(
     /// A cluster: a random id, chosen at bootstrap, as `clu_` and 22 base62 digits.
     ClusterId,
     "clu_"

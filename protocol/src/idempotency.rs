@@ -86,6 +86,7 @@ impl Refusal {
             | Self::TooMany { .. }
             | Self::Changed
             | Self::Held { .. }
+            | Self::Meter { .. }
             | Self::StoredBytes { .. }
             | Self::BadToken => false,
         }

@@ -38,6 +38,16 @@ pub enum Priority {
 }
 
 impl Priority {
+    /// The surcharge that a plan may have for it.
+    #[must_use]
+    pub fn urgency(self) -> crate::prices::Urgency {
+        match self {
+            Self::Low | Self::Normal => crate::prices::Urgency::Normal,
+            Self::High => crate::prices::Urgency::High,
+            Self::Urgent => crate::prices::Urgency::Urgent,
+        }
+    }
+
     /// The name in the API.
     #[must_use]
     pub fn name(self) -> &'static str {

@@ -206,11 +206,58 @@ extended!(Key { id, name, digest, prefix, scopes, overrides, created_at, [expire
 
 /// Overrides of the limits of one API key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredOverrides", into = "StoredOverrides")]
 pub struct KeyOverrides {
     pub rate: Override,
     pub burst: Override,
     pub per_minute: Override,
     pub per_day: Override,
+    pub budget: Option<KeyBudget>,
+}
+
+/// The money that an API key may spend in a calendar month.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyBudget {
+    pub cents: u64,
+    /// The first key of a chain of rotations, whose keys share the budget. It is 0 until the key is created.
+    pub wallet: KeyId,
+}
+
+/// Stored form of the overrides of a key. Without a budget, it has the bytes of earlier releases.
+#[derive(Serialize, Deserialize)]
+struct StoredOverrides(Override, Override, Override, StoredPerDay);
+
+/// An [`Override`] that may carry the budget.
+#[derive(Serialize, Deserialize)]
+enum StoredPerDay {
+    Plan,
+    Unlimited,
+    Limit(u64),
+    With(Override, KeyBudget),
+}
+
+impl From<KeyOverrides> for StoredOverrides {
+    fn from(KeyOverrides { rate, burst, per_minute, per_day, budget }: KeyOverrides) -> Self {
+        let per_day = match (per_day, budget) {
+            (_, Some(budget)) => StoredPerDay::With(per_day, budget),
+            (Override::Plan, None) => StoredPerDay::Plan,
+            (Override::Unlimited, None) => StoredPerDay::Unlimited,
+            (Override::Limit(limit), None) => StoredPerDay::Limit(limit),
+        };
+        Self(rate, burst, per_minute, per_day)
+    }
+}
+
+impl From<StoredOverrides> for KeyOverrides {
+    fn from(StoredOverrides(rate, burst, per_minute, per_day): StoredOverrides) -> Self {
+        let (per_day, budget) = match per_day {
+            StoredPerDay::Plan => (Override::Plan, None),
+            StoredPerDay::Unlimited => (Override::Unlimited, None),
+            StoredPerDay::Limit(limit) => (Override::Limit(limit), None),
+            StoredPerDay::With(per_day, budget) => (per_day, Some(budget)),
+        };
+        Self { rate, burst, per_minute, per_day, budget }
+    }
 }
 
 /// Limits of one API key, in addition to those of its tenant. `None` is unlimited.

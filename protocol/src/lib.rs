@@ -4,6 +4,7 @@
 
 pub mod addresses;
 pub mod audit;
+pub mod billing;
 pub mod codec;
 pub mod command;
 pub mod documents;
@@ -26,6 +27,7 @@ pub mod owner;
 pub mod peer;
 pub mod people;
 pub mod plans;
+pub mod prices;
 pub mod records;
 mod schemas;
 pub mod tenants;

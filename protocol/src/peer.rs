@@ -171,6 +171,7 @@ pub enum OwnerRequest {
         tenant: TenantId,
         session: RecordKey,
     },
+    Billing(TenantId, crate::billing::Query),
 }
 
 impl LimitsView {
@@ -246,6 +247,7 @@ pub enum OwnerResponse {
     Admitted(admission::Room),
     /// The user of a session. The view is the same for all sessions of the user.
     SessionView(Box<KeyView>, Box<Member>),
+    Billing(Box<crate::billing::Report>),
 }
 
 /// Asks the owner of a shard to decide a [`documents::Change`] and to propose it.

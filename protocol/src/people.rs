@@ -214,7 +214,11 @@ pub fn changes_rights(transaction: &Transaction) -> bool {
         Write::Delete(id) => {
             [User::NAME, Role::NAME, Session::NAME, Flags::NAME].contains(&id.collection.as_str())
         }
-        Write::Send(_) | Write::Publish(_) | Write::Backdate(..) => false,
+        Write::Send(_)
+        | Write::Publish(_)
+        | Write::Backdate(..)
+        | Write::Meter(..)
+        | Write::Deposit(_) => false,
     })
 }
 

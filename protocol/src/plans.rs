@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::codec::extended;
 use crate::features::Features;
 use crate::limits::Policies;
+use crate::prices::{Meter, Price, Pricing, Rate, Rounding, Unit};
 use crate::versions::ProtocolRange;
 use crate::{Name, Time};
 
@@ -35,7 +37,7 @@ pub enum BuiltInPlan {
 }
 
 /// A plan: the limits, prices and features of its tenants.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     pub name: Name,
     /// Number of changes, from 1; used as the `ETag`.
@@ -52,7 +54,13 @@ pub struct Plan {
     pub models: Option<BTreeSet<Name>>,
     /// Model of requests that name none; `None` is the built-in one.
     pub default_model: Option<Name>,
+    pub pricing: Pricing,
 }
+
+extended!(Plan {
+    name, version, limits, price_micros, cached_price_micros, features, trial_days, models,
+    [default_model + pricing]
+});
 
 impl Plan {
     /// The name in the API.
@@ -68,10 +76,29 @@ impl Plan {
     }
 
     /// Price of a unit that the result cache answers, in millionths of a US dollar. It is never above the
-    /// unit price, so the amount that is reserved for a job is always enough.
+    /// price of other documents, so the amount that is reserved for a job is always enough.
     #[must_use]
     pub fn cached_price_micros(&self) -> u64 {
-        self.cached_price_micros.min(self.price_micros)
+        let of_tiers = self.pricing.prices.get(&Meter::Documents).map(Price::highest_micros);
+        self.cached_price_micros.min(of_tiers.unwrap_or(self.price_micros))
+    }
+
+    /// The prices of some work.
+    #[must_use]
+    pub fn rate(&self, unit: Unit) -> Rate<'_> {
+        self.pricing.rate(unit, self.price_micros, self.cached_price_micros)
+    }
+
+    /// Whether a meter has a price or a limit, so that each use needs a log entry.
+    #[must_use]
+    pub fn prices(&self, meter: Meter) -> bool {
+        self.pricing.prices.contains_key(&meter)
+    }
+
+    /// How its invoices are rounded.
+    #[must_use]
+    pub fn rounding(&self) -> Rounding {
+        if self.pricing.prices.is_empty() { Rounding::SumUp } else { Rounding::LinesHalfUp }
     }
 
     /// Whether its tenants share cached results with other such tenants. Each can then learn from the
@@ -188,6 +215,7 @@ impl BuiltInPlan {
             trial_days: (self == Self::Trial).then_some(14),
             models: None,
             default_model: None,
+            pricing: Pricing::default(),
         }
     }
 }

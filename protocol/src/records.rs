@@ -8,10 +8,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
+use crate::billing::Deposit;
 use crate::encryption::Encryption;
 use crate::jobs::{self, Blob};
 use crate::limits::BillingContext;
 use crate::outbox::{Event, Message};
+use crate::prices::Meter;
 
 mod key;
 pub mod timers;
@@ -150,7 +152,11 @@ impl Transaction {
             Write::Put { id, .. } | Write::Delete(id) => {
                 id.collection.as_str().starts_with(DIRECTORY_PREFIX)
             }
-            Write::Send(_) | Write::Publish(_) | Write::Backdate(..) => false,
+            Write::Send(_)
+            | Write::Publish(_)
+            | Write::Backdate(..)
+            | Write::Meter(..)
+            | Write::Deposit(_) => false,
         };
         self.admission == Admission::Free && self.writes.iter().all(fits)
     }
@@ -208,6 +214,10 @@ pub enum Write {
     Publish(Event),
     /// Gives a record the version and the times that it had in another cluster.
     Backdate(RecordId, RecordVersion),
+    /// Names the work that an [`Admission::Request`] pays for. A transaction has at most one.
+    Meter(Meter, u64),
+    /// Puts money into the tenant's account.
+    Deposit(Deposit),
 }
 
 impl Write {

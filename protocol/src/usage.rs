@@ -45,6 +45,8 @@ pub const DAY_KEYS_MAX: usize = 64;
 pub enum Route {
     Scan,
     Job,
+    /// Only the cost of other requests and of storage, under a plan that has a price for them.
+    Other,
 }
 
 impl Route {
@@ -54,6 +56,7 @@ impl Route {
         match self {
             Self::Scan => "scan",
             Self::Job => "job",
+            Self::Other => "other",
         }
     }
 
@@ -204,6 +207,8 @@ pub enum Command {
     Scan { documents: u32, cached: Cached, tokens: u64, billing: BillingContext },
     /// Admits the approval of a batch, as one request without documents, and dates it.
     Approve { billing: BillingContext },
+    /// Like [`Self::Scan`], for pages that were extracted.
+    Extract { pages: u32, tokens: u64, billing: BillingContext },
 }
 
 /// The documents of a request that the result cache answered, as a bit set. It is empty if there are none.

@@ -35,7 +35,7 @@ pub struct ProtocolRange {
 
 impl ProtocolRange {
     /// Versions that this build supports.
-    pub const SUPPORTED: Self = Self { min: 1, max: 11 };
+    pub const SUPPORTED: Self = Self { min: 1, max: 12 };
     /// First version in which jobs have more options than a priority, and plans a weight.
     pub const JOB_LIFECYCLE: u16 = 2;
     /// First version in which an operator's idempotency key is valid for the whole cluster.
@@ -78,6 +78,8 @@ impl ProtocolRange {
     pub const PEOPLE: u16 = 10;
     /// First version in which files and backups are encrypted, and with erasures, retention and legal holds.
     pub const PROTECTION: u16 = 11;
+    /// First version with meters, their prices, budgets of API keys, invoices, credits and payments.
+    pub const BILLING: u16 = 12;
 
     /// Whether this version is supported.
     #[must_use]

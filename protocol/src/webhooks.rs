@@ -11,8 +11,12 @@ pub const ANALYSIS_FINDING: &str = "analysis.finding";
 pub const SCHEDULE_MISSED: &str = "schedule.missed";
 pub const WATCH_CHANGED: &str = "watch.changed";
 pub const WATCH_FAILED: &str = "watch.failed";
+pub const USAGE_THRESHOLD: &str = "usage.threshold";
+pub const INVOICE_CREATED: &str = "invoice.created";
+pub const INVOICE_PAID: &str = "invoice.paid";
+pub const PAYMENT_CONFIRMED: &str = "payment.confirmed";
 /// The events that a webhook can choose.
-pub const EVENTS: [&str; 7] = [
+pub const EVENTS: [&str; 11] = [
     "job.completed",
     "job.failed",
     "job.cancelled",
@@ -20,6 +24,10 @@ pub const EVENTS: [&str; 7] = [
     SCHEDULE_MISSED,
     WATCH_CHANGED,
     WATCH_FAILED,
+    USAGE_THRESHOLD,
+    INVOICE_CREATED,
+    INVOICE_PAID,
+    PAYMENT_CONFIRMED,
 ];
 
 /// A webhook as it is stored.

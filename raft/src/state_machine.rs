@@ -19,6 +19,7 @@ use protocol::{
 mod admission;
 pub mod audit;
 pub(crate) mod base;
+pub mod billing;
 mod digest;
 pub mod events;
 pub mod idempotency;
@@ -68,6 +69,7 @@ pub struct StateMachine {
     pub keys: keys::Tables,
     pub jobs: jobs::Tables,
     pub usage: usage::Tables,
+    pub billing: billing::Tables,
     pub limits: limits::Tables,
     pub audit: audit::Tables,
     pub idempotency: idempotency::Tables,
@@ -105,6 +107,7 @@ impl StateMachine {
             keys: keys::Tables::default(),
             jobs: jobs::Tables::default(),
             usage: usage::Tables::default(),
+            billing: billing::Tables::default(),
             limits: limits::Tables::default(),
             audit: audit::Tables::default(),
             idempotency: idempotency::Tables::default(),
@@ -197,7 +200,24 @@ impl StateMachine {
         applied
     }
 
+    /// Applies a command between the two steps that each command of a tenant has for its account.
     fn change(
+        &mut self,
+        index: u64,
+        now: CommandTime,
+        command: Command,
+        effects: &mut Vec<Effect>,
+    ) -> Outcome {
+        let Some(tenant) = command.tenant() else {
+            return self.dispatch(index, now, command, effects);
+        };
+        billing::advance(self, tenant, now);
+        let outcome = self.dispatch(index, now, command, effects);
+        billing::alert(self, tenant, now);
+        outcome
+    }
+
+    fn dispatch(
         &mut self,
         index: u64,
         now: CommandTime,
@@ -228,6 +248,14 @@ impl StateMachine {
                 self.upgrade();
                 Ok(Reply::Done)
             }
+            Command::BeginBilling => {
+                billing::begin(self);
+                Ok(Reply::Done)
+            }
+            Command::Billing(tenant, command) => {
+                billing::apply(self, now, tenant, command, effects)
+            }
+            Command::Tally(tallies) => self.billing.tally(tallies),
             Command::Transact(tenant, transaction) => {
                 records::transact(self, now, tenant, *transaction, effects)
             }

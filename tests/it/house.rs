@@ -13,7 +13,7 @@ mod imports;
 mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 30] = [
+const CRATES: [&str; 31] = [
     "protocol",
     "protocol/api",
     "protocol/client",
@@ -33,6 +33,7 @@ const CRATES: [&str; 30] = [
     "node/server",
     "node/features/accounts",
     "node/features/analyses",
+    "node/features/billing",
     "node/features/cluster",
     "node/features/documents",
     "node/features/jobs",

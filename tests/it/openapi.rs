@@ -54,9 +54,9 @@ impl Operation {
         of_kind.filter_map(|parameter| parameter["name"].as_str()).collect()
     }
 
-    /// Whether the route serves people who have no credential yet.
-    fn is_for_signing_in(&self) -> bool {
-        self.described["tags"][0] == "sign-in"
+    /// Whether the route serves people who have no credential yet, or the payment provider.
+    fn is_anonymous(&self) -> bool {
+        self.described["tags"][0] == "sign-in" || self.described["tags"][0] == "provider"
     }
 }
 
@@ -100,7 +100,7 @@ fn described(document: &Value) -> Result<()> {
         }
         let repeatable = operation.parameters("header").contains(&"Idempotency-Key");
         let writes = operation.method != "GET" && operation.path != "/admin/v1/init";
-        let has_a_scope = writes && !operation.is_for_signing_in();
+        let has_a_scope = writes && !operation.is_anonymous();
         same(&format!("{route}: Idempotency-Key"), repeatable, has_a_scope)?;
         let placeholders = operation.path.matches('{').count();
         same(
@@ -128,8 +128,7 @@ async fn every_listed_route_answers() {
             let open = answer.status == 200 && operation.method == "GET";
             // Without a cookie it has no session to end.
             let is_idle = answer.status == 200 && operation.path == "/apfa/token/revoke";
-            let lacks_input =
-                operation.is_for_signing_in() && matches!(answer.status, 400 | 404 | 422);
+            let lacks_input = operation.is_anonymous() && matches!(answer.status, 400 | 404 | 422);
             let guarded = answer.status == 401 || operation.path == "/admin/v1/init" || lacks_input;
             ensure!(open || is_idle || guarded, "{route} answers {} without a key", answer.status);
             let asks =

@@ -107,7 +107,12 @@ impl Decision {
     fn check_size(&self) -> Result<(), Failure> {
         let bytes = self.writes.iter().map(|write| match write {
             Write::Put { content, .. } => content.body.len() as u64,
-            Write::Delete(_) | Write::Send(_) | Write::Publish(_) | Write::Backdate(..) => 0,
+            Write::Delete(_)
+            | Write::Send(_)
+            | Write::Publish(_)
+            | Write::Backdate(..)
+            | Write::Meter(..)
+            | Write::Deposit(_) => 0,
         });
         match bytes.sum() {
             ..=RECORD_BYTES_MAX => Ok(()),

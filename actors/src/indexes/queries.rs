@@ -235,7 +235,7 @@ impl Indexes {
             // The thread holds the place, because it goes on when the caller has gone.
             let _place = place;
             let mut time = CpuTime::OF_SEARCH;
-            time.spend(|is_late| search(&state, is_late))
+            crate::tallies::timed(tenant, || time.spend(|is_late| search(&state, is_late)))
         });
         computed.await?
     }

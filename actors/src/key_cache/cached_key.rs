@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use protocol::billing::Tally;
 use protocol::peer::{AdmissionMode, Caller, KeyView, LimitState, Restrictions};
 use protocol::tenants::Status;
 use protocol::{Digest, NodeId, Refusal, Time};
@@ -58,6 +59,8 @@ pub struct CachedKey {
 
     /// When the last quota batch was requested.
     granted_at_us: AtomicU64,
+    /// Limit checks that this node has admitted and not yet added to its tallies.
+    checks: AtomicU64,
     /// Number of the request that brought the quota batch; 0 when the owner has no batch on record for this node.
     batch_number: AtomicU64,
     /// Latest end of the quota window of the batch.
@@ -95,6 +98,12 @@ pub struct Admitted {
     pub tightest: Option<TightestLimit>,
     /// Owner of the shard.
     pub owner: Option<NodeId>,
+}
+
+impl Drop for CachedKey {
+    fn drop(&mut self) {
+        self.tally_checks();
+    }
 }
 
 impl std::ops::Deref for CachedKey {
@@ -137,6 +146,7 @@ impl CachedKey {
             exhausted_until_us: AtomicU64::new(0),
             had: AtomicU64::new(0),
             granted_at_us: AtomicU64::new(0),
+            checks: AtomicU64::new(0),
             batch_number: AtomicU64::new(0),
             window_ends_us: AtomicU64::new(0),
             request_done: Notify::new(),
@@ -208,7 +218,23 @@ impl CachedKey {
         }
         self.last_used_us.store(now_us, Ordering::Relaxed);
         self.lease.used(now_us);
+        self.checks.fetch_add(1, Ordering::Relaxed);
         Some(self.admitted(now_us))
+    }
+
+    pub(super) fn has_checks(&self) -> bool {
+        self.checks.load(Ordering::Relaxed) > 0
+    }
+
+    /// Adds the limit checks that this node has admitted to the meter of requests.
+    pub(super) fn tally_checks(&self) {
+        let requests = self.checks.swap(0, Ordering::Relaxed);
+        if requests > 0 {
+            crate::tallies::add(
+                (self.tenant.id, Some(self.key)),
+                Tally { requests, ..Tally::default() },
+            );
+        }
     }
 
     fn take(&self, units: u64) -> Option<()> {

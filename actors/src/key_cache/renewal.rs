@@ -28,8 +28,10 @@ const LEASE_IDLE_US: u64 = 10_000_000;
 pub(super) async fn run(key_cache: KeyCache) {
     let mut ticks = raft::ticks::ticks(INTERVAL);
     let mut walked = clock::boot_us();
+    let mut reported = super::reports::Reported::at(walked);
     loop {
         ticks.tick().await;
+        key_cache.report_tallies(&mut reported, clock::boot_us());
         let leases: Vec<_> = key_cache.leases().values().cloned().collect();
         let is_idle = leases.iter().all(|lease| lease.id().is_none())
             && !key_cache.inner.running.any()

@@ -47,7 +47,12 @@ fn look(
 /// Tenant and key that pay for a command, and the number of documents that it adds to the month.
 fn taken(view: &StateMachine, command: &Command) -> Option<(TenantId, KeyId, u64)> {
     use jobs::Command::{Enqueue, EnqueueWithDetails, Retry, Submit};
-    if let Command::Usage(tenant, usage::Command::Scan { documents, billing, .. }) = command {
+    if let Command::Usage(
+        tenant,
+        usage::Command::Scan { documents, billing, .. }
+        | usage::Command::Extract { pages: documents, billing, .. },
+    ) = command
+    {
         return Some((*tenant, billing.key?, u64::from(*documents)));
     }
     if let Command::Transact(tenant, transaction) = command

@@ -102,7 +102,11 @@ impl TenantState<'_> {
         let flags: Flags = self.value(Flags::record().key).unwrap_or_default();
         let closed = flags.closed(id, limits.disabled_features);
         KeyView {
-            admission: admission(&limits, own),
+            admission: if self.tenant.plan.prices(protocol::prices::Meter::Requests) {
+                AdmissionMode::Owner
+            } else {
+                admission(&limits, own)
+            },
             limits: report.map(|report| report.states).unwrap_or_default(),
             // Shard time may run 5% faster than the node's clock.
             ends_ms: ends.map(|end| end.ms_since(self.now) / 20 * 19),

@@ -5,7 +5,7 @@ use futures::future::LocalBoxFuture;
 
 use crate::failure::Failure;
 use crate::{
-    Context, analysis, anonymize, audit, collection, dataset, documents, erasure, extract,
+    Context, analysis, anonymize, audit, billing, collection, dataset, documents, erasure, extract,
     feedback, file, init, job, key, limits, mbom, mcp, model, operator_key, outbox, password, plan,
     proxy, quarantine, role, scan, schedule, search, session, sso, tenant, usage, user, watch,
     webhook,
@@ -54,6 +54,18 @@ pub enum Command {
     /// Erase documents or a user from all nodes, with a certificate
     #[command(subcommand)]
     Erasure(erasure::Command),
+    /// Show invoices and the usage behind them
+    #[command(subcommand)]
+    Invoice(billing::InvoiceCommand),
+    /// Show and give credits
+    #[command(subcommand)]
+    Credit(billing::CreditCommand),
+    /// Pay an invoice, buy a plan or add a credit
+    #[command(subcommand)]
+    Payment(billing::PaymentCommand),
+    /// Show the costs of a tenant, and export its meters to Stripe
+    #[command(subcommand)]
+    Billing(billing::BillingCommand),
     /// Manage the catalogue of data sets
     #[command(subcommand)]
     Dataset(dataset::Command),
@@ -141,6 +153,10 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Webhook(command) => webhook::run(command, context).await,
         Command::Collection(command) => collection::run(command, context).await,
         Command::Erasure(command) => erasure::run(command, context).await,
+        Command::Invoice(command) => billing::invoice(command, context).await,
+        Command::Credit(command) => billing::credit(command, context).await,
+        Command::Payment(command) => billing::payment(command, context).await,
+        Command::Billing(command) => billing::run(command, context).await,
         Command::Dataset(command) => dataset::run(command, context).await,
         Command::Documents(command) => documents::run(command, context).await,
         Command::Search(command) => search::run(command, context).await,

@@ -23,6 +23,9 @@ pub enum Command {
         /// An address or range from which the key works; repeat or separate by commas [default: the caller's]
         #[arg(long, env = "SKEP_IP_ALLOW", value_name = "RANGE", value_delimiter = ',')]
         ip_allow: Vec<String>,
+        /// The cents that the key may spend in a calendar month [default: no budget of its own]
+        #[arg(long, env = "SKEP_KEY_BUDGET", value_name = "CENTS")]
+        budget: Option<u64>,
     },
     /// All keys
     List,
@@ -44,11 +47,14 @@ pub enum Command {
 pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     match command {
-        Command::Create { name, scope, expires_at, ip_allow } => {
+        Command::Create { name, scope, expires_at, ip_allow, budget } => {
             let scopes = (!scope.is_empty()).then_some(scope);
             let key = WithAddresses { key: NewKey { name, scopes, expires_at }, ip_allow };
             let once = client::new_idempotency_key();
-            let created = client.create_key_with_addresses(&key, &once).await?.body;
+            let created = match budget {
+                Some(cents) => client.create_key_with_budget(&key, cents, &once).await?.body,
+                None => client.create_key_with_addresses(&key, &once).await?.body,
+            };
             if context.output.is_json() {
                 return Ok(context.output.json(&created)?);
             }

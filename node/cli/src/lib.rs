@@ -3,6 +3,7 @@
 pub mod analysis;
 pub mod anonymize;
 pub mod audit;
+pub mod billing;
 pub mod cluster;
 pub mod collection;
 pub mod commands;

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use client::billing::Pricing;
 use client::plans::{Limits, Plan, PlanDetails};
 use client::{Client, ClientError};
 use protocol::models::BUILT_IN;
@@ -42,6 +43,9 @@ pub struct Set {
     /// Price of a document with a cached result, at most the other price
     #[arg(long, env = "SKEP_CACHED_PRICE_MICROS", value_name = "N")]
     cached_price_micros: Option<u64>,
+    /// The fee for a month in cents. Prices of meters and priorities are set with --file
+    #[arg(long, env = "SKEP_BASE_MINOR", value_name = "N")]
+    base_minor: Option<u64>,
     /// Features, separated by commas; `none` for none
     #[arg(long, env = "SKEP_FEATURES", value_name = "FEATURE", value_delimiter = ',')]
     features: Option<Vec<String>>,
@@ -119,6 +123,7 @@ impl Set {
         let others = [
             ("unit_price_micros", self.unit_price_micros.map(Value::from)),
             ("cached_price_micros", self.cached_price_micros.map(Value::from)),
+            ("base_minor", self.base_minor.map(Value::from)),
             ("features", self.features.map(|features| words(&features))),
             ("disabled_features", self.disabled_features.map(|features| words(&features))),
             ("trial_days", self.trial_days.map(Value::from)),
@@ -219,7 +224,26 @@ fn fields(details: &PlanDetails) -> Vec<Vec<String>> {
         ("models", plan.models.as_deref().map_or_else(|| "all".to_owned(), listed)),
         ("default_model", plan.default_model.clone().unwrap_or_else(|| BUILT_IN.to_owned())),
     ];
-    rows.into_iter().map(|(name, value)| vec![name.to_owned(), value]).collect()
+    let rows = rows.into_iter().map(|(name, value)| vec![name.to_owned(), value]);
+    rows.chain(prices(&details.pricing)).collect()
+}
+
+/// One row for each price that a plan has besides its unit price.
+fn prices(pricing: &Pricing) -> impl Iterator<Item = Vec<String>> {
+    let base = pricing.base_minor.map(|cents| vec!["base fee".to_owned(), dollars(cents * 10_000)]);
+    let percent = |(name, percent)| vec![format!("priority {name}"), format!("{percent} %")];
+    let meters = pricing.prices.iter().map(|(meter, price)| {
+        let tiers = price.tiers.iter().map(|tier| {
+            let end = tier.up_to.map(|last| format!(" up to {last}")).unwrap_or_default();
+            format!(", {}{end}", dollars(tier.unit_micros))
+        });
+        let tiers: String = tiers.collect();
+        vec![
+            meter.clone(),
+            format!("{} included{tiers}, limit {}", price.included, shown(price.limit)),
+        ]
+    });
+    base.into_iter().chain(pricing.priority_percent.iter().map(percent)).chain(meters)
 }
 
 /// Millionths of a dollar as dollars, with all digits.

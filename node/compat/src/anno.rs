@@ -14,7 +14,6 @@ use protocol::Digest;
 use serde_json::{Value, json};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
-use web::admission::pages;
 use web::app::App;
 use web::auth::{Caller, SCAN};
 use web::error::{Code, Problem};
@@ -114,7 +113,8 @@ impl Batch {
     ) -> Result<Response, Problem> {
         caller.check_size(self.urls.len(), body.bytes)?;
         let write = caller.idempotent_write(idempotency, body);
-        let once = Once::new(app, caller, idempotency, body).demand(pages(self.urls.len()));
+        let once =
+            Once::new(app, caller, idempotency, body).demand(extract::demand(self.urls.len()));
         once.media_type(NDJSON)
             .respond(|grant| self.fetch(app, caller, grant, &write, arrange))
             .await

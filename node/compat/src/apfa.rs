@@ -10,7 +10,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use documents::answers::{Ask, PASSAGES_DEFAULT, conversation};
-use documents::search::{Hit, PASSAGES_MAX, Search, indexes};
+use documents::search::{Hit, PASSAGES_MAX, Search, indexes, metering};
 use documents::{Granted, Named, stored_document};
 use protocol::TenantId;
 use protocol::documents::Document;
@@ -34,6 +34,7 @@ use self::listing::shown;
 mod account;
 mod admin;
 pub(crate) mod background;
+mod checkout;
 mod conversations;
 mod listing;
 mod probes;
@@ -48,6 +49,7 @@ const ALL_TIME_MS: RangeInclusive<u64> = 0..=u64::MAX;
 /// The routes of this facade.
 pub(crate) fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()
+        .merge(checkout::routes())
         .routes(routes!(advice))
         .routes(routes!(background::start))
         .routes(routes!(background::progress))
@@ -265,6 +267,7 @@ async fn find(
     let began = Instant::now();
     let hits = Box::pin(search.run(&app, &viewpoint, grant)).await?.hits;
     let hits = created_in(&app, caller.tenant, hits, created_ms).await?;
+    metering::count(&app, &caller, metering::Request::Counted).await?;
     let all = results(&hits, least);
     let page: Vec<_> = all.iter().skip(offset).take(limit).collect();
     let fields = json!({"query": query, "total_results": all.len(), "page": offset / limit + 1,
@@ -311,6 +314,7 @@ async fn similar(
     let search =
         Search { mode: Mode::Vector, ..Search::hybrid(question, Vec::new(), PASSAGES_MAX) };
     let mut hits = Box::pin(search.run(&app, &viewpoint, grant)).await?.hits;
+    metering::count(&app, &caller, metering::Request::Counted).await?;
     hits.retain(|hit| hit.document_id != id);
     let mut found = results(&hits, least);
     found.truncate(limit);

@@ -7,6 +7,7 @@ use web::sweep::Sweeper;
 mod anno;
 mod anno_semantic;
 mod apfa;
+mod checkout;
 mod guardrail;
 mod mcp;
 mod messages;

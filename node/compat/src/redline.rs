@@ -7,6 +7,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{Redirect, Response};
 use documents::redline::{self as native, Asked, DOCUMENTS_MAX};
+use documents::search::metering;
 use documents::search::occurrences::Find;
 use documents::{
     Create, Granted, NUMBER_MAX, Named, NewText, Parts, Redliner, change_documents,
@@ -399,6 +400,7 @@ async fn find(
     let end = offset + limit;
     let found = find.first(app, &caller.viewpoint(app).await?, within, end).await?;
     let hits = found.complete(end)?.into_iter().skip(offset);
+    metering::count(app, caller, metering::Request::Uncounted).await?;
     let results = hits.map(|hit| json!({"document_id": hit.document_id, "context": hit.context, "position": hit.start}));
     Ok(axum::Json(json!({"results": results.collect::<Value>()})))
 }

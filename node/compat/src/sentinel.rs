@@ -1,12 +1,11 @@
 //! The API of `SentinelDF`. Its routes below `/v1` also answer without a prefix; `/sentineldf` has all of them, with the
 //! statuses of the original.
 
-use axum::routing::any;
 use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
-use web::error::{Code, Problem};
 
 mod background;
+mod bills;
 mod probes;
 mod reports;
 mod scans;
@@ -29,7 +28,7 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
         .merge(scans::routes())
         .merge(signup::routes())
         .merge(usage::routes())
-        .route("/sentineldf/v1/billing/{*call}", any(billing))
+        .merge(bills::routes())
 }
 
 /// The same handlers below the prefix, with operation ids of their own.
@@ -41,9 +40,4 @@ fn below_prefix(mut routes: OpenApiRouter<App>) -> OpenApiRouter<App> {
         }
     }
     OpenApiRouter::new().nest("/sentineldf", routes)
-}
-
-async fn billing() -> Problem {
-    // A 404 has no detail.
-    Problem::new(Code::Gone).detail("billing is not part of this build")
 }

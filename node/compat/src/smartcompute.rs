@@ -10,7 +10,6 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::any;
 use jiff::tz::Offset;
 use protocol::Time;
 use protocol::jobs::{JobType, Priority, Status};
@@ -23,20 +22,20 @@ use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::context::Context;
-use web::error::{Code, Problem};
+use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::query::{NoQuery, Segments};
 use web::reads::{self, JobRange};
 
+mod payments;
 mod probes;
 
 /// Keeps the ids and sources of these clients apart from those of `/v1`.
 const PREFIX: &str = "smartcompute:";
 const THREAT: &str = "threat_analysis";
 const OPTIMIZATION: &str = "performance_optimization";
-const PAYMENTS: [&str; 4] = ["create-payment", "payment/{id}", "status/payments", "webhook"];
 const PRIORITIES: [(&str, Priority); 4] = [
     ("low", Priority::Low),
     ("normal", Priority::Normal),
@@ -50,20 +49,12 @@ type Named = Result<Segments<(String,)>, Problem>;
 
 /// The routes of this file.
 pub(crate) fn routes() -> OpenApiRouter<App> {
-    let mut router = probes::routes();
-    for path in PAYMENTS {
-        router = router.route(&format!("/smartcompute/{path}"), any(payments));
-    }
-    router
+    probes::routes()
+        .merge(payments::routes())
         .routes(routes!(analyze))
         .routes(routes!(status))
         .routes(routes!(queue))
         .routes(routes!(delete))
-}
-
-async fn payments() -> Problem {
-    // A 404 has no detail.
-    Problem::new(Code::Gone).detail("payments are not part of this build")
 }
 
 struct Request {

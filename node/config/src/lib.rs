@@ -20,6 +20,7 @@ mod encryption;
 mod environment;
 mod front_door;
 mod passwords;
+mod payments;
 mod people;
 mod secrets;
 mod tls;
@@ -31,6 +32,7 @@ pub use environment::{
 };
 pub use front_door::{Limiter, ProxyHeader};
 pub use passwords::{mask_passwords, without_passwords};
+pub use payments::{PaymentProvider, Payments};
 pub use people::{Auth, Mail};
 pub use secrets::Secret;
 pub use tls::{ClientAuth, PlainHttp, Tls};
@@ -66,6 +68,7 @@ pub struct Config {
     pub outbox: Outbox,
     pub auth: Auth,
     pub mail: Mail,
+    pub payments: Payments,
     #[serde(skip)]
     pub remarks: Remarks,
 }
@@ -283,6 +286,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Config, ConfigError> {
     }
     config.http.tls.check()?;
     config.mail.parse()?;
+    config.payments.check()?;
     config.encryption.parse(&config.s3, &secrets)?;
     config.uploads.parsed_location = match config.uploads.location.as_str() {
         "" => None,

@@ -3,7 +3,7 @@
 use clap::Command;
 
 /// Every command that the help shows, under its heading.
-const GROUPS: [(&str, &[&str]); 9] = [
+const GROUPS: [(&str, &[&str]); 10] = [
     ("Get started", &["dev", "demo", "whoami", "completions"]),
     (
         "Documents",
@@ -17,6 +17,7 @@ const GROUPS: [(&str, &[&str]); 9] = [
     ("Background work", &["job", "schedule", "webhook", "outbox"]),
     ("Other programs", &["mcp", "proxy"]),
     ("Accounts", &["tenant", "plan", "key", "limits", "usage", "audit"]),
+    ("Money", &["invoice", "credit", "payment", "billing"]),
     ("People", &["user", "role", "sso", "signup", "login", "logout", "session", "password"]),
     (
         "Operate a cluster",

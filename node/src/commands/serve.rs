@@ -290,6 +290,7 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
         protection::start_passes(&app, compat::SWEEPER),
         pages::watches::start(&app),
         cluster::encryption::start(&app),
+        billing::start_exports(&app),
     ];
     let router = routes::routes(app, config.http.console)
         .map_err(|error| Failure::failed(error.to_string()))?;

@@ -81,6 +81,8 @@ fn every_operation_says_which_credentials_it_takes() {
             || open_in_apfa.iter().any(|prefix| path.starts_with(prefix))
             || ["/v1/keys/users", "/redline/", "/smartcompute/health", "/smartcompute/metrics"]
                 .contains(&path)
+            || path.ends_with("/webhook")
+            || path == "/v1/billing/pricing"
             || signs_in.iter().any(|prefix| path.starts_with(prefix))
             || ["POST /v1/sessions", "POST /v1/sessions/refresh"].contains(&route.as_str());
         let wanted =

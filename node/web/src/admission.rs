@@ -8,6 +8,9 @@ use protocol::admission::{Demand, Payer};
 use protocol::jobs::NodeInstance;
 use protocol::limits::{BillingContext, ConcurrencySlot};
 use protocol::peer::LimitsView;
+use protocol::prices::Meter;
+use protocol::records::Write;
+use protocol::versions::ProtocolRange;
 
 use crate::app::{App, CommittedWrite, Proposed, RoutedResponse, unanswered};
 use crate::auth::Caller;
@@ -25,9 +28,10 @@ pub enum Admitted {
 
 impl App {
     /// Asks whether the limits would take some work. The answer spends nothing.
-    pub async fn admit(&self, tenant: TenantId, demand: Demand) -> Result<Admitted, Problem> {
+    pub async fn admit(&self, tenant: TenantId, mut demand: Demand) -> Result<Admitted, Problem> {
         let bytes = demand.bytes;
         let map = self.map()?;
+        demand.meter = demand.meter.filter(|_| map.protocol_version >= ProtocolRange::BILLING);
         let answer = Box::pin(admission::ask(&self.system.router, &map, tenant, demand)).await;
         match answer.map_err(|error| unanswered(&error))? {
             Answer::Granted(grant) => {
@@ -51,6 +55,13 @@ impl App {
             Admitted::Work(grant) => Ok(grant),
             Admitted::Repeated(_) => Err(Code::Internal.into()),
         }
+    }
+
+    /// The write that makes a transaction pay for one unit of a meter, once every node knows meters.
+    pub fn metered(&self, meter: Meter) -> Vec<Write> {
+        Vec::from_iter(
+            self.check_protocol(ProtocolRange::BILLING).ok().map(|()| Write::Meter(meter, 1)),
+        )
     }
 
     /// 507 if new content would use the reserve of this node's disk.
@@ -129,6 +140,6 @@ pub fn storing(bytes: u64) -> Demand {
 }
 
 /// The demand of a request that takes units at the price of the plan.
-pub fn pages(count: usize) -> Demand {
+pub fn documents(count: usize) -> Demand {
     Demand { units: count as u64, price_percent: 100, ..Demand::default() }
 }

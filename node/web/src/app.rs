@@ -13,6 +13,7 @@ use axum::http::Extensions;
 use protocol::limits::Policy;
 use protocol::nodes::ClusterMap;
 use protocol::peer::{OwnerRequest, OwnerResponse};
+use protocol::prices::CENT_MICROS;
 use protocol::{Digest, GroupId, NodeId, Refusal, TenantId};
 
 use crate::conditions;
@@ -27,9 +28,6 @@ mod claims;
 mod writes;
 
 pub use writes::{CommittedWrite, Proposed, ProposedChange, denied};
-
-/// Millionths of a dollar in a cent.
-const CENT_MICROS: u64 = 10_000;
 
 /// The state of all routes. Clones share it, because each request makes several.
 #[derive(Clone, Debug)]
@@ -258,6 +256,16 @@ pub fn refused(refusal: Refusal) -> Problem {
         Refusal::Quota { policy, limit, used, retry_after_ms, .. } => {
             let left = limit.saturating_sub(used);
             over_limit(Code::QuotaExceeded, policy, limit, left, retry_after_ms)
+        }
+        Refusal::Meter { meter, limit, used, retry_after_ms, .. } => {
+            metrics().rate_limit_hits.with_label_values(&[meter.name()]).inc();
+            limited(
+                Code::QuotaExceeded,
+                meter.name(),
+                limit,
+                limit.saturating_sub(used),
+                retry_after_ms,
+            )
         }
         Refusal::Rate { policy, limit, remaining, retry_after_ms } => {
             over_limit(Code::RateLimited, policy, limit, remaining, retry_after_ms)

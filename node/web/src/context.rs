@@ -27,7 +27,7 @@ use opentelemetry::KeyValue;
 use protocol::audit::{Call, CallWithResponse, RequestInfo};
 use protocol::id::base62_of_u128;
 use protocol::versions::ProtocolRange;
-use protocol::{Digest, KeyId, TenantId};
+use protocol::{Digest, KeyId};
 use telemetry::ACCESS_TARGET;
 use telemetry::traces::RequestSpan;
 use tracing::{Level, enabled, error, info};
@@ -39,6 +39,10 @@ use crate::headers::{self, IDEMPOTENCY_KEY, SKEP_NODE, TRACEPARENT, Trace, X_REQ
 use crate::metrics::Metrics;
 use crate::served::{IDEMPOTENT_REPLAYED, NotInLog, PlacementReasons, Served};
 use crate::status::Status;
+
+mod caller;
+
+pub use caller::CallerIdentity;
 
 /// Route label of requests that match no route; the raw path is never a label.
 const UNMATCHED: &str = "unmatched";
@@ -91,17 +95,6 @@ pub struct Context {
     pub body: OnceLock<Digest>,
     /// Present if unknown fields and parameters are ignored instead of refused.
     pub ignored: Option<Ignored>,
-}
-
-/// The caller, as far as the credential check has identified it.
-#[derive(Debug, Clone)]
-pub struct CallerIdentity {
-    /// The tenant that the call is for.
-    pub tenant: TenantId,
-    /// The masked key, or `operator`.
-    pub actor: String,
-    /// The key, if it is a tenant's.
-    pub key: Option<KeyId>,
 }
 
 impl Context {
@@ -223,20 +216,17 @@ async fn around(
     let page_access = http_state.front_door.cors.access(&request);
     let path = request.uri().path().to_owned();
     let client_id = request.headers().get(X_REQUEST_ID).map(printable);
+    let request_bytes = request.body().size_hint().lower();
     let has_token = headers::has_bearer(request.headers());
     request.extensions_mut().insert(Arc::clone(&context));
 
     let active = http_state.metrics.request_began();
     // A panic is a defect, but the client still gets a problem.
-    let answer = if let Some(preflight) = page_access.preflight(&request) {
-        Ok(preflight)
+    let (answer, busy) = if let Some(preflight) = page_access.preflight(&request) {
+        (Ok(preflight), Duration::ZERO)
     } else {
-        AssertUnwindSafe(RequestSpan::run(
-            span.as_ref(),
-            actors::blobs::operation(next.run(request)),
-        ))
-        .catch_unwind()
-        .await
+        let handler = RequestSpan::run(span.as_ref(), actors::blobs::operation(next.run(request)));
+        actors::tallies::busy(AssertUnwindSafe(handler).catch_unwind()).await
     };
     drop(active);
     let response = answer.unwrap_or_else(|_panic| {
@@ -244,7 +234,10 @@ async fn around(
         Problem::new(Code::Internal).into_response()
     });
     let response = match context.caller() {
-        Some(caller) => crate::memory::counted(response, caller.tenant, &method).await,
+        Some(caller) => {
+            caller.spend(busy, request_bytes, &response);
+            crate::memory::counted(response, caller.tenant, &method).await
+        }
         None => response,
     };
     let response = count_failure(response, &http_state, &context);

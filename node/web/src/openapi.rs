@@ -117,7 +117,7 @@ pub fn document(mut openapi: OpenApi) -> OpenApi {
     for (path, item) in &mut openapi.paths.paths {
         if !NO_IDEMPOTENCY_KEY.contains(&path.as_str()) && !path.starts_with(SIGNED) {
             let writes = [&mut item.put, &mut item.post, &mut item.delete, &mut item.patch];
-            for operation in writes.into_iter().flatten().filter(|it| !has_tag(it, SIGN_IN)) {
+            for operation in writes.into_iter().flatten().filter(|it| !is_anonymous(it)) {
                 operation.parameters.get_or_insert_default().push(idempotency_key().into());
             }
         }
@@ -185,10 +185,16 @@ fn describe_as_lenient(operation: &mut Operation) {
     }
 }
 
+/// Whether a route serves people who sign in, or the payment provider.
+fn is_anonymous(operation: &Operation) -> bool {
+    has_tag(operation, SIGN_IN) || has_tag(operation, "provider")
+}
+
 /// Adds the credentials and the operator right that an operation needs, and `X-Tenant-Id` on the routes of tenants.
 fn guard(method: &Method, path: &str, operation: &mut Operation) {
     let is_tagged = |wanted: &str| has_tag(operation, wanted);
-    if is_tagged(OPERATIONS) || is_tagged(SIGN_IN) || path.starts_with(SIGNED) || path == INIT {
+    if is_tagged(OPERATIONS) || is_anonymous(operation) || path.starts_with(SIGNED) || path == INIT
+    {
         operation.security = Some(Vec::new());
         return;
     }

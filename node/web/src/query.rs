@@ -15,6 +15,7 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use protocol::Time;
+use protocol::usage::Period;
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn, ParameterStyle};
 use utoipa::openapi::schema::{ArrayBuilder, ObjectBuilder, Schema, Type};
 use utoipa::openapi::{RefOr, Required};
@@ -342,6 +343,19 @@ pub struct Page {
     pub order: Order,
     cursor: Option<String>,
     scope: String,
+}
+
+/// Query that names a period of usage.
+#[derive(Debug)]
+pub struct UsageQuery(pub Period);
+
+impl FromQuery for UsageQuery {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let all = [Period::CurrentMonth, Period::LastMonth, Period::YearToDate];
+        let words = all.map(|period| (period.name(), period));
+        let period = parameters.one_of("period", &words);
+        Some(Self(period.unwrap_or(Period::CurrentMonth)))
+    }
 }
 
 impl Page {

@@ -16,8 +16,8 @@ mod content;
 mod jobs;
 
 pub use accounts::{
-    audit, deliveries, find_audit, find_tenants, key, keys, keys_with_use, limits, tenant, tenants,
-    usage, usage_days,
+    audit, billing, deliveries, find_audit, find_tenants, key, keys, keys_with_use, limits, tenant,
+    tenants, usage, usage_days,
 };
 pub use content::{record, records, search};
 pub use jobs::{JobPage, JobRange, find_jobs, find_jobs_by_details, job, job_events, jobs, queue};

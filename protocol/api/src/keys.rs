@@ -22,6 +22,9 @@ pub struct Key {
     /// The addresses and ranges from which the key works; empty: from all that its tenant allows.
     #[serde(default)]
     pub ip_allow: Vec<String>,
+    /// The cents that the key may spend in a calendar month, if it has a budget.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub budget: Option<u64>,
 }
 
 /// A new API key. The complete key is only shown once.

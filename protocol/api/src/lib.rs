@@ -8,6 +8,7 @@ pub mod analyses;
 pub mod anonymize;
 pub mod audit;
 pub mod backups;
+pub mod billing;
 pub mod cluster;
 pub mod collections;
 pub mod datasets;

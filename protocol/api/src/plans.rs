@@ -29,5 +29,7 @@ pub struct Plan {
     /// Model of requests that name none; `null` is the built-in one.
     #[serde(default)]
     pub default_model: Option<String>,
+    #[serde(flatten)]
+    pub pricing: crate::billing::Pricing,
     pub version: u64,
 }

@@ -1,5 +1,7 @@
 //! Usage in the HTTP API.
 
+use std::collections::BTreeMap;
+
 use protocol::time;
 use protocol::usage::{By, DayRow, DaysReport, Period, Report};
 use serde::{Deserialize, Serialize};
@@ -27,6 +29,9 @@ pub struct Usage {
     /// The cost in US dollars, not rounded.
     #[serde(default)]
     pub cost_usd: f64,
+    /// The count of each meter. Lists of tenants leave it out.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub meters: BTreeMap<String, u64>,
 }
 
 impl Usage {
@@ -45,6 +50,7 @@ impl Usage {
             quota_remaining: *remaining,
             total_scans: usage.calls,
             cost_usd: usage.cost_micros as f64 / 1e6,
+            meters: BTreeMap::new(),
         }
     }
 }
@@ -72,7 +78,7 @@ pub struct Day {
     /// The API key, if the usage is divided by keys; `null` for usage that belongs to no single key.
     #[schema(value_type = Option<u32>)]
     pub key_id: Option<u64>,
-    /// `scan` or `job`, if the usage is divided by kinds of request.
+    /// `scan`, `job` or `other`, if the usage is divided by kinds of request.
     pub route: Option<String>,
     pub calls: u64,
     pub documents: u64,

@@ -68,6 +68,18 @@ impl Client {
         self.json(Call::post(KEYS).json(key)?.idempotency_key(idempotency_key)).await
     }
 
+    /// Like [`Self::create_key_with_addresses`], for a key that may spend so many cents in a calendar month.
+    pub async fn create_key_with_budget(
+        &self,
+        key: &WithAddresses<NewKey>,
+        cents: u64,
+        idempotency_key: &str,
+    ) -> Result<Answer<WithAddresses<Key>>, ClientError> {
+        let mut body = serde_json::json!(key);
+        body["overrides"]["budget"] = cents.into();
+        self.json(Call::post(KEYS).json(&body)?.idempotency_key(idempotency_key)).await
+    }
+
     /// A page of keys, each with its `ip_allow`.
     pub async fn keys_with_addresses(
         &self,

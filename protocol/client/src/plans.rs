@@ -76,6 +76,8 @@ pub struct PlanDetails {
     /// The features that are closed to its tenants.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disabled_features: Vec<String>,
+    #[serde(flatten)]
+    pub pricing: crate::billing::Pricing,
 }
 
 const PLANS: &str = "/v1/plans";

@@ -98,7 +98,6 @@ fn recurring_step() -> records::Transaction {
     }
 }
 
-/// Bytes that released nodes have on disk. A line here is never changed, only added.
 /// Commands with the fields of protocol version 10.
 fn commands_of_people(tenant: TenantId, key: NewKey) -> [Command; 5] {
     let ip_allow = Addresses::parse("192.0.2.0/24").unwrap();
@@ -121,6 +120,45 @@ fn commands_of_people(tenant: TenantId, key: NewKey) -> [Command; 5] {
     ]
 }
 
+/// Commands with the fields of protocol version 12.
+fn commands_of_billing(tenant: TenantId, mut key: NewKey) -> [Command; 9] {
+    use crate::billing::{self, Deposit, Resources, Tally};
+    use crate::prices::{Meter, Price, Pricing, Tier};
+    key.overrides.budget = Some(crate::keys::KeyBudget { cents: 5, wallet: KeyId(2) });
+    let tiers = vec![Tier { up_to: Some(3), unit_micros: 4 }];
+    let prices =
+        Meter::ALL.map(|it| (it, Price { included: 1, limit: Some(2), tiers: tiers.clone() }));
+    let mut plan = BuiltInPlan::Trial.plan();
+    plan.pricing = Pricing {
+        base_minor: 9,
+        high_percent: None,
+        urgent_percent: Some(500),
+        prices: prices.into(),
+    };
+    let resources = Resources { cpu_us: 3, request_bytes: 4, response_bytes: 5 };
+    let tally = Tally { requests: 1, searches: 2, resources };
+    let deposit = Deposit { amount_minor: 7, invoice: Some(1), reason: "r".to_owned() };
+    let writes = vec![records::Write::Meter(Meter::Answers, 1), records::Write::Deposit(deposit)];
+    let credit = billing::Command::Credit {
+        amount_minor: 7,
+        expires_at: Some(Time(8)),
+        reason: "r".to_owned(),
+    };
+    let billing = BillingContext { key: Some(KeyId(1)), slot: None };
+    [
+        Command::BeginBilling,
+        Command::Billing(tenant, billing::Command::Search { key: KeyId(1), is_request: true }),
+        Command::Billing(tenant, billing::Command::Close),
+        Command::Billing(tenant, credit),
+        Command::Tally(vec![((tenant, Some(KeyId(1))), tally)]),
+        Command::Usage(tenant, usage::Command::Extract { pages: 2, tokens: 3, billing }),
+        Command::Key(tenant, crate::keys::Command::Create(key)),
+        Command::Plan(Box::new(plan)),
+        Command::Transact(tenant, Box::new(records::Transaction { writes, ..Default::default() })),
+    ]
+}
+
+/// Bytes that released nodes have on disk. A line here is never changed, only added.
 #[test]
 fn golden_bytes_stay() {
     let tenant = TenantId(0x0190_0000_0000_7000_8000_0000_0000_0001);
@@ -269,9 +307,10 @@ fn golden_bytes_stay() {
             billing,
         }),
     ];
-    let commands = commands.into_iter().chain(commands_of_people(tenant, first_key));
+    let commands = commands.into_iter().chain(commands_of_people(tenant, first_key.clone()));
     let erased = crate::idempotency::OutcomeId { key: digest, at: Time(5) };
     let commands = commands.chain([Command::EraseOutcomes(vec![erased])]);
+    let commands = commands.chain(commands_of_billing(tenant, first_key));
     let written: Vec<String> =
         commands.map(|command| hex(&encode(&entry(command)).unwrap())).collect();
     let golden: Vec<&str> = include_str!("golden.txt").lines().collect();

@@ -65,6 +65,14 @@ impl JobLifecycle {
     pub fn profile(&self) -> &JobProfile {
         self.details.as_ref().map_or(&PLAIN_SCAN, |details| &details.profile)
     }
+
+    /// The properties of the job that decide about the price of its documents.
+    #[must_use]
+    pub fn unit(&self) -> crate::prices::Unit {
+        let profile = self.profile();
+        let urgency = self.spec.priority.urgency();
+        crate::prices::Unit { meter: profile.kind.meter(), urgency, percent: profile.price_percent }
+    }
 }
 
 /// The profile and the attempts of a job. Jobs that were submitted before protocol version 6 have none.

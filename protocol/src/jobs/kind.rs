@@ -1,8 +1,9 @@
-//! Types of jobs. The state machine stores the type and does not depend on it.
+//! Types of jobs. The state machine depends only on their meters.
 
 use serde::{Deserialize, Serialize};
 
 use crate::models::{ModelId, Source};
+use crate::prices::Meter;
 
 /// The type of a job. A new type goes to the end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +42,16 @@ impl JobType {
             Self::Extract | Self::Crawl => 8,
             Self::Anonymize => 32,
             Self::Scan | Self::Embed | Self::Analyze => super::TASK_DOCUMENTS_MAX as usize,
+        }
+    }
+
+    /// The meter that counts its results.
+    #[must_use]
+    pub fn meter(self) -> Meter {
+        match self {
+            Self::Scan | Self::Embed | Self::Anonymize => Meter::Documents,
+            Self::Extract | Self::Crawl => Meter::Pages,
+            Self::Analyze => Meter::Analyses,
         }
     }
 

@@ -3,9 +3,11 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::codec::extended;
 use crate::idempotency::IdempotencyRecord;
 use crate::jobs::Priority;
 use crate::limits::BillingContext;
+use crate::prices::Meter;
 pub use crate::records::Upload;
 
 /// The collections that keep responses for repeated requests. A tenant cannot delete them, so they count apart from
@@ -13,7 +15,7 @@ pub use crate::records::Upload;
 pub const REPLY_COLLECTIONS: [&str; 2] = ["document_receipts", "extractions"];
 
 /// The amounts that a piece of work will take from the limits of its tenant.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Demand {
     pub payer: Payer,
     /// Documents of the monthly quota.
@@ -25,7 +27,11 @@ pub struct Demand {
     /// Content that the work stores.
     pub bytes: u64,
     pub idempotency: Option<IdempotencyRecord>,
+    /// The meter of the units, or of one piece of work if there are none. `None`: the units are documents.
+    pub meter: Option<Meter>,
 }
+
+extended!(Demand { payer, units, price_percent, priority, bytes, [idempotency + meter] });
 
 /// Selects the limits that apply to a [`Demand`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -18,6 +18,7 @@ pub enum TimerId {
     Record(RecordId),
     DeadLetter(MessageId),
     CountStored,
+    Billing,
 }
 
 /// An action and its time.
@@ -47,6 +48,8 @@ pub enum Action {
     CountStored,
     /// Drops audit records that are older than so many days, and sets itself again.
     DropOldAudit { days: u32 },
+    /// Brings the tenant's account up to its day, and sets itself again.
+    EndDay,
 }
 
 /// A queue of [`Action::Wake`] timers. Slow work in one queue delays no other timer.
@@ -56,6 +59,7 @@ pub enum Queue {
     Watches,
     Erasures,
     Rotations,
+    MeterExports,
 }
 
 impl Queue {

@@ -3,9 +3,12 @@
 use protocol::admission::{Demand, Payer, Room, Upload};
 use protocol::limits::Policy;
 use protocol::peer::never_fits;
-use protocol::{CommandTime, Refusal, TenantId};
+use protocol::prices::{Meter, Unit};
+use protocol::tenants::Tenant;
+use protocol::{CommandTime, KeyId, Refusal, TenantId};
 
 use super::StateMachine;
+use super::billing::{self, Claim, Order, Work};
 use super::limits::{self, Charge};
 
 impl StateMachine {
@@ -28,12 +31,11 @@ impl StateMachine {
                 if let Some(priority) = demand.priority {
                     self.jobs.check_backlog_of(row, priority, units)?;
                 }
-                let price = (row.plan.unit_price_micros() * demand.price_percent).div_ceil(100);
                 let charge = Charge {
                     key: billing.key,
                     requests: 1,
                     units,
-                    micros: units * price,
+                    order: Order::of(self.work_of(row, billing.key, demand)),
                     slot: billing.slot,
                     only: None,
                 };
@@ -59,10 +61,26 @@ impl StateMachine {
             self.usage.check(row, 1, now)?;
         }
         if !shadow.has(Policy::Budget) {
-            let reserved = self.limits.reserved(tenant);
-            self.usage.check_budget(row, reserved, row.plan.unit_price_micros(), now)?;
+            let document = Order::of(Work::now(Unit::of(Meter::Documents), 1));
+            let price = billing::quote(self, row, None, document, now).map_or(0, |it| it.micros);
+            self.usage.check_budget(row, self.reserved(row), price, now)?;
         }
         Ok(())
+    }
+
+    fn work_of(&self, tenant: &Tenant, key: Option<KeyId>, demand: &Demand) -> Work {
+        let unit = Unit {
+            meter: demand.meter.unwrap_or(Meter::Documents),
+            urgency: demand.priority.unwrap_or_default().urgency(),
+            percent: demand.price_percent as u16,
+        };
+        if demand.priority.is_some() {
+            return Work::Later {
+                claim: Claim::new(self, tenant, key, unit),
+                quantity: demand.units,
+            };
+        }
+        Work::now(unit, demand.units.max(demand.meter.is_some().into()))
     }
 }
 

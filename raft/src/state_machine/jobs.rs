@@ -13,7 +13,7 @@ use protocol::{CommandTime, Effect, JobId, Outcome, Refusal, TenantId};
 use super::paged::Paged;
 use super::resident::Table;
 use super::table::Rows as _;
-use super::{Direction, StateMachine, timers, webhooks};
+use super::{Direction, StateMachine, billing, timers, webhooks};
 
 mod changes;
 mod grow;
@@ -213,8 +213,8 @@ fn documents_waiting(job: &Job) -> u64 {
 /// ended, the messages to its callback and to webhooks are written.
 fn release(machine: &mut StateMachine, tenant: TenantId, job: JobId, documents: u64) {
     let Some(of) = machine.jobs.get(tenant, job) else { return };
-    let (price, over) = (of.price_micros, of.status.is_terminal());
-    if over {
+    let claim = billing::Claim::of(&machine.billing, tenant, &of);
+    if of.status.is_terminal() {
         if let Some(deadline) = timers::deadline(tenant, &of) {
             machine.timers.by_due.remove(&deadline);
         }
@@ -226,9 +226,10 @@ fn release(machine: &mut StateMachine, tenant: TenantId, job: JobId, documents: 
         }
         machine.jobs.close(tenant, job);
         machine.usage.days.close_job(tenant, job);
+        machine.billing.claims.remove(&(tenant, job));
     }
     machine.jobs.no_longer_waiting(tenant, documents);
-    machine.limits.settle(tenant, documents * price);
+    billing::release(machine, tenant, claim, documents);
 }
 
 #[cfg(test)]

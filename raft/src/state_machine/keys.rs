@@ -86,13 +86,17 @@ impl Tables {
         }
         let last = self.last.row(tenant);
         *last += 1;
+        let mut overrides = new.overrides;
+        if let Some(budget) = overrides.budget.as_mut().filter(|it| it.wallet == KeyId(0)) {
+            budget.wallet = KeyId(*last);
+        }
         let key = Key {
             id: KeyId(*last),
             name: new.name,
             digest: new.digest,
             prefix: new.prefix,
             scopes: new.scopes,
-            overrides: new.overrides,
+            overrides,
             created_at: now,
             expires_at: new.expires_at,
             ip_allow: new.ip_allow,

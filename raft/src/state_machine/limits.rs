@@ -14,6 +14,7 @@ use protocol::tenants::Tenant;
 use protocol::{CommandTime, Effect, KeyId, MonotonicTime, Outcome, Refusal, Reply, TenantId};
 
 use super::StateMachine;
+use super::billing::{self, Order};
 use super::resident::Table;
 
 mod counters;
@@ -23,7 +24,6 @@ mod view;
 use counters::AccountLimits;
 pub(super) use counters::LimitCounters;
 pub(super) use quota::HeldQuota;
-pub(super) use view::CENT_MICROS;
 
 /// Longest time that a request holds a concurrency slot. Afterwards it counts as ended, even without a release.
 pub const SLOT_TTL_MS: u64 = 120_000;
@@ -49,8 +49,7 @@ pub(super) struct Charge {
     pub(super) key: Option<KeyId>,
     pub(super) requests: u64,
     pub(super) units: u64,
-    /// Price in millionths of a US dollar.
-    pub(super) micros: u64,
+    pub(super) order: Order,
     pub(super) slot: Option<ConcurrencySlot>,
     /// If set, only this limit is checked and used.
     pub(super) only: Option<Policy>,
@@ -77,7 +76,7 @@ impl Tables {
         self.held_quota.values().map(|quota| quota.left).sum()
     }
 
-    /// Reserved money of a tenant, in millionths of a US dollar.
+    /// Reserved money of a tenant's jobs without tiers, in millionths of a US dollar.
     pub(super) fn reserved(&self, tenant: TenantId) -> u64 {
         self.ledgers.get(&(tenant, None)).map_or(0, |counters| counters.money)
     }
@@ -158,29 +157,50 @@ fn own_limits(
     }
 }
 
-/// Checks a request against all limits and counts it. If a limit rejects it, nothing is counted.
+impl StateMachine {
+    /// The most that a tenant's units without a result can still cost, in millionths of a US dollar.
+    pub(super) fn reserved(&self, tenant: &Tenant) -> u64 {
+        self.limits.reserved(tenant.id).saturating_add(self.billing.reserved(tenant))
+    }
+}
+
+/// The monthly limits and budgets that reject a request. The limit of a meter has no shadow mode, so it is the error.
+fn check_month(
+    machine: &StateMachine,
+    tenant: &Tenant,
+    now: CommandTime,
+    charge: &Charge,
+) -> Result<Vec<(Policy, Refusal)>, Refusal> {
+    let quote = billing::quote(machine, tenant, charge.key, charge.order, now)?;
+    let units = machine.usage.check(tenant, wanted(charge, Policy::PerMonth, charge.units), now);
+    let money = machine.usage.check_budget(tenant, machine.reserved(tenant), quote.micros, now);
+    let all = [
+        (Policy::PerMonth, units.err()),
+        (Policy::Budget, money.err()),
+        (Policy::Budget, quote.of_key),
+    ];
+    Ok(all.into_iter().filter_map(|(policy, refusal)| Some((policy, refusal?))).collect())
+}
+
+/// Checks a request against all limits and counts it. If a limit rejects it, nothing is counted. Returns the cost of
+/// its finished work, which the caller adds to the usage.
 pub(super) fn charge(
     machine: &mut StateMachine,
     tenant: TenantId,
     now: CommandTime,
     charge: &Charge,
     effects: &mut Vec<Effect>,
-) -> Result<(), Refusal> {
+) -> Result<u64, Refusal> {
     let tenant = machine.tenants.admitted(tenant, now.time)?;
     let parties = parties(machine, tenant, charge.key)?;
     let id = tenant.id;
-    let units = wanted(charge, Policy::PerMonth, charge.units);
-    let micros = wanted(charge, Policy::Budget, charge.micros);
-    let reserved = machine.limits.reserved(id);
-    let units = machine.usage.check(tenant, units, now).err();
-    let money = machine.usage.check_budget(tenant, reserved, micros, now).err();
+    let of_month = check_month(machine, tenant, now, charge)?;
     let tables = &mut machine.limits;
     for (row, limits) in &parties.of {
         tables.ledgers.row(*row).advance(limits, now);
     }
     let mut refused = tables.check(&parties, charge, now);
-    refused.extend(units.map(|refusal| (Policy::PerMonth, refusal)));
-    refused.extend(money.map(|refusal| (Policy::Budget, refusal)));
+    refused.extend(of_month);
     refused.extend(tables.check_slots(id, &parties.limits, charge, now));
     let shadow = parties.limits.shadow;
     if let Some((_, refusal)) = refused.iter().find(|(policy, _)| !shadow.has(*policy)) {
@@ -192,7 +212,7 @@ pub(super) fn charge(
         let until = MonotonicTime(now.monotonic.0.saturating_add(SLOT_TTL_MS));
         tables.slots.insert((id, slot), until);
     }
-    Ok(())
+    Ok(billing::take(machine, (id, charge.key), charge.order))
 }
 
 /// Refuses a request as [`charge`] would, and counts nothing.
@@ -214,12 +234,8 @@ pub(super) fn try_charge(
     for (slot, until) in machine.limits.of_tenant(tenant.id) {
         tables.slots.insert((tenant.id, slot), until);
     }
-    let reserved = machine.limits.reserved(tenant.id);
-    let units = machine.usage.check(tenant, charge.units, now).err();
-    let money = machine.usage.check_budget(tenant, reserved, charge.micros, now).err();
     let mut refused = tables.check(&parties, charge, now);
-    refused.extend(units.map(|refusal| (Policy::PerMonth, refusal)));
-    refused.extend(money.map(|refusal| (Policy::Budget, refusal)));
+    refused.extend(check_month(machine, tenant, now, charge)?);
     refused.extend(tables.check_slots(tenant.id, &parties.limits, charge, now));
     let first = refused.into_iter().find(|(policy, _)| !parties.limits.shadow.has(*policy));
     first.map_or(Ok(()), |(_, refusal)| Err(refusal))
@@ -329,9 +345,11 @@ fn check(
         requests: units,
         units: if policy == Some(Policy::PerMonth) { units } else { 0 },
         only: policy,
-        ..Charge::default()
+        order: Order { is_request: true, work: None },
+        slot: None,
     };
-    charge(machine, tenant, now, &spends, effects)?;
+    let micros = charge(machine, tenant, now, &spends, effects)?;
+    machine.usage.add_other_cost(tenant, now, Some(key), micros);
     if spends.units > 0 {
         machine.usage.spend(tenant, now, spends.units);
     }

@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use protocol::command::LimitedItem;
+use protocol::prices::Unit;
 use protocol::records::timers::TimerId;
 use protocol::records::{
     Admission, Check, Content, IndexEntry, PAGE_BYTES_MAX, Page, Query, RECORD_BYTES_MAX, Record,
@@ -15,6 +16,7 @@ use protocol::{CommandTime, Effect, Outcome, Refusal, Reply, TenantId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::base::Direction;
+use super::billing::{self, Order, Work};
 use super::limits::{self, Charge};
 use super::paged::Paged;
 use super::stored_bytes::{self, Place};
@@ -137,7 +139,11 @@ impl Tables {
                     sizes.insert(id, stored_bytes::of_record(content))
                 }
                 Write::Delete(id) => sizes.insert(id, 0),
-                Write::Send(_) | Write::Publish(_) | Write::Backdate(..) => None,
+                Write::Send(_)
+                | Write::Publish(_)
+                | Write::Backdate(..)
+                | Write::Meter(..)
+                | Write::Deposit(_) => None,
             };
         }
         let before =
@@ -220,7 +226,7 @@ pub(super) fn transact(
         machine.room(tenant).check(content.sum::<i64>().max(0) as u64)?;
     }
     // Admission is the last step that can refuse, so all writes come after it.
-    let reply = admit(machine, now, tenant, admission, effects)?;
+    let reply = admit(machine, now, tenant, admission, work_of(&writes), effects)?;
     machine.upgrade();
     for (row, by) in &growth {
         machine.stored.change(tenant, row, *by);
@@ -233,6 +239,8 @@ pub(super) fn transact(
                 versions.push(machine.records.put(tenant, id, content, now.time));
             }
             Write::Backdate(id, to) => machine.records.backdate(tenant, id, to),
+            Write::Meter(..) => {}
+            Write::Deposit(deposit) => billing::deposit(machine, tenant, deposit),
             Write::Send(message) => machine.outbox.send(tenant, message, now.time),
             Write::Publish(event) => webhooks::publish(machine, tenant, &event),
             Write::Delete(id) => {
@@ -253,12 +261,20 @@ fn is_limited(admission: &Admission) -> bool {
     }
 }
 
+fn work_of(writes: &[Write]) -> Option<Work> {
+    writes.iter().find_map(|write| {
+        let &Write::Meter(meter, quantity) = write else { return None };
+        Some(Work::now(Unit::without_unit_price(meter), quantity))
+    })
+}
+
 /// Charges the request to the tenant, or applies the job command of the transaction and returns its reply.
 fn admit(
     machine: &mut StateMachine,
     now: CommandTime,
     tenant: TenantId,
     admission: Admission,
+    work: Option<Work>,
     effects: &mut Vec<Effect>,
 ) -> Result<Option<Reply>, Refusal> {
     match admission {
@@ -270,10 +286,12 @@ fn admit(
                 key: billing.key,
                 requests: 1,
                 units,
+                order: Order { is_request: true, work },
                 slot: billing.slot,
-                ..Charge::default()
+                only: None,
             };
-            limits::charge(machine, tenant, now, &charge, effects)?;
+            let micros = limits::charge(machine, tenant, now, &charge, effects)?;
+            machine.usage.add_other_cost(tenant, now, billing.key, micros);
             machine.usage.spend(tenant, now, units);
         }
         Admission::Upload(upload) => {

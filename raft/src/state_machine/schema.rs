@@ -2,6 +2,7 @@
 //! refers to. Checkpoints, snapshots, backups, digests, the garbage collection of blobs and the deletion of tenants
 //! use only this. A table, key or value that is missing here does not compile.
 
+use protocol::billing::{Amount, Credit, Invoice, RowId};
 use protocol::codec::{self, CodecError};
 use protocol::events::Event;
 use protocol::id::MessageId;
@@ -20,8 +21,8 @@ use protocol::{Digest, JobId, KeyId, MonotonicTime, Name, TenantId, Time};
 
 use super::table::{AnyTable, Key, Value, encode};
 use super::{
-    RowChange, StateMachine, audit, events, idempotency, jobs, keys, limits, nodes, operators,
-    outbox, records, stored_bytes, tenants, timers, usage,
+    RowChange, StateMachine, audit, billing, events, idempotency, jobs, keys, limits, nodes,
+    operators, outbox, records, stored_bytes, tenants, timers, usage,
 };
 
 /// Tables from this number on are indexes that each replica derives from the other tables. They are not part of
@@ -36,7 +37,7 @@ const TIMERS: u8 = 23;
 const OPEN_JOBS: u8 = FIRST_DERIVED;
 const OUTCOMES_BY_AGE: u8 = FIRST_DERIVED + 1;
 const TIMERS_BY_DUE: u8 = FIRST_DERIVED + 2;
-const TABLES: usize = 35;
+const TABLES: usize = 43;
 
 /// All tables with their numbers, which never change. The patterns name every field, so that a new one is an error
 /// until it is listed.
@@ -50,6 +51,9 @@ macro_rules! tables {
             keys: keys::Tables { keys, last, used },
             jobs: jobs::Tables { jobs, open, waiting: _, changes: _ },
             usage: usage::Tables { months, days: usage::days::Days { rows: days, payers, began } },
+            billing: billing::Tables {
+                began: billing_began, accounts, months: figures, rows: ledger, invoices, credits, wallets, claims,
+            },
             limits: limits::Tables { ledgers, held_quota, slots, swept: _ },
             audit: audit::Tables { heads, records: newest_audit, pages, starts },
             idempotency: idempotency::Tables { outcomes, by_age },
@@ -69,7 +73,8 @@ macro_rules! tables {
             (20, records as _), (21, entries as _), (22, collections as _), (TIMERS, timers as _),
             (24, messages as _), (25, queues as _), (26, messages_by_due as _), (27, counts as _),
             (28, hold as _), (29, sums as _), (30, starts as _),
-            (31, rotation as _),
+            (31, rotation as _), (32, billing_began as _), (33, accounts as _), (34, figures as _), (35, ledger as _),
+            (36, invoices as _), (37, credits as _), (38, wallets as _), (39, claims as _),
             (OPEN_JOBS, open as _), (OUTCOMES_BY_AGE, by_age as _), (TIMERS_BY_DUE, by_due as _),
         ]
     }};
@@ -170,6 +175,7 @@ keys_of_a_tenant!(
     (State, MessageId) = (State::Pending, MessageId(0)),
     (Digest, u64) = (Digest([0; 32]), 0),
     (Time, MessageId) = (Time(0), MessageId(0)),
+    RowId = RowId::first_of(0),
     TimerId = TimerId::TrialEnd
 );
 
@@ -238,6 +244,13 @@ values_without_blobs!(
     MessageId,
     outbox::Counts,
     stored_bytes::Sums,
+    Box<billing::Account>,
+    billing::Monthly,
+    billing::Wallet,
+    billing::Claim,
+    Amount,
+    Invoice,
+    Credit,
     // The record of a timer names the blobs that its action needs.
     Timer
 );

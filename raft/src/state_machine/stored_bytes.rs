@@ -1,5 +1,5 @@
-//! The bytes that tenants store. Only tenants that have had a limit on them are counted: earlier releases know neither
-//! the limit nor this table.
+//! The bytes that tenants store. Only tenants with an account or a limit on them are counted: earlier releases know
+//! neither these nor this table.
 //!
 //! Invariant: a row has the sum of the tenant's records and jobs up to its `counted` place. A timer moves that place
 //! to the end in small steps, so that a long history does not stop the shard.
@@ -47,6 +47,11 @@ impl Place {
 }
 
 impl Tables {
+    /// The bytes of a tenant's content, as far as they are counted.
+    pub(super) fn content(&self, tenant: TenantId) -> u64 {
+        self.sums.get(&tenant).map_or(0, |sums| sums.content)
+    }
+
     /// Notes that a row has grown or shrunk.
     pub(super) fn change(&mut self, tenant: TenantId, row: &Place, by: i64) {
         if let Some(sums) = self.sums.get_mut(&tenant).filter(|sums| *row <= sums.counted) {

@@ -1,13 +1,15 @@
 //! Usage of all tenants of a shard. Invariant: each committed result is counted once, in its own log entry.
 
-use protocol::limits::Policy;
+use protocol::limits::{BillingContext, Policy};
+use protocol::prices::{CENT_MICROS, Meter, Unit};
 use protocol::tenants::Tenant;
 use protocol::time::Month;
 use protocol::usage::{Cached, Command, Period, Report, Route, Usage};
 use protocol::{CommandTime, Effect, KeyId, Outcome, Refusal, Reply, TenantId};
 
 use super::StateMachine;
-use super::limits::{self, CENT_MICROS, Charge};
+use super::billing::{Order, Work};
+use super::limits::{self, Charge};
 use super::resident::Table;
 
 pub mod days;
@@ -96,6 +98,19 @@ impl Tables {
         self.months.row((tenant, now.month())).add(&Usage { units, ..Usage::default() });
     }
 
+    /// Counts the cost of work that is neither a scan nor a job.
+    pub(super) fn add_other_cost(
+        &mut self,
+        tenant: TenantId,
+        now: CommandTime,
+        key: Option<KeyId>,
+        cost_micros: u64,
+    ) {
+        if cost_micros > 0 {
+            self.add(tenant, now, (key, Route::Other), &Usage { cost_micros, ..Usage::default() });
+        }
+    }
+
     /// Counts usage of an API key by a kind of request.
     pub(super) fn add(
         &mut self,
@@ -116,39 +131,30 @@ pub(super) fn apply(
     command: Command,
     effects: &mut Vec<Effect>,
 ) -> Outcome {
-    match command {
+    let (meter, documents, cached, tokens, billing) = match command {
         Command::Approve { billing } => {
             let request =
                 Command::Scan { documents: 0, cached: Cached::default(), tokens: 0, billing };
-            apply(machine, now, tenant, request, effects).map(|_| Reply::Approved(now.time))
+            return apply(machine, now, tenant, request, effects)
+                .map(|_| Reply::Approved(now.time));
         }
         Command::Scan { documents, cached, tokens, billing } => {
-            let row = machine.tenants.admitted(tenant, now.time)?;
-            let Some(key) = billing.key else { return Ok(Reply::Scanned(cached)) };
-            let units = u64::from(documents);
-            let hits = u64::from(cached.count()).min(units);
-            let plan = &row.plan;
-            let micros =
-                (units - hits) * plan.unit_price_micros() + hits * plan.cached_price_micros();
-            let charge = Charge {
-                key: Some(key),
-                requests: 1,
-                units,
-                micros,
-                slot: billing.slot,
-                only: None,
-            };
-            limits::charge(machine, tenant, now, &charge, effects)?;
-            let used = Usage {
-                calls: 1,
-                documents: units,
-                cached: hits,
-                tokens,
-                cost_micros: micros,
-                units,
-            };
-            machine.usage.add(tenant, now, (Some(key), Route::Scan), &used);
-            Ok(Reply::Scanned(cached))
+            (Meter::Documents, documents, cached, tokens, billing)
         }
-    }
+        Command::Extract { pages, tokens, billing } => {
+            (Meter::Pages, pages, Cached::default(), tokens, billing)
+        }
+    };
+    machine.tenants.admitted(tenant, now.time)?;
+    let BillingContext { key: key @ Some(_), slot } = billing else {
+        return Ok(Reply::Scanned(cached));
+    };
+    let units = u64::from(documents);
+    let hits = u64::from(cached.count()).min(units);
+    let order = Order::of(Work::Now { unit: Unit::of(meter), quantity: units, cached: hits });
+    let charge = Charge { key, requests: 1, units, order, slot, only: None };
+    let cost_micros = limits::charge(machine, tenant, now, &charge, effects)?;
+    let used = Usage { calls: 1, documents: units, cached: hits, tokens, cost_micros, units };
+    machine.usage.add(tenant, now, (key, Route::Scan), &used);
+    Ok(Reply::Scanned(cached))
 }

@@ -219,6 +219,18 @@ impl Route {
     }
 }
 
+/// The beginnings of the paths of invoices, credits and payments.
+const MONEY: [&str; 8] = [
+    "/apfa/api/billing/checkout",
+    "/smartcompute/create-payment",
+    "/smartcompute/payment/",
+    "/smartcompute/status/payments",
+    "/v1/billing/",
+    "/v1/credits",
+    "/v1/invoices",
+    "/v1/payments",
+];
+
 /// The routes of `SentinelDF` have the same policies with and without their prefix.
 fn unprefixed(path: &str) -> &str {
     path.strip_prefix("/sentineldf").unwrap_or(path)
@@ -230,6 +242,11 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         ("POST", "/admin/v1/init") => Guard::Init,
         (_, path) if path.starts_with("/admin/v1/") => Guard::Operator,
         (_, path) if OPERATORS.iter().any(|own| path.starts_with(own)) => Guard::Operator,
+        (_, path) if path.ends_with("/webhook") || path == "/v1/billing/pricing" => Guard::Open,
+        (_, "/apfa/api/billing/portal") => Guard::Tenant(Some("usage:read")),
+        (_, path) if MONEY.iter().any(|own| path.starts_with(own)) => {
+            Guard::Tenant(Some(if method == "GET" { "usage:read" } else { "keys:write" }))
+        }
         ("PUT", "/v1/audit/retention") => Guard::Tenant(Some("keys:write")),
         (_, "/v1/export") => Guard::Tenant(None),
         (_, path) if path.starts_with("/v1/audit") => Guard::Tenant(Some("audit:read")),

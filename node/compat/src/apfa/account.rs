@@ -2,10 +2,14 @@
 
 use axum::Json;
 use axum::extract::State;
+use billing::reports;
+use protocol::billing::Query;
 use protocol::keys::{Scope, Scopes};
 use protocol::limits::Policy;
+use protocol::prices::Meter;
 use protocol::records::RecordKey;
 use protocol::tenants::Tenant;
+use protocol::usage::Period;
 use serde_json::{Value, json};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -17,7 +21,7 @@ use web::query::NoQuery;
 use web::reads;
 
 pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(me)).routes(routes!(billing))
+    OpenApiRouter::new().routes(routes!(me)).routes(routes!(status))
 }
 
 /// APFA: the user of the access token; 404 for a key
@@ -29,21 +33,30 @@ async fn me(caller: Caller<ANY>, _: NoQuery) -> Result<Json<Value>, Problem> {
     Ok(Json(profile(&key.tenant, &user.id.name, user.email.as_deref(), user.scopes)))
 }
 
-/// APFA: the plan, and the requests of today if the plan limits them
+/// APFA: the plan with its answers of the month, or else its requests of today
 #[utoipa::path(get, path = "/apfa/api/billing/status", tag = "facades", operation_id = "apfa_billing_status",
     responses((status = 200, description = "`tier`, `query_count_this_period` and `limit`", body = Value)))]
-async fn billing(
+async fn status(
     State(app): State<App>,
     caller: Caller<WORK>,
     _: NoQuery,
 ) -> Result<Json<Value>, Problem> {
     let (tenant, _) = app.fetch(reads::tenant(caller.tenant)).await?.value;
-    let limits = app.fetch(reads::limits(caller.tenant, None)).await?.value;
-    let day = limits.states.iter().find(|state| state.policy == Policy::PerDay);
+    let (used, limit) = match tenant.plan.pricing.prices.get(&Meter::Answers) {
+        Some(price) => {
+            let month = reports::figures(&app, tenant.id, Query::Figures(Period::CurrentMonth));
+            (Some(month.await?.meters.get(&Meter::Answers).copied().unwrap_or(0)), price.limit)
+        }
+        None => {
+            let limits = app.fetch(reads::limits(caller.tenant, None)).await?.value;
+            let day = limits.states.iter().find(|state| state.policy == Policy::PerDay);
+            day.map(|day| (day.used, day.limit)).unzip()
+        }
+    };
     Ok(Json(json!({
-        "tier": tier(&tenant), "has_subscription": false, "billing_period_start": null,
-        "query_count_this_period": day.map(|day| day.used), "limit": day.map(|day| day.limit),
-        "usage_percentage": day.and_then(|day| day.used.saturating_mul(100).checked_div(day.limit)),
+        "tier": tier(&tenant), "has_subscription": tenant.plan.pricing.base_minor > 0, "billing_period_start": null,
+        "query_count_this_period": used, "limit": limit,
+        "usage_percentage": used.zip(limit).and_then(|(used, limit)| used.saturating_mul(100).checked_div(limit)),
     })))
 }
 
@@ -64,7 +77,7 @@ pub(super) fn profile(
 /// The nearest of APFA's three tiers.
 pub(super) fn tier(tenant: &Tenant) -> &'static str {
     match tenant.plan.name() {
-        "trial" => "free",
+        "trial" | "free" => "free",
         "enterprise" => "enterprise",
         _ => "pro",
     }

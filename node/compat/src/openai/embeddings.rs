@@ -11,7 +11,6 @@ use protocol::documents::search::DEFAULT_ENCODER;
 use protocol::windows::CHARACTERS_MAX;
 use serde::Serialize;
 use utoipa::ToSchema;
-use web::admission::pages;
 use web::app::App;
 use web::auth::{Caller, SCAN};
 use web::error::Problem;
@@ -120,7 +119,8 @@ pub(super) async fn create(
         };
         Ok(written.respond(StatusCode::OK, &embeddings))
     };
-    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(pages(texts.len()));
+    let once = Once::new(&app, &caller, &idempotency, body.digests)
+        .demand(web::admission::documents(texts.len()));
     once.respond(compute).await
 }
 

@@ -10,7 +10,7 @@ use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, USAGE_READ};
 use web::error::Problem;
-use web::query::{NoQuery, Query};
+use web::query::{NoQuery, Query, UsageQuery};
 use web::reads;
 
 /// The routes of this file.
@@ -44,12 +44,12 @@ async fn dashboard(
 
 /// Usage of a period, with a quota that is never `null`
 #[utoipa::path(get, path = "/sentineldf/v1/usage", tag = "facades", operation_id = "sentineldf_usage",
-    params(Query<accounts::UsageQuery>),
+    params(Query<UsageQuery>),
     responses((status = 200, description = "Usage", body = api::usage::Usage)))]
 async fn of_period(
     State(app): State<App>,
     caller: Caller<USAGE_READ>,
-    Query(accounts::UsageQuery(period)): Query<accounts::UsageQuery>,
+    Query(UsageQuery(period)): Query<UsageQuery>,
 ) -> Result<Response, Problem> {
     let fetched = app.fetch(reads::usage(caller.tenant, period)).await?;
     Ok(fetched.render(|mut report, _| {

@@ -10,15 +10,16 @@ use protocol::limits::{Policies, Policy};
 use protocol::plans::{
     BuiltInPlan, FEATURES_MAX, Limits, Override, Overrides, PLAN_MODELS_MAX, Plan, WEIGHT_MAX,
 };
+use protocol::prices::{Meter, Price, Pricing};
 use protocol::tenants::Change;
 use web::domains;
 use web::json::fields::{ip_allow, zone};
 use web::json::{FromShape, Item, Object, request_schemas};
 
+use crate::prices::{self, PRICE_MICROS_MAX};
+
 /// Largest value of a limit; a larger one is a mistake. A limit of 0 works like a suspension.
 const LIMIT_MAX: u64 = 1_000_000_000_000;
-/// Largest price of a document: a thousand dollars. A larger one is a mistake.
-const PRICE_MICROS_MAX: u64 = 1_000_000_000;
 const TRIAL_DAYS_MAX: u32 = 3_650;
 const STORED_BYTES_MAX: u64 = 1_000_000_000_000_000;
 const RETENTION_DAYS_MAX: u64 = 36_500;
@@ -206,6 +207,7 @@ pub(crate) struct PutPlan {
     trial_days: Option<u32>,
     models: Option<BTreeSet<Name>>,
     default_model: Option<Name>,
+    pricing: Pricing,
 }
 
 impl PutPlan {
@@ -219,6 +221,7 @@ impl PutPlan {
             trial_days,
             models,
             default_model,
+            pricing,
         } = self;
         let version = 0;
         Plan {
@@ -231,6 +234,7 @@ impl PutPlan {
             trial_days,
             models,
             default_model,
+            pricing,
         }
     }
 }
@@ -246,8 +250,11 @@ impl FromShape for PutPlan {
                 .integer(0..=PRICE_MICROS_MAX)
         });
         let price = price.unwrap_or(0);
+        let pricing = prices::pricing(object);
+        let of_documents = pricing.prices.get(&Meter::Documents).map_or(0, Price::highest_micros);
+        let highest = price.max(of_documents);
         let cached = object.optional("cached_price_micros", |cached| {
-            cached.about("Price of a document whose result was cached; at most the unit price, which is the default").integer(0..=price)
+            cached.about("Price of a document whose result was cached; at most that of other documents, which is the default").integer(0..=highest)
         });
         let features = object.optional("features", |features| {
             features.list(0..=FEATURES_MAX, |feature| feature.parsed(Name::parse))
@@ -276,11 +283,12 @@ impl FromShape for PutPlan {
             limits: terms.over(&unlimited),
             price_micros: price,
             // Results from the cache cost the same, unless they have their own price.
-            cached_price_micros: cached.unwrap_or(price),
+            cached_price_micros: cached.unwrap_or(highest),
             features: features.unwrap_or_default().into_iter().collect(),
             trial_days,
             models: models.flatten().map(|models| models.into_iter().collect()),
             default_model: default_model.flatten(),
+            pricing,
         })
     }
 }

@@ -6,7 +6,9 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use protocol::addresses::Addresses;
-use protocol::keys::{ApiKey, Command, Key, KeyOverrides, NewKey, RANDOM_BYTES, Scope, Scopes};
+use protocol::keys::{
+    ApiKey, Command, Key, KeyBudget, KeyOverrides, NewKey, RANDOM_BYTES, Scope, Scopes,
+};
 use protocol::versions::ProtocolRange;
 use protocol::{KeyId, Name, Refusal, Reply, TenantId, Time};
 use utoipa_axum::router::OpenApiRouter;
@@ -30,12 +32,11 @@ const LIST: &str = "/v1/keys";
 /// Longest time for which a replaced key works beside its successor: a day.
 const OVERLAP_S_MAX: u64 = 86_400;
 /// Limits of the tenant as a whole, which an override for one key cannot set.
-const OF_THE_TENANT: [&str; 14] = [
+const OF_THE_TENANT: [&str; 13] = [
     "rate",
     "burst",
     "per_month",
     "concurrency",
-    "budget",
     "max_documents",
     "max_bytes",
     "max_backlog",
@@ -103,6 +104,7 @@ fn key_overrides(object: &mut Object<'_, '_>) -> Option<KeyOverrides> {
         burst: limit("key_burst"),
         per_minute: limit("per_minute"),
         per_day: limit("per_day"),
+        budget: limit("budget").over(None).map(|cents| KeyBudget { cents, wallet: KeyId(0) }),
     };
     for name in OF_THE_TENANT {
         object.unsupported(name, "is a limit of the tenant, not of one key");
@@ -220,6 +222,9 @@ async fn make(
     check_within(caller, &ip_allow)?;
     if !ip_allow.is_empty() {
         app.check_protocol(ProtocolRange::PEOPLE)?;
+    }
+    if overrides.budget.is_some() {
+        app.check_protocol(ProtocolRange::BILLING)?;
     }
     let api_key = ApiKey::new(caller.tenant, rand::random::<[u8; RANDOM_BYTES]>());
     let digest = app.digest("key", &[api_key.text().as_bytes()])?;
@@ -428,6 +433,7 @@ fn shown(key: &Key) -> api::keys::Key {
         expires_at: key.expires_at.map(|at| at.to_string()),
         last_used_at: None,
         ip_allow: key.ip_allow.texts(),
+        budget: key.overrides.budget.map(|budget| budget.cents),
     }
 }
 

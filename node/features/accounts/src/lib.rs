@@ -10,13 +10,13 @@ mod limits;
 mod operators;
 mod outbox;
 mod plans;
+mod prices;
 mod tenants;
 mod usage;
 mod webhooks;
 mod whoami;
 
 pub use keys::published_routes as published_key_routes;
-pub use usage::UsageQuery;
 
 /// The routes of this crate.
 pub fn routes() -> OpenApiRouter<App> {

@@ -6,6 +6,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use protocol::limits::Policy;
 use protocol::plans::{Limits, Plan};
+use protocol::prices::Pricing;
 use protocol::versions::ProtocolRange;
 use protocol::{Name, Reply, nodes};
 use utoipa_axum::router::OpenApiRouter;
@@ -88,6 +89,9 @@ async fn put(
     let Segments((name,)) = path?;
     let plan = Box::new(body.value.named(name));
     check_limits(&app, &plan.limits)?;
+    if plan.pricing != Pricing::default() {
+        app.check_protocol(ProtocolRange::BILLING)?;
+    }
     let now = async {
         app.sync_map().await?;
         Ok(app.map()?.plans.get(&plan.name).map(|plan| plan.version))
@@ -130,6 +134,7 @@ fn shown(plan: &Plan) -> api::plans::Plan {
         trial_days: plan.trial_days,
         models: plan.models.as_ref().map(|models| models.iter().map(Name::to_string).collect()),
         default_model: plan.default_model.as_ref().map(Name::to_string),
+        pricing: api::billing::Pricing::of(&plan.pricing),
         version: plan.version,
     }
 }

@@ -1,34 +1,24 @@
 //! `/v1/usage`: usage of a tenant by month and by day.
 
+use std::collections::BTreeMap;
+
 use axum::extract::State;
 use axum::response::Response;
+use protocol::billing::{self, Report};
 use protocol::time::Month;
-use protocol::usage::{By, DaysQuery, Period};
+use protocol::usage::{By, DaysQuery};
 use protocol::versions::ProtocolRange;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, USAGE_READ};
 use web::error::Problem;
-use web::query::{FromQuery, Parameters, Query, Read};
+use web::query::{FromQuery, Parameters, Query, Read, UsageQuery};
 use web::reads;
 
 /// The routes of this file.
 pub(crate) fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new().routes(routes!(usage)).routes(routes!(days))
-}
-
-/// Query of `GET /v1/usage`.
-#[derive(Debug)]
-pub struct UsageQuery(pub Period);
-
-impl FromQuery for UsageQuery {
-    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
-        let all = [Period::CurrentMonth, Period::LastMonth, Period::YearToDate];
-        let words = all.map(|period| (period.name(), period));
-        let period = parameters.one_of("period", &words);
-        Some(Self(period.unwrap_or(Period::CurrentMonth)))
-    }
 }
 
 /// Usage of the tenant, exact to the last acknowledged request
@@ -42,7 +32,17 @@ async fn usage(
     Query(Read { query: UsageQuery(period), consistency }): Query<Read<UsageQuery>>,
 ) -> Result<Response, Problem> {
     let fetched = app.fetch_with(reads::usage(caller.tenant, period), consistency).await?;
-    Ok(fetched.render(|report, _| api::usage::Usage::of(&report, period.name())))
+    let mut meters = BTreeMap::new();
+    if app.check_protocol(ProtocolRange::BILLING).is_ok() {
+        let figures = reads::billing(caller.tenant, billing::Query::Figures(period));
+        if let Report::Figures(figures) = app.fetch_with(figures, consistency).await?.value {
+            meters = api::billing::meters(&figures.meters);
+        }
+    }
+    Ok(fetched.render(|report, _| api::usage::Usage {
+        meters,
+        ..api::usage::Usage::of(&report, period.name())
+    }))
 }
 
 /// Query of `GET /v1/usage/days`.

@@ -18,6 +18,7 @@ use protocol::Time;
 use protocol::id::AnalysisId;
 use protocol::jobs::Priority;
 use protocol::outbox::Event;
+use protocol::prices::Meter;
 use protocol::records::timers::Timer;
 use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Transaction, Write};
 use protocol::webhooks::ANALYSIS_FINDING;
@@ -187,6 +188,7 @@ impl Analyze {
                 tuning: None,
             };
             transaction.writes.push(Write::put(&stored).map_err(internal)?);
+            transaction.writes.extend(app.metered(Meter::Analyses));
             Ok((transaction, stored.analysis))
         };
         let (written, analysis) =
@@ -236,7 +238,8 @@ impl Optimize {
             tuning: Some(tuning),
         };
         let decide = || async {
-            let writes = vec![Write::put(&stored).map_err(internal)?];
+            let mut writes = vec![Write::put(&stored).map_err(internal)?];
+            writes.extend(app.metered(Meter::Analyses));
             Ok((Transaction { writes, ..Transaction::default() }, ()))
         };
         let (written, ()) =

@@ -16,6 +16,7 @@ use futures::{StreamExt as _, stream};
 use protocol::admission::Demand;
 use protocol::id::AnswerId;
 use protocol::keys::Scope;
+use protocol::prices::Meter;
 use protocol::records::RecordKey;
 use search::answer;
 use serde_json::json;
@@ -205,13 +206,14 @@ pub struct Draft {
 impl Ask {
     /// A question in a conversation is stored and pushes out an earlier one, so it needs the scope to write.
     pub fn demand(&self, caller: &Caller<JOBS_READ>) -> Result<Demand, Problem> {
+        let meter = Some(Meter::Answers);
         if self.conversation.is_none() {
-            return Ok(Demand::default());
+            return Ok(Demand { meter, ..Demand::default() });
         }
         if !caller.scopes().has(Scope::JobsWrite) {
             return Err(Problem::scope_missing(Scope::JobsWrite.name()));
         }
-        Ok(storing(self.search.question.len() as u64))
+        Ok(Demand { meter, ..storing(self.search.question.len() as u64) })
     }
 
     pub async fn retrieve(
@@ -252,7 +254,7 @@ impl Ask {
         let subject = answer::subject(asked.chain([question.as_str()]));
         let query = answer::in_context(&question, &subject);
         let (mut admitted, found) = Search { question: query, with_outlines: true, ..search }
-            .run_counted(app, caller, grant, idempotency, body)
+            .run_as(Meter::Answers, app, caller, grant, idempotency, body)
             .await?;
         admitted.quoted.0.extend(earlier_quoted.0.iter().cloned());
         let is_repeated = admitted.replayed.is_some();

@@ -17,6 +17,7 @@ use protocol::documents::search::{
     self as owner, DEFAULT_ENCODER, Encoder, Match, Mode, PassageMatch, Passages, Tag,
 };
 use protocol::jobs::Blob;
+use protocol::prices::Meter;
 use protocol::versions::ProtocolRange;
 use search::IsLate;
 use search::answer::Source;
@@ -43,6 +44,7 @@ use web::served::Served;
 use crate::documents;
 
 pub mod indexes;
+pub mod metering;
 pub mod occurrences;
 pub(crate) mod pairs;
 pub(crate) mod quarantine;
@@ -167,7 +169,7 @@ async fn passages(
     idempotency: Idempotency,
     body: Json<Search>,
 ) -> Result<Response, Problem> {
-    let once = Once::new(&app, &caller, &idempotency, body.digests);
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(metering::demand());
     let compute = async |grant| {
         let (admitted, found) =
             body.value.run_counted(&app, &caller, grant, &idempotency, body.digests).await?;
@@ -181,9 +183,22 @@ impl Search {
         Self { question, tags, mode: Mode::Hybrid, limit, with_outlines: false, is_reranked: false }
     }
 
-    /// Searches, and counts a request of the caller if that succeeded.
+    /// Searches, and counts a request and a search of the caller if that succeeded.
     pub async fn run_counted(
         self,
+        app: &App,
+        caller: &Caller<JOBS_READ>,
+        grant: Grant,
+        idempotency: &Idempotency,
+        body: BodyDigests,
+    ) -> Result<(CommittedWrite, Retrieved), Problem> {
+        self.run_as(Meter::Searches, app, caller, grant, idempotency, body).await
+    }
+
+    /// Like [`Self::run_counted`], for the work of another meter that begins with a search.
+    pub(crate) async fn run_as(
+        self,
+        meter: Meter,
         app: &App,
         caller: &Caller<JOBS_READ>,
         grant: Grant,
@@ -193,7 +208,8 @@ impl Search {
         let viewpoint = caller.viewpoint(app).await?;
         let found = Box::pin(self.run(app, &viewpoint, grant)).await?;
         let write = caller.idempotent_write(idempotency, body);
-        let mut written = Box::pin(app.transact(caller, Vec::new(), Vec::new(), &write)).await?;
+        let mut written =
+            Box::pin(app.transact(caller, Vec::new(), app.metered(meter), &write)).await?;
         written.quoted = found.documents();
         Ok((written, found))
     }

@@ -17,7 +17,6 @@ use protocol::usage::{Cached, Command};
 use protocol::{Name, windows};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
-use web::admission::pages;
 use web::app::App;
 use web::auth::{Caller, SCAN};
 use web::error::{Code, Outcome, Problem};
@@ -105,7 +104,8 @@ async fn anonymize(
         let timely = tokio::time::timeout(TIME_MAX, Box::pin(response)).await;
         timely.map_err(|_| Problem::new(Code::Deadline))?
     };
-    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(pages(documents));
+    let once = Once::new(&app, &caller, &idempotency, body.digests)
+        .demand(web::admission::documents(documents));
     once.respond(compute).await
 }
 

@@ -8,12 +8,14 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use jobs::uploads::{File, file_bytes};
+use protocol::admission::Demand;
 use protocol::keys::Scope;
+use protocol::prices::Meter;
 use protocol::records::{RecordId, RecordKey};
 use protocol::usage::{Cached, Command};
+use protocol::versions::ProtocolRange;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
-use web::admission::pages;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
 use web::error::{Code, Problem};
@@ -112,7 +114,7 @@ async fn extract(
         }
         Ok(response)
     };
-    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(pages(1));
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(demand(1));
     once.respond(compute).await
 }
 
@@ -153,6 +155,12 @@ async fn count_failure(
     page.map_err(problem_at(pointer))
 }
 
+/// The demand of a request that extracts pages.
+#[must_use]
+pub fn demand(pages: usize) -> Demand {
+    Demand { meter: Some(Meter::Pages), ..web::admission::documents(pages) }
+}
+
 /// Counts a request and its pages like a scan. It follows the work, so that pages which fail cost nothing.
 pub async fn charge(
     app: &App,
@@ -162,8 +170,11 @@ pub async fn charge(
 ) -> Result<CommittedWrite, Problem> {
     let (billing, _held) = caller.billing(app);
     let tokens = pages.iter().map(|page| page.tokens.extracted).sum();
-    let command =
-        Command::Scan { documents: pages.len() as u32, cached: Cached::default(), tokens, billing };
+    let pages = pages.len() as u32;
+    let command = match app.check_protocol(ProtocolRange::BILLING) {
+        Ok(()) => Command::Extract { pages, tokens, billing },
+        Err(_) => Command::Scan { documents: pages, cached: Cached::default(), tokens, billing },
+    };
     let command = protocol::Command::Usage(caller.tenant, command);
     app.propose(caller.tenant, command, write, None, StatusCode::OK).await?.written()
 }

@@ -6,7 +6,7 @@ use protocol::outbox::{self, Delivery};
 use protocol::peer::{LimitsView, OwnerRequest, OwnerResponse};
 use protocol::tenants::{ListPage, ListQuery, Status, Tenant};
 use protocol::usage::{DaysQuery, DaysReport, Period, Report};
-use protocol::{GroupId, KeyId, TenantId, Time};
+use protocol::{GroupId, KeyId, TenantId, Time, billing};
 
 use super::{OwnerRead, Shard};
 
@@ -122,6 +122,18 @@ pub fn usage_days(query: DaysQuery) -> OwnerRead<DaysReport> {
         request: OwnerRequest::UsageDays(query),
         value: |response| {
             let OwnerResponse::UsageDays(report) = response else { return None };
+            Some(*report)
+        },
+    }
+}
+
+/// A report on the account of a tenant.
+pub fn billing(tenant: TenantId, query: billing::Query) -> OwnerRead<billing::Report> {
+    OwnerRead {
+        shard: Shard::Of(tenant),
+        request: OwnerRequest::Billing(tenant, query),
+        value: |response| {
+            let OwnerResponse::Billing(report) = response else { return None };
             Some(*report)
         },
     }

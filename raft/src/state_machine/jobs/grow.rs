@@ -7,6 +7,7 @@ use protocol::{CommandTime, Effect, JobId, Outcome, Refusal, TenantId};
 use super::run::{self, Attempt};
 use super::{find, submit};
 use crate::state_machine::StateMachine;
+use crate::state_machine::billing::{Claim, Order, Work};
 use crate::state_machine::limits::{self, Charge};
 use crate::state_machine::stored_bytes::Place;
 
@@ -44,10 +45,10 @@ fn add(
     let row = machine.tenants.admitted(tenant, now.time)?;
     submit::check_documents(row, u64::from(job.counts.total) + units)?;
     if job.metered {
-        let micros = units * job.price_micros;
-        let charge = Charge { key: None, requests: 0, units, micros, slot: None, only: None };
+        let work = Work::Later { claim: Claim::of(&machine.billing, tenant, job), quantity: units };
+        let order = Order { is_request: false, work: Some(work) };
+        let charge = Charge { units, order, ..Charge::default() };
         limits::charge(machine, tenant, now, &charge, effects)?;
-        machine.limits.reserve(tenant, micros);
         let payer = machine.usage.days.payer(tenant, id);
         machine.usage.add(tenant, now, (payer, Route::Job), &Usage { units, ..Usage::default() });
     }

@@ -1,5 +1,6 @@
 //! Leases, results and failed attempts of tasks. A failed task is leased again until it becomes a dead letter.
 
+use protocol::billing::Amount;
 use protocol::command::LimitedItem;
 use protocol::jobs::{
     Assignment, FailedAttempt, FailureCause, FailureCode, Job, NodeInstance, Status, Task,
@@ -10,6 +11,7 @@ use protocol::{CommandTime, JobId, Outcome, Refusal, Reply, TenantId};
 
 use super::{find, has_ended, release};
 use crate::state_machine::StateMachine;
+use crate::state_machine::billing::{self, Claim};
 use crate::state_machine::stored_bytes::Place;
 
 /// Job id, task number and attempt number.
@@ -81,6 +83,7 @@ pub(super) fn complete(
     let job = &*find(machine, tenant, id)?;
     let documents = check_result(job, now, attempt, &result)?;
     let (prices, metered) = ((job.price_micros, job.cached_price_micros), job.metered);
+    let claim = Claim::of(&machine.billing, tenant, job);
     let job = machine.jobs.get_mut(tenant, id).ok_or(Refusal::NotFound)?;
     if let Some(task) = job.tasks.get_mut(number as usize) {
         task.state = TaskState::Done(result);
@@ -102,11 +105,15 @@ pub(super) fn complete(
     let payer = machine.usage.days.payer(tenant, id);
     release(machine, tenant, id, documents);
     if metered {
+        let quantity = u64::from(result.done);
+        let cached = u64::from(cached);
+        let micros = (quantity - cached) * prices.0 + cached * prices.1;
+        let amount = Amount { quantity, cached, micros };
         let used = Usage {
-            documents: u64::from(result.done),
-            cached: u64::from(cached),
+            documents: quantity,
+            cached,
             tokens: result.tokens,
-            cost_micros: u64::from(result.done - cached) * prices.0 + u64::from(cached) * prices.1,
+            cost_micros: billing::finish(machine, (tenant, payer), claim, amount),
             ..Usage::default()
         };
         machine.usage.add(tenant, now, (payer, Route::Job), &used);

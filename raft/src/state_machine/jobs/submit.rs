@@ -11,6 +11,7 @@ use protocol::usage::{Route, Usage};
 use protocol::{CommandTime, Effect, JobId, Outcome, Refusal, Reply, TenantId};
 
 use super::{Tables, find};
+use crate::state_machine::billing::{Claim, Order, Work};
 use crate::state_machine::limits::{self, Charge};
 use crate::state_machine::stored_bytes::Place;
 use crate::state_machine::{StateMachine, timers};
@@ -101,19 +102,19 @@ fn admit(
     if lifecycle.profile().callback_url.is_some() {
         machine.outbox.check_room(tenant)?;
     }
-    let percent = if metered { u64::from(lifecycle.profile().price_percent) } else { 0 };
+    let rate = row.plan.rate(lifecycle.unit());
     let [price_micros, cached_price_micros] =
-        [row.plan.unit_price_micros(), row.plan.cached_price_micros()]
-            .map(|price| (price * percent).div_ceil(100));
+        if metered { [rate.highest_micros(), rate.highest_cached_micros()] } else { [0, 0] };
     let bytes = tasks.iter().map(|task| task.input.bytes).sum();
     if metered {
         machine.room(tenant).check(bytes)?;
-        let micros = total * price_micros;
         let BillingContext { key, slot } = billing;
-        let charge = Charge { key, requests: 1, units, micros, slot, only: None };
-        limits::charge(machine, tenant, now, &charge, effects)?;
-        machine.limits.reserve(tenant, micros);
-        let used = Usage { calls: 1, units, ..Usage::default() };
+        let claim = Claim::new(machine, row, key, lifecycle.unit());
+        let order = Order::of(Work::Later { claim, quantity: total });
+        let charge = Charge { key, requests: 1, units, order, slot, only: None };
+        let cost_micros = limits::charge(machine, tenant, now, &charge, effects)?;
+        machine.billing.open_job(tenant, id, claim);
+        let used = Usage { calls: 1, units, cost_micros, ..Usage::default() };
         machine.usage.add(tenant, now, (key, Route::Job), &used);
         machine.usage.days.open_job(tenant, id, key);
     }

@@ -3,14 +3,12 @@
 use protocol::limits::{Policy, Scope, Span};
 use protocol::peer::{LimitState, LimitsView};
 use protocol::plans::Limits;
+use protocol::prices::CENT_MICROS;
 use protocol::{CommandTime, KeyId, TenantId};
 
 use super::super::StateMachine;
 use super::counters::{AccountLimits, LimitCounters, TOKEN, Window, ends};
 use super::parties;
-
-/// Millionths of a dollar in a cent.
-pub(in crate::state_machine) const CENT_MICROS: u64 = 10_000;
 
 impl StateMachine {
     /// State of the limits of a tenant, and of an API key if one is given. `None` if the tenant or the key
@@ -55,8 +53,7 @@ impl StateMachine {
         }
         if let Some(limit) = limits.budget {
             let used = self.usage.cost(tenant, now).div_ceil(CENT_MICROS);
-            let money =
-                self.limits.ledgers.get(&(tenant, None)).map_or(0, |counters| counters.money);
+            let money = self.reserved(row);
             states.push(of_tenant(
                 Policy::Budget,
                 limit,
@@ -64,6 +61,13 @@ impl StateMachine {
                 money.div_ceil(CENT_MICROS),
                 month_ms,
             ));
+        }
+        if let Some(budget) = key.and_then(|key| self.keys.get(tenant, key)?.overrides.budget) {
+            let wallet = self.billing.wallet(tenant, budget);
+            let [used, reserved] =
+                [wallet.spent, wallet.reserved].map(|it| it.div_ceil(CENT_MICROS));
+            let state = of_tenant(Policy::Budget, budget.cents, used, reserved, month_ms);
+            states.push(LimitState { scope: Scope::Key, ..state });
         }
         mark_shadows(&mut states, limits);
         Some(LimitsView { states, at: now.time })

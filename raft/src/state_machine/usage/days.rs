@@ -159,7 +159,7 @@ fn first_row(day: u32, tenant: TenantId) -> Row {
 }
 
 fn last_row(day: u32, tenant: TenantId) -> Row {
-    (day, tenant, Some(KeyId(u32::MAX)), Route::Job)
+    (day, tenant, Some(KeyId(u32::MAX)), Route::Other)
 }
 
 fn oldest_day(now: Time) -> u64 {

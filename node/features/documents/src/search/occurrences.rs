@@ -29,7 +29,7 @@ use web::query::{Consistency, FromQuery, Order, PAGE_LIMIT_MAX, Page, Parameters
 use web::records::internal;
 use web::served::Served;
 
-use super::{INLINE_BYTES_MAX, in_text};
+use super::{INLINE_BYTES_MAX, in_text, metering};
 use crate::documents::{Granted, Named, stored_document};
 
 const BUFFER_MAX: u64 = 1_000;
@@ -122,7 +122,7 @@ async fn in_all(
     caller: Caller<JOBS_READ>,
     Query(query): Query<Paged>,
 ) -> Result<Response, Problem> {
-    respond(&app, &caller.viewpoint(&app).await?, Ok(None), query).await
+    respond(&app, &caller, Ok(None), query).await
 }
 
 /// Find words in one document
@@ -136,15 +136,16 @@ async fn in_one(
     path: Named,
     Query(query): Query<Paged>,
 ) -> Result<Response, Problem> {
-    respond(&app, &caller.viewpoint(&app).await?, path.map(|path| Some(path.0.0)), query).await
+    respond(&app, &caller, path.map(|path| Some(path.0.0)), query).await
 }
 
 async fn respond(
     app: &App,
-    viewpoint: &Viewpoint,
+    caller: &Caller<JOBS_READ>,
     within: Result<Option<DocumentId>, Problem>,
     Paged(find, page): Paged,
 ) -> Result<Response, Problem> {
+    let viewpoint = &caller.viewpoint(app).await?;
     let cursors = app.cursors()?;
     let scope = viewpoint.tenant.to_string();
     let list = format!("search {:?}", within.as_ref().ok());
@@ -152,6 +153,7 @@ async fn respond(
         page.after(&cursors, &scope, &list)?.and_then(|position| codec::decode(&position).ok());
     let Found { hits, next, served } =
         find.run(app, viewpoint, within?, from.unwrap_or_default(), page.limit).await?;
+    metering::count(app, caller, metering::Request::Uncounted).await?;
     let next = next
         .and_then(|next| codec::encode(&next).ok())
         .map(|next| page.next(&cursors, &scope, &list, &next));

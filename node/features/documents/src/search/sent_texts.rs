@@ -10,6 +10,7 @@ use actors::texts::words;
 use axum::http::StatusCode;
 use protocol::Name;
 use protocol::documents::search::{DEFAULT_ENCODER, Encoder};
+use protocol::prices::Meter;
 use protocol::usage::{Cached, Command};
 use search::answer::reading::probability;
 use tracing::warn;
@@ -91,7 +92,7 @@ async fn vectors(
     }
 }
 
-/// How well each text fits a question, from 0 to 1. Like a search, it counts as a request if it succeeds.
+/// How well each text fits a question, from 0 to 1. It counts as a search if it succeeds.
 pub async fn rerank(
     app: &App,
     caller: &Caller<SCAN>,
@@ -102,6 +103,7 @@ pub async fn rerank(
 ) -> Result<(CommittedWrite, Vec<f32>), Problem> {
     let reranker = pairs::reranker(app).await?;
     let logits = Pairs::new(app, grant).rank(reranker, question, texts).await?;
-    let written = Box::pin(app.transact(caller, Vec::new(), Vec::new(), write)).await?;
+    let written =
+        Box::pin(app.transact(caller, Vec::new(), app.metered(Meter::Searches), write)).await?;
     Ok((written, logits.into_iter().map(probability).collect()))
 }

@@ -126,6 +126,7 @@ impl Submit {
             units: (self.documents.len() + files) as u64,
             price_percent: self.profile.price_percent.into(),
             priority: Some(self.spec.priority),
+            meter: Some(self.profile.kind.meter()),
             bytes: texts.sum::<usize>() as u64,
             ..Demand::default()
         }

@@ -87,7 +87,8 @@ impl Routine for Watch {
             }
             record.routine.progress.is_admitted = true;
             let admission = Admission::Request { billing: record.billing(), units: 1 };
-            let Err(refusal) = step.commit(&record, admission, Vec::new()).await? else {
+            let page = step.app.metered(protocol::prices::Meter::Pages);
+            let Err(refusal) = step.commit(&record, admission, page).await? else {
                 return Ok(());
             };
             record.rest = step.tenant_rests().then_some(Rest::WithTenant);

@@ -1,12 +1,15 @@
-//! The part of a tenant's export that is only for reading: jobs with their results, usage, the audit, and the records
-//! of past work.
+//! The part of a tenant's export that is only for reading: jobs with their results, usage, invoices, the audit, and
+//! the records of past work.
 
 use std::collections::BTreeMap;
 
+use api::billing::{Credit, Invoice};
 use jobs::result_lines::{Reader, ended};
 use protocol::JobId;
 use protocol::audit::RecordQuery;
+use protocol::billing::{Query, Report};
 use protocol::usage::DaysQuery;
+use protocol::versions::ProtocolRange;
 use serde::Serialize;
 use web::error::{Code, Problem};
 use web::portable::Departure;
@@ -18,7 +21,7 @@ use super::line::Line;
 use super::source::{Cursor, PAGE, Source, repeated};
 
 /// Collections that describe past work. None of them has a secret.
-const COLLECTIONS: [&str; 4] = ["analyses", "reviews", "schedule_runs", "watch_events"];
+const COLLECTIONS: [&str; 5] = ["analyses", "payments", "reviews", "schedule_runs", "watch_events"];
 /// A month ends so much earlier or later in the time zone of a tenant.
 const DAY_MS: u64 = 86_400_000;
 
@@ -33,6 +36,7 @@ pub(super) async fn write(
         history.collection(collection).await?;
     }
     history.usage().await?;
+    history.invoices().await?;
     history.audit().await?;
     Ok(history.counts)
 }
@@ -105,6 +109,28 @@ impl History<'_> {
             month = month.next();
         }
         Ok(())
+    }
+
+    async fn invoices(&mut self) -> Result<(), Problem> {
+        let source = self.source;
+        let tenant = source.tenant();
+        let mut after = None;
+        if source.app.check_protocol(ProtocolRange::BILLING).is_err() {
+            return Ok(());
+        }
+        let credits = source.read(|| reads::billing(tenant, Query::Credits)).await?;
+        if let Report::Credits { credits, at, .. } = credits {
+            self.lines("credits", credits.into_iter().map(|it| Credit::of(it, at)).collect())
+                .await?;
+        }
+        loop {
+            let query = || Query::Invoices { after, limit: PAGE, ascending: true };
+            let report = source.read(|| reads::billing(tenant, query())).await?;
+            let Report::Invoices(page) = report else { return Err(internal(())) };
+            let Some(last) = page.last() else { return Ok(()) };
+            after = Some(last.number);
+            self.lines("invoices", page.iter().map(|it| Invoice::of(tenant, it)).collect()).await?;
+        }
     }
 
     /// It ends at the head that the first page reports, because the chain of a busy tenant keeps growing.

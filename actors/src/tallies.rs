@@ -1,0 +1,64 @@
+//! Counts the work that needs no log entry of its own: requests and searches without a price, and the CPU time and
+//! bytes that tenants take. The key cache reports the counts to the owners, so a crash loses those of a few seconds.
+
+use std::collections::HashMap;
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use protocol::TenantId;
+use protocol::billing::{Resources, Tallied, Tally};
+
+use crate::shares::thread_time;
+
+/// Tenants and keys whose counts wait for a report. The work of further ones is not counted.
+const WAITING_MAX: usize = 200_000;
+
+static WAITING: LazyLock<Mutex<HashMap<Tallied, Tally>>> = LazyLock::new(Mutex::default);
+
+/// Adds to the counts of a tenant and key.
+pub fn add(of: Tallied, tally: Tally) {
+    let mut waiting = waiting();
+    if of.0 != TenantId::CLUSTER && (waiting.len() < WAITING_MAX || waiting.contains_key(&of)) {
+        waiting.entry(of).or_default().add(tally);
+    }
+}
+
+/// Counts resources of a tenant.
+pub fn spend(tenant: TenantId, resources: Resources) {
+    add((tenant, None), Tally { resources, ..Tally::default() });
+}
+
+/// Counts CPU time of a tenant.
+pub fn spend_cpu(tenant: TenantId, time: Duration) {
+    spend(tenant, Resources { cpu_us: time.as_micros() as u64, ..Resources::default() });
+}
+
+/// Runs work of a tenant on this thread, and counts its CPU time.
+pub fn timed<T>(tenant: TenantId, work: impl FnOnce() -> T) -> T {
+    let began = thread_time();
+    let outcome = work();
+    spend_cpu(tenant, thread_time().saturating_sub(began));
+    outcome
+}
+
+/// Runs a future, and also returns the time in which it was not waiting. That clock costs no system call.
+pub async fn busy<F: Future>(future: F) -> (F::Output, Duration) {
+    let mut future = std::pin::pin!(future);
+    let mut time = Duration::ZERO;
+    let output = std::future::poll_fn(|context| {
+        let began = std::time::Instant::now();
+        let polled = future.as_mut().poll(context);
+        time += began.elapsed();
+        polled
+    });
+    (output.await, time)
+}
+
+/// Takes the counts that are due for a report.
+pub(crate) fn take(is_due: impl Fn(&Tally) -> bool) -> Vec<(Tallied, Tally)> {
+    waiting().extract_if(|_, tally| is_due(tally)).collect()
+}
+
+fn waiting() -> MutexGuard<'static, HashMap<Tallied, Tally>> {
+    WAITING.lock().unwrap_or_else(PoisonError::into_inner)
+}

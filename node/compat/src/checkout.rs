@@ -1,0 +1,36 @@
+//! The purchase of a plan, which the billing calls of APFA and `SentinelDF` share.
+
+use axum::http::StatusCode;
+use billing::payments::{Order, Payer};
+use web::app::{App, CommittedWrite};
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Json, Object, request_schemas};
+
+/// The name of a plan.
+#[derive(Debug)]
+pub(crate) struct Tier(String);
+
+request_schemas!(Tier = "BuyTier");
+
+impl FromShape for Tier {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        object
+            .required("tier", |name| name.about("A plan of payments.plans").text(1..=200))
+            .map(Self)
+    }
+}
+
+/// Begins the payment for the first month of a plan.
+pub(crate) async fn buy(
+    app: &App,
+    payer: &Payer,
+    idempotency: &Idempotency,
+    body: Json<Tier>,
+) -> Result<(CommittedWrite, api::billing::Payment), Problem> {
+    let write = payer.0.idempotent_write(idempotency, body.digests);
+    let order = Order::of_plan(app, &body.value.0).await?;
+    let order = order.ok_or_else(|| Problem::invalid("/tier", "is not a plan on offer"))?;
+    let (written, payment) = order.place(app, payer, &write, StatusCode::OK).await?;
+    Ok((written, payment.shown()))
+}

@@ -1,0 +1,122 @@
+//! The payment calls of `SmartCompute`. skep has no wallet and no exchange rate: these are on the page of the provider.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use actors::clock;
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use billing::payments::{Order, Payer, Payment};
+use billing::webhook::{self, Amount};
+use protocol::Name;
+use serde_json::{Value, json};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, USAGE_READ};
+use web::context::Context;
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{FromShape, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::query::{NoQuery, Segments};
+
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(create))
+        .routes(routes!(get))
+        .routes(routes!(summary))
+        .routes(routes!(event))
+}
+
+#[derive(Debug)]
+struct NewPayment(Order);
+
+request_schemas!(NewPayment = "SmartComputePayment");
+
+impl FromShape for NewPayment {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let dollars = object.required("amount_usd", |amount| amount.number(0.01..=999_999.99));
+        let order_id = object.required("order_id", |id| id.parsed(Name::parse));
+        let amount_minor = (dollars? * 100.0).round() as u64;
+        Some(Self(Order {
+            amount_minor,
+            order_id: order_id?.to_string(),
+            invoice: None,
+            plan: None,
+        }))
+    }
+}
+
+/// `SmartCompute`: begin a payment
+#[utoipa::path(post, path = "/smartcompute/create-payment", tag = "facades", operation_id = "smartcompute_create_payment",
+    responses((status = 200, description = "`payment_id`, `status` and `url`", body = Value),
+        (status = 409, response = ProblemResponse)))]
+async fn create(
+    State(app): State<App>,
+    payer: Payer,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<NewPayment>,
+) -> Result<Response, Problem> {
+    let write = payer.0.idempotent_write(&idempotency, body.digests);
+    let (written, payment) = body.value.0.place(&app, &payer, &write, StatusCode::OK).await?;
+    Ok(written.respond(StatusCode::OK, &shown(payment)))
+}
+
+/// `SmartCompute`: one payment
+#[utoipa::path(get, path = "/smartcompute/payment/{id}", tag = "facades", operation_id = "smartcompute_payment",
+    params(("id" = String, Path, description = "The payment")),
+    responses((status = 200, description = "`payment_id`, `status` and `url`", body = Value),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<USAGE_READ>,
+    path: Result<Segments<(String,)>, Problem>,
+    _: NoQuery,
+) -> Result<axum::Json<Value>, Problem> {
+    Ok(axum::Json(shown(Payment::find(&app, caller.tenant, &path?.0.0).await?.0)))
+}
+
+/// `SmartCompute`: the number of payments by status
+#[utoipa::path(get, path = "/smartcompute/status/payments", tag = "facades", operation_id = "smartcompute_payments",
+    responses((status = 200, description = "`total_payments` and `status_breakdown`", body = Value)))]
+async fn summary(
+    State(app): State<App>,
+    caller: Caller<USAGE_READ>,
+    _: NoQuery,
+) -> Result<axum::Json<Value>, Problem> {
+    let all = app.all_records::<Payment>(caller.tenant, None).await?;
+    let total = all.len();
+    let mut counts = BTreeMap::<_, u64>::new();
+    for (payment, _) in all {
+        *counts.entry(payment.shown().status).or_default() += 1;
+    }
+    Ok(axum::Json(
+        json!({"total_payments": total, "status_breakdown": counts, "webhook_events": null,
+        "timestamp": clock::wall().to_string()}),
+    ))
+}
+
+/// `SmartCompute`: an event of the payment provider, which need not repeat the amount
+#[utoipa::path(post, path = "/smartcompute/webhook", tag = "provider", operation_id = "smartcompute_webhook",
+    responses((status = 200, description = "`status` and `applied`", body = Value),
+        (status = 401, response = ProblemResponse)))]
+async fn event(
+    State(app): State<App>,
+    Extension(context): Extension<Arc<Context>>,
+    _: NoQuery,
+    request: Request,
+) -> Result<axum::Json<Value>, Problem> {
+    let applied = webhook::handle(&app, &context, request, Amount::Optional).await?;
+    Ok(axum::Json(json!({"status": "ok", "applied": applied})))
+}
+
+fn shown(payment: Payment) -> Value {
+    let payment = payment.shown();
+    json!({"payment_id": payment.id, "status": payment.status, "currency": payment.currency,
+        "amount_usd": payment.amount_minor as f64 / 100.0, "expires_at": payment.expires_at, "url": payment.url,
+        "wallet_address": null, "amount_crypto": null, "qr_code_url": null})
+}

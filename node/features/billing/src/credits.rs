@@ -1,0 +1,82 @@
+//! `/v1/credits`: money that pays for later invoices.
+
+use api::billing::{Credit, Credits};
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::billing::{Command, Query, Report};
+use protocol::{Name, Reply};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, Operator, USAGE_READ};
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::fields::future;
+use web::json::{FromShape, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::query::{NoQuery, Segments};
+use web::records::internal;
+
+use crate::payments::cents;
+use crate::reports::{self, NamedTenant};
+
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(list)).routes(routes!(grant))
+}
+
+/// The credits of the tenant, and their balance
+#[utoipa::path(get, path = "/v1/credits", tag = "billing", operation_id = "credits_list",
+    responses((status = 200, description = "The credits", body = Credits)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<USAGE_READ>,
+    _: NoQuery,
+) -> Result<axum::Json<Credits>, Problem> {
+    let report = reports::report(&app, caller.tenant, Query::Credits).await?;
+    let Report::Credits { balance_minor, credits, has_more, at } = report else {
+        return Err(internal(()));
+    };
+    let data = credits.into_iter().map(|credit| Credit::of(credit, at)).collect();
+    Ok(axum::Json(Credits { balance_minor, data, has_more }))
+}
+
+/// Body of `POST /v1/tenants/{id}/credits`.
+#[derive(Debug)]
+struct Grant(Command);
+
+request_schemas!(Grant = "GrantCredit");
+
+impl FromShape for Grant {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let amount_minor = object.required("amount_minor", cents);
+        let reason =
+            object.required("reason", |it| it.about("The tenant sees it").parsed(Name::parse));
+        let expires_at = object.optional("expires_at", |at| {
+            at.about("It pays only for periods that end by then").parsed(future)
+        });
+        let reason = reason?.to_string();
+        Some(Self(Command::Credit { amount_minor: amount_minor?, expires_at, reason }))
+    }
+}
+
+/// Give a tenant a credit
+#[utoipa::path(post, path = "/v1/tenants/{id}/credits", tag = "tenants", operation_id = "credits_grant",
+    params(("id" = String, Path, description = "The tenant")),
+    responses((status = 201, description = "The credit", body = Credit),
+        (status = 404, response = ProblemResponse)))]
+async fn grant(
+    State(app): State<App>,
+    operator: Operator,
+    path: NamedTenant,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Grant>,
+) -> Result<Response, Problem> {
+    let write = operator.idempotent_write(&idempotency, body.digests);
+    let Segments((tenant,)) = path?;
+    let written = reports::create(&app, tenant, body.value.0, &write).await?;
+    let Reply::Credit(credit) = written.reply.clone() else { return Err(internal(())) };
+    let at = credit.created_at;
+    Ok(written.respond(StatusCode::CREATED, &Credit::of(*credit, at)))
+}

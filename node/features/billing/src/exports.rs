@@ -1,0 +1,215 @@
+//! `/v1/tenants/{id}/meter-export`: sends the meters of a tenant to those of its customer at Stripe.
+
+use actors::clock::median_wall_clock;
+use api::billing::{MeterExport, meters};
+use api::records::DeletedRecord;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::billing::Query;
+use protocol::prices::{Counts, Meter};
+use protocol::records::timers::{Action, Queue, Timer};
+use protocol::records::{Check, Collection, RecordId, RecordKey, Transaction, Write};
+use protocol::{Name, TenantId, Time};
+use serde::{Deserialize, Serialize};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::Operator;
+use web::error::{Code, Problem};
+use web::idempotency::Idempotency;
+use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::optimistic::replacing;
+use web::query::{NoQuery, Segments};
+
+use crate::provider::Provider;
+use crate::reports::{self, NamedTenant};
+
+pub(crate) mod runner;
+
+const ONE: &str = "/v1/tenants/{id}/meter-export";
+const KEY: &str = "stripe";
+
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(get, put, delete))
+}
+
+/// The export of a tenant, as it is stored.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Export {
+    customer: Name,
+    /// The totals of the tenant up to which each meter is exported or in `events`.
+    reached: Counts,
+    sent: Counts,
+    /// At most one for each meter. An event is stored before its first attempt, so that each attempt is the same.
+    events: Vec<Event>,
+    meters: Vec<Meter>,
+    error: Option<String>,
+    next_at: Time,
+}
+
+/// Units that Stripe has not accepted yet.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Event {
+    identifier: String,
+    meter: Meter,
+    value: u64,
+    at: Time,
+}
+
+impl Collection for Export {
+    const NAME: &'static str = "meter_exports";
+    const IS_PERSONAL: bool = false;
+    const RECORDS_MAX: u64 = 1;
+
+    fn key(&self) -> RecordKey {
+        RecordKey::constant(KEY)
+    }
+
+    fn timer(&self) -> Option<Timer> {
+        Some(Timer { due: self.next_at, action: Action::Wake(Queue::MeterExports) })
+    }
+}
+
+impl Export {
+    async fn find(app: &App, tenant: TenantId) -> Result<Option<(Self, u64)>, Problem> {
+        app.find(tenant, RecordKey::constant(KEY)).await
+    }
+
+    /// The units of a meter that are in no event yet.
+    fn new_units(&self, totals: &Counts, meter: Meter) -> u64 {
+        let of = |counts: &Counts| counts.get(&meter).copied().unwrap_or(0);
+        of(totals).saturating_sub(of(&self.reached))
+    }
+
+    fn shown(&self, totals: &Counts) -> MeterExport {
+        let new = self.meters.iter().map(|&meter| (meter, self.new_units(totals, meter)));
+        let mut unsent: Counts = new.collect();
+        for event in &self.events {
+            *unsent.entry(event.meter).or_default() += event.value;
+        }
+        MeterExport {
+            customer: self.customer.to_string(),
+            sent: meters(&self.sent),
+            unsent: meters(&unsent),
+            error: self.error.clone(),
+            next_at: self.next_at.to_string(),
+        }
+    }
+}
+
+async fn totals(app: &App, tenant: TenantId) -> Result<Counts, Problem> {
+    Ok(reports::figures(app, tenant, Query::Totals).await?.meters)
+}
+
+/// The export of a tenant's meters to Stripe, with the units that have not arrived there
+#[utoipa::path(get, path = ONE, tag = "tenants", operation_id = "meter_export_get",
+    params(("id" = String, Path, description = "The tenant")),
+    responses((status = 200, description = "The export", body = MeterExport),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    _: Operator,
+    path: NamedTenant,
+    _: NoQuery,
+) -> Result<axum::Json<MeterExport>, Problem> {
+    let Segments((tenant,)) = path?;
+    let (export, _) = Export::find(&app, tenant).await?.ok_or_else(Problem::not_found)?;
+    Ok(axum::Json(export.shown(&totals(&app, tenant).await?)))
+}
+
+/// Body of `PUT`.
+#[derive(Debug)]
+struct Link {
+    customer: Name,
+    meters: Vec<Meter>,
+}
+
+request_schemas!(Link = "PutMeterExport");
+
+impl FromShape for Link {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let customer = object.required("customer", |id| {
+            id.about("The id of the customer at Stripe").example("cus_123").parsed(Name::parse)
+        });
+        let words = Meter::ALL.map(|meter| (meter.name(), meter));
+        let meters = object.required("meters", |meters| {
+            let meters = meters
+                .about("Each needs a meter at Stripe whose event is named `skep_` and the meter");
+            meters.list(1..=words.len(), |meter| meter.one_of(&words))
+        });
+        let mut meters = meters?;
+        meters.sort();
+        meters.dedup();
+        Some(Self { customer: customer?, meters })
+    }
+}
+
+/// Export the usage of a tenant from now on; 409 unless the provider is Stripe
+#[utoipa::path(put, path = ONE, tag = "tenants", operation_id = "meter_export_put",
+    params(("id" = String, Path, description = "The tenant")),
+    responses((status = 200, description = "The export", body = MeterExport),
+        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+async fn put(
+    State(app): State<App>,
+    operator: Operator,
+    path: NamedTenant,
+    _: NoQuery,
+    idempotency: Idempotency,
+    body: Json<Link>,
+) -> Result<Response, Problem> {
+    let write = operator.idempotent_write(&idempotency, body.digests);
+    let Segments((tenant,)) = path?;
+    let Link { customer, meters } = &body.value;
+    let decide = || async {
+        let totals = totals(&app, tenant).await?;
+        if Provider::on(&app)?.stripe.is_none() {
+            return Err(Problem::new(Code::Conflict).detail("the payment provider is not Stripe"));
+        }
+        let mut export = Export {
+            customer: customer.clone(),
+            reached: totals.clone(),
+            sent: Counts::new(),
+            events: Vec::new(),
+            meters: meters.clone(),
+            error: None,
+            next_at: median_wall_clock(),
+        };
+        let earlier = Export::find(&app, tenant).await?;
+        let version = earlier.as_ref().map_or(0, |(_, version)| *version);
+        if let Some((Export { reached, sent, mut events, meters: before, .. }, _)) = earlier {
+            for meter in before {
+                export.reached.insert(meter, reached.get(&meter).copied().unwrap_or(0));
+            }
+            events.retain(|event| meters.contains(&event.meter));
+            export = Export { sent, events, ..export };
+        }
+        Ok((replacing(&export, version)?, export.shown(&totals)))
+    };
+    let (written, shown) = Box::pin(app.commit_for_operator(tenant, &write, decide)).await?;
+    Ok(written.respond(StatusCode::OK, &shown))
+}
+
+/// End the export. Units that are not sent yet stay unsent
+#[utoipa::path(delete, path = ONE, tag = "tenants", operation_id = "meter_export_delete",
+    params(("id" = String, Path, description = "The tenant")),
+    responses((status = 200, description = "It has ended", body = DeletedRecord),
+        (status = 404, response = ProblemResponse)))]
+async fn delete(
+    State(app): State<App>,
+    operator: Operator,
+    path: NamedTenant,
+    _: NoQuery,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    let write = operator.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    let Segments((tenant,)) = path?;
+    let decide = || async {
+        let id = RecordId::of::<Export>(RecordKey::constant(KEY));
+        let checks = vec![(id.clone(), Check::Exists)];
+        Ok((Transaction { checks, writes: vec![Write::Delete(id)], ..Transaction::default() }, ()))
+    };
+    let (written, ()) = Box::pin(app.commit_for_operator(tenant, &write, decide)).await?;
+    Ok(written.respond(StatusCode::OK, &DeletedRecord { id: KEY.to_owned(), deleted: true }))
+}

@@ -1,0 +1,67 @@
+//! Reads and changes the account of a tenant at its owner.
+
+use axum::http::StatusCode;
+use protocol::TenantId;
+use protocol::billing::{Amount, Command, Figures, Invoice, Query, Report, RowId};
+use protocol::id::InvoiceId;
+use protocol::versions::ProtocolRange;
+use web::app::{App, CommittedWrite};
+use web::error::Problem;
+use web::idempotency::IdempotentWrite;
+use web::query::Segments;
+use web::reads;
+use web::records::internal;
+
+/// The tenant in the path of an operator's route.
+pub(crate) type NamedTenant = Result<Segments<(TenantId,)>, Problem>;
+
+/// The answer of the owner to a query.
+pub async fn report(app: &App, tenant: TenantId, query: Query) -> Result<Report, Problem> {
+    app.check_protocol(ProtocolRange::BILLING)?;
+    Ok(app.fetch(reads::billing(tenant, query)).await?.value)
+}
+
+/// The answer to a query for figures.
+pub async fn figures(app: &App, tenant: TenantId, query: Query) -> Result<Figures, Problem> {
+    let Report::Figures(figures) = report(app, tenant, query).await? else {
+        return Err(internal(()));
+    };
+    Ok(figures)
+}
+
+/// The answer to a query for one invoice, with the rows if the query asks for them.
+pub async fn invoice(
+    app: &App,
+    tenant: TenantId,
+    query: Query,
+) -> Result<(Invoice, Vec<(RowId, Amount)>), Problem> {
+    let Report::Invoice(invoice, rows) = report(app, tenant, query).await? else {
+        return Err(internal(()));
+    };
+    Ok((invoice, rows))
+}
+
+/// The answer to a query for several invoices.
+pub async fn invoices(app: &App, tenant: TenantId, query: Query) -> Result<Vec<Invoice>, Problem> {
+    let Report::Invoices(invoices) = report(app, tenant, query).await? else {
+        return Err(internal(()));
+    };
+    Ok(invoices)
+}
+
+/// The number of a tenant's invoice; 404 for any other text.
+pub(crate) fn number_of(tenant: TenantId, id: &str) -> Result<u64, Problem> {
+    InvoiceId::parse(id).ok().and_then(|id| id.number(tenant)).ok_or_else(Problem::not_found)
+}
+
+/// Proposes a command that creates something.
+pub(crate) async fn create(
+    app: &App,
+    tenant: TenantId,
+    command: Command,
+    write: &IdempotentWrite,
+) -> Result<CommittedWrite, Problem> {
+    app.check_protocol(ProtocolRange::BILLING)?;
+    let command = protocol::Command::Billing(tenant, command);
+    app.propose(tenant, command, write, None, StatusCode::CREATED).await?.written()
+}

@@ -1,0 +1,156 @@
+//! `POST /v1/payments/webhook`: the provider reports on payments. Invariant: one transaction confirms a payment and
+//! deposits its money, and only if the record is unchanged, so any number of events count once.
+
+use std::sync::Arc;
+
+use actors::clock::median_wall_clock;
+use api::billing::PaymentEventReceipt;
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use protocol::audit::RequestInfo;
+use protocol::billing::Deposit;
+use protocol::outbox::Event;
+use protocol::records::{Transaction, Write};
+use protocol::webhooks::PAYMENT_CONFIRMED;
+use protocol::{Command, Digest, Name, TenantId, tenants};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::body;
+use web::context::Context;
+use web::error::{Code, Problem};
+use web::openapi::ProblemResponse;
+use web::optimistic::{ATTEMPTS_MAX, contended, replacing};
+use web::query::NoQuery;
+use web::records::internal;
+
+use crate::gateway::{self, Notice, Status};
+use crate::payments::Payment;
+use crate::provider::Provider;
+use crate::{reports, stripe};
+
+const BODY_BYTES_MAX: usize = 256 << 10;
+/// The name of the provider in the audit.
+const ACTOR: &str = "payments";
+
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(receive))
+}
+
+/// Receive an event of the payment provider; its signature takes the place of a credential
+#[utoipa::path(post, path = "/v1/payments/webhook", tag = "provider", operation_id = "payments_webhook",
+    responses((status = 200, description = "The event needs no repetition", body = PaymentEventReceipt),
+        (status = 401, response = ProblemResponse), (status = 422, response = ProblemResponse)))]
+async fn receive(
+    State(app): State<App>,
+    Extension(context): Extension<Arc<Context>>,
+    _: NoQuery,
+    request: Request,
+) -> Result<axum::Json<PaymentEventReceipt>, Problem> {
+    let applied = handle(&app, &context, request, Amount::Required).await?;
+    Ok(axum::Json(PaymentEventReceipt { applied }))
+}
+
+/// Whether an event of the signed gateway must repeat the amount of its payment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Amount {
+    Required,
+    Optional,
+}
+
+/// Checks and applies an event, and returns whether it has changed a payment.
+pub async fn handle(
+    app: &App,
+    context: &Context,
+    request: Request,
+    amount: Amount,
+) -> Result<bool, Problem> {
+    let provider = Provider::on(app)?;
+    let (head, body) = request.into_parts();
+    let body = body::read(TenantId::CLUSTER, &head.headers, body, BODY_BYTES_MAX).await?.bytes;
+    let secret = &provider.webhook_secret;
+    let notice = match provider.stripe {
+        Some(_) => stripe::notice(secret, &head.headers, &body, median_wall_clock())?,
+        None => Some(gateway::notice(secret, &head.headers, &body)?),
+    };
+    let Some(notice) = notice else { return Ok(false) };
+    if amount == Amount::Required && notice.amount_minor.is_none() {
+        return Err(Problem::invalid("/amount_minor", "is missing"));
+    }
+    let call = context.request_info(ACTOR.to_owned(), None, Digest::of(&body), StatusCode::OK);
+    match Box::pin(apply(app, &notice, &call)).await {
+        // Stripe would repeat the event for days, and sends those of all clusters that share the account.
+        Err(problem) if problem.code() == Code::NotFound && provider.stripe.is_some() => {
+            tracing::warn!(payment = notice.payment_id, "event of an unknown payment ignored");
+            Ok(false)
+        }
+        applied => applied,
+    }
+}
+
+/// Returns whether the notice has changed its payment.
+async fn apply(app: &App, notice: &Notice, call: &RequestInfo) -> Result<bool, Problem> {
+    let tenant = Payment::tenant_of(&notice.payment_id).ok_or_else(Problem::not_found)?;
+    let group = app.map()?.shard_of(tenant);
+    for _ in 0..ATTEMPTS_MAX {
+        let (payment, version) = Payment::find(app, tenant, &notice.payment_id).await?;
+        if notice.amount_minor.is_some_and(|amount| amount != payment.order.amount_minor) {
+            return Err(Problem::invalid("/amount_minor", "is not the amount of the payment"));
+        }
+        let transaction = match (payment.status, notice.status) {
+            (Status::Pending | Status::Failed | Status::Expired, Status::Confirmed) => {
+                if let Some(plan) = &payment.order.plan {
+                    change_plan(app, tenant, plan, call).await?;
+                }
+                confirmation(tenant, payment, version)?
+            }
+            (Status::Pending, status @ (Status::Failed | Status::Expired)) => {
+                replacing(&Payment { status, ..payment }, version)?
+            }
+            _ => return Ok(false),
+        };
+        let command = Command::Transact(tenant, Box::new(transaction));
+        let proposed =
+            app.propose_without_key(group, command, Some(Box::new(call.clone()))).await?;
+        if !proposed.is_changed() {
+            return proposed.written().map(|_| true);
+        }
+    }
+    Err(contended())
+}
+
+fn confirmation(tenant: TenantId, payment: Payment, version: u64) -> Result<Transaction, Problem> {
+    let confirmed_at = Some(median_wall_clock());
+    let payment = Payment { status: Status::Confirmed, confirmed_at, ..payment };
+    let mut transaction = replacing(&payment, version)?;
+    let deposit = Deposit {
+        amount_minor: payment.order.amount_minor,
+        invoice: payment.order.invoice.as_ref().and_then(|id| reports::number_of(tenant, id).ok()),
+        reason: format!("payment {}", payment.id),
+    };
+    let event = Event::new(PAYMENT_CONFIRMED, &payment.shown()).map_err(internal)?;
+    transaction.writes.extend([Write::Publish(event), Write::Deposit(deposit)]);
+    Ok(transaction)
+}
+
+/// It comes before the confirmation: after a failure in between, the provider repeats its event, and after the
+/// confirmation no event can bring the plan back.
+async fn change_plan(
+    app: &App,
+    tenant: TenantId,
+    name: &Name,
+    call: &RequestInfo,
+) -> Result<(), Problem> {
+    app.sync_map().await?;
+    let map = app.map()?;
+    let (stored, _) = app.fetch(web::reads::tenant(tenant)).await?.value;
+    let Some(plan) = map.plans.get(name).filter(|_| stored.plan.name != *name) else {
+        return Ok(());
+    };
+    let change = tenants::Command::SetPlan { plan: Box::new(plan.clone()), overrides: None };
+    let call = Some(Box::new(call.clone()));
+    let proposed =
+        app.propose_without_key(map.shard_of(tenant), Command::Tenant(tenant, change), call);
+    proposed.await?.written().map(drop)
+}

@@ -1,0 +1,30 @@
+//! The caller of a request, and the resources that count against its tenant.
+
+use std::time::Duration;
+
+use axum::body::HttpBody as _;
+use axum::response::Response;
+use protocol::billing::Resources;
+use protocol::{KeyId, TenantId};
+
+/// The caller, as far as the credential check has identified it.
+#[derive(Debug, Clone)]
+pub struct CallerIdentity {
+    /// The tenant that the call is for.
+    pub tenant: TenantId,
+    /// The masked key, or `operator`.
+    pub actor: String,
+    /// The key, if it is a tenant's.
+    pub key: Option<KeyId>,
+}
+
+impl CallerIdentity {
+    /// Counts the time of the handler and the bodies. A body of unknown length counts nothing.
+    pub(super) fn spend(&self, busy: Duration, request_bytes: u64, response: &Response) {
+        // A refused body was not read, whatever length it has announced.
+        let request_bytes = if response.status().is_success() { request_bytes } else { 0 };
+        let response_bytes = response.body().size_hint().lower();
+        let cpu_us = busy.as_micros() as u64;
+        actors::tallies::spend(self.tenant, Resources { cpu_us, request_bytes, response_bytes });
+    }
+}
