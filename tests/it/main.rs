@@ -50,6 +50,7 @@ mod people;
 mod placement;
 mod plans;
 mod portability;
+mod price_lists;
 mod proxies;
 mod python_client;
 mod reads;
