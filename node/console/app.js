@@ -50,6 +50,7 @@ const PAGES = {
   watches: { title: 'Watches', group: 'tenant', scope: 'jobs:read' },
   webhooks: { title: 'Webhooks', group: 'tenant', scope: 'jobs:read' },
   usage: { title: 'Usage and limits', group: 'tenant', scope: 'usage:read' },
+  billing: { title: 'Billing', group: 'tenant', scope: 'usage:read' },
   keys: { title: 'Keys', group: 'tenant', scope: 'keys:read' },
   users: { title: 'Users', group: 'tenant', scope: 'keys:read' },
   protection: { title: 'Data protection', group: 'tenant', scope: 'jobs:read' },

@@ -30,6 +30,17 @@ export const day = (time) =>
 /** A date for old times, a time of day for those of today. */
 export const when = (time) =>
   day(time) === day(Date.now()) ? clock(time) : `${day(time)}, ${clock(time).slice(0, 5)}`;
+/** All dates of a month. */
+export const datesOf = (month) =>
+  Array.from({ length: 31 }, (_, i) => `${month}-${String(i + 1).padStart(2, '0')}`).filter(
+    (date) => new Date(date).getUTCDate() === Number(date.slice(8)),
+  );
+/** The periods for which the API adds up usage. */
+export const PERIODS = [
+  ['current_month', 'This month'],
+  ['last_month', 'Last month'],
+  ['ytd', 'This year'],
+];
 export const span = (ms) => {
   const s = ms / 1_000;
   if (s < 10) return `${s.toFixed(s < 1 ? 2 : 1)} s`;

@@ -1,6 +1,7 @@
 // Plans side by side: limits, prices and features, and the way to change one with all its tenants.
 import { call } from '../api.js';
-import { Field, Head, Loaded, Ticks, ask, bytes, html, listOf, n, soft, some, tell, useData } from '../parts.js';
+import { METERS, price, steps } from '../billing/words.js';
+import { Field, Head, Loaded, Ticks, ask, bytes, html, listOf, money, n, soft, some, tell, useData } from '../parts.js';
 
 /** Limits of a plan or of one tenant; null is unlimited. */
 export const LIMITS = {
@@ -27,8 +28,10 @@ export const POLICIES = ['rate', 'key_rate', 'per_minute', 'per_day', 'per_month
 /** Parts of the API that a plan can close. */
 export const FEATURES = ['jobs', 'documents', 'answers', 'extract', 'analyses', 'webhooks', 'pipelines'];
 const OTHERS = {
+  base_minor: 'Base fee a month',
   unit_price_micros: 'Price of a document',
   cached_price_micros: 'Price from the cache',
+  priority_percent: 'Price of jobs by priority',
   trial_days: 'Trial, in days',
   features: 'Features',
   disabled_features: 'Closed features',
@@ -39,9 +42,10 @@ const OTHERS = {
 /** A limit in words. */
 export const shown = (value) =>
   value === null || value === undefined ? html`<span class="quiet">unlimited</span>` : n(value);
-const price = (micros) => `$${(micros / 1e6).toFixed(6).replace(/0{1,4}$/u, '')}`;
 const other = (name, value) => {
   if (name.endsWith('_micros')) return price(value);
+  if (name === 'base_minor' && value) return money(value);
+  if (name === 'priority_percent' && value) return Object.entries(value).map(([priority, percent]) => html`<div>${priority} ${n(percent)} %</div>`);
   if (Array.isArray(value)) return value.length > 0 ? soft(value.join(', ')) : html`<span class="quiet">none</span>`;
   return value ?? html`<span class="quiet">${name === 'models' ? 'all' : 'none'}</span>`;
 };
@@ -59,6 +63,8 @@ export default function Plans() {
           <th scope="row">${label}</th>${all.map((plan) => html`<td class="num">${name.endsWith('_bytes') && plan[name] ? html`<span title=${n(plan[name])}>${bytes(plan[name])}</span>` : shown(plan[name])}</td>`)}</tr>`)}
         ${Object.entries(OTHERS).map(([name, label]) => html`<tr>
           <th scope="row">${label}</th>${all.map((plan) => html`<td class="num">${other(name, plan[name])}</td>`)}</tr>`)}
+        ${Object.entries(METERS).filter(([meter]) => all.some((plan) => plan.prices?.[meter])).map(([meter, label]) => html`<tr>
+          <th scope="row">${label}: price</th>${all.map((plan) => html`<td class="num">${plan.prices?.[meter] ? steps(plan.prices[meter]) : html`<span class="quiet">not set</span>`}</td>`)}</tr>`)}
         <tr><th scope="row"><span class="sr">Actions</span></th>${all.map((plan) => html`<td class="num">
           <button type="button" data-needs="tenants" class="link" aria-label=${`Change ${plan.name}`} onClick=${() => change(plan, on(plan), plans)}>Change</button></td>`)}</tr></tbody></table></div>`}<//>`;
 }
@@ -104,10 +110,12 @@ function change(plan, tenants, plans) {
     html`<p>${some(tenants, 'tenant')} on this plan. The new limits are in force on every node when this is answered.</p>
       <${LimitFields} limits=${plan} />
     <div class="fields">
+      <${Field} label="Base fee a month, in cents" name="base_minor" type="number" min="0" defaultValue=${plan.base_minor ?? ''} />
       <${Field} label="Price of a document, in millionths of a dollar" name="unit_price_micros" type="number" min="0" defaultValue=${plan.unit_price_micros} />
       <${Field} label="Price from the cache" name="cached_price_micros" type="number" min="0" defaultValue=${plan.cached_price_micros} />
       <${Field} label="Features, separated by commas" name="features" defaultValue=${words(plan.features)} />
         <${Field} label="Trial, in days" name="trial_days" type="number" min="0" defaultValue=${plan.trial_days ?? ''} /></div>
+    ${(plan.prices || plan.priority_percent) && html`<p class="quiet">The prices of meters and of priorities stay as they are. The command below changes them.</p>`}
     <${Ticks} label="Closed features: tenants can only read and delete there" name="disabled_features" options=${FEATURES} chosen=${plan.disabled_features ?? []} />
     <${Ticks} label="Shadow mode: these limits count and never reject" name="shadow" options=${POLICIES} chosen=${plan.shadow} />`,
     {
@@ -124,6 +132,9 @@ function change(plan, tenants, plans) {
           features: listOf(form.get('features')),
           disabled_features: form.getAll('disabled_features'),
           trial_days: number('trial_days'),
+          base_minor: number('base_minor') ?? undefined,
+          priority_percent: plan.priority_percent,
+          prices: plan.prices,
           models: plan.models,
           default_model: plan.default_model,
         };

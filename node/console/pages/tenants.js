@@ -28,6 +28,7 @@ import {
   useSettled,
   when,
 } from '../parts.js';
+import { Costs } from '../tenants/costs.js';
 import { Config, Flags } from '../tenants/settings.js';
 import { useState } from '../vendor.js';
 import { AddressField, KeyTable, create as createKey } from './keys.js';
@@ -264,6 +265,7 @@ function One({ id }) {
           <button type="button" data-needs="tenants" class="button push" disabled=${!plan} onClick=${() => setPlan(one, plans.value, own, tenant.reload)}>Change plan or limits</button></div>
           <p class="quiet">Plan ${one.plan}. ${Object.keys(own).length ? 'Bold limits are overrides. The others come from the plan.' : 'All limits come from the plan.'}</p>
           <${Facts} rows=${Object.entries(LIMITS).map(([name, label]) => [label, name in own ? html`<b>${shown(one.limits[name])}</b>` : shown(one.limits[name])])} /></section></div>
+      <${Costs} tenant=${one} />
       <section class="part"><div class="row"><h2>Keys</h2>
         <button type="button" data-needs="tenants" class="button push" onClick=${() => createKey(keys.reload, id)}>New key</button></div>
         <${Loaded} data=${keys}>${({ data }) => html`<${KeyTable} keys=${data} reload=${keys.reload} tenant=${id} />`}<//></section>
@@ -332,7 +334,7 @@ const setPlan = (one, plans, own, reload) =>
 const remove = (one) =>
   ask(
     `Delete ${one.name}?`,
-    html`<p>Its keys, jobs, results and audit are deleted. This cannot be undone.</p>
+    html`<p>Its keys, jobs, results, invoices and audit are deleted. This cannot be undone.</p>
       <${Field} label=${`Write ${one.name} to confirm`} name="name" required autocomplete="off" />`,
     {
       act: `Delete ${one.name}`,

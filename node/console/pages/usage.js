@@ -1,13 +1,8 @@
 // Usage and limits: what was used, what is left of each limit, and whether a request would pass.
 import { call, may, session } from '../api.js';
-import { Bar, Choice, Head, Loaded, html, money, n, useData, useSettled, when } from '../parts.js';
+import { Bar, Choice, Head, Loaded, PERIODS, datesOf, html, money, n, useData, useSettled, when } from '../parts.js';
 import { useState } from '../vendor.js';
 
-const PERIODS = [
-  ['current_month', 'This month'],
-  ['last_month', 'Last month'],
-  ['ytd', 'This year'],
-];
 const NAMES = {
   rate: 'Requests a second',
   key_rate: 'Requests a second, this key',
@@ -109,7 +104,7 @@ function Days({ isNow }) {
     }}<//></section>`;
 }
 
-const KINDS = { scan: 'Scans', job: 'Jobs' };
+const KINDS = { scan: 'Scans', job: 'Jobs', other: 'Other work' };
 const FIGURES = ['documents', 'cached', 'calls', 'refused', 'cost_micros'];
 /** The sums of all rows that have the same name. */
 function sums(rows, nameOf) {
@@ -122,11 +117,6 @@ function sums(rows, nameOf) {
 }
 /** The month before one such as `2026-11`. */
 const before = (month) => new Date(Date.parse(`${month}-01`) - 1).toISOString().slice(0, 7);
-/** All dates of a month. */
-const datesOf = (month) =>
-  Array.from({ length: 31 }, (_, i) => `${month}-${String(i + 1).padStart(2, '0')}`).filter(
-    (date) => new Date(date).getUTCDate() === Number(date.slice(8)),
-  );
 
 /** The monthly limit that is used up before its month is over, at the rate of the month so far. */
 function endsFirst(limits) {

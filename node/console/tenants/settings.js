@@ -8,8 +8,8 @@ import { Field, Loaded, State, ask, attempt, html, useData, when } from '../part
 
 const VERSIONS_SHOWN = 10;
 
-/** @type {(text: string, work: () => unknown, kind: string, name?: string) => unknown} */
-const button = (text, work, kind, name) =>
+/** A button for operators with the right `tenants`. @type {(text: string, work: () => unknown, kind: string, name?: string) => unknown} */
+export const button = (text, work, kind, name) =>
   can('tenants') && html`<button type="button" class=${kind} aria-label=${name} onClick=${() => attempt(work)}>${text}</button>`;
 
 /** @param {{ id: string }} props */
