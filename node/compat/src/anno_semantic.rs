@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use documents::answers::{Ask, conversation};
-use documents::search::{Hit, PASSAGES_MAX, Search, question};
+use documents::search::{Hit, PASSAGES_MAX, Search, metering, question};
 use documents::{change_documents, redline};
 use protocol::Digest;
 use protocol::documents::search::Tag;
@@ -165,7 +165,7 @@ async fn find(
     idempotency: Idempotency,
     body: Json<Semantic>,
 ) -> Result<Response, Problem> {
-    let once = Once::new(&app, &caller, &idempotency, body.digests);
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(metering::demand());
     let compute = async |grant| {
         let (Semantic(search, least), mut seen) = (body.value, HashSet::new());
         let (limit, search) = (search.limit, Search { limit: PASSAGES_MAX, ..search });

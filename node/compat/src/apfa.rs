@@ -261,7 +261,7 @@ async fn find(
     caller: Caller<JOBS_READ>,
     Query(Wanted { search, offset, limit, least, created_ms }): Query<Wanted>,
 ) -> Result<Response, Problem> {
-    let (grant, counted) = caller.admit_counted(&app).await?;
+    let (grant, counted) = caller.admit_counted(&app, metering::demand()).await?;
     let viewpoint = caller.viewpoint(&app).await?;
     let query = search.question.clone();
     let began = Instant::now();
@@ -305,7 +305,7 @@ async fn similar(
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, _) =
         stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
-    let (grant, counted) = caller.admit_counted(&app).await?;
+    let (grant, counted) = caller.admit_counted(&app, metering::demand()).await?;
     let read =
         documents::history::text_at(&app, caller.tenant, &document, document.version).await?;
     let question = read.text.chars().take(SAMPLE_CHARS).collect();
@@ -356,7 +356,7 @@ async fn semantic(
     idempotency: Idempotency,
     body: Json<Semantic>,
 ) -> Result<Response, Problem> {
-    let once = Once::new(&app, &caller, &idempotency, body.digests);
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(metering::demand());
     let compute = async |grant| {
         let Semantic(search, limit) = body.value;
         let (admitted, found) =

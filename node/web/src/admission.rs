@@ -97,10 +97,18 @@ impl<const S: u8> Caller<S> {
         Payer::Request(BillingContext { key: self.key().map(|key| key.key), slot })
     }
 
+    /// Whether the plan of this caller has a price or a limit for a meter, so that its count must be exact.
+    pub fn pays_for(&self, meter: Meter) -> bool {
+        self.key().is_some_and(|key| key.tenant.plan.prices(meter))
+    }
+
     /// Admits and counts a request that no log entry charges.
-    pub async fn admit_counted(&self, app: &App) -> Result<(Grant, Counted), Problem> {
-        let grant =
-            app.grant(self.tenant, Demand { payer: self.payer(), ..Demand::default() }).await?;
+    pub async fn admit_counted(
+        &self,
+        app: &App,
+        demand: Demand,
+    ) -> Result<(Grant, Counted), Problem> {
+        let grant = app.grant(self.tenant, Demand { payer: self.payer(), ..demand }).await?;
         Ok((grant, self.count_request(app).await?))
     }
 
@@ -111,6 +119,9 @@ impl<const S: u8> Caller<S> {
         match Box::pin(app.system.key_cache.spend_at_owner(key, 1, None)).await {
             SpendOutcome::Owner(left, _) => Ok(Counted(Some(left))),
             SpendOutcome::Refused(refusal) => Err(crate::app::refused(*refusal)),
+            SpendOutcome::Unanswered(error) if self.pays_for(Meter::Requests) => {
+                Err(unanswered(&error))
+            }
             SpendOutcome::Here(_) | SpendOutcome::Unanswered(_) | SpendOutcome::KeyInvalidated => {
                 Ok(Counted(None))
             }

@@ -4,6 +4,7 @@
 //! A response is kept after its request was charged. If it is missing, because the node stopped in between or there
 //! was no room, the repeated request computes it again and counts as a request without units. So it does if the response
 //! quotes a document that is now hidden from its user. Every other caller gets 410 once a quoted document is deleted.
+//! A plan with a price for requests bills the repetition only if there was no room or a document is hidden.
 
 use actors::admission::Grant;
 use actors::shares::Permit;
@@ -16,6 +17,7 @@ use protocol::admission::{Demand, REPLY_COLLECTIONS};
 use protocol::idempotency::RETENTION_MS;
 use protocol::jobs::Blob;
 use protocol::people::UserId;
+use protocol::prices::Meter;
 use protocol::records::timers::Timer;
 use protocol::records::{Check, Collection, RecordId, RecordKey, Transaction, Write};
 use protocol::{Digest, TenantId, Time};
@@ -186,9 +188,11 @@ impl<'a, const S: u8> Once<'a, S> {
                 };
             }
         };
-        if let Some(key) = key
-            && let Some((kept, _)) = app.find::<KeptReply>(tenant, key).await?
-        {
+        let kept = match key {
+            Some(key) => app.find::<KeptReply>(tenant, key).await?,
+            None => None,
+        };
+        if let Some((kept, _)) = kept {
             let viewpoint = caller.viewpoint(app).await?;
             if let Some(body) = kept.body
                 && viewpoint.sees_all(app, &kept.quoted).await?
@@ -199,8 +203,14 @@ impl<'a, const S: u8> Once<'a, S> {
             if viewpoint.limited_to().is_none() {
                 return Err(first_response_gone());
             }
+        } else if caller.pays_for(Meter::Requests) {
+            // The first request still runs, or its node has stopped. The tenant has paid for it already.
+            let grant = app.grant(tenant, Demand::default()).await?;
+            if grant.room().check_reply().is_ok() {
+                return Ok(Step::Compute(Keeper::new(grant, None, None)));
+            }
         }
-        let (grant, _) = caller.admit_counted(app).await?;
+        let (grant, _) = caller.admit_counted(app, Demand::default()).await?;
         Ok(Step::Compute(Keeper::new(grant, None, None)))
     }
 }

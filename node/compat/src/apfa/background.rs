@@ -9,6 +9,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use documents::answers::{Draft, has_language_model};
+use protocol::admission::Demand;
 use protocol::jobs::Blob;
 use protocol::people::UserId;
 use protocol::records::timers::Timer;
@@ -82,8 +83,8 @@ pub(super) async fn start(
     idempotency: Idempotency,
     body: Json<Advice>,
 ) -> Result<Response, Problem> {
-    body.value.0.demand(&caller)?;
-    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(storing(1));
+    let demand = Demand { meter: body.value.0.demand(&caller)?.meter, ..storing(1) };
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(demand);
     let compute = async |grant| {
         let tenant = caller.tenant;
         let place = app.streams.enter(caller.tenant)?;

@@ -136,6 +136,7 @@ pub(super) async fn complete(
     let prompt_words = words(&question);
     let tags = Tag::all(chat.collection.as_ref(), None);
     let ask = Ask { search: Search::hybrid(question, tags, PASSAGES_DEFAULT), conversation: None };
+    let demand = ask.demand(&caller)?;
     let compute = async |grant| {
         let earlier = chat.earlier_turns();
         let (written, draft) =
@@ -147,7 +148,7 @@ pub(super) async fn complete(
         }
         Ok(written.complete(event_stream::of(Body::from(chat.events(&completion)))))
     };
-    let once = Once::new(&app, &caller, &idempotency, body.digests);
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(demand);
     let once = if chat.is_streamed { once.media_type(EVENT_STREAM) } else { once };
     once.respond(compute).await
 }

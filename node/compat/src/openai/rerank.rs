@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use documents::search::{question, sent_texts};
+use documents::search::{metering, question, sent_texts};
 use protocol::models::RERANKER;
 use protocol::windows::CHARACTERS_MAX;
 use serde::Serialize;
@@ -101,7 +101,8 @@ pub(super) async fn rerank(
         results.truncate(top_n);
         Ok(written.respond(StatusCode::OK, &OpenAiRanking { model: RERANKER, results }))
     };
-    Once::new(&app, &caller, &idempotency, body.digests).respond(compute).await
+    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(metering::demand());
+    once.respond(compute).await
 }
 
 fn texts_of(documents: &[Content]) -> Result<Vec<String>, Problem> {

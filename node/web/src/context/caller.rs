@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::body::HttpBody as _;
 use axum::response::Response;
-use protocol::billing::Resources;
+use protocol::billing::{Resources, Tally};
 use protocol::{KeyId, TenantId};
 
 /// The caller, as far as the credential check has identified it.
@@ -25,6 +25,7 @@ impl CallerIdentity {
         let request_bytes = if response.status().is_success() { request_bytes } else { 0 };
         let response_bytes = response.body().size_hint().lower();
         let cpu_us = busy.as_micros() as u64;
-        actors::tallies::spend(self.tenant, Resources { cpu_us, request_bytes, response_bytes });
+        let resources = Resources { cpu_us, request_bytes, response_bytes };
+        actors::tallies::add((self.tenant, self.key), Tally { resources, ..Tally::default() });
     }
 }

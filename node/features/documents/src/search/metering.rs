@@ -24,8 +24,7 @@ pub fn demand() -> Demand {
 pub async fn count(app: &App, caller: &Caller<JOBS_READ>, request: Request) -> Result<(), Problem> {
     let Some(key) = caller.key() else { return Ok(()) };
     let is_request = request == Request::Uncounted;
-    let plan = &key.tenant.plan;
-    if !(plan.prices(Meter::Searches) || is_request && plan.prices(Meter::Requests)) {
+    if !(caller.pays_for(Meter::Searches) || is_request && caller.pays_for(Meter::Requests)) {
         let tally = Tally { requests: is_request.into(), searches: 1, ..Tally::default() };
         actors::tallies::add((caller.tenant, Some(key.key)), tally);
         return Ok(());
