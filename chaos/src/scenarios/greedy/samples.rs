@@ -120,6 +120,11 @@ pub(super) fn sample(route: &str) -> Option<Value> {
         "POST /v1/erasures" => json!({"user": "former"}),
         "PUT /v1/audit/retention" => json!({"retention_days": 400}),
         "PUT /v1/datasets/{name}" => json!({"description": "Leases…"}),
+        "POST /v1/payments" => {
+            json!({"amount_minor": 500, "currency": "USD", "order_id": "Order…"})
+        }
+        "POST /smartcompute/create-payment" => json!({"amount_usd": 5, "order_id": "Order…"}),
+        "POST /v1/billing/subscribe" | "POST /apfa/api/billing/checkout" => json!({"tier": "pro"}),
         _ => return None,
     })
 }
