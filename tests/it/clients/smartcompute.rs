@@ -37,8 +37,9 @@ async fn events_keep_their_time_and_optimizations_have_their_own_result() {
         Request::get("/smartcompute/health").send(&url).await?.ok(200)?;
         let page = Request::get("/smartcompute/metrics").send(&url).await?.text();
         ensure!(page.contains("smartcompute_analysis_requests_total{analysis_type="), "{page}");
-        let payment = Request::post("/smartcompute/create-payment").json("{}").send(&url).await?;
-        ensure!(payment.status == 410 && payment.text().contains("payments"), "{}", payment.text());
+        let order = json!({"amount_usd": 5, "order_id": "a"});
+        let payment = call(cluster, 0, key, "POST", "/smartcompute/create-payment", Some(&order)).await?;
+        ensure!(payment.status == 409 && payment.text().contains("payments.provider"), "{}", payment.text());
         Ok(())
     })
     .await;

@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
-use web::auth::{ANY, Caller};
 use web::error::{Code, Problem};
 use web::query::NoQuery;
 use web::records::internal;
@@ -55,12 +54,6 @@ pub(super) fn routes() -> OpenApiRouter<App> {
         }
     }
     routes
-        .route("/apfa/api/billing/checkout", any(no_payments))
-        .route("/apfa/api/billing/portal", any(no_payments))
-}
-
-async fn no_payments(_: Caller<ANY>) -> Problem {
-    Problem::new(Code::Gone).detail("this build takes no payments")
 }
 
 /// APFA: how is this node

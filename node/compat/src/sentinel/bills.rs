@@ -142,7 +142,7 @@ async fn charge(
     };
     let id = InvoiceId::of(tenant, open.number).to_string();
     let order = Order {
-        amount_minor: open.total_minor(),
+        amount_minor: Provider::on(&app)?.payable(open.total_minor()),
         order_id: id.clone(),
         invoice: Some(id),
         plan: None,

@@ -21,7 +21,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{ANY, Caller, USAGE_READ};
-use web::error::{Code, Limited, Problem};
+use web::error::{Code, Limited, Outcome, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{FromShape, Item, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
@@ -54,6 +54,8 @@ pub struct Payment {
     pub(crate) status: Status,
     pub order: Order,
     pub url: Option<String>,
+    /// Nodes differ in their default, and Stripe refuses a repeated call with another one.
+    pub(crate) return_url: String,
     pub(crate) created_at: Time,
     pub(crate) confirmed_at: Option<Time>,
 }
@@ -159,11 +161,11 @@ impl FromShape for Order {
 impl Order {
     /// The order for the first month of a plan; `None` if the plan is not on offer.
     pub async fn of_plan(app: &App, name: &str) -> Result<Option<Self>, Problem> {
-        Provider::on(app)?;
+        let provider = Provider::on(app)?;
         app.sync_map().await?;
         let plan = Provider::offers(app)?.into_iter().find(|plan| plan.name() == name);
         Ok(plan.map(|plan| Self {
-            amount_minor: plan.pricing.base_minor,
+            amount_minor: provider.payable(plan.pricing.base_minor),
             order_id: format!("plan {name}"),
             invoice: None,
             plan: Some(plan.name),
@@ -182,16 +184,24 @@ impl Order {
         let provider = Provider::on(app)?;
         app.check_protocol(ProtocolRange::BILLING)?;
         let decide = || async {
-            self.check(app, tenant).await?;
-            let payment = self.clone().pending(provider, tenant);
+            self.check(app, provider, tenant).await?;
+            let payment = self.clone().pending(provider, tenant, provider.return_url(app)?);
             Ok((replacing(&payment, 0)?, payment))
         };
         let decided = Box::pin(app.commit_decision(caller, write, (status, Cost::Free), decide));
-        let (written, payment) = decided.await?;
+        let (written, payment) = match decided.await {
+            // The first request with this Idempotency-Key may have paid the invoice.
+            Err(problem) if problem.code() == Code::Conflict => {
+                let first = Box::pin(app.first_decision(Problem::not_found(), tenant, write)).await;
+                first
+                    .map_err(|other| if other.code() == Code::NotFound { problem } else { other })?
+            }
+            decided => decided?,
+        };
         Ok((written, Box::pin(with_page(app, provider, tenant, payment)).await?))
     }
 
-    async fn check(&self, app: &App, tenant: TenantId) -> Result<(), Problem> {
+    async fn check(&self, app: &App, provider: &Provider, tenant: TenantId) -> Result<(), Problem> {
         let mut due = None;
         if let Some(id) = &self.invoice {
             let query = billing::Query::Invoice(reports::number_of(tenant, id)?);
@@ -200,7 +210,7 @@ impl Order {
                 let detail = format!("the status of the invoice is {}", invoice.status.name());
                 return Err(Problem::new(Code::Conflict).detail(detail));
             }
-            due = Some(invoice.total_minor());
+            due = Some(provider.payable(invoice.total_minor()));
         }
         if let Some(plan) = &self.plan {
             let offer = Self::of_plan(app, plan.as_str()).await?.filter(|_| due.is_none());
@@ -212,10 +222,15 @@ impl Order {
         if let Some(due) = due.filter(|&due| due != self.amount_minor) {
             return Err(Problem::invalid("/amount_minor", format!("must be {due}")));
         }
+        let least = provider.payable(self.amount_minor);
+        if self.amount_minor < least {
+            let detail = format!("the provider takes at least {least} cents");
+            return Err(Problem::invalid("/amount_minor", detail));
+        }
         check_rate(app, tenant).await
     }
 
-    fn pending(self, provider: &Provider, tenant: TenantId) -> Payment {
+    fn pending(self, provider: &Provider, tenant: TenantId, return_url: String) -> Payment {
         let own = PaymentId(uuid::Uuid::now_v7().as_u128());
         let id = RecordKey::of_id(format_args!("{own}{}", base62_of_u128(tenant.0)));
         let page = provider.checkout_url.clone().filter(|_| provider.stripe.is_none());
@@ -226,7 +241,15 @@ impl Order {
             query.finish().to_string()
         });
         let created_at = median_wall_clock();
-        Payment { id, status: Status::Pending, order: self, url, created_at, confirmed_at: None }
+        Payment {
+            id,
+            status: Status::Pending,
+            order: self,
+            url,
+            return_url,
+            created_at,
+            confirmed_at: None,
+        }
     }
 }
 
@@ -270,14 +293,17 @@ async fn with_page(
         payment: payment.id.as_str(),
         amount_minor: payment.order.amount_minor,
         title: &payment.order.order_id,
-        return_url: &provider.return_url(app)?,
+        return_url: &payment.return_url,
         expires_at: payment.expires_at(),
     };
     let page = stripe.checkout(&app.system.outbound, checkout).await;
     match &page {
         Ok(url) => payment.url = Some(url.clone()),
         Err(Failure::Refused { .. }) => payment.status = Status::Failed,
-        Err(failure) => return Err(Problem::new(Code::NotReady).detail(failure.to_string())),
+        Err(failure @ (Failure::Unavailable { .. } | Failure::Unexpected)) => {
+            let problem = Problem::new(Code::NotReady).detail(failure.to_string());
+            return Err(problem.outcome(Outcome::Unknown));
+        }
     }
     let proposed = app.propose_transaction(tenant, replacing(&payment, version)?).await?;
     // A repetition of the request has stored the same page meanwhile.
@@ -288,7 +314,7 @@ async fn with_page(
         .map_err(|failure| Problem::new(Code::Conflict).detail(failure.to_string()))
 }
 
-/// A caller with the scope `keys:write`. Its tenant may be suspended or past its trial, because paying can end that.
+/// A caller with the scope `keys:write`. Its tenant may be suspended or past its trial, because it may owe money.
 #[derive(Debug)]
 pub struct Payer(pub Caller<ANY>);
 

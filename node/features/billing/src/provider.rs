@@ -7,7 +7,7 @@ use protocol::plans::Plan;
 use web::app::App;
 use web::error::{Code, Problem};
 
-use crate::stripe::Stripe;
+use crate::stripe::{self, Stripe};
 
 /// Calls to Stripe that the requests to a node wait for at a time: of all tenants, and of one.
 const CALLS_MAX: usize = 32;
@@ -74,6 +74,12 @@ impl Provider {
         let map = app.map()?;
         let plans = provider.plans.iter().filter_map(|name| map.plans.get(name));
         Ok(plans.filter(|plan| plan.pricing.base_minor > 0).cloned().collect())
+    }
+
+    /// The amount that pays a debt. The provider may have a minimum, whose rest becomes a credit.
+    #[must_use]
+    pub fn payable(&self, due_minor: u64) -> u64 {
+        due_minor.max(if self.stripe.is_some() { stripe::AMOUNT_MINOR_MIN } else { 1 })
     }
 
     /// The page to which Stripe sends a person after the payment.

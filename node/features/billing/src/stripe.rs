@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use actors::clock::median_wall_clock;
 use actors::outbound::{Outbound, Request, Response};
 use axum::http::HeaderMap;
 use protocol::Time;
@@ -13,8 +14,12 @@ use web::error::Problem;
 
 use crate::gateway::{self, Notice, Status};
 
-/// The version of the API whose fields this file uses.
-const VERSION: &str = "2025-09-30.clover";
+/// The version of the `OpenAPI` document with which the tests check the requests.
+const VERSION: &str = "2024-04-10";
+/// Stripe charges no smaller amount.
+pub(crate) const AMOUNT_MINOR_MIN: u64 = 50;
+/// Stripe refuses a meter event that is older than 35 days.
+const EVENT_AGE_MS_MAX: u64 = 34 * 86_400_000;
 /// An event is refused if its signature is older or newer, as by Stripe's own libraries.
 const TOLERANCE_S: u64 = 300;
 const ATTEMPTS_MAX: u32 = 3;
@@ -35,7 +40,9 @@ pub(crate) struct Stripe {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
     #[error("Stripe cannot be reached or is busy")]
-    Unavailable,
+    Unavailable { retry_after: Duration },
+    #[error("the response is not one of Stripe: see payments.api_base")]
+    Unexpected,
     #[error("Stripe has answered with the status {status} and the code {code}")]
     Refused { status: u16, code: String, is_duplicate: bool },
 }
@@ -80,7 +87,7 @@ impl Stripe {
             ("expires_at", &(checkout.expires_at.0 / 1000).to_string()),
         ];
         let session = self.post(outbound, "/v1/checkout/sessions", checkout.payment, &form).await?;
-        session["url"].as_str().map(str::to_owned).ok_or(Failure::Unavailable)
+        session["url"].as_str().map(str::to_owned).ok_or(Failure::Unexpected)
     }
 
     /// Sends a meter event. Stripe keeps the failure of a key, so each round has its own, and the identifier makes sure
@@ -90,16 +97,19 @@ impl Stripe {
         outbound: &Outbound,
         event: MeterEvent<'_>,
     ) -> Result<(), Failure> {
+        let oldest = median_wall_clock().0.saturating_sub(EVENT_AGE_MS_MAX);
         let form = [
             ("event_name", event.event_name),
             ("identifier", event.identifier),
-            ("timestamp", &(event.at.0 / 1000).to_string()),
+            ("timestamp", &(event.at.0.max(oldest) / 1000).to_string()),
             ("payload[stripe_customer_id]", event.customer),
             ("payload[value]", &event.value.to_string()),
         ];
         let key = uuid::Uuid::now_v7().to_string();
         match self.post(outbound, "/v1/billing/meter_events", &key, &form).await {
-            Ok(_) | Err(Failure::Refused { is_duplicate: true, .. }) => Ok(()),
+            Ok(stored) if stored["identifier"] == event.identifier => Ok(()),
+            Ok(_) => Err(Failure::Unexpected),
+            Err(Failure::Refused { is_duplicate: true, .. }) => Ok(()),
             Err(failure) => Err(failure),
         }
     }
@@ -123,24 +133,25 @@ impl Stripe {
             body: Some(body.into()),
             reads_body: true,
         };
+        let mut retry_after = Duration::ZERO;
         for attempt in 1..=ATTEMPTS_MAX {
-            let asked = match outbound.send_trusted(&request, ATTEMPT_TIMEOUT).await {
+            retry_after = match outbound.send_trusted(&request, ATTEMPT_TIMEOUT).await {
                 Ok(response) if !should_retry(&response) => return outcome(path, &response),
-                Ok(response) => response.retry_after(),
+                Ok(response) => response.retry_after().unwrap_or_default(),
                 Err(error) => {
                     warn!(path, %error, "Stripe did not answer");
-                    None
+                    Duration::ZERO
                 }
             };
             let backoff =
                 FIRST_PAUSE.mul_f64(f64::from(1 << attempt) * rand::random_range(0.25..=0.5));
-            let pause = backoff.max(asked.unwrap_or_default());
+            let pause = backoff.max(retry_after);
             if attempt == ATTEMPTS_MAX || pause > PAUSE_MAX {
                 break;
             }
             tokio::time::sleep(pause).await;
         }
-        Err(Failure::Unavailable)
+        Err(Failure::Unavailable { retry_after })
     }
 }
 
@@ -195,9 +206,18 @@ pub(crate) fn notice(
     };
     // A payment link lets the payer choose `client_reference_id`, but not the metadata.
     let Some(payment) = session["metadata"][PAYMENT].as_str() else { return Ok(None) };
-    let in_dollars = session["amount_total"].as_u64().filter(|_| session["currency"] == "usd");
-    let amount_minor = Some(in_dollars.unwrap_or(0));
+    let amount_minor = Some(cents_of(session).unwrap_or(0));
     Ok(Some(Notice { payment_id: payment.to_owned(), status, amount_minor }))
+}
+
+/// The total of a session in US cents. Older versions of the API show a session in the currency of the payer, and its
+/// price beside it.
+fn cents_of(session: &Value) -> Option<u64> {
+    let conversion = &session["currency_conversion"];
+    if conversion["source_currency"] == "usd" {
+        return conversion["amount_total"].as_u64();
+    }
+    session["amount_total"].as_u64().filter(|_| session["currency"] == "usd")
 }
 
 /// While a secret is being replaced, the header has a signature for each.

@@ -94,14 +94,17 @@ async fn apply(app: &App, notice: &Notice, call: &RequestInfo) -> Result<bool, P
     let tenant = Payment::tenant_of(&notice.payment_id).ok_or_else(Problem::not_found)?;
     let group = app.map()?.shard_of(tenant);
     for _ in 0..ATTEMPTS_MAX {
+        let (stored, _) = app.fetch(web::reads::tenant(tenant)).await?.value;
         let (payment, version) = Payment::find(app, tenant, &notice.payment_id).await?;
         if notice.amount_minor.is_some_and(|amount| amount != payment.order.amount_minor) {
             return Err(Problem::invalid("/amount_minor", "is not the amount of the payment"));
         }
         let transaction = match (payment.status, notice.status) {
             (Status::Pending | Status::Failed | Status::Expired, Status::Confirmed) => {
-                if let Some(plan) = &payment.order.plan {
-                    change_plan(app, tenant, plan, call).await?;
+                if let Some(plan) = &payment.order.plan
+                    && !change_plan(app, &stored, plan, call).await?
+                {
+                    continue;
                 }
                 confirmation(tenant, payment, version)?
             }
@@ -134,23 +137,25 @@ fn confirmation(tenant: TenantId, payment: Payment, version: u64) -> Result<Tran
     Ok(transaction)
 }
 
-/// It comes before the confirmation: after a failure in between, the provider repeats its event, and after the
-/// confirmation no event can bring the plan back.
+/// Returns `false` if the tenant has changed since it was read, which was before its payment. So a slow copy of an event
+/// cannot bring back a plan. The confirmation comes afterwards: after a failure in between, the provider repeats its event.
 async fn change_plan(
     app: &App,
-    tenant: TenantId,
+    tenant: &tenants::Tenant,
     name: &Name,
     call: &RequestInfo,
-) -> Result<(), Problem> {
+) -> Result<bool, Problem> {
     app.sync_map().await?;
     let map = app.map()?;
-    let (stored, _) = app.fetch(web::reads::tenant(tenant)).await?.value;
-    let Some(plan) = map.plans.get(name).filter(|_| stored.plan.name != *name) else {
-        return Ok(());
+    let Some(plan) = map.plans.get(name).filter(|_| tenant.plan.name != *name) else {
+        return Ok(true);
     };
     let change = tenants::Command::SetPlan { plan: Box::new(plan.clone()), overrides: None };
+    let bound = tenants::Command::Bound { version: tenant.version, change: Box::new(change) };
+    let command = Command::Tenant(tenant.id, bound);
     let call = Some(Box::new(call.clone()));
-    let proposed =
-        app.propose_without_key(map.shard_of(tenant), Command::Tenant(tenant, change), call);
-    proposed.await?.written().map(drop)
+    match app.propose_without_key(map.shard_of(tenant.id), command, call).await?.written() {
+        Err(problem) if problem.code() == Code::PreconditionFailed => Ok(false),
+        written => written.map(|_| true),
+    }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use actors::clock::median_wall_clock;
 use futures::{StreamExt as _, stream};
 use protocol::TenantId;
+use protocol::prices::Counts;
 use protocol::records::timers::Queue;
 use tracing::warn;
 use web::app::App;
@@ -14,7 +15,7 @@ use web::optimistic::replacing;
 
 use super::{Event, Export, totals};
 use crate::provider::Provider;
-use crate::stripe::{MeterEvent, Stripe};
+use crate::stripe::{Failure, MeterEvent, Stripe};
 
 /// Longest time until a due export is noticed.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -23,6 +24,8 @@ const AT_ONCE: usize = 8;
 const DUE_MAX: usize = 256;
 /// Longest pause after a failure. Stripe remembers the identifier of an event for a day.
 const RETRY_MS: u64 = 300_000;
+/// Longest `Retry-After` that is followed.
+const WAIT_MAX: Duration = Duration::from_secs(3600);
 
 /// Runs until the future is dropped.
 pub(crate) async fn run(app: App) {
@@ -54,12 +57,21 @@ fn due(app: &App) -> Vec<TenantId> {
 
 async fn round(app: &App, stripe: &Stripe, tenant: TenantId, every_ms: u64) -> Result<(), Problem> {
     let Some((mut export, mut version)) = Export::find(app, tenant).await? else { return Ok(()) };
-    if add_events(&mut export, &totals(app, tenant).await?) {
+    if add_events(&mut export, tenant, &totals(app, tenant).await?) {
         let stored = app.propose_transaction(tenant, replacing(&export, version)?).await?;
         version = stored.written()?.versioned()?.version;
     }
+    let wait = send_events(app, stripe, &mut export).await.min(WAIT_MAX);
+    let pause_ms = if export.events.is_empty() { every_ms } else { every_ms.min(RETRY_MS) };
+    export.next_at = median_wall_clock().plus_ms(pause_ms.max(wait.as_millis() as u64));
+    app.propose_transaction(tenant, replacing(&export, version)?).await?.written().map(drop)
+}
+
+/// Sends events until Stripe is busy, and returns the time for which it has asked to wait.
+async fn send_events(app: &App, stripe: &Stripe, export: &mut Export) -> Duration {
     export.error = None;
-    for event in std::mem::take(&mut export.events) {
+    let mut events = std::mem::take(&mut export.events).into_iter();
+    while let Some(event) = events.next() {
         let call = MeterEvent {
             identifier: &event.identifier,
             event_name: &format!("skep_{}", event.meter),
@@ -72,23 +84,27 @@ async fn round(app: &App, stripe: &Stripe, tenant: TenantId, every_ms: u64) -> R
             Err(failure) => {
                 export.error = Some(format!("{}: {failure}", event.meter));
                 export.events.push(event);
+                if let Failure::Unavailable { retry_after } = failure {
+                    export.events.extend(events);
+                    return retry_after;
+                }
             }
         }
     }
-    let pause_ms = if export.events.is_empty() { every_ms } else { every_ms.min(RETRY_MS) };
-    export.next_at = median_wall_clock().plus_ms(pause_ms);
-    app.propose_transaction(tenant, replacing(&export, version)?).await?.written().map(drop)
+    Duration::ZERO
 }
 
 /// Makes events of the new units, and returns whether there were any.
-fn add_events(export: &mut Export, totals: &protocol::prices::Counts) -> bool {
+fn add_events(export: &mut Export, tenant: TenantId, totals: &Counts) -> bool {
     let before = export.events.len();
     for meter in export.meters.clone() {
         let value = export.new_units(totals, meter);
         if value > 0 && export.events.iter().all(|event| event.meter != meter) {
-            let identifier = uuid::Uuid::now_v7().to_string();
+            let reached = export.reached.entry(meter).or_default();
+            // A cluster that is restored from a backup makes the same identifier for units that it has sent since.
+            let identifier = format!("{tenant}-{meter}-{reached}");
+            *reached += value;
             export.events.push(Event { identifier, meter, value, at: median_wall_clock() });
-            *export.reached.entry(meter).or_default() += value;
         }
     }
     export.events.len() > before
