@@ -22,6 +22,7 @@ pub mod erasure;
 mod events;
 pub mod extract;
 mod handle;
+pub mod host_names;
 pub mod indexes;
 pub mod jobs;
 pub mod key_cache;

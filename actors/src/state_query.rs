@@ -91,7 +91,7 @@ impl StateQuery<'_> {
             }
             OwnerRequest::Usage { tenant, period } => view.tenants.get(*tenant).map(|tenant| {
                 let now = stamp(view, tenant.id, self.now);
-                OwnerResponse::Usage(view.usage.report(tenant, *period, now))
+                OwnerResponse::Usage(view.usage_report(tenant, *period, now))
             }),
             OwnerRequest::Limits { tenant, key } => {
                 let limits = view.all_limits(*tenant, *key, stamp(view, *tenant, self.now));

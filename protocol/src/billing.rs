@@ -199,16 +199,6 @@ impl Credit {
     }
 }
 
-/// Money that has arrived.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Deposit {
-    pub amount_minor: u64,
-    /// The number of the invoice that it pays. If that is not open, the money becomes a credit.
-    pub invoice: Option<u64>,
-    /// The reason of that credit.
-    pub reason: String,
-}
-
 /// The resources that a tenant has taken.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Resources {

@@ -8,7 +8,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
-use crate::billing::Deposit;
 use crate::encryption::Encryption;
 use crate::jobs::{self, Blob};
 use crate::limits::BillingContext;
@@ -199,6 +198,16 @@ pub enum Admission {
 pub enum Upload {
     First,
     Repeated,
+}
+
+/// Money that has arrived.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deposit {
+    pub amount_minor: u64,
+    /// The number of the invoice that it pays. If that is not open, the money becomes a credit.
+    pub invoice: Option<u64>,
+    /// The reason of that credit.
+    pub reason: String,
 }
 
 /// One change of a transaction.

@@ -56,7 +56,12 @@ impl Operation {
 
     /// Whether the route serves people who have no credential yet, or the payment provider.
     fn is_anonymous(&self) -> bool {
-        self.described["tags"][0] == "sign-in" || self.described["tags"][0] == "provider"
+        self.described["tags"][0] == "sign-in" || self.is_of_the_provider()
+    }
+
+    /// Whether only the payment provider calls the route. Its signature is checked before anything else.
+    pub(crate) fn is_of_the_provider(&self) -> bool {
+        self.described["tags"][0] == "provider"
     }
 }
 
@@ -129,7 +134,9 @@ async fn every_listed_route_answers() {
             // Without a cookie it has no session to end.
             let is_idle = answer.status == 200 && operation.path == "/apfa/token/revoke";
             let lacks_input = operation.is_anonymous() && matches!(answer.status, 400 | 404 | 422);
-            let guarded = answer.status == 401 || operation.path == "/admin/v1/init" || lacks_input;
+            let lacks_provider = operation.is_of_the_provider() && answer.status == 409;
+            let is_init = operation.path == "/admin/v1/init";
+            let guarded = answer.status == 401 || is_init || lacks_input || lacks_provider;
             ensure!(open || is_idle || guarded, "{route} answers {} without a key", answer.status);
             let asks =
                 operation.described["security"].as_array().is_some_and(|keys| !keys.is_empty());

@@ -71,6 +71,8 @@ async fn landing_page(cluster: &Cluster) -> Result<()> {
         customer.scan(SCAN_MAX).await?;
     }
     customer.is_refused("/v1/scan", &json!({"docs": documents(1)})).await?;
+    let usage = call(cluster, 0, &customer.key, "GET", "/v1/keys/usage", None).await?.ok(200)?;
+    same("the quota", &usage["quota_remaining"], &json!(0))?;
     customer.has_fee_and(9_900, line("documents", 10_000, 0)).await
 }
 

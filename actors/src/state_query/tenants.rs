@@ -82,7 +82,7 @@ fn position(
         Sort::Plan => Position::of_text(tenant.plan.name.as_str(), id),
         Sort::Status => Position::of_text(status.name(), id),
         Sort::Documents => {
-            let report = view.usage.report(tenant, Period::CurrentMonth, stamp(view, id, now));
+            let report = view.usage_report(tenant, Period::CurrentMonth, stamp(view, id, now));
             Position::of_number(report.usage.documents, id)
         }
         Sort::Queue => Position::of_number(view.jobs.waiting(id), id),
@@ -96,7 +96,7 @@ fn listed(
     now: CommandTime,
 ) -> Vec<ListedTenant> {
     let figures = |tenant: &Tenant| Figures {
-        usage: view.usage.report(tenant, Period::CurrentMonth, stamp(view, tenant.id, now)),
+        usage: view.usage_report(tenant, Period::CurrentMonth, stamp(view, tenant.id, now)),
         documents_waiting: view.jobs.waiting(tenant.id),
     };
     let listed = |(position, (tenant, status)): (Position, (&Tenant, Status))| ListedTenant {

@@ -257,8 +257,11 @@ pub fn refused(refusal: Refusal) -> Problem {
             let left = limit.saturating_sub(used);
             over_limit(Code::QuotaExceeded, policy, limit, left, retry_after_ms)
         }
-        Refusal::Meter { meter, limit, used, retry_after_ms, .. } => {
+        Refusal::Meter { meter, limit, used, requested, retry_after_ms } => {
             metrics().rate_limit_hits.with_label_values(&[meter.name()]).inc();
+            if used < limit && requested > limit {
+                return Problem::beyond_plan(meter.name(), limit, requested);
+            }
             limited(
                 Code::QuotaExceeded,
                 meter.name(),

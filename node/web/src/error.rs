@@ -326,8 +326,10 @@ impl Problem {
 
     /// Clients of APFA repeat a 429, and take 402 for a plan that is used up.
     pub(crate) fn for_path(mut self, path: &str) -> Self {
-        let policy = self.more.limit.as_ref().and_then(|limit| Policy::of_name(&limit.policy));
-        let is_used_up = matches!(policy, Some(Policy::PerDay | Policy::PerMonth));
+        // The limit of a meter has the name of no policy.
+        let policy = self.more.limit.as_ref().map(|limit| Policy::of_name(&limit.policy));
+        let is_used_up = self.code == Code::QuotaExceeded
+            && matches!(policy, Some(None | Some(Policy::PerDay | Policy::PerMonth)));
         if is_used_up && Interface::of(path) == Some(Interface::Apfa) {
             self.code = Code::PlanLimit;
         }

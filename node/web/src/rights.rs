@@ -4,7 +4,7 @@ use axum::http::Method;
 use protocol::operators::Right;
 
 /// The reads that the right `monitor` allows. None of them shows content of a tenant.
-const MONITORED: [&str; 22] = [
+const MONITORED: [&str; 23] = [
     "/admin/v1/backups",
     "/admin/v1/backups/{id}",
     "/admin/v1/cluster",
@@ -23,6 +23,7 @@ const MONITORED: [&str; 22] = [
     "/v1/queue",
     "/v1/tenants",
     "/v1/tenants/{id}",
+    "/v1/tenants/{id}/costs",
     "/v1/usage",
     "/v1/usage/days",
     "/v1/usage/me",

@@ -122,7 +122,7 @@ fn commands_of_people(tenant: TenantId, key: NewKey) -> [Command; 5] {
 
 /// Commands with the fields of protocol version 12.
 fn commands_of_billing(tenant: TenantId, mut key: NewKey) -> [Command; 9] {
-    use crate::billing::{self, Deposit, Resources, Tally};
+    use crate::billing::{self, Resources, Tally};
     use crate::prices::{Meter, Price, Pricing, Tier};
     key.overrides.budget = Some(crate::keys::KeyBudget { cents: 5, wallet: KeyId(2) });
     let tiers = vec![Tier { up_to: Some(3), unit_micros: 4 }];
@@ -137,7 +137,7 @@ fn commands_of_billing(tenant: TenantId, mut key: NewKey) -> [Command; 9] {
     };
     let resources = Resources { cpu_us: 3, request_bytes: 4, response_bytes: 5 };
     let tally = Tally { requests: 1, searches: 2, resources };
-    let deposit = Deposit { amount_minor: 7, invoice: Some(1), reason: "r".to_owned() };
+    let deposit = records::Deposit { amount_minor: 7, invoice: Some(1), reason: "r".to_owned() };
     let writes = vec![records::Write::Meter(Meter::Answers, 1), records::Write::Deposit(deposit)];
     let credit = billing::Command::Credit {
         amount_minor: 7,

@@ -183,6 +183,12 @@ pub(super) fn begin(machine: &mut StateMachine) {
     }
 }
 
+/// Opens the account for a command that needs it. The owner may not know the new protocol version yet.
+fn ensure_account(machine: &mut StateMachine, tenant: TenantId, now: CommandTime) {
+    begin(machine);
+    advance(machine, tenant, now);
+}
+
 pub(super) fn apply(
     machine: &mut StateMachine,
     now: CommandTime,
@@ -191,9 +197,7 @@ pub(super) fn apply(
     effects: &mut Vec<Effect>,
 ) -> Outcome {
     machine.tenants.get(tenant).ok_or(Refusal::NoTenant)?;
-    // The owner may not know the new protocol version yet.
-    begin(machine);
-    advance(machine, tenant, now);
+    ensure_account(machine, tenant, now);
     match command {
         Command::Search { key, is_request } => {
             let order = Order { is_request, ..Order::of(Work::now(Unit::of(Meter::Searches), 1)) };

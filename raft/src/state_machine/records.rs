@@ -240,7 +240,7 @@ pub(super) fn transact(
             }
             Write::Backdate(id, to) => machine.records.backdate(tenant, id, to),
             Write::Meter(..) => {}
-            Write::Deposit(deposit) => billing::deposit(machine, tenant, deposit),
+            Write::Deposit(deposit) => billing::deposit(machine, tenant, now, deposit),
             Write::Send(message) => machine.outbox.send(tenant, message, now.time),
             Write::Publish(event) => webhooks::publish(machine, tenant, &event),
             Write::Delete(id) => {

@@ -132,7 +132,7 @@ fn queries(route: &Route, cases: &mut Vec<Case>) {
 
 fn headers(route: &Route, cases: &mut Vec<Case>) {
     let name = route.name();
-    if route.writes() && route.guard != Guard::Init {
+    if route.writes() && route.guard != Guard::Init && !route.operation.is_of_the_provider() {
         let long = "k".repeat(256);
         for key in ["", "\"\"", "\"open", "\u{e9}", &long, "a\tb"] {
             let request = route.valid_line().header("Idempotency-Key", key);

@@ -191,6 +191,7 @@ impl Route {
         let method = self.operation.method.as_str();
         ["POST", "PUT", "PATCH"].contains(&method)
             && self.operation.path != UPLOAD
+            && !self.operation.is_of_the_provider()
             && self.operation.path != "/v1/tenants/{id}/import"
             && !self.operation.path.starts_with(FORM)
     }

@@ -131,7 +131,9 @@ async fn every_form_is_refused_at_the_limit(
     let rerank = row("POST /openai/v1/rerank", rerank, "searches", 1);
     for (line, body, ..) in questions(lease).into_iter().chain([rerank]) {
         let response = settle(cluster, 0, &request(&home.key, &line, &body)?).await?;
-        ensure!(response.status == 429, "{line}: {} {}", response.status, response.text());
+        // Clients of APFA take 402 for a plan that is used up.
+        let status = if line.contains(" /apfa/") { 402 } else { 429 };
+        ensure!(response.status == status, "{line}: {} {}", response.status, response.text());
     }
     same("after refusals", meters(cluster, home).await?, before)
 }

@@ -27,7 +27,7 @@ const ALLOWED: [&str; 14] = [
     "/v1/whoami",
 ];
 /// Parts of the paths below a tenant that show its content.
-const CONTENT: [&str; 3] = ["/records", "/config", "/features"];
+const CONTENT: [&str; 4] = ["/meter-export", "/records", "/config", "/features"];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_for_monitoring_reads_the_cluster_and_no_content() -> Result<()> {

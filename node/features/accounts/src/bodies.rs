@@ -12,7 +12,6 @@ use protocol::plans::{
 };
 use protocol::prices::{Meter, Price, Pricing};
 use protocol::tenants::Change;
-use web::domains;
 use web::json::fields::{ip_allow, zone};
 use web::json::{FromShape, Item, Object, request_schemas};
 
@@ -55,7 +54,7 @@ impl FromShape for Create {
 
 fn domain(item: Item<'_, '_>) -> Option<Name> {
     let about = "A host name that no other tenant has; it leads to the single sign-on";
-    item.about(about).example("example.com").parsed(domains::parse)
+    item.about(about).example("example.com").parsed(actors::host_names::parse)
 }
 
 fn limit_overrides(item: Item<'_, '_>) -> Option<Overrides> {

@@ -3,13 +3,13 @@
 //! Invariant: a user with an address and without an identity has exactly one entry, which is written and deleted in the
 //! transaction of the user.
 
+use actors::host_names::folded_address;
 use actors::outbox::Mail;
 use protocol::people::User;
 use protocol::records::{Collection, RecordId, RecordKey, RecordVersion};
 use protocol::{Digest, TenantId};
 use serde::{Deserialize, Serialize};
 use web::app::App;
-use web::domains::folded_address;
 use web::error::{Code, Problem};
 use web::query::Consistency;
 use web::records::internal;

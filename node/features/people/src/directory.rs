@@ -54,7 +54,7 @@ pub(crate) enum NamedTenant {
 impl NamedTenant {
     pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
         let by_id = TenantId::parse(text).map(Self::Id).ok();
-        let named = by_id.or_else(|| domains::parse(text).map(Self::Domain).ok());
+        let named = by_id.or_else(|| actors::host_names::parse(text).map(Self::Domain).ok());
         named.ok_or("must be the id or the domain of a tenant")
     }
 

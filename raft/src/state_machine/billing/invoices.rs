@@ -2,12 +2,13 @@
 
 use std::borrow::Cow;
 
-use protocol::billing::{CREDITS_MAX, CURRENCY, Credit, Deposit, Invoice, Status};
+use protocol::billing::{CREDITS_MAX, CURRENCY, Credit, Invoice, Status};
 use protocol::command::LimitedItem;
 use protocol::id::InvoiceId;
 use protocol::outbox::Event;
+use protocol::records::Deposit;
 use protocol::webhooks::{INVOICE_CREATED, INVOICE_PAID};
-use protocol::{Outcome, Refusal, Reply, TenantId, Time};
+use protocol::{CommandTime, Outcome, Refusal, Reply, TenantId, Time};
 use serde::Serialize;
 
 use super::{Period, Tables};
@@ -101,8 +102,10 @@ pub(super) fn grant(
 pub(in crate::state_machine) fn deposit(
     machine: &mut StateMachine,
     tenant: TenantId,
+    now: CommandTime,
     Deposit { mut amount_minor, invoice, reason }: Deposit,
 ) {
+    super::ensure_account(machine, tenant, now);
     let now = machine.time;
     let tables = &mut machine.billing;
     let Some(account) = tables.accounts.get(&tenant) else { return };

@@ -150,6 +150,11 @@ impl Tables {
         stored.filter(|wallet| wallet.month == month).unwrap_or(blank)
     }
 
+    /// The units that count against the limit of a meter.
+    pub(super) fn taken(&self, tenant: TenantId, meter: Meter) -> u64 {
+        self.used(tenant, meter) + self.pending(tenant, meter).map_or(0, |(count, _)| count)
+    }
+
     fn pending(&self, tenant: TenantId, meter: Meter) -> Option<(u64, Unit)> {
         self.accounts.get(&tenant)?.pending.get(&meter).copied()
     }
@@ -185,7 +190,7 @@ pub(in crate::state_machine) fn quote(
         let rate = plan.rate(unit);
         let used = tables.used(tenant.id, unit.meter);
         let pending = tables.pending(tenant.id, unit.meter);
-        let taken = used + pending.map_or(0, |(count, _)| count);
+        let taken = tables.taken(tenant.id, unit.meter);
         if let Some(limit) = rate.price.and_then(|price| price.limit)
             && quantity > 0
             && taken + quantity > limit

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use protocol::billing::{Amount, Figures, Invoice, Item, Query, Report, RowId};
 use protocol::plans::Plan;
-use protocol::prices::{CENT_MICROS, Counts};
+use protocol::prices::{CENT_MICROS, Counts, Meter};
 use protocol::tenants::Tenant;
 use protocol::{CommandTime, TenantId, Time};
 
@@ -16,6 +16,26 @@ use crate::state_machine::{Direction, StateMachine, usage};
 const CREDITS_MAX: usize = 200;
 
 impl StateMachine {
+    /// The usage of a tenant. Its quota is `per_month` or the limit of documents, whichever has less left.
+    #[must_use]
+    pub fn usage_report(
+        &self,
+        tenant: &Tenant,
+        period: protocol::usage::Period,
+        now: CommandTime,
+    ) -> protocol::usage::Report {
+        let mut report = self.usage.report(tenant, period, now);
+        let price = tenant.plan.pricing.prices.get(&Meter::Documents);
+        if let Some(limit) = price.and_then(|price| price.limit) {
+            let left = limit.saturating_sub(self.billing.taken(tenant.id, Meter::Documents));
+            if report.remaining.is_none_or(|remaining| left < remaining) {
+                report.limit = Some(limit);
+                report.remaining = Some(left);
+            }
+        }
+        report
+    }
+
     /// The answer to a query; `None` if there is no such tenant or invoice.
     #[must_use]
     pub fn billing_report(

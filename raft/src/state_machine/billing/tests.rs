@@ -4,6 +4,7 @@ use protocol::billing::{Invoice, Item, Query, Report};
 use protocol::jobs::Priority;
 use protocol::plans::{BuiltInPlan, Plan};
 use protocol::prices::{Meter, Price, Tier};
+use protocol::records::{Deposit, Transaction, Write};
 use protocol::time::Month;
 use protocol::usage::Period;
 use protocol::{Command, CommandTime, Name, Refusal, TenantId, Time};
@@ -158,8 +159,8 @@ fn a_year_of_a_thousand_tenants_equals_a_second_calculation() {
         bills += books.bills.len();
         expired += books.credits.iter().filter(|(left, end)| *left > 0 && *end < shard.now).count();
     }
-    println!("{bills} invoices, {expired} expired credits, {by_limits} + {by_budgets} refusals");
-    assert!(bills > 12_000 && expired > 1_000 && by_limits > 100 && by_budgets > 100);
+    // The year must have had each of these cases.
+    assert_eq!((bills, expired, by_limits, by_budgets), (14_001, 4_265, 1_476, 5_664));
 }
 
 #[test]
@@ -193,6 +194,10 @@ fn open_jobs_hold_their_part_of_a_limit_until_they_end() {
     let first = shard.submit(tenant, 7, Priority::Normal).unwrap();
     let refused = shard.submit(tenant, 4, Priority::Normal);
     assert!(matches!(refused, Err(Refusal::Meter { used: 7, requested: 4, .. })), "{refused:?}");
+    let row = shard.machine.tenants.get(tenant).unwrap();
+    let now = CommandTime::at(Time(shard.now));
+    let report = shard.machine.usage_report(row, Period::CurrentMonth, now);
+    assert_eq!((report.limit, report.remaining), (Some(10), Some(3)));
     shard.complete(tenant, first, 6, 1);
     let second = shard.submit(tenant, 4, Priority::Normal).unwrap();
     // A job keeps the price of its submission if the plan gets dearer.
@@ -205,4 +210,15 @@ fn open_jobs_hold_their_part_of_a_limit_until_they_end() {
         (line.item, line.quantity, line.amount_minor),
         (Item::Usage(Meter::Documents), 10, 8)
     );
+}
+
+#[test]
+fn money_that_arrives_before_the_shard_keeps_accounts_is_not_lost() {
+    let mut shard = Shard::new(start());
+    let tenant = shard.create(&BuiltInPlan::Enterprise.plan());
+    let deposit = Deposit { amount_minor: 700, invoice: None, reason: "payment".to_owned() };
+    let transaction = Transaction { writes: vec![Write::Deposit(deposit)], ..Default::default() };
+    shard.apply(Command::Transact(tenant, Box::new(transaction))).unwrap();
+    let credits = shard.report(tenant, &Query::Credits);
+    assert!(matches!(credits, Report::Credits { balance_minor: 700, .. }), "{credits:?}");
 }

@@ -71,7 +71,7 @@ impl Shard {
         let name = Name::parse("acme").unwrap();
         let key = NewKey {
             name: name.clone(),
-            digest: Digest::of(&tenant.0.to_le_bytes()),
+            digest: Digest::of(tenant.0.to_le_bytes()),
             prefix: "sk_live_…".to_owned(),
             scopes: Scopes::all(),
             overrides: KeyOverrides::default(),
@@ -150,10 +150,9 @@ impl Shard {
     }
 
     pub(super) fn invoices(&self, tenant: TenantId) -> Vec<Invoice> {
-        match self.report(tenant, &Query::Invoices { after: None, limit: 1000, ascending: true }) {
-            Report::Invoices(invoices) => invoices,
-            other => panic!("{other:?}"),
-        }
+        let all = Query::Invoices { after: None, limit: 1000, ascending: true };
+        let Report::Invoices(invoices) = self.report(tenant, &all) else { panic!("no list") };
+        invoices
     }
 }
 
@@ -176,7 +175,11 @@ fn work(tenant: TenantId, meter: Meter, quantity: u64, cached: u64) -> Command {
         Meter::Searches => {
             Command::Billing(tenant, billing::Command::Search { key: KeyId(1), is_request: true })
         }
-        _ => {
+        Meter::Requests
+        | Meter::Answers
+        | Meter::Redlines
+        | Meter::Analyses
+        | Meter::StoredMibDays => {
             let admission = Admission::Request { billing: PAYER, units: 0 };
             let writes = vec![Write::Meter(meter, quantity)];
             let transaction = Transaction { admission, writes, ..Transaction::default() };

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use actors::host_names::folded_address;
 use api::documents::DocumentGrant;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::TenantId;
@@ -9,7 +10,6 @@ use protocol::documents::{DocumentRole, UserGrant};
 use protocol::people::{User, UserId};
 use protocol::records::{Record, RecordId, RecordKey};
 use web::app::App;
-use web::domains::folded_address;
 use web::error::{Code, Problem};
 use web::query::{Consistency, Order, PAGE_LIMIT_MAX};
 use web::reads;
