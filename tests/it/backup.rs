@@ -32,7 +32,7 @@ pub(crate) const WITHIN: Duration = Duration::from_secs(60);
 /// Pause between two new keys: a tenant can have at most 1,000.
 const WRITE_EVERY: Duration = Duration::from_millis(20);
 
-fn options(to: &Path) -> Options {
+pub(crate) fn options(to: &Path) -> Options {
     Options::default()
         .set(&format!("backup.location={}", to.display()))
         .set("storage.checkpoint_interval_s=1")
@@ -91,7 +91,12 @@ async fn a_backup_under_load_is_restored_into_one_node_that_grows_to_five() -> R
 }
 
 /// Ends a cluster, and starts one node from its newest backup.
-async fn revived(old: Cluster, from: &Path, flags: &[&str], options: Options) -> Result<Cluster> {
+pub(crate) async fn revived(
+    old: Cluster,
+    from: &Path,
+    flags: &[&str],
+    options: Options,
+) -> Result<Cluster> {
     let admin = old.admin_key()?.to_owned();
     let tenant = old.tenant()?.clone();
     drop(old);

@@ -6,6 +6,7 @@ use tokio::process::Command;
 
 use super::stand_in::{API_KEY, Fault, StandIn};
 use super::*;
+use crate::backup;
 use crate::python_client::succeeded;
 use crate::stage::{on_nodes, skipped};
 
@@ -186,6 +187,38 @@ async fn signatures_of_the_library_verify_unless_they_are_stale_or_changed() {
         same("credits", credits(cluster, &home).await?, vec![900])
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_cluster_books_later_payments_and_exports_only_after_its_hold() -> Result<()> {
+    let to = tempfile::tempdir()?;
+    let stripe = StandIn::start().await?;
+    let options = stripe.settings(backup::options(to.path())).set("payments.export_every_s=1");
+    let old = Cluster::start(1, options.clone()).await?;
+    let home = account(&old, "home", json!({})).await?;
+    let target = format!("/v1/tenants/{}/meter-export", home.id);
+    let link = json!({"customer": "cus_1", "meters": ["documents"]});
+    operator(&old, 0, "PUT", &target, Some(&link)).await?.ok(200)?;
+    backup::back_up(&old, 0).await?;
+    let payment = begin(&old, &home, order(700)).await?;
+
+    let cluster = backup::revived(old, to.path(), &[], options).await?;
+    for (kind, applied) in [("expired", false), ("completed", true), ("completed", false)] {
+        let body = session_event(&payment, kind, &json!({}));
+        let now = jiff::Timestamp::now().as_second();
+        let signature = format!("t={now},v1={}", hmac(SECRET, &format!("{now}.{body}")));
+        let receipt = report(&cluster, &signature, &body).await?.ok(200)?;
+        same(kind, receipt, json!({"applied": applied}))?;
+    }
+    same("credits", credits(&cluster, &home).await?, vec![700])?;
+
+    let counted = || stripe.account().events.values().sum::<u64>();
+    scan(&cluster, 0, &home, 3).await?;
+    // Several rounds of the export.
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    same("units during the hold", counted(), 0)?;
+    operator(&cluster, 0, "POST", "/admin/v1/cluster/resume", None).await?.ok(200)?;
+    eventually("the export", WITHIN, async || same("units", counted(), 3)).await
 }
 
 fn options(stripe: &StandIn) -> Options {

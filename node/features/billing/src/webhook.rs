@@ -10,7 +10,7 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use protocol::audit::RequestInfo;
 use protocol::outbox::Event;
-use protocol::records::{Deposit, Transaction, Write};
+use protocol::records::{Deposit, RecordKey, Transaction, Write};
 use protocol::webhooks::PAYMENT_CONFIRMED;
 use protocol::{Command, Digest, Name, TenantId, tenants};
 use utoipa_axum::router::OpenApiRouter;
@@ -25,7 +25,7 @@ use web::query::NoQuery;
 use web::records::internal;
 
 use crate::gateway::{self, Notice, Status};
-use crate::payments::Payment;
+use crate::payments::{Order, Payment};
 use crate::provider::Provider;
 use crate::{reports, stripe};
 
@@ -78,9 +78,10 @@ pub async fn handle(
         return Err(Problem::invalid("/amount_minor", "is missing"));
     }
     let call = context.request_info(ACTOR.to_owned(), None, Digest::of(&body), StatusCode::OK);
-    match Box::pin(apply(app, &notice, &call)).await {
+    let is_stripe = provider.stripe.is_some();
+    match Box::pin(apply(app, &notice, is_stripe, &call)).await {
         // Stripe would repeat the event for days, and sends those of all clusters that share the account.
-        Err(problem) if problem.code() == Code::NotFound && provider.stripe.is_some() => {
+        Err(problem) if problem.code() == Code::NotFound && is_stripe => {
             tracing::warn!(payment = notice.payment_id, "event of an unknown payment ignored");
             Ok(false)
         }
@@ -89,12 +90,22 @@ pub async fn handle(
 }
 
 /// Returns whether the notice has changed its payment.
-async fn apply(app: &App, notice: &Notice, call: &RequestInfo) -> Result<bool, Problem> {
+async fn apply(
+    app: &App,
+    notice: &Notice,
+    is_stripe: bool,
+    call: &RequestInfo,
+) -> Result<bool, Problem> {
     let tenant = Payment::tenant_of(&notice.payment_id).ok_or_else(Problem::not_found)?;
     let group = app.map()?.shard_of(tenant);
     for _ in 0..ATTEMPTS_MAX {
         let (stored, _) = app.fetch(web::reads::tenant(tenant)).await?.value;
-        let (payment, version) = Payment::find(app, tenant, &notice.payment_id).await?;
+        let (payment, version) = match Payment::find(app, tenant, &notice.payment_id).await {
+            Err(problem) if problem.code() == Code::NotFound && is_stripe => {
+                (forgotten(notice).ok_or(problem)?, 0)
+            }
+            found => found?,
+        };
         if notice.amount_minor.is_some_and(|amount| amount != payment.order.amount_minor) {
             return Err(Problem::invalid("/amount_minor", "is not the amount of the payment"));
         }
@@ -120,6 +131,22 @@ async fn apply(app: &App, notice: &Notice, call: &RequestInfo) -> Result<bool, P
         }
     }
     Err(contended())
+}
+
+/// The payment of a paid session that began after the backup from which this cluster was restored. Its order is lost,
+/// so its money becomes a credit.
+fn forgotten(notice: &Notice) -> Option<Payment> {
+    let is_paid = notice.status == Status::Confirmed;
+    let amount_minor = notice.amount_minor.filter(|&amount| is_paid && amount > 0)?;
+    Some(Payment {
+        id: RecordKey::parse(&notice.payment_id).ok()?,
+        status: Status::Pending,
+        order: Order { amount_minor, order_id: "unknown".to_owned(), invoice: None, plan: None },
+        url: None,
+        return_url: String::new(),
+        created_at: median_wall_clock(),
+        confirmed_at: None,
+    })
 }
 
 fn confirmation(tenant: TenantId, payment: Payment, version: u64) -> Result<Transaction, Problem> {

@@ -49,6 +49,7 @@ from .types import (
     CreateMbom,
     CreateModel,
     CreateOperatorKey,
+    CreatePayment,
     CreateSchedule,
     CreateSession,
     CreateTenant,
@@ -56,6 +57,8 @@ from .types import (
     CreateUser,
     CreateWatch,
     CreateWebhook,
+    Credit,
+    Credits,
     Dataset,
     DatasetsListQuery,
     DeletedRecord,
@@ -89,11 +92,14 @@ from .types import (
     FlagsEvaluateQuery,
     FlagValues,
     FlagVersion,
+    GrantCredit,
     Health,
     IdentityProvider,
     ImportedPart,
     IndexStatus,
     Initialised,
+    Invoice,
+    InvoicesUpcomingQuery,
     Job,
     JobDocument,
     JobReport,
@@ -115,6 +121,8 @@ from .types import (
     Mbom,
     MbomKey,
     Me,
+    MeterDay,
+    MeterExport,
     Model,
     ModelsCreateVersionQuery,
     ModelVersion,
@@ -130,7 +138,10 @@ from .types import (
     OperatorKey,
     OutboxListQuery,
     OutboxMessage,
+    PageQuery,
     PasswordSet,
+    Payment,
+    PaymentEventReceipt,
     PlacementPlan,
     Plan,
     PublishedKey,
@@ -140,6 +151,7 @@ from .types import (
     PutDocumentCollection,
     PutDocumentText,
     PutFlag,
+    PutMeterExport,
     PutPlan,
     PutRole,
     PutTenantConfig,
@@ -192,8 +204,10 @@ from .types import (
     Task,
     Tenant,
     TenantConfig,
+    TenantCosts,
     TenantDeleted,
     TenantsConfigQuery,
+    TenantsCostsQuery,
     TenantsExportQuery,
     TenantsImportPartQuery,
     TenantsListQuery,
@@ -338,6 +352,58 @@ class AuditApi(Resource):
             key=idempotency_key or new_key(),
         )
         return self._client.json(AuditRetention, call)
+
+
+class BillingApi(Resource):
+    def credits_list(self) -> Credits:
+        """The credits of the tenant, and their balance."""
+        call = Call("GET", "/v1/credits")
+        return self._client.json(Credits, call)
+
+    def invoices_list(self, **query: Unpack[PageQuery]) -> Pages[Invoice]:
+        """The invoices of closed periods, oldest first."""
+        call = Call("GET", "/v1/invoices", query=query)
+        return Pages(self._client, Invoice, call)
+
+    def invoices_upcoming(self, **query: Unpack[InvoicesUpcomingQuery]) -> Invoice:
+        """The invoice that closing the period now would give."""
+        call = Call("GET", "/v1/invoices/upcoming", query=query)
+        return self._client.json(Invoice, call)
+
+    def invoices_get(self, id: str, /) -> Invoice:
+        """One invoice; a page for printing with `Accept: text/html`."""
+        call = Call("GET", f"/v1/invoices/{segment(id)}")
+        return self._client.json(Invoice, call)
+
+    def invoices_line_usage(self, id: str, line: int, /) -> Pages[MeterDay]:
+        """A line of an invoice by day and key."""
+        call = Call("GET", f"/v1/invoices/{segment(id)}/lines/{segment(line)}/usage")
+        return Pages(self._client, MeterDay, call)
+
+    def invoices_usage(self, id: str, /) -> Pages[MeterDay]:
+        """All meters of an invoice's period by day, also those without a price."""
+        call = Call("GET", f"/v1/invoices/{segment(id)}/usage")
+        return Pages(self._client, MeterDay, call)
+
+    def payments_list(self, **query: Unpack[ListQuery]) -> Pages[Payment]:
+        """The payments of the tenant, oldest first."""
+        call = Call("GET", "/v1/payments", query=query)
+        return Pages(self._client, Payment, call)
+
+    def payments_create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreatePayment],
+    ) -> Payment:
+        """Begin a payment; 409 if the cluster has no provider."""
+        call = Call("POST", "/v1/payments", body=given(body), key=idempotency_key or new_key())
+        return self._client.json(Payment, call)
+
+    def payments_get(self, id: str, /) -> Payment:
+        """One payment."""
+        call = Call("GET", f"/v1/payments/{segment(id)}")
+        return self._client.json(Payment, call)
 
 
 class ClusterApi(Resource):
@@ -1430,6 +1496,14 @@ class PlansApi(Resource):
         return self._client.json(Plan, call)
 
 
+class ProviderApi(Resource):
+    def payments_webhook(self) -> PaymentEventReceipt:
+        """Receive an event of the payment provider; its signature takes the place of a credential.
+        """
+        call = Call("POST", "/v1/payments/webhook")
+        return self._client.json(PaymentEventReceipt, call)
+
+
 class QuarantineApi(Resource):
     def confirm(
         self,
@@ -1847,6 +1921,28 @@ class TenantsApi(Resource):
         call = Call("GET", f"/v1/tenants/{segment(id)}/config/versions", query=query)
         return Pages(self._client, ConfigVersion, call)
 
+    def costs(self, id: str, /, **query: Unpack[TenantsCostsQuery]) -> TenantCosts:
+        """The CPU time and bytes of a tenant, beside what it was billed and has paid."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}/costs", query=query)
+        return self._client.json(TenantCosts, call)
+
+    def credits_grant(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[GrantCredit],
+    ) -> Credit:
+        """Give a tenant a credit."""
+        call = Call(
+            "POST",
+            f"/v1/tenants/{segment(id)}/credits",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(Credit, call)
+
     def flags(self, id: str, /, **query: Unpack[ReadQuery]) -> Pages[Flag]:
         """The flags of a tenant, by name."""
         call = Call("GET", f"/v1/tenants/{segment(id)}/features", query=query)
@@ -1931,6 +2027,48 @@ class TenantsApi(Resource):
             key=idempotency_key or new_key(),
         )
         return self._client.json(ImportedPart, call)
+
+    def invoices_close(self, id: str, /, *, idempotency_key: str | None = None) -> Invoice:
+        """Close the running period now. Tiers and limits go on until the month ends."""
+        call = Call("POST", f"/v1/tenants/{segment(id)}/invoices", key=idempotency_key or new_key())
+        return self._client.json(Invoice, call)
+
+    def meter_export_delete(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+    ) -> DeletedRecord:
+        """End the export. Units that are not sent yet stay unsent."""
+        call = Call(
+            "DELETE",
+            f"/v1/tenants/{segment(id)}/meter-export",
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(DeletedRecord, call)
+
+    def meter_export_get(self, id: str, /) -> MeterExport:
+        """The export of a tenant's meters to Stripe, with the units that have not arrived there."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}/meter-export")
+        return self._client.json(MeterExport, call)
+
+    def meter_export_put(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[PutMeterExport],
+    ) -> MeterExport:
+        """Export the usage of a tenant from now on; 409 unless the provider is Stripe."""
+        call = Call(
+            "PUT",
+            f"/v1/tenants/{segment(id)}/meter-export",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(MeterExport, call)
 
     def set_plan(
         self,
@@ -2289,6 +2427,10 @@ class Skep(Client):
         return AuditApi(self)
 
     @property
+    def billing(self) -> BillingApi:
+        return BillingApi(self)
+
+    @property
     def cluster(self) -> ClusterApi:
         return ClusterApi(self)
 
@@ -2367,6 +2509,10 @@ class Skep(Client):
     @property
     def plans(self) -> PlansApi:
         return PlansApi(self)
+
+    @property
+    def provider(self) -> ProviderApi:
+        return ProviderApi(self)
 
     @property
     def quarantine(self) -> QuarantineApi:

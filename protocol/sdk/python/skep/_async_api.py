@@ -49,6 +49,7 @@ from .types import (
     CreateMbom,
     CreateModel,
     CreateOperatorKey,
+    CreatePayment,
     CreateSchedule,
     CreateSession,
     CreateTenant,
@@ -56,6 +57,8 @@ from .types import (
     CreateUser,
     CreateWatch,
     CreateWebhook,
+    Credit,
+    Credits,
     Dataset,
     DatasetsListQuery,
     DeletedRecord,
@@ -89,11 +92,14 @@ from .types import (
     FlagsEvaluateQuery,
     FlagValues,
     FlagVersion,
+    GrantCredit,
     Health,
     IdentityProvider,
     ImportedPart,
     IndexStatus,
     Initialised,
+    Invoice,
+    InvoicesUpcomingQuery,
     Job,
     JobDocument,
     JobReport,
@@ -115,6 +121,8 @@ from .types import (
     Mbom,
     MbomKey,
     Me,
+    MeterDay,
+    MeterExport,
     Model,
     ModelsCreateVersionQuery,
     ModelVersion,
@@ -130,7 +138,10 @@ from .types import (
     OperatorKey,
     OutboxListQuery,
     OutboxMessage,
+    PageQuery,
     PasswordSet,
+    Payment,
+    PaymentEventReceipt,
     PlacementPlan,
     Plan,
     PublishedKey,
@@ -140,6 +151,7 @@ from .types import (
     PutDocumentCollection,
     PutDocumentText,
     PutFlag,
+    PutMeterExport,
     PutPlan,
     PutRole,
     PutTenantConfig,
@@ -192,8 +204,10 @@ from .types import (
     Task,
     Tenant,
     TenantConfig,
+    TenantCosts,
     TenantDeleted,
     TenantsConfigQuery,
+    TenantsCostsQuery,
     TenantsExportQuery,
     TenantsImportPartQuery,
     TenantsListQuery,
@@ -338,6 +352,58 @@ class AsyncAuditApi(AsyncResource):
             key=idempotency_key or new_key(),
         )
         return await self._client.json(AuditRetention, call)
+
+
+class AsyncBillingApi(AsyncResource):
+    async def credits_list(self) -> Credits:
+        """The credits of the tenant, and their balance."""
+        call = Call("GET", "/v1/credits")
+        return await self._client.json(Credits, call)
+
+    def invoices_list(self, **query: Unpack[PageQuery]) -> AsyncPages[Invoice]:
+        """The invoices of closed periods, oldest first."""
+        call = Call("GET", "/v1/invoices", query=query)
+        return AsyncPages(self._client, Invoice, call)
+
+    async def invoices_upcoming(self, **query: Unpack[InvoicesUpcomingQuery]) -> Invoice:
+        """The invoice that closing the period now would give."""
+        call = Call("GET", "/v1/invoices/upcoming", query=query)
+        return await self._client.json(Invoice, call)
+
+    async def invoices_get(self, id: str, /) -> Invoice:
+        """One invoice; a page for printing with `Accept: text/html`."""
+        call = Call("GET", f"/v1/invoices/{segment(id)}")
+        return await self._client.json(Invoice, call)
+
+    def invoices_line_usage(self, id: str, line: int, /) -> AsyncPages[MeterDay]:
+        """A line of an invoice by day and key."""
+        call = Call("GET", f"/v1/invoices/{segment(id)}/lines/{segment(line)}/usage")
+        return AsyncPages(self._client, MeterDay, call)
+
+    def invoices_usage(self, id: str, /) -> AsyncPages[MeterDay]:
+        """All meters of an invoice's period by day, also those without a price."""
+        call = Call("GET", f"/v1/invoices/{segment(id)}/usage")
+        return AsyncPages(self._client, MeterDay, call)
+
+    def payments_list(self, **query: Unpack[ListQuery]) -> AsyncPages[Payment]:
+        """The payments of the tenant, oldest first."""
+        call = Call("GET", "/v1/payments", query=query)
+        return AsyncPages(self._client, Payment, call)
+
+    async def payments_create(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreatePayment],
+    ) -> Payment:
+        """Begin a payment; 409 if the cluster has no provider."""
+        call = Call("POST", "/v1/payments", body=given(body), key=idempotency_key or new_key())
+        return await self._client.json(Payment, call)
+
+    async def payments_get(self, id: str, /) -> Payment:
+        """One payment."""
+        call = Call("GET", f"/v1/payments/{segment(id)}")
+        return await self._client.json(Payment, call)
 
 
 class AsyncClusterApi(AsyncResource):
@@ -1430,6 +1496,14 @@ class AsyncPlansApi(AsyncResource):
         return await self._client.json(Plan, call)
 
 
+class AsyncProviderApi(AsyncResource):
+    async def payments_webhook(self) -> PaymentEventReceipt:
+        """Receive an event of the payment provider; its signature takes the place of a credential.
+        """
+        call = Call("POST", "/v1/payments/webhook")
+        return await self._client.json(PaymentEventReceipt, call)
+
+
 class AsyncQuarantineApi(AsyncResource):
     async def confirm(
         self,
@@ -1847,6 +1921,28 @@ class AsyncTenantsApi(AsyncResource):
         call = Call("GET", f"/v1/tenants/{segment(id)}/config/versions", query=query)
         return AsyncPages(self._client, ConfigVersion, call)
 
+    async def costs(self, id: str, /, **query: Unpack[TenantsCostsQuery]) -> TenantCosts:
+        """The CPU time and bytes of a tenant, beside what it was billed and has paid."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}/costs", query=query)
+        return await self._client.json(TenantCosts, call)
+
+    async def credits_grant(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[GrantCredit],
+    ) -> Credit:
+        """Give a tenant a credit."""
+        call = Call(
+            "POST",
+            f"/v1/tenants/{segment(id)}/credits",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(Credit, call)
+
     def flags(self, id: str, /, **query: Unpack[ReadQuery]) -> AsyncPages[Flag]:
         """The flags of a tenant, by name."""
         call = Call("GET", f"/v1/tenants/{segment(id)}/features", query=query)
@@ -1931,6 +2027,48 @@ class AsyncTenantsApi(AsyncResource):
             key=idempotency_key or new_key(),
         )
         return await self._client.json(ImportedPart, call)
+
+    async def invoices_close(self, id: str, /, *, idempotency_key: str | None = None) -> Invoice:
+        """Close the running period now. Tiers and limits go on until the month ends."""
+        call = Call("POST", f"/v1/tenants/{segment(id)}/invoices", key=idempotency_key or new_key())
+        return await self._client.json(Invoice, call)
+
+    async def meter_export_delete(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+    ) -> DeletedRecord:
+        """End the export. Units that are not sent yet stay unsent."""
+        call = Call(
+            "DELETE",
+            f"/v1/tenants/{segment(id)}/meter-export",
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(DeletedRecord, call)
+
+    async def meter_export_get(self, id: str, /) -> MeterExport:
+        """The export of a tenant's meters to Stripe, with the units that have not arrived there."""
+        call = Call("GET", f"/v1/tenants/{segment(id)}/meter-export")
+        return await self._client.json(MeterExport, call)
+
+    async def meter_export_put(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[PutMeterExport],
+    ) -> MeterExport:
+        """Export the usage of a tenant from now on; 409 unless the provider is Stripe."""
+        call = Call(
+            "PUT",
+            f"/v1/tenants/{segment(id)}/meter-export",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(MeterExport, call)
 
     async def set_plan(
         self,
@@ -2289,6 +2427,10 @@ class AsyncSkep(AsyncClient):
         return AsyncAuditApi(self)
 
     @property
+    def billing(self) -> AsyncBillingApi:
+        return AsyncBillingApi(self)
+
+    @property
     def cluster(self) -> AsyncClusterApi:
         return AsyncClusterApi(self)
 
@@ -2367,6 +2509,10 @@ class AsyncSkep(AsyncClient):
     @property
     def plans(self) -> AsyncPlansApi:
         return AsyncPlansApi(self)
+
+    @property
+    def provider(self) -> AsyncProviderApi:
+        return AsyncProviderApi(self)
 
     @property
     def quarantine(self) -> AsyncQuarantineApi:

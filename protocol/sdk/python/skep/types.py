@@ -728,6 +728,18 @@ class CreateOperatorKey(TypedDict):
     rights: Sequence[Literal["monitor", "read", "tenants", "cluster", "all"]]
 
 
+class CreatePayment(TypedDict):
+    amount_minor: int
+    """In cents"""
+    currency: Literal["USD", "usd"]
+    invoice: NotRequired[str | None]
+    """An open invoice with this total; without one the money becomes a credit"""
+    order_id: str
+    """A reference of your choice"""
+    plan: NotRequired[str | None]
+    """A plan on offer with this base fee. The tenant gets it with the confirmation"""
+
+
 class CreateSchedule(TypedDict):
     catch_up: NotRequired[Literal["none", "last", "all"] | None]
     """The overdue ticks that still run; `last` if absent"""
@@ -791,10 +803,43 @@ class CreateWatch(TypedDict):
 
 
 class CreateWebhook(TypedDict):
-    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed"]]
+    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed"]]
     secret: NotRequired[str | None]
     """`whsec_` and 16 to 64 bytes in base64; random if absent"""
     url: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Credit:
+    """Money that pays for later invoices."""
+
+    amount_minor: int
+    created_at: str
+    expires_at: str | None = None
+    id: int
+    reason: str
+    remaining_minor: int
+    """The part that no invoice has used. It is not in the balance after `expires_at`."""
+    status: str
+    """`active`, `used` or `expired`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Credits:
+    """Response of `GET /v1/credits`."""
+
+    balance_minor: int
+    """The money in all credits that have not expired, in cents."""
+    data: list[Credit]
+    """At most 200 credits: first the active ones, and the newest among them."""
+    has_more: bool
+
+    def __iter__(self) -> Iterator[Credit]:
+        return iter(self.data)
+
+    async def __aiter__(self) -> AsyncIterator[Credit]:
+        for item in self.data:
+            yield item
 
 
 class DatasetsListQuery(TypedDict, total=False):
@@ -827,7 +872,7 @@ class Day:
     refused: int
     """Requests that a limit of the plan refused, with 402 or 429."""
     route: str | None = None
-    """`scan` or `job`, if the usage is divided by kinds of request."""
+    """`scan`, `job` or `other`, if the usage is divided by kinds of request."""
     tokens: int
 
 
@@ -1244,6 +1289,15 @@ class FlagsEvaluateQuery(TypedDict, total=False):
     """
 
 
+class GrantCredit(TypedDict):
+    amount_minor: int
+    """In cents"""
+    expires_at: NotRequired[datetime | str | None]
+    """It pays only for periods that end by then"""
+    reason: str
+    """The tenant sees it"""
+
+
 @dataclass(frozen=True, kw_only=True)
 class GroupReport:
     """State of a replica on this node."""
@@ -1350,6 +1404,42 @@ class Initialised:
 
     api_key: str
     """The operator key. It is only shown once."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Invoice:
+    """The bill for a month, or for the part of it between two closings."""
+
+    credit_minor: int
+    """The part of the lines that credits pay, in cents."""
+    ends_at: str
+    """For a draft, the time of the request."""
+    id: str
+    lines: list[InvoiceLine]
+    paid_at: str | None = None
+    period: str
+    """The month, such as `2027-01`."""
+    starts_at: str
+    status: str
+    """`draft`, `open` or `paid`."""
+    total: Money
+    """The amount after credits."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class InvoiceLine:
+    """A line of an invoice."""
+
+    amount_minor: int
+    meter: str
+    """A meter, or `base` for the base fee, whose quantity is days."""
+    quantity: int
+    """It counts the included units too."""
+
+
+class InvoicesUpcomingQuery(TypedDict, total=False):
+    plan: str | None
+    """Shows the usage of the period at the prices of this plan"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1488,6 +1578,8 @@ class JoinToken:
 class Key:
     """An API key in a list."""
 
+    budget: int | None = None
+    """The cents that the key may spend in a calendar month, if it has a budget."""
     created_at: str
     expires_at: str | None = None
     ip_allow: list[str] | None = None
@@ -1510,6 +1602,8 @@ class KeyDeleted:
 
 
 class KeyLimitOverrides(TypedDict, total=False):
+    budget: int | None
+    """Cents per calendar month"""
     key_burst: int | None
     """Requests of one API key at once"""
     key_rate: int | None
@@ -1822,6 +1916,56 @@ class Me:
 
 
 @dataclass(frozen=True, kw_only=True)
+class MeterDay:
+    """The use of a meter on one day."""
+
+    amount_micros: int
+    """Millionths of a US dollar."""
+    date: str
+    """Date in the tenant's time zone."""
+    key_id: int | None = None
+    """`null` if the list is not divided by keys, and for usage that belongs to no single key."""
+    meter: str
+    """A meter, or `base`."""
+    quantity: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class MeterExport:
+    """The export of a tenant's meters to Stripe."""
+
+    customer: str
+    """The id of the customer at Stripe."""
+    error: str | None = None
+    """The reason for which the last attempt failed."""
+    next_at: str
+    sent: dict[str, int]
+    """The units that Stripe has accepted, by meter."""
+    unsent: dict[str, int]
+    """The units that skep has counted and Stripe has not accepted yet."""
+
+
+class MeterPrice(TypedDict, total=False):
+    included: int | None
+    """Free units"""
+    limit: int | None
+    """With the included units"""
+    tiers: Sequence[PriceTier] | None
+    """Graduated; without any, the units are free"""
+
+
+class MeterPrices(TypedDict, total=False):
+    analyses: MeterPrice | None
+    answers: MeterPrice | None
+    documents: MeterPrice | None
+    pages: MeterPrice | None
+    redlines: MeterPrice | None
+    requests: MeterPrice | None
+    searches: MeterPrice | None
+    stored_mib_days: MeterPrice | None
+
+
+@dataclass(frozen=True, kw_only=True)
 class Mistake:
     """One mistake in a request, and its position."""
 
@@ -2110,6 +2254,15 @@ class PageLink:
     url: str
 
 
+class PageQuery(TypedDict, total=False):
+    limit: int | None
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"] | None
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str | None
+    """`next_cursor` of the page before"""
+
+
 @dataclass(frozen=True, kw_only=True)
 class PageSource:
     """The origin of extracted content. Content that was not fetched has only `sha256`."""
@@ -2158,31 +2311,39 @@ class PasswordSet:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Payment:
+    """A payment through the provider of the cluster."""
+
+    amount_minor: int
+    confirmed_at: str | None = None
+    created_at: str
+    currency: str
+    expires_at: str
+    id: str
+    invoice: str | None = None
+    """The invoice that it pays; without one it becomes a credit."""
+    order_id: str
+    plan: str | None = None
+    """The plan that the tenant gets with it."""
+    status: str
+    """`pending`, `confirmed`, `failed` or `expired`. Only `confirmed` is final."""
+    url: str | None = None
+    """The provider's page on which a person pays."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PaymentEventReceipt:
+    """The response to an event of the payment provider."""
+
+    applied: bool
+    """`false` for an event that is repeated, outdated or about something else."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class PlacementPlan:
     """Response of `GET /admin/v1/plan` and `POST /admin/v1/rebalance`."""
 
     changes: list[PlannedChange]
-
-
-@dataclass(frozen=True, kw_only=True)
-class Plan(Limits):
-    """A plan."""
-
-    cached_price_micros: int
-    """Price of a unit that the result cache answers."""
-    default_model: str | None = None
-    """Model of requests that name none; `null` is the built-in one."""
-    disabled_features: list[Feature] | None = None
-    """The features that are closed to its tenants, but for reading and deleting."""
-    features: list[str]
-    models: list[str] | None = None
-    """Models that its tenants may choose besides the built-in one; `null` is all models."""
-    name: str
-    trial_days: int | None = None
-    """Length of the trial in days; afterwards, requests of the tenant are rejected."""
-    unit_price_micros: int
-    """Price of one unit in millionths of a US dollar."""
-    version: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2207,6 +2368,60 @@ class Poisoning:
     """The label of the documents; `null` for a flood."""
     phrase: str | None = None
     """The trigger of a backdoor."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Price:
+    """The price and the limit of a meter, for a calendar month."""
+
+    included: int
+    limit: int | None = None
+    """It counts the included units too; `null` is unlimited."""
+    tiers: list[Tier]
+
+
+class PriceTier(TypedDict):
+    unit_micros: int
+    up_to: NotRequired[int | None]
+    """The last unit of the tier, counted after the included ones"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Pricing:
+    """The prices of a plan besides its unit price. A field that the plan does not set is absent."""
+
+    base_minor: int | None = None
+    """The fee for a whole month, in cents."""
+    prices: dict[str, Price] | None = None
+    """By meter."""
+    priority_percent: dict[str, int] | None = None
+    """The price of jobs with the priorities `high` and `urgent`, in percent."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Plan(Limits, Pricing):
+    """A plan."""
+
+    cached_price_micros: int
+    """Price of a unit that the result cache answers."""
+    default_model: str | None = None
+    """Model of requests that name none; `null` is the built-in one."""
+    disabled_features: list[Feature] | None = None
+    """The features that are closed to its tenants, but for reading and deleting."""
+    features: list[str]
+    models: list[str] | None = None
+    """Models that its tenants may choose besides the built-in one; `null` is all models."""
+    name: str
+    trial_days: int | None = None
+    """Length of the trial in days; afterwards, requests of the tenant are rejected."""
+    unit_price_micros: int
+    """Price of one unit in millionths of a US dollar."""
+    version: int
+
+
+class PriorityPercent(TypedDict, total=False):
+    high: int | None
+    urgent: int | None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2378,13 +2593,24 @@ class PutFlag(TypedDict):
     """The share of subjects for which it is on; all if absent"""
 
 
+class PutMeterExport(TypedDict):
+    customer: str
+    """The id of the customer at Stripe"""
+    meters: Sequence[Literal["requests", "documents", "searches", "answers", "redlines", "pages", "analyses", "stored_mib_days"]]
+    """Each needs a meter at Stripe whose event is named `skep_` and the meter"""
+
+
 class PutPlan(TypedDict, total=False):
+    base_minor: int | None
+    """The fee for a whole month, in cents"""
     budget: int | None
     """Cents per calendar month"""
     burst: int | None
     """Requests of the tenant at once"""
     cached_price_micros: int | None
-    """Price of a document whose result was cached; at most the unit price, which is the default"""
+    """Price of a document whose result was cached; at most that of other documents, which is the
+    default
+    """
     concurrency: int | None
     """Requests that run at the same time"""
     default_model: str | None
@@ -2414,6 +2640,10 @@ class PutPlan(TypedDict, total=False):
     """Requests per minute"""
     per_month: int | None
     """Documents per calendar month in the tenant's time zone"""
+    prices: MeterPrices | None
+    """Prices and limits for a calendar month"""
+    priority_percent: PriorityPercent | None
+    """The price of jobs by priority; 100 if absent"""
     rate: int | None
     """Requests of the tenant per second"""
     retention_days: int | None
@@ -3277,6 +3507,24 @@ class TenantConfig:
 
 
 @dataclass(frozen=True, kw_only=True)
+class TenantCosts:
+    """The resources that a tenant has taken in a period, beside its money."""
+
+    cpu_ms: int
+    """Time in handlers of requests, inference, searches and file readers."""
+    invoiced_minor: int
+    """The lines of its invoices, before credits."""
+    meters: dict[str, int]
+    paid_minor: int
+    """Its confirmed payments."""
+    period: str
+    request_bytes: int
+    response_bytes: int
+    usage_minor: int
+    """The price of its usage in cents, without base fees."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class TenantDeleted:
     """Response to a deletion."""
 
@@ -3305,6 +3553,10 @@ class TenantsConfigQuery(TypedDict, total=False):
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
     version: int | None
     """A version in the history instead of the current one"""
+
+
+class TenantsCostsQuery(TypedDict, total=False):
+    period: Literal["current_month", "last_month", "ytd"] | None
 
 
 class TenantsExportQuery(TypedDict, total=False):
@@ -3343,6 +3595,16 @@ class TextRange:
 
     end: int
     start: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class Tier:
+    """The price of the units after the previous tier."""
+
+    unit_micros: int
+    """Millionths of a US dollar."""
+    up_to: int | None = None
+    """The last unit of the tier, counted from the first one that is not included."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -3479,6 +3741,8 @@ class Usage:
     """The cost in US dollars, not rounded."""
     documents_cached: int
     documents_scanned: int
+    meters: dict[str, int] | None = None
+    """The count of each meter. Lists of tenants leave it out."""
     period: Period
     """`current_month`, `last_month` or `ytd`."""
     quota_limit: int | None = None

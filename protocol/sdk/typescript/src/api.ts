@@ -41,6 +41,7 @@ import type {
   CreateMbom,
   CreateModel,
   CreateOperatorKey,
+  CreatePayment,
   CreateSchedule,
   CreateSession,
   CreateTenant,
@@ -48,6 +49,8 @@ import type {
   CreateUser,
   CreateWatch,
   CreateWebhook,
+  Credit,
+  Credits,
   Dataset,
   DatasetsListQuery,
   DeletedRecord,
@@ -81,11 +84,14 @@ import type {
   FlagValues,
   FlagVersion,
   FlagsEvaluateQuery,
+  GrantCredit,
   Health,
   IdentityProvider,
   ImportedPart,
   IndexStatus,
   Initialised,
+  Invoice,
+  InvoicesUpcomingQuery,
   Job,
   JobDocument,
   JobReport,
@@ -107,6 +113,8 @@ import type {
   Mbom,
   MbomKey,
   Me,
+  MeterDay,
+  MeterExport,
   Model,
   ModelVersion,
   ModelsCreateVersionQuery,
@@ -122,7 +130,10 @@ import type {
   OperatorKey,
   OutboxListQuery,
   OutboxMessage,
+  PageQuery,
   PasswordSet,
+  Payment,
+  PaymentEventReceipt,
   PlacementPlan,
   Plan,
   PublishedKey,
@@ -132,6 +143,7 @@ import type {
   PutDocumentCollection,
   PutDocumentText,
   PutFlag,
+  PutMeterExport,
   PutPlan,
   PutRole,
   PutTenantConfig,
@@ -184,8 +196,10 @@ import type {
   Task,
   Tenant,
   TenantConfig,
+  TenantCosts,
   TenantDeleted,
   TenantsConfigQuery,
+  TenantsCostsQuery,
   TenantsExportQuery,
   TenantsImportPartQuery,
   TenantsListQuery,
@@ -288,6 +302,57 @@ export class AuditApi extends Resource {
   /** Set the retention of the tenant's audit records; older ones are dropped at once. */
   putRetention(body: PutAuditRetention = {}, options?: CallOptions): Promise<AuditRetention> {
     return this.client.json({ method: 'PUT', path: '/v1/audit/retention', body, options });
+  }
+}
+
+export class BillingApi extends Resource {
+  /** The credits of the tenant, and their balance. */
+  creditsList(options?: CallOptions): Listing<Credits> {
+    return listing(this.client, { method: 'GET', path: '/v1/credits', options });
+  }
+
+  /** The invoices of closed periods, oldest first. */
+  invoicesList(query: PageQuery = {}, options?: CallOptions): List<Invoice> {
+    return new List(this.client, { method: 'GET', path: '/v1/invoices', query, options });
+  }
+
+  /** The invoice that closing the period now would give. */
+  invoicesUpcoming(query: InvoicesUpcomingQuery = {}, options?: CallOptions): Promise<Invoice> {
+    return this.client.json({ method: 'GET', path: '/v1/invoices/upcoming', query, options });
+  }
+
+  /** One invoice; a page for printing with `Accept: text/html`. */
+  invoicesGet(id: string, options?: CallOptions): Promise<Invoice> {
+    return this.client.json({ method: 'GET', path: path`/v1/invoices/${id}`, options });
+  }
+
+  /** A line of an invoice by day and key. */
+  invoicesLineUsage(id: string, line: number, options?: CallOptions): List<MeterDay> {
+    return new List(this.client, {
+      method: 'GET',
+      path: path`/v1/invoices/${id}/lines/${line}/usage`,
+      options,
+    });
+  }
+
+  /** All meters of an invoice's period by day, also those without a price. */
+  invoicesUsage(id: string, options?: CallOptions): List<MeterDay> {
+    return new List(this.client, { method: 'GET', path: path`/v1/invoices/${id}/usage`, options });
+  }
+
+  /** The payments of the tenant, oldest first. */
+  paymentsList(query: ListQuery = {}, options?: CallOptions): List<Payment> {
+    return new List(this.client, { method: 'GET', path: '/v1/payments', query, options });
+  }
+
+  /** Begin a payment; 409 if the cluster has no provider. */
+  paymentsCreate(body: CreatePayment, options?: CallOptions): Promise<Payment> {
+    return this.client.json({ method: 'POST', path: '/v1/payments', body, options });
+  }
+
+  /** One payment. */
+  paymentsGet(id: string, options?: CallOptions): Promise<Payment> {
+    return this.client.json({ method: 'GET', path: path`/v1/payments/${id}`, options });
   }
 }
 
@@ -1071,6 +1136,13 @@ export class PlansApi extends Resource {
   }
 }
 
+export class ProviderApi extends Resource {
+  /** Receive an event of the payment provider; its signature takes the place of a credential. */
+  paymentsWebhook(options?: CallOptions): Promise<PaymentEventReceipt> {
+    return this.client.json({ method: 'POST', path: '/v1/payments/webhook', options });
+  }
+}
+
 export class QuarantineApi extends Resource {
   /** Confirm that a quarantined document is dangerous. */
   confirm(
@@ -1402,6 +1474,21 @@ export class TenantsApi extends Resource {
     });
   }
 
+  /** The CPU time and bytes of a tenant, beside what it was billed and has paid. */
+  costs(id: string, query: TenantsCostsQuery = {}, options?: CallOptions): Promise<TenantCosts> {
+    return this.client.json({ method: 'GET', path: path`/v1/tenants/${id}/costs`, query, options });
+  }
+
+  /** Give a tenant a credit. */
+  creditsGrant(id: string, body: GrantCredit, options?: CallOptions): Promise<Credit> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/tenants/${id}/credits`,
+      body,
+      options,
+    });
+  }
+
   /** The flags of a tenant, by name. */
   flags(id: string, query: ReadQuery = {}, options?: CallOptions): List<Flag> {
     return new List(this.client, {
@@ -1468,6 +1555,35 @@ export class TenantsApi extends Resource {
       path: path`/v1/tenants/${id}/import`,
       body, media: 'application/x-tar',
       query,
+      options,
+    });
+  }
+
+  /** Close the running period now. Tiers and limits go on until the month ends. */
+  invoicesClose(id: string, options?: CallOptions): Promise<Invoice> {
+    return this.client.json({ method: 'POST', path: path`/v1/tenants/${id}/invoices`, options });
+  }
+
+  /** End the export. Units that are not sent yet stay unsent. */
+  meterExportDelete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({
+      method: 'DELETE',
+      path: path`/v1/tenants/${id}/meter-export`,
+      options,
+    });
+  }
+
+  /** The export of a tenant's meters to Stripe, with the units that have not arrived there. */
+  meterExportGet(id: string, options?: CallOptions): Promise<MeterExport> {
+    return this.client.json({ method: 'GET', path: path`/v1/tenants/${id}/meter-export`, options });
+  }
+
+  /** Export the usage of a tenant from now on; 409 unless the provider is Stripe. */
+  meterExportPut(id: string, body: PutMeterExport, options?: CallOptions): Promise<MeterExport> {
+    return this.client.json({
+      method: 'PUT',
+      path: path`/v1/tenants/${id}/meter-export`,
+      body,
       options,
     });
   }
@@ -1701,6 +1817,7 @@ export class Skep extends Client {
   readonly analyses = new AnalysesApi(this);
   readonly answers = new AnswersApi(this);
   readonly audit = new AuditApi(this);
+  readonly billing = new BillingApi(this);
   readonly cluster = new ClusterApi(this);
   readonly collections = new CollectionsApi(this);
   readonly conversations = new ConversationsApi(this);
@@ -1721,6 +1838,7 @@ export class Skep extends Client {
   readonly outbox = new OutboxApi(this);
   readonly passwords = new PasswordsApi(this);
   readonly plans = new PlansApi(this);
+  readonly provider = new ProviderApi(this);
   readonly quarantine = new QuarantineApi(this);
   readonly roles = new RolesApi(this);
   readonly scan = new ScanApi(this);

@@ -603,6 +603,18 @@ export interface CreateOperatorKey {
   rights: ('monitor' | 'read' | 'tenants' | 'cluster' | 'all')[];
 }
 
+export interface CreatePayment {
+  /** In cents */
+  amount_minor: number;
+  currency: 'USD' | 'usd';
+  /** An open invoice with this total; without one the money becomes a credit */
+  invoice?: string;
+  /** A reference of your choice */
+  order_id: string;
+  /** A plan on offer with this base fee. The tenant gets it with the confirmation */
+  plan?: string;
+}
+
 export interface CreateSchedule {
   /** The overdue ticks that still run; `last` if absent */
   catch_up?: 'none' | 'last' | 'all';
@@ -666,10 +678,32 @@ export interface CreateWatch {
 }
 
 export interface CreateWebhook {
-  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed')[];
+  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed')[];
   /** `whsec_` and 16 to 64 bytes in base64; random if absent */
   secret?: string;
   url: string;
+}
+
+/** Money that pays for later invoices. */
+export interface Credit {
+  amount_minor: number;
+  created_at: string;
+  expires_at?: string | null;
+  id: number;
+  reason: string;
+  /** The part that no invoice has used. It is not in the balance after `expires_at`. */
+  remaining_minor: number;
+  /** `active`, `used` or `expired`. */
+  status: string;
+}
+
+/** Response of `GET /v1/credits`. */
+export interface Credits {
+  /** The money in all credits that have not expired, in cents. */
+  balance_minor: number;
+  /** At most 200 credits: first the active ones, and the newest among them. */
+  data: Credit[];
+  has_more: boolean;
 }
 
 /** A data set, and what the tenant has decided about it. */
@@ -712,7 +746,7 @@ export interface Day {
   key_id?: number | null;
   /** Requests that a limit of the plan refused, with 402 or 429. */
   refused: number;
-  /** `scan` or `job`, if the usage is divided by kinds of request. */
+  /** `scan`, `job` or `other`, if the usage is divided by kinds of request. */
   route?: string | null;
   tokens: number;
 }
@@ -1195,6 +1229,15 @@ export interface FlagsEvaluateQuery {
   subject?: string | null | undefined;
 }
 
+export interface GrantCredit {
+  /** In cents */
+  amount_minor: number;
+  /** It pays only for periods that end by then */
+  expires_at?: Date | string;
+  /** The tenant sees it */
+  reason: string;
+}
+
 /** State of a replica on this node. */
 export interface GroupReport {
   applied: number;
@@ -1302,6 +1345,38 @@ export interface Indicator {
 export interface Initialised {
   /** The operator key. It is only shown once. */
   api_key: string;
+}
+
+/** The bill for a month, or for the part of it between two closings. */
+export interface Invoice {
+  /** The part of the lines that credits pay, in cents. */
+  credit_minor: number;
+  /** For a draft, the time of the request. */
+  ends_at: string;
+  id: string;
+  lines: InvoiceLine[];
+  paid_at?: string | null;
+  /** The month, such as `2027-01`. */
+  period: string;
+  starts_at: string;
+  /** `draft`, `open` or `paid`. */
+  status: string;
+  /** The amount after credits. */
+  total: Money;
+}
+
+/** A line of an invoice. */
+export interface InvoiceLine {
+  amount_minor: number;
+  /** A meter, or `base` for the base fee, whose quantity is days. */
+  meter: string;
+  /** It counts the included units too. */
+  quantity: number;
+}
+
+export interface InvoicesUpcomingQuery {
+  /** Shows the usage of the period at the prices of this plan */
+  plan?: string | null | undefined;
 }
 
 /** A job. */
@@ -1425,6 +1500,8 @@ export interface JoinToken {
 
 /** An API key in a list. */
 export interface Key {
+  /** The cents that the key may spend in a calendar month, if it has a budget. */
+  budget?: number | null;
   created_at: string;
   expires_at?: string | null;
   /** The addresses and ranges from which the key works; empty: from all that its tenant allows. */
@@ -1445,6 +1522,8 @@ export interface KeyDeleted {
 }
 
 export interface KeyLimitOverrides {
+  /** Cents per calendar month */
+  budget?: number | null;
   /** Requests of one API key at once */
   key_burst?: number | null;
   /** Requests of one API key per second */
@@ -1739,6 +1818,52 @@ export interface Me {
   user?: MyUser | null;
 }
 
+/** The use of a meter on one day. */
+export interface MeterDay {
+  /** Millionths of a US dollar. */
+  amount_micros: number;
+  /** Date in the tenant's time zone. */
+  date: string;
+  /** `null` if the list is not divided by keys, and for usage that belongs to no single key. */
+  key_id?: number | null;
+  /** A meter, or `base`. */
+  meter: string;
+  quantity: number;
+}
+
+/** The export of a tenant's meters to Stripe. */
+export interface MeterExport {
+  /** The id of the customer at Stripe. */
+  customer: string;
+  /** The reason for which the last attempt failed. */
+  error?: string | null;
+  next_at: string;
+  /** The units that Stripe has accepted, by meter. */
+  sent: Record<string, number>;
+  /** The units that skep has counted and Stripe has not accepted yet. */
+  unsent: Record<string, number>;
+}
+
+export interface MeterPrice {
+  /** Free units */
+  included?: number;
+  /** With the included units */
+  limit?: number | null;
+  /** Graduated; without any, the units are free */
+  tiers?: PriceTier[];
+}
+
+export interface MeterPrices {
+  analyses?: MeterPrice;
+  answers?: MeterPrice;
+  documents?: MeterPrice;
+  pages?: MeterPrice;
+  redlines?: MeterPrice;
+  requests?: MeterPrice;
+  searches?: MeterPrice;
+  stored_mib_days?: MeterPrice;
+}
+
 /** One mistake in a request, and its position. */
 export interface Mistake {
   /** What is wrong. */
@@ -2018,6 +2143,15 @@ export interface PageLink {
   url: string;
 }
 
+export interface PageQuery {
+  /** Most items on the page; 50 if absent */
+  limit?: number | null | undefined;
+  /** By age: `asc`, the default, begins with the oldest */
+  order?: 'asc' | 'desc' | null | undefined;
+  /** `next_cursor` of the page before */
+  cursor?: string | null | undefined;
+}
+
 /** The origin of extracted content. Content that was not fetched has only `sha256`. */
 export interface PageSource {
   content_type?: string | null;
@@ -2059,6 +2193,31 @@ export interface PasswordSet {
   tenant: string;
 }
 
+/** A payment through the provider of the cluster. */
+export interface Payment {
+  amount_minor: number;
+  confirmed_at?: string | null;
+  created_at: string;
+  currency: string;
+  expires_at: string;
+  id: string;
+  /** The invoice that it pays; without one it becomes a credit. */
+  invoice?: string | null;
+  order_id: string;
+  /** The plan that the tenant gets with it. */
+  plan?: string | null;
+  /** `pending`, `confirmed`, `failed` or `expired`. Only `confirmed` is final. */
+  status: string;
+  /** The provider's page on which a person pays. */
+  url?: string | null;
+}
+
+/** The response to an event of the payment provider. */
+export interface PaymentEventReceipt {
+  /** `false` for an event that is repeated, outdated or about something else. */
+  applied: boolean;
+}
+
 export type Period = 'current_month' | 'last_month' | 'ytd';
 
 export type PlacementChange = 'add_replica' | 'remove_replica' | 'lead' | 'remove_node';
@@ -2069,7 +2228,7 @@ export interface PlacementPlan {
 }
 
 /** A plan. */
-export interface Plan extends Limits {
+export interface Plan extends Limits, Pricing {
   /** Price of a unit that the result cache answers. */
   cached_price_micros: number;
   /** Model of requests that name none; `null` is the built-in one. */
@@ -2122,7 +2281,36 @@ export type Policy =
   | 'stored_bytes'
   | 'user_rate';
 
+/** The price and the limit of a meter, for a calendar month. */
+export interface Price {
+  included: number;
+  /** It counts the included units too; `null` is unlimited. */
+  limit?: number | null;
+  tiers: Tier[];
+}
+
+export interface PriceTier {
+  unit_micros: number;
+  /** The last unit of the tier, counted after the included ones */
+  up_to?: number | null;
+}
+
+/** The prices of a plan besides its unit price. A field that the plan does not set is absent. */
+export interface Pricing {
+  /** The fee for a whole month, in cents. */
+  base_minor?: number | null;
+  /** By meter. */
+  prices?: Record<string, Price>;
+  /** The price of jobs with the priorities `high` and `urgent`, in percent. */
+  priority_percent?: Record<string, number>;
+}
+
 export type Priority = 'low' | 'normal' | 'high' | 'urgent';
+
+export interface PriorityPercent {
+  high?: number;
+  urgent?: number;
+}
 
 /**
  * Body of every error, with the media type `application/problem+json`.
@@ -2248,12 +2436,24 @@ export interface PutFlag {
   per_mille?: number;
 }
 
+export interface PutMeterExport {
+  /** The id of the customer at Stripe */
+  customer: string;
+  /** Each needs a meter at Stripe whose event is named `skep_` and the meter */
+  meters: ('requests' | 'documents' | 'searches' | 'answers' | 'redlines' | 'pages' | 'analyses' | 'stored_mib_days')[];
+}
+
 export interface PutPlan {
+  /** The fee for a whole month, in cents */
+  base_minor?: number;
   /** Cents per calendar month */
   budget?: number | null;
   /** Requests of the tenant at once */
   burst?: number | null;
-  /** Price of a document whose result was cached; at most the unit price, which is the default */
+  /**
+   * Price of a document whose result was cached; at most that of other documents, which is the
+   * default
+   */
   cached_price_micros?: number;
   /** Requests that run at the same time */
   concurrency?: number | null;
@@ -2284,6 +2484,10 @@ export interface PutPlan {
   per_minute?: number | null;
   /** Documents per calendar month in the tenant's time zone */
   per_month?: number | null;
+  /** Prices and limits for a calendar month */
+  prices?: MeterPrices;
+  /** The price of jobs by priority; 100 if absent */
+  priority_percent?: PriorityPercent;
   /** Requests of the tenant per second */
   rate?: number | null;
   /** Days after which finished jobs and their results are deleted */
@@ -3136,6 +3340,22 @@ export interface TenantConfig {
   version: number;
 }
 
+/** The resources that a tenant has taken in a period, beside its money. */
+export interface TenantCosts {
+  /** Time in handlers of requests, inference, searches and file readers. */
+  cpu_ms: number;
+  /** The lines of its invoices, before credits. */
+  invoiced_minor: number;
+  meters: Record<string, number>;
+  /** Its confirmed payments. */
+  paid_minor: number;
+  period: string;
+  request_bytes: number;
+  response_bytes: number;
+  /** The price of its usage in cents, without base fees. */
+  usage_minor: number;
+}
+
 /** Response to a deletion. */
 export interface TenantDeleted {
   deleted: boolean;
@@ -3161,6 +3381,10 @@ export interface TenantsConfigQuery {
   consistency?: 'linearizable' | 'stale' | null | undefined;
   /** A version in the history instead of the current one */
   version?: number | null | undefined;
+}
+
+export interface TenantsCostsQuery {
+  period?: 'current_month' | 'last_month' | 'ytd' | null | undefined;
 }
 
 export interface TenantsExportQuery {
@@ -3197,6 +3421,14 @@ export interface TenantsListQuery {
 export interface TextRange {
   end: number;
   start: number;
+}
+
+/** The price of the units after the previous tier. */
+export interface Tier {
+  /** Millionths of a US dollar. */
+  unit_micros: number;
+  /** The last unit of the tier, counted from the first one that is not included. */
+  up_to?: number | null;
 }
 
 /** Tokens before and after the extraction, in the vocabulary `cl100k_base`. */
@@ -3328,6 +3560,8 @@ export interface Usage {
   cost_usd?: number;
   documents_cached: number;
   documents_scanned: number;
+  /** The count of each meter. Lists of tenants leave it out. */
+  meters?: Record<string, number>;
   /** `current_month`, `last_month` or `ytd`. */
   period: Period;
   /** Units per month; `null` is unlimited. */

@@ -27,7 +27,7 @@ const RETRY_MS: u64 = 300_000;
 /// Longest `Retry-After` that is followed.
 const WAIT_MAX: Duration = Duration::from_secs(3600);
 
-/// Runs until the future is dropped.
+/// Runs until the future is dropped, and rests during the hold of a restored cluster.
 pub(crate) async fn run(app: App) {
     let provider = Provider::on(&app).ok();
     let Some((provider, stripe)) = provider.and_then(|it| Some((it, it.stripe.as_ref()?))) else {
@@ -35,6 +35,9 @@ pub(crate) async fn run(app: App) {
     };
     loop {
         tokio::time::sleep(INTERVAL).await;
+        if app.system.host.active_since().is_none() {
+            continue;
+        }
         let app = &app;
         let rounds = stream::iter(due(app)).for_each_concurrent(AT_ONCE, |tenant| async move {
             if let Err(problem) = round(app, stripe, tenant, provider.export_every_ms).await {
