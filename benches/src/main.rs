@@ -10,7 +10,7 @@ mod checkpoints;
 mod claims;
 mod cpu;
 mod cpu_partition;
-mod encryption;
+mod earlier;
 mod etcd;
 mod extract;
 mod figures;
@@ -69,8 +69,8 @@ enum Command {
     Limits(limits::Plan),
     /// Requests with an access token beside those with a key, and latency while 200 users sign in
     Sessions(sessions::Plan),
-    /// Writes, scans and searches, compared with a build that does not encrypt
-    Encryption(encryption::Plan),
+    /// Writes, scans, searches and limit checks, compared with an earlier build
+    Earlier(earlier::Plan),
     /// Guardrail calls for a short prompt, compared with a scan
     Guardrail(guardrail::Plan),
     /// Documents that were scored before: in scans, in jobs, and for other tenants
@@ -143,7 +143,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Proposals(plan) => proposals::run(&plan).await,
         Command::Http(plan) => http::run(&plan).await,
         Command::Limits(plan) => limits::run(&plan).await,
-        Command::Encryption(plan) => encryption::run(&plan).await,
+        Command::Earlier(plan) => earlier::run(&plan).await,
         Command::Guardrail(plan) => guardrail::run(&plan).await,
         Command::Sessions(plan) => sessions::run(&plan).await,
         Command::Cache(plan) => cache::run(&plan).await,

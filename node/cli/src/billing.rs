@@ -55,7 +55,7 @@ pub enum CreditCommand {
         /// The amount in cents
         cents: u64,
         /// The reason, which the tenant sees
-        #[arg(long, env = "SKEP_REASON", value_name = "TEXT")]
+        #[arg(long, env = "SKEP_CREDIT_REASON", value_name = "TEXT")]
         reason: String,
         /// When it expires, such as 2027-01-31T12:00:00Z [default: never]
         #[arg(long, env = "SKEP_EXPIRES_AT", value_name = "TIME")]

@@ -1,4 +1,4 @@
-//! The cost of encryption: writes, scans and searches in this build, beside a build that does not encrypt.
+//! The cost of a change: writes, scans, searches and limit checks in this build, beside an earlier one.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,6 +8,7 @@ use clap::Args;
 use launch::corpus;
 use serde_json::json;
 
+use crate::limits;
 use crate::load::{Connection, Loop, request};
 use crate::sample::{HEAD, Medians, Sample};
 use crate::skep::{Limits, Skep, binary};
@@ -18,12 +19,12 @@ const CONNECTIONS: usize = 8;
 const REQUESTS: usize = 2_000;
 /// Texts that make one document, of about 1 kB.
 const TEXTS: usize = 8;
-const WORK: [&str; 3] = ["POST /v1/documents", "POST /v1/scan", "POST /v1/search"];
+const WORK: [&str; 4] = ["POST /v1/documents", "POST /v1/scan", "POST /v1/search", limits::LINE];
 
 /// Options of this benchmark.
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
-    /// The binary of a build without encryption, with the same profile
+    /// The binary of the earlier build, with the same profile
     #[arg(long)]
     before: PathBuf,
     /// Documents that are searched
@@ -42,11 +43,11 @@ struct Contestant {
     skep: Skep,
     writer: String,
     reader: String,
-    samples: [Vec<Sample>; 3],
+    samples: [Vec<Sample>; WORK.len()],
 }
 
 pub(crate) async fn run(plan: &Plan) -> Result<()> {
-    preamble("encryption: three nodes of this build, and three of an earlier one");
+    preamble("earlier: three nodes of this build, and three of an earlier one");
     let all: Vec<String> = corpus::samples(1, 1_000, 0).into_iter().map(|it| it.content).collect();
     let mut contestants = Vec::new();
     for binary in [plan.before.clone(), binary()?] {
@@ -110,10 +111,11 @@ impl Contestant {
             let (key, body) = match work {
                 0 => (&self.writer, json!({"text": document(number, all)})),
                 1 => (&self.writer, json!({"docs": [{"content": document(number, all)}]})),
-                _ => (
+                2 => (
                     &self.reader,
                     json!({"query": all[number % all.len()].chars().take(40).collect::<String>()}),
                 ),
+                _ => (&self.reader, json!({})),
             };
             request(WORK[work], &address, Some(key), Some(&body.to_string()))
         };
