@@ -104,6 +104,8 @@ async fn a_planted_word_is_in_no_file_of_a_node_or_a_backup() -> Result<()> {
     let to = tempfile::tempdir()?;
     let site = Site::start().await?;
     let options = Options::default().set(&format!("backup.location={}", to.path().display()));
+    let options =
+        options.set("payments.provider=signed").set("payments.webhook_secret=of the test");
     on_three_nodes(options.set(&site.allowed()), async |cluster| {
         plant(cluster, &cluster.tenant()?.api_key, &site).await?;
         fields::plant_in_all(cluster, &site).await?;

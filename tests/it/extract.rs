@@ -77,7 +77,7 @@ async fn each_format_has_the_main_content() {
 async fn refusals_name_their_reason_and_cost_nothing() {
     beside_a_site(async |cluster, site| {
         let private = Site::start().await?;
-        let usage = get(cluster, "/v1/usage").await?;
+        let mut usage = get(cluster, "/v1/usage").await?;
         site.hold("/slow");
         for (url, reason) in [
             (private.url("/0/"), "private_address"),
@@ -107,6 +107,8 @@ async fn refusals_name_their_reason_and_cost_nothing() {
         let requests =
             [private.requests("/"), site.requests("/secret"), site.requests("/robots.txt")];
         same("requests", requests, [0, 0, 2])?;
+        // Each failed fetch counts as a request, as it does for the limits, and as no page.
+        usage["meters"]["requests"] = json!(11);
         same("usage", get(cluster, "/v1/usage").await?, usage)
     })
     .await;

@@ -132,7 +132,9 @@ async fn usage_and_queue_are_included_on_request() {
         let target = "/v1/tenants?query=phonetic&include=usage,queue";
         let rows = all(cluster, cluster.admin_key()?, target).await?;
         for (row, tenant) in rows.iter().zip(tenants).filter(|(row, _)| row["status"] == "active") {
-            let own = call(cluster, 2, &tenant.key, "GET", "/v1/usage", None).await?.ok(200)?;
+            let mut own = call(cluster, 2, &tenant.key, "GET", "/v1/usage", None).await?.ok(200)?;
+            // The list leaves out the meters.
+            own.as_object_mut().and_then(|own| own.remove("meters"));
             same("usage", &row["usage"], &own)?;
             same("queue", &row["queue"], &json!({"documents_waiting": 0}))?;
         }

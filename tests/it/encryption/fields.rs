@@ -15,9 +15,11 @@ use crate::openapi::{Operation, operations};
 use crate::stage::{eventually, same, text, unlimited_account};
 
 /// Operations that refuse every request of this test: their texts are ids or secrets, or they need a model.
-const REFUSING: [&str; 7] = [
+const REFUSING: [&str; 9] = [
+    "POST /apfa/api/billing/checkout",
     "POST /openai/v1/embeddings",
     "POST /openai/v1/rerank",
+    "POST /sentineldf/v1/billing/subscribe",
     "POST /sentineldf/v1/scan/async",
     "POST /v1/indexes/rebuild",
     "POST /v1/scan/async",
@@ -96,6 +98,7 @@ fn additions(document: &str) -> Value {
         "POST /mcp": {"id": WORD, "method": "tools/call", "params": {"name": "search", "arguments": {"query": WORD}}},
         "POST /openai/v1/chat/completions": {"messages": [{"role": "user", "content": WORD}]},
         "POST /apfa/documents/semantic-search": {"search_terms": [WORD]},
+        "POST /smartcompute/create-payment": {"amount_usd": 5},
         "POST /v1/documents": {"text": WORD},
         "POST /redline/documents": {"text": WORD},
         "PUT /v1/documents/{id}/text": {"text": WORD},

@@ -37,8 +37,9 @@ const PARTS: [&str; 16] = [
     "/v1/watches",
     "/v1/webhooks",
 ];
-/// Ends of the paths of writes that stay open: they read, stop work, or protect data.
-const OPEN: [&str; 5] = ["search", "/cancel", "/pause", "/access", "/rotate"];
+/// Ends of the paths of writes that stay open: they read, stop work, protect data, or pay.
+const OPEN: [&str; 8] =
+    ["search", "/cancel", "/pause", "/access", "/rotate", "/checkout", "/portal", "-payment"];
 const WITHIN: Duration = Duration::from_secs(30);
 
 /// A tenant on a plan of its own that closes some features.
