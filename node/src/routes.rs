@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use axum::http::Extensions;
+use cluster::autoscale::Monitor;
 use config::Config;
 use documents::answers::LanguageModel;
 use jobs::uploads::Uploads;
@@ -24,8 +25,13 @@ pub(crate) fn routes(app: App, has_console: bool) -> Result<axum::Router, serde_
 }
 
 /// Makes the state of the features, or says which setting is wrong.
-pub(crate) fn features(config: &Config, data: &Path) -> Result<Extensions, String> {
+pub(crate) fn features(
+    config: &Config,
+    data: &Path,
+    monitor: Monitor,
+) -> Result<Extensions, String> {
     let mut features = Extensions::new();
+    features.insert(Arc::new(monitor));
     features.insert(Arc::new(Uploads::start(config, data)));
     features.insert(Arc::new(TaskTotals::default()));
     features.insert(Arc::new(Reports::default()));

@@ -106,6 +106,7 @@ async fn every_node_reports_a_healthy_cluster_and_one_that_lost_a_node() {
                 .await?;
         }
         readiness(cluster).await?;
+        resources(cluster).await?;
         renamed(cluster).await?;
         figures(cluster).await?;
         scrapes(cluster).await?;
@@ -160,6 +161,49 @@ async fn readiness(cluster: &Cluster) -> Result<()> {
     same("without verbose", plain, serde_json::json!({"status": "ready"}))?;
     let load = Request::get("/autoscale").send(&cluster.url(1)).await?.ok(200)?;
     same("an idle cluster wants", load["wanted"].as_u64(), Some(3))
+}
+
+/// `/autoscale` and the metrics have the resources of the node, and the scarcest one decides.
+async fn resources(cluster: &Cluster) -> Result<()> {
+    let url = cluster.url(1);
+    let load = until("a measured CPU", REPORTED_WITHIN, async || {
+        let load = Request::get("/autoscale").send(&url).await;
+        Ok(match load.and_then(|load| load.ok(200)) {
+            Ok(load) if load["cpu"]["used_cores"].as_f64() > Some(0.0) => Probe::Done(load),
+            other => Probe::NotYet(format!("{other:?}")),
+        })
+    });
+    let load = load.await?;
+    let metrics = Request::get("/metrics").send(&url).await?.text();
+    let number = |value: &Value| value.as_f64().with_context(|| format!("a number in {load}"));
+    let mut most = number(&load["desired_nodes"])?;
+    for (name, unit, target) in
+        [("cpu", "cores", 0.7), ("memory", "bytes", 0.8), ("disk", "bytes", 0.8)]
+    {
+        let resource = &load[name];
+        let used = number(&resource[format!("used_{unit}")])?;
+        let utilization = used / number(&resource[format!("total_{unit}")])?;
+        ensure!((number(&resource["utilization"])? - utilization).abs() < 1e-9, "{load}");
+        let desired = (3.0 * (utilization / target)).ceil().max(3.0);
+        same(name, number(&resource["desired_nodes"])?, desired)?;
+        most = most.max(desired);
+        let gauge = figure(&metrics, &format!("skep_utilization_ratio{{resource=\"{name}\"}}"))?;
+        ensure!(gauge > 0.0 && gauge <= 1.0, "{name} is used to {gauge}");
+    }
+    same("recommended", number(&load["recommended_nodes"])?, most)?;
+    ensure!((3.0..=5.0).contains(&figure(&metrics, "skep_recommended_nodes")?), "{metrics}");
+    let disk = number(&load["disk"]["total_bytes"])? / disk_bytes(&cluster.data(1)).await?;
+    ensure!((0.9..1.1).contains(&disk), "{disk} times the size that df finds: {load}");
+    Request::get("/autoscale?limti=1").send(&url).await?.ok(400)?;
+    Ok(())
+}
+
+/// The used and the available bytes of a directory's file system together.
+async fn disk_bytes(directory: &Path) -> Result<f64> {
+    let df =
+        Command::new("df").args(["-B1", "--output=used,avail"]).arg(directory).output().await?;
+    let words = std::str::from_utf8(&df.stdout)?.split_whitespace();
+    Ok(words.filter_map(|word| word.parse::<f64>().ok()).sum())
 }
 
 async fn renamed(cluster: &Cluster) -> Result<()> {

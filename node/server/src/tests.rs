@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use web::context;
 use web::json::{Empty, Json};
 use web::metrics::Metrics;
-use web::status::{Check, Load, Status};
+use web::status::{Check, Status};
 
 use super::*;
 
@@ -26,10 +26,6 @@ impl Status for Alone {
 
     fn checks(&self) -> Vec<Check> {
         Vec::new()
-    }
-
-    fn load(&self) -> Load {
-        Load::new(0.0, 1, 1)
     }
 }
 

@@ -10,6 +10,7 @@ use actors::audit::Auditor;
 use actors::metrics::metrics;
 use actors::remote::ClusterTransport;
 use cli::failure::{Exit, Failure};
+use cluster::autoscale::Monitor;
 use cluster::cluster_metrics::ClusterState;
 use cluster::ready::NodeStatus;
 use config::certificates::Files;
@@ -261,7 +262,8 @@ fn failure(error: BootError) -> Failure {
 
 async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failure> {
     let boot::Node { config, system, transport, http: listener, .. } = &node;
-    let metrics = metrics_of(system, transport);
+    let monitor = Monitor::start(data);
+    let metrics = metrics_of(system, transport, monitor.clone());
     let metrics = metrics.map_err(|error| Failure::failed(error.to_string()))?;
     let tls = Tls::start(&config.http.tls, &metrics);
     let tls = tls.map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
@@ -282,7 +284,8 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
         transport: transport.clone(),
         restart: restart.clone(),
         streams: Streams::until(stop.clone()),
-        features: routes::features(config, data).map_err(|why| Failure::new(Exit::Usage, why))?,
+        features: routes::features(config, data, monitor)
+            .map_err(|why| Failure::new(Exit::Usage, why))?,
     });
     let recurring = [
         jobs::schedules::start(&app),
@@ -379,12 +382,17 @@ fn not_the_node(node: &boot::Node, data: &Path, reason: Reason) -> Result<End, F
     Err(Failure::new(Exit::Refused, format!("refused: {data} is {node}: {reason}")))
 }
 
-fn metrics_of(system: &System, transport: &ClusterTransport) -> Result<Metrics, prometheus::Error> {
+fn metrics_of(
+    system: &System,
+    transport: &ClusterTransport,
+    monitor: Monitor,
+) -> Result<Metrics, prometheus::Error> {
     let http_metrics = Metrics::new()?;
     for collector in metrics().collectors() {
         http_metrics.register(collector)?;
     }
-    http_metrics.register(Box::new(ClusterState::new(system.clone(), transport.clone())?))?;
+    let cluster_state = ClusterState::new(system.clone(), transport.clone(), monitor)?;
+    http_metrics.register(Box::new(cluster_state))?;
     Ok(http_metrics)
 }
 

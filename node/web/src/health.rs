@@ -1,4 +1,4 @@
-//! Probes of a node: is it alive, is it ready, which version is it, and how loaded. No credential, no secrets.
+//! Probes of a node: is it alive, is it ready, and which version is it. No credential, no secrets.
 
 use axum::Json;
 use axum::extract::{FromRef, State};
@@ -14,7 +14,7 @@ use crate::context::HttpState;
 use crate::error::{Code, Problem};
 use crate::query::{FromQuery, NoQuery, Parameters, Query};
 use crate::report::{ProtocolVersions, Report};
-use crate::status::{Check, Load};
+use crate::status::Check;
 
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// Renamed checks: the name, and the earlier name, under which responses list them, too.
@@ -84,7 +84,6 @@ where
         .routes(routes!(readyz))
         .routes(routes!(health))
         .routes(routes!(version))
-        .routes(routes!(autoscale))
         .routes(routes!(metrics))
 }
 
@@ -162,15 +161,6 @@ async fn version(State(http_state): State<HttpState>, _: NoQuery) -> Json<Versio
         wire: versions,
         time: jiff::Timestamp::now(),
     })
-}
-
-/// How many nodes does this load need
-#[utoipa::path(get, path = "/autoscale", tag = "operations",
-    operation_id = "operations_autoscale", responses(
-    (status = 200, description = "Pressure and the wanted number of nodes", body = Load),
-))]
-async fn autoscale(State(http_state): State<HttpState>, _: NoQuery) -> Json<Load> {
-    Json(http_state.status.load())
 }
 
 mod rfc3339 {

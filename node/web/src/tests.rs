@@ -16,7 +16,7 @@ use crate::error::{Code, Problem};
 use crate::metrics::Metrics;
 use crate::query::{FromSegment, NoQuery, Segments};
 use crate::served::Served;
-use crate::status::{Check, Load, Status};
+use crate::status::{Check, Status};
 use crate::{docs, health, openapi};
 
 /// A stub of [`Status`] whose readiness the test sets.
@@ -33,10 +33,6 @@ impl Status for Node {
     fn checks(&self) -> Vec<Check> {
         let ok = self.ready.load(Ordering::Relaxed);
         vec![Check { name: "model_warm", ok, detail: "loading".to_owned() }]
-    }
-
-    fn load(&self) -> Load {
-        Load::new(0.25, 3, 3)
     }
 }
 
@@ -165,16 +161,9 @@ async fn head_is_get_without_a_body() {
 
 #[tokio::test]
 async fn unknown_parameters_are_400_on_every_get_route_of_operations() {
-    for path in [
-        "/livez",
-        "/readyz",
-        "/health",
-        "/version",
-        "/metrics",
-        "/openapi.json",
-        "/autoscale",
-        "/problems/gone",
-    ] {
+    for path in
+        ["/livez", "/readyz", "/health", "/version", "/metrics", "/openapi.json", "/problems/gone"]
+    {
         check_problem("GET", &format!("{path}?limti=1"), 400, "malformed").await;
     }
 }

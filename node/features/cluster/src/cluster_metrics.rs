@@ -11,6 +11,7 @@ use prometheus::proto::MetricFamily;
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Opts};
 use protocol::jobs::{Priority, TaskState};
 
+use crate::autoscale::{Gauges, Monitor};
 use members::Members;
 use storage::Storage;
 
@@ -19,6 +20,7 @@ use storage::Storage;
 pub struct ClusterState {
     system: System,
     transport: ClusterTransport,
+    monitor: Monitor,
     /// Describes the metrics to the registry; it is never filled.
     described: Figures,
 }
@@ -33,6 +35,7 @@ struct Figures {
     log: IntGaugeVec,
     storage: Storage,
     members: Members,
+    load: Gauges,
     mailbox: IntGaugeVec,
     outstanding: IntGauge,
     peers_up: IntGauge,
@@ -44,8 +47,12 @@ struct Figures {
 
 impl ClusterState {
     /// Observes a running node.
-    pub fn new(system: System, transport: ClusterTransport) -> Result<Self, prometheus::Error> {
-        Ok(Self { system, transport, described: Figures::new()? })
+    pub fn new(
+        system: System,
+        transport: ClusterTransport,
+        monitor: Monitor,
+    ) -> Result<Self, prometheus::Error> {
+        Ok(Self { system, transport, monitor, described: Figures::new()? })
     }
 }
 
@@ -65,6 +72,7 @@ impl Figures {
             log: by("raft_log_entries", "Entries in the log, by group", "group")?,
             storage: Storage::new()?,
             members: Members::new()?,
+            load: Gauges::new()?,
             mailbox: by("mailbox_depth", "Waiting messages, by owned shard", "group")?,
             outstanding: IntGauge::new(
                 "limit_quota_outstanding",
@@ -104,6 +112,7 @@ impl Figures {
             &self.refused,
         ]);
         all.extend(self.members.all());
+        all.extend(self.load.all());
         all
     }
 
@@ -167,6 +176,7 @@ impl Collector for ClusterState {
         let figures =
             Figures::new().unwrap_or_else(|error| unreachable!("invalid metric: {error}"));
         figures.fill(&self.system, &self.transport);
+        figures.load.fill(&self.system, &self.monitor);
         figures.all().into_iter().flat_map(Collector::collect).collect()
     }
 }

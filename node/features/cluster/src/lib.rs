@@ -1,14 +1,16 @@
-//! Routes for operators: nodes, events, backups, models and the web console.
+//! Routes for operators: nodes, their load, events, backups, models and the web console.
 
 use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
 
+pub mod autoscale;
 pub mod backups;
 mod cluster;
 pub mod cluster_metrics;
 pub mod console;
 pub mod encryption;
 mod events;
+pub mod machine;
 mod models;
 mod nodes;
 pub mod ready;
@@ -17,6 +19,7 @@ mod trust;
 /// The routes of this crate.
 pub fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()
+        .merge(autoscale::routes())
         .merge(models::routes())
         .merge(cluster::routes())
         .merge(events::routes())

@@ -1,22 +1,20 @@
-//! Readiness and load of a node. It is ready when its groups have leaders and it has applied what was committed at
-//! its start.
+//! Readiness of a node. It is ready when its groups have leaders and it has applied what was committed at its start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use actors::System;
-use actors::jobs::WorkerState;
 use actors::remote::{ClusterTransport, PeerState, PeerTransport as _};
 use axum::http::HeaderValue;
-use protocol::nodes::{ClusterMap, NODES_MAX, REPLICAS};
+use protocol::nodes::ClusterMap;
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, NodeId};
 use raft::Group;
 use raft::node::Votes;
 use server::tls::Tls;
 use web::report::{DiskReport, GroupReport, HttpCertificate, ProtocolVersions, Report, Settings};
-use web::status::{Check, Load, Status};
+use web::status::{Check, Status};
 
 /// State of the node, for the probes.
 #[derive(Debug)]
@@ -214,31 +212,6 @@ impl Status for NodeStatus {
             groups: host.groups().iter().map(group_report).collect(),
         })
     }
-
-    fn load(&self) -> Load {
-        let loads = self.system.workers.loads();
-        let working = loads.values().filter(|load| load.state == WorkerState::Working);
-        let working: Vec<_> = working.collect();
-        let backlog: u64 =
-            self.system.cluster_stats.all().values().map(|node_stats| node_stats.backlog).sum();
-        // Leased tasks are in both numbers; scans are only in that of the nodes.
-        let documents = loads.values().map(|load| load.documents).sum::<u64>().max(backlog);
-        let per_s: f64 = working.iter().map(|load| load.documents_per_s()).sum();
-        wanted(working.len().max(1) as u64, documents as f64 / per_s.max(0.001))
-    }
-}
-
-/// The load of a cluster with this number of nodes that needs `drain_s` seconds for its backlog.
-fn wanted(nodes: u64, drain_s: f64) -> Load {
-    /// Time for the backlog above which another node is worthwhile.
-    const DRAIN_S: f64 = 30.0;
-    /// Largest growth at a time, because measurements under load are only roughly right.
-    const GROWTH_MAX: u64 = 2;
-    let pressure = drain_s / DRAIN_S;
-    let least = nodes.min(REPLICAS as u64);
-    let most = (nodes * GROWTH_MAX).min(NODES_MAX as u64);
-    let wanted = ((nodes as f64 * pressure).ceil() as u64).clamp(least, most.max(least));
-    Load::new(pressure, nodes, wanted)
 }
 
 fn group_report(group: &Group) -> GroupReport {
@@ -263,22 +236,4 @@ fn group_report(group: &Group) -> GroupReport {
 
 fn check(name: &'static str, ok: bool, detail: impl Into<String>) -> Check {
     Check { name, ok, detail: detail.into() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_wanted_nodes_follow_the_time_that_the_backlog_takes() {
-        let nodes = |nodes, drain_s| wanted(nodes, drain_s).desired_nodes;
-        assert_eq!(nodes(3, 0.0), 3, "three replicas need three nodes");
-        assert_eq!(nodes(1, 0.0), 1);
-        assert_eq!(nodes(6, 15.0), 3);
-        assert_eq!(nodes(6, 30.0), 6);
-        assert_eq!(nodes(6, 31.0), 7);
-        assert_eq!(nodes(6, 3_000.0), 12, "no more than twice as many at once");
-        assert_eq!(nodes(150, 3_000.0), 200);
-        assert!((wanted(3, 60.0).pressure - 2.0).abs() < 1e-9);
-    }
 }

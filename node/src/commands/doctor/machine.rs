@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use client::{Client, Credential, Retry};
+use cluster::machine::Machine;
 use config::Config;
 use config::certificates::Files;
 use rustix::process::{Resource, getrlimit};
@@ -55,11 +56,11 @@ fn files(config: &Config) -> Finding {
 
 fn memory() -> Finding {
     let check = "memory";
-    let text = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let Some(available) = field_kib(&text, "MemAvailable:").map(|kib| kib << 10) else {
+    let machine = Machine::default();
+    let Some(available) = machine.memory_available() else {
         return Finding::skip(check, "/proc/meminfo does not say");
     };
-    let limit = cgroup_limit();
+    let limit = machine.memory_limit();
     let usable = limit.map_or(available, |limit| limit.min(available));
     let found = match limit {
         Some(limit) => format!("{} available, group limit {}", size(available), size(limit)),
@@ -68,44 +69,6 @@ fn memory() -> Finding {
     Finding::new(check, lacks(usable, MEMORY_WARN, MEMORY_FAIL), found)
         .bound(format!("{}, at least {}", size(MEMORY_WARN), size(MEMORY_FAIL)))
         .advice("states of all groups are in memory: give the machine or the group more")
-}
-
-fn field_kib(text: &str, name: &str) -> Option<u64> {
-    let line = text.lines().find_map(|line| line.strip_prefix(name))?;
-    line.split_whitespace().next()?.parse().ok()
-}
-
-/// Memory limit of this process's control group, in version 1 or 2. Groups above it may have lower limits, which
-/// only the kernel knows.
-fn cgroup_limit() -> Option<u64> {
-    let groups = std::fs::read_to_string("/proc/self/cgroup").ok()?;
-    let mut found = None;
-    for file in limit_files(&groups) {
-        let limit = std::fs::read_to_string(file).ok().and_then(|text| text.trim().parse().ok());
-        // Version 1 shows "unlimited" as a number that is larger than any memory.
-        let limit = limit.filter(|&limit: &u64| limit < 1 << 60);
-        found = found.into_iter().chain(limit).min();
-    }
-    found
-}
-
-fn limit_files(groups: &str) -> Vec<String> {
-    let mut files = Vec::new();
-    for line in groups.lines() {
-        let mut parts = line.splitn(3, ':');
-        let (Some(_), Some(kinds), Some(path)) = (parts.next(), parts.next(), parts.next()) else {
-            continue;
-        };
-        let path = path.trim_end_matches('/');
-        if kinds.is_empty() {
-            files.push(format!("/sys/fs/cgroup{path}/memory.max"));
-        } else if kinds.split(',').any(|kind| kind == "memory") {
-            files.push(format!("/sys/fs/cgroup/memory{path}/memory.limit_in_bytes"));
-            // Inside a container, its own group is the root of the visible tree.
-            files.push("/sys/fs/cgroup/memory/memory.limit_in_bytes".to_owned());
-        }
-    }
-    files
 }
 
 /// Checks that the ports are free, or used by the node that the directory belongs to.
@@ -164,21 +127,6 @@ async fn node_at(address: &str) -> Option<String> {
 mod tests {
     use super::super::Verdict;
     use super::*;
-
-    #[test]
-    fn the_files_of_limits_are_found_in_both_versions() {
-        assert_eq!(limit_files("0::/a/b\n"), ["/sys/fs/cgroup/a/b/memory.max"]);
-        assert_eq!(limit_files("0::/\n"), ["/sys/fs/cgroup/memory.max"]);
-        assert_eq!(
-            limit_files("5:memory,hugetlb:/x\n3:cpu:/y\nnonsense\n"),
-            [
-                "/sys/fs/cgroup/memory/x/memory.limit_in_bytes",
-                "/sys/fs/cgroup/memory/memory.limit_in_bytes"
-            ]
-        );
-        assert_eq!(field_kib("MemTotal: 9 kB\nMemAvailable:   7 kB\n", "MemAvailable:"), Some(7));
-        assert_eq!(field_kib("", "MemAvailable:"), None);
-    }
 
     #[tokio::test]
     async fn a_port_of_another_process_is_reported() {

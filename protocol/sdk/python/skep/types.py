@@ -666,6 +666,18 @@ class Counts:
     total: int
 
 
+@dataclass(frozen=True, kw_only=True)
+class CpuLoad:
+    """The use of the CPU by a node's control group if that has a limit, else by its machine."""
+
+    desired_nodes: int
+    """Nodes that would bring the utilization to 0.7, if all nodes are like this one."""
+    total_cores: float
+    used_cores: float
+    utilization: float
+    """The used part, from 0 to 1."""
+
+
 class CreateAccessToken(TypedDict, total=False):
     ttl_s: int | None
     """Seconds until it expires; 900 if absent"""
@@ -1817,15 +1829,22 @@ class List_PassageHit:
 class Load:
     """Response of `/autoscale`."""
 
+    cpu: CpuLoad | None = None
     desired_nodes: int
     """Nodes that would bring the pressure to 1.0, at most twice as many as now; at least three if
     there are three, because groups need three replicas.
     """
+    disk: SpaceLoad | None = None
+    memory: SpaceLoad | None = None
     nodes: int
     """Nodes that are up and take tasks."""
     pressure: float
     """Time that the cluster needs for its backlog at its recent speed, relative to the allowed 30
     s: 1.0 is full.
+    """
+    recommended_nodes: int
+    """Nodes that are enough for backlog, CPU, memory and disk: the largest of the four
+    `desired_nodes`.
     """
 
 
@@ -3302,6 +3321,18 @@ class SignedUp:
     status: str
     trial_ends_at: str | None = None
     user: User
+
+
+@dataclass(frozen=True, kw_only=True)
+class SpaceLoad:
+    """The use of a node's memory or disk."""
+
+    desired_nodes: int
+    """Nodes that would bring the utilization to 0.8, if all nodes are like this one."""
+    total_bytes: int
+    used_bytes: int
+    utilization: float
+    """The used part, from 0 to 1."""
 
 
 @dataclass(frozen=True, kw_only=True)

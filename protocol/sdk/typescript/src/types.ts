@@ -541,6 +541,16 @@ export interface Counts {
   total: number;
 }
 
+/** The use of the CPU by a node's control group if that has a limit, else by its machine. */
+export interface CpuLoad {
+  /** Nodes that would bring the utilization to 0.7, if all nodes are like this one. */
+  desired_nodes: number;
+  total_cores: number;
+  used_cores: number;
+  /** The used part, from 0 to 1. */
+  utilization: number;
+}
+
 export interface CreateAccessToken {
   /** Seconds until it expires; 900 if absent */
   ttl_s?: number;
@@ -1731,11 +1741,14 @@ export interface ListedTenant extends Tenant {
 
 /** Response of `/autoscale`. */
 export interface Load {
+  cpu?: CpuLoad | null;
   /**
    * Nodes that would bring the pressure to 1.0, at most twice as many as now; at least three if
    * there are three, because groups need three replicas.
    */
   desired_nodes: number;
+  disk?: SpaceLoad | null;
+  memory?: SpaceLoad | null;
   /** Nodes that are up and take tasks. */
   nodes: number;
   /**
@@ -1743,6 +1756,11 @@ export interface Load {
    * 1.0 is full.
    */
   pressure: number;
+  /**
+   * Nodes that are enough for backlog, CPU, memory and disk: the largest of the four
+   * `desired_nodes`.
+   */
+  recommended_nodes: number;
 }
 
 /** Response of `POST /admin/v1/shards/{id}/digest`. */
@@ -3166,6 +3184,16 @@ export interface SignedUp {
   status: string;
   trial_ends_at?: string | null;
   user: User;
+}
+
+/** The use of a node's memory or disk. */
+export interface SpaceLoad {
+  /** Nodes that would bring the utilization to 0.8, if all nodes are like this one. */
+  desired_nodes: number;
+  total_bytes: number;
+  used_bytes: number;
+  /** The used part, from 0 to 1. */
+  utilization: number;
 }
 
 /** One finding and its position, in characters of the original text. */
