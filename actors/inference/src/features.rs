@@ -10,7 +10,7 @@
 use super::pieces;
 
 /// Bits of an id. No feature has the id 0, which is padding.
-const BITS: u32 = 22;
+pub(super) const BITS: u32 = 22;
 /// Longest run of characters or of shapes.
 const GRAM_MAX: usize = 5;
 /// Largest distance between the pieces of a pair.
@@ -23,6 +23,8 @@ const PARTS: usize = 3;
 const BEGINNING: usize = 4;
 /// Characters of the ending of a word.
 const ENDING: usize = 2;
+/// Size of the set that finds repeated ids. With fewer slots, more ids must search for a free one.
+const SLOTS_PER_ID: usize = 4;
 
 /// Initial states of the hashes of the kinds of features.
 const GRAM: u32 = 1 << 24;
@@ -40,7 +42,7 @@ const SHAPE: u32 = 10 << 24;
 static CONCEPTS: &[u8] =
     include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/models/docrisk.concepts"));
 
-/// The distinct features of a text in normal form, ascending.
+/// The distinct features of a text in normal form, in any order.
 pub(super) fn ids(normal: &str) -> Vec<i32> {
     // Pieces and runs that begin a word begin with a blank.
     let text = [" ", normal.trim(), " "].concat();
@@ -49,9 +51,27 @@ pub(super) fn ids(normal: &str) -> Vec<i32> {
     runs(GRAM, &Vec::from_iter(text.chars()), &mut add);
     of_pieces(&pieces::split(&text[..text.len() - 1]), &mut add);
     of_tokens(&tokens(&text), &mut add);
-    ids.sort_unstable();
-    ids.dedup();
+    keep_distinct(&mut ids);
     ids
+}
+
+/// Ids are hashes and never 0, so a plain table is a set of them. Sorting them would take several times as long.
+fn keep_distinct(ids: &mut Vec<i32>) {
+    let mut seen = vec![0; (ids.len() * SLOTS_PER_ID).next_power_of_two()];
+    let mask = seen.len() - 1;
+    let mut kept = 0;
+    for at in 0..ids.len() {
+        let id = ids[at];
+        let mut slot = id as usize & mask;
+        while seen[slot] != 0 && seen[slot] != id {
+            slot = (slot + 1) & mask;
+        }
+        // Without a branch, because the processor cannot predict which ids are new.
+        ids[kept] = id;
+        kept += usize::from(seen[slot] == 0);
+        seen[slot] = id;
+    }
+    ids.truncate(kept);
 }
 
 fn runs(kind: u32, characters: &[char], add: &mut impl FnMut(u32)) {

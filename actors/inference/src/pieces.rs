@@ -3,35 +3,88 @@
 
 use std::sync::LazyLock;
 
-const VOCABULARY: &str =
+const LINES: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/models/docrisk.vocab"));
 
-/// Sorted by bytes.
-static PIECES: LazyLock<Vec<&[u8]>> =
-    LazyLock::new(|| VOCABULARY.lines().map(str::as_bytes).collect());
+static VOCABULARY: LazyLock<Vocabulary> = LazyLock::new(Vocabulary::read);
 
 /// The pieces of a text, as positions in the vocabulary. Unknown characters have none.
 pub(super) fn split(text: &str) -> Vec<usize> {
-    let mut pieces = Vec::new();
+    let vocabulary = &*VOCABULARY;
+    let mut pieces = Vec::with_capacity(text.len() / 2);
     let mut rest = text.as_bytes();
     while !rest.is_empty() {
-        let found = longest(rest);
+        let found = vocabulary.longest(rest);
         pieces.extend(found);
-        rest = &rest[found.map_or(1, |at| PIECES[at].len())..];
+        rest = &rest[found.map_or(1, |at| vocabulary.pieces[at].len())..];
     }
     pieces
 }
 
-/// Position of the longest piece that `text` begins with.
-fn longest(mut text: &[u8]) -> Option<usize> {
-    let mut pieces = &PIECES[..];
-    loop {
-        let at = pieces.partition_point(|piece| *piece <= text).checked_sub(1)?;
-        let common = pieces[at].iter().zip(text).take_while(|(a, b)| a == b).count();
-        if common == pieces[at].len() {
-            return Some(at);
+/// Three lists with an entry for each piece.
+struct Vocabulary {
+    /// Sorted by bytes.
+    pieces: Vec<&'static [u8]>,
+    /// The [`head`] of the piece. Numbers are much quicker to search than slices.
+    heads: Vec<u64>,
+    /// Position of the longest other piece that the piece begins with.
+    prefixes: Vec<Option<u32>>,
+}
+
+impl Vocabulary {
+    fn read() -> Vocabulary {
+        let pieces: Vec<_> = LINES.lines().map(str::as_bytes).collect();
+        let heads = pieces.iter().copied().map(head).collect();
+        let prefixes = Vec::with_capacity(pieces.len());
+        let mut vocabulary = Vocabulary { pieces, heads, prefixes };
+        for at in 0..vocabulary.pieces.len() {
+            let prefix = vocabulary.longest_among(at, vocabulary.pieces[at]);
+            vocabulary.prefixes.push(prefix.map(|prefix| prefix as u32));
         }
-        // A piece that fits sorts before this one, and is a prefix of it too.
-        (pieces, text) = (&pieces[..at], &text[..common]);
+        vocabulary
+    }
+
+    /// Position of the longest piece that `text` begins with.
+    fn longest(&self, text: &[u8]) -> Option<usize> {
+        let head = head(text);
+        let before = self.heads.partition_point(|&other| other < head);
+        let alike = self.heads[before..].iter().take_while(|&&other| other == head).count();
+        let count = before + self.pieces[before..][..alike].partition_point(|&piece| piece <= text);
+        self.longest_among(count, text)
+    }
+
+    /// The same, where the first `count` pieces are those that sort before `text` or equal it. A piece that fits is
+    /// the last of them or a prefix of it.
+    fn longest_among(&self, count: usize, text: &[u8]) -> Option<usize> {
+        let mut at = count.checked_sub(1)?;
+        while !text.starts_with(self.pieces[at]) {
+            at = self.prefixes[at]? as usize;
+        }
+        Some(at)
+    }
+}
+
+/// The first eight bytes, as a number that sorts like them.
+fn head(bytes: &[u8]) -> u64 {
+    let padded = || std::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0));
+    u64::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(padded))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_longest_piece_is_found_around_every_piece() {
+        let pieces = &VOCABULARY.pieces;
+        let by_trying = |text: &[u8]| {
+            (1..=text.len()).rev().find_map(|end| pieces.binary_search(&&text[..end]).ok())
+        };
+        for &piece in pieces {
+            let (shorter, longer) = (&piece[..piece.len() - 1], [piece, b"s."].concat());
+            for text in [shorter, piece, &longer] {
+                assert_eq!(VOCABULARY.longest(text), by_trying(text), "{text:?}");
+            }
+        }
     }
 }

@@ -1,12 +1,14 @@
 //! The embedded engine: rten, pure Rust. All slots share the weights; each has its own one-thread pool.
 
 mod graph;
+mod tables;
 
 use std::sync::Arc;
 
 use rten::{Model, NodeId, RunOptions, ThreadPool};
 use rten_tensor::{NdTensor, NdTensorView, prelude::*};
 
+use self::tables::Tables;
 use super::{Batch, Engine, EngineError, shaped};
 use crate::LoadError;
 
@@ -22,10 +24,12 @@ pub(super) struct RtenEngine {
     pool: Arc<ThreadPool>,
 }
 
-/// The built-in model, with the graph nodes of its inputs and its output.
+/// The built-in model, with the graph nodes that take the sums of its tables and the scales, and that of its output.
 struct Graph {
     model: Model,
-    ids: NodeId,
+    tables: Tables,
+    models: NodeId,
+    kinds: NodeId,
     scale: NodeId,
     logits: NodeId,
 }
@@ -34,9 +38,11 @@ impl RtenEngine {
     pub(super) fn load(bytes: &'static [u8]) -> Result<RtenEngine, LoadError> {
         let model = Model::load_static_slice(bytes).map_err(|error| refused(&error))?;
         let node = |name: &str| model.node_id(name).map_err(|error| refused(&error));
-        let ids = node("ids")?;
+        let tables = Tables::read(bytes);
+        let tables = tables.ok_or_else(|| refused(&"the graph lacks its two tables of weights"))?;
+        let (models, kinds) = (node(&tables.names[0])?, node(&tables.names[1])?);
         let (scale, logits) = (node("scale")?, node("logits")?);
-        let graph = Arc::new(Graph { model, ids, scale, logits });
+        let graph = Arc::new(Graph { model, tables, models, kinds, scale, logits });
         Ok(RtenEngine { graph, pool: one_thread() })
     }
 }
@@ -51,9 +57,14 @@ impl Engine for RtenEngine {
     }
 
     fn run(&self, batch: &Batch) -> Result<Vec<f32>, EngineError> {
-        let ids = NdTensorView::from_data([batch.rows, batch.width], batch.ids.as_slice());
+        let sums = batch.ids.chunks(batch.width).map(|ids| self.graph.tables.sums(ids));
+        let (models, kinds): (Vec<_>, Vec<_>) = sums.unzip();
         let scales = NdTensorView::from_data([batch.rows, 1], batch.scales.as_slice());
-        let inputs = vec![(self.graph.ids, ids.into()), (self.graph.scale, scales.into())];
+        let inputs = vec![
+            (self.graph.models, matrix(&models).into()),
+            (self.graph.kinds, matrix(&kinds).into()),
+            (self.graph.scale, scales.into()),
+        ];
         let options = RunOptions::default().with_thread_pool(Some(Arc::clone(&self.pool)));
         let outputs = self.graph.model.run_n(inputs, [self.graph.logits], Some(options));
         let [output] = outputs.map_err(|error| failed(&error))?;
@@ -64,6 +75,10 @@ impl Engine for RtenEngine {
     fn slot(&self) -> Result<Box<dyn Engine>, LoadError> {
         Ok(Box::new(RtenEngine { graph: Arc::clone(&self.graph), pool: one_thread() }))
     }
+}
+
+fn matrix<const COLUMNS: usize>(rows: &[[f32; COLUMNS]]) -> NdTensorView<'_, f32, 2> {
+    NdTensorView::from_data([rows.len(), COLUMNS], rows.as_flattened())
 }
 
 /// Without a pool of its own a run would spread over all cores and disturb the other slots.
