@@ -13,10 +13,26 @@ const IDLE: Duration = Duration::from_secs(3);
 /// Processes with less CPU time per second than this are idle, and time limit until they are.
 const IDLE_MS_MAX: f64 = 60.0;
 const IDLE_WITHIN: Duration = Duration::from_secs(120);
+/// Processes are quiet when they use at most this CPU time in such a window.
+const QUIET_MS_MAX: f64 = 30.0;
+const QUIET_WINDOW: Duration = Duration::from_millis(250);
+/// A node commits its text index about a second after a write, and may be quiet until then.
+pub(crate) const INDEX_COMMIT: Duration = Duration::from_millis(1200);
 
 /// CPU time in milliseconds that the processes have used so far.
 pub(crate) fn used_ms(pids: &[u32]) -> Result<f64> {
     pids.iter().map(|&pid| used_by(pid)).sum()
+}
+
+/// CPU time in milliseconds of a process and its running children, such as the backends of Postgres.
+pub(crate) fn with_children_ms(parent: u32) -> Result<f64> {
+    let of_child = |entry: std::fs::DirEntry| {
+        let stat = std::fs::read_to_string(entry.path().join("stat")).ok()?;
+        let its_parent: u32 = stat.rsplit_once(')')?.1.split_whitespace().nth(1)?.parse().ok()?;
+        if its_parent == parent { ticks(&stat) } else { None }
+    };
+    let children: u64 = std::fs::read_dir("/proc")?.flatten().filter_map(of_child).sum();
+    Ok(used_by(parent)? + children as f64 * TICK_MS)
 }
 
 fn used_by(pid: u32) -> Result<f64> {
@@ -49,6 +65,21 @@ pub(crate) async fn settle(who: &str, pids: &[u32]) -> Result<()> {
             return Ok(());
         }
     }
+}
+
+/// Waits until the work that follows a load is done. It looks more briefly than [`settle`], because the idle time until
+/// it returns is charged to the load.
+pub(crate) async fn wait_quiet(used_ms: impl Fn() -> Result<f64>) -> Result<()> {
+    let begin = Instant::now();
+    while begin.elapsed() < IDLE_WITHIN {
+        let before = used_ms()?;
+        tokio::time::sleep(QUIET_WINDOW).await;
+        if used_ms()? - before <= QUIET_MS_MAX {
+            return Ok(());
+        }
+    }
+    line(&format!("WARNING: the servers are still busy {IDLE_WITHIN:?} after their load"));
+    Ok(())
 }
 
 #[cfg(test)]

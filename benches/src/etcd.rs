@@ -12,12 +12,12 @@ use tokio::process::{Child, Command};
 use tokio::time::Instant;
 
 use crate::load::{Connection, closed_loop, request};
+use crate::programs;
 use crate::sample::Sample;
 
 const START_WITHIN: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(100);
-/// Length of 256 bytes in base64, without the padding.
-const VALUE_DIGITS: usize = 342;
+const VALUE_BYTES: usize = 256;
 
 /// Three members on loopback.
 #[derive(Debug)]
@@ -30,8 +30,7 @@ pub(crate) struct Etcd {
 
 /// Path of the etcd program, if it is installed.
 pub(crate) fn find() -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|dir| dir.join("etcd")).find(|program| program.is_file())
+    programs::find("etcd")
 }
 
 impl Etcd {
@@ -66,9 +65,15 @@ impl Etcd {
         self.members.iter().filter_map(Child::id).collect()
     }
 
+    /// Address at which the leader accepts requests.
+    pub(crate) fn leader(&self) -> &str {
+        &self.leader
+    }
+
     /// Puts values of 256 bytes for `time`; each connection uses its own key.
     pub(crate) async fn measure(&self, connections: usize, time: Duration) -> Result<Sample> {
-        let requests = (0..connections).map(|i| put(&self.leader, i)).collect();
+        let one = |i: usize| put(&self.leader, &format!("{i:08}"), VALUE_BYTES);
+        let requests = (0..connections).map(one).collect();
         closed_loop(&self.leader, requests, time, &self.pids()).await.context("etcd")
     }
 
@@ -109,12 +114,13 @@ async fn leads(address: &str) -> Result<bool> {
     }
     let body: Value = serde_json::from_slice(connection.body())?;
     let leads = body["leader"].is_string() && body["leader"] == body["header"]["member_id"];
-    Ok(leads && connection.ask(&put(address, 0)).await? == 200)
+    Ok(leads && connection.ask(&put(address, "00000000", VALUE_BYTES)).await? == 200)
 }
 
-fn put(address: &str, key: usize) -> Vec<u8> {
-    // Eight decimal digits are valid base64 of six bytes.
-    let value = "A".repeat(VALUE_DIGITS);
-    let body = format!(r#"{{"key":"{key:08}","value":"{value}=="}}"#);
+/// A put of `bytes` zeros. The key is in base64, as any eight letters or digits are.
+pub(crate) fn put(address: &str, key: &str, bytes: usize) -> Vec<u8> {
+    let digits = "A".repeat((bytes * 4).div_ceil(3));
+    let padding = "=".repeat(digits.len().next_multiple_of(4) - digits.len());
+    let body = format!(r#"{{"key":"{key}","value":"{digits}{padding}"}}"#);
     request("POST /v3/kv/put", address, None, Some(&body))
 }

@@ -79,7 +79,7 @@ async fn starts(skep: &mut Skep, count: usize) -> Result<Vec<f64>> {
 }
 
 /// Memory of the processes. Pages that several of them share count once.
-fn pss_mib(pids: &[u32]) -> Result<f64> {
+pub(crate) fn pss_mib(pids: &[u32]) -> Result<f64> {
     let mut kib = 0;
     for pid in pids {
         let path = format!("/proc/{pid}/smaps_rollup");

@@ -2,10 +2,12 @@
 //! connection and no client library, whose cost would be measured too.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use futures::future::try_join_all;
+use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::Barrier;
@@ -14,9 +16,15 @@ use tokio::time::{Instant, timeout};
 use crate::answer::Answer;
 use crate::cpu;
 use crate::sample::{Sample, Seen};
+use crate::texts::{STAMP_LETTERS, stamp};
 
 /// Longest wait for a response, and for the last one of a run.
 const ANSWER_WITHIN: Duration = Duration::from_secs(15);
+/// The place in a request at which [`Loop::run_stamped`] puts a new word.
+pub(crate) const STAMP: &str = "########";
+
+/// Number of words that were put into requests.
+static STAMPED: AtomicU64 = AtomicU64::new(0);
 
 /// The bytes of a request.
 pub(crate) fn request(line: &str, address: &str, key: Option<&str>, body: Option<&str>) -> Vec<u8> {
@@ -77,11 +85,23 @@ pub(crate) struct Loop<'a> {
 
 impl Loop<'_> {
     pub(crate) async fn run(self) -> Result<Sample> {
+        self.run_with(None).await
+    }
+
+    /// Replaces [`STAMP`] by a new word each time, so that no server has seen the content before. All requests must
+    /// have it at the same place.
+    pub(crate) async fn run_stamped(self) -> Result<Sample> {
+        let first = self.cycles.first().and_then(|cycle| cycle.first()).context("no clients")?;
+        let at = first.windows(STAMP_LETTERS).position(|bytes| bytes == STAMP.as_bytes());
+        self.run_with(Some(at.context("the request has no place for a stamp")?)).await
+    }
+
+    async fn run_with(self, stamp_at: Option<usize>) -> Result<Sample> {
         let Loop { address, cycles, lead_in, time, pids } = self;
         let connections = try_join_all(cycles.iter().map(|_| Connection::open(address))).await?;
         let start = Arc::new(Barrier::new(connections.len() + 1));
         let askers = connections.into_iter().zip(cycles).map(|(connection, cycle)| {
-            let mut asker = Asker { connection, cycle, next: 0, seen: Seen::default() };
+            let mut asker = Asker { connection, cycle, stamp_at, next: 0, seen: Seen::default() };
             let start = Arc::clone(&start);
             tokio::spawn(async move {
                 let led_in = asker.lead_in(lead_in).await;
@@ -113,6 +133,7 @@ impl Loop<'_> {
 struct Asker {
     connection: Connection,
     cycle: Cycle,
+    stamp_at: Option<usize>,
     next: usize,
     seen: Seen,
 }
@@ -142,14 +163,23 @@ impl Asker {
     }
 
     async fn ask(&mut self) -> Result<()> {
+        let request = &self.cycle[self.next];
+        let stamped = self.stamp_at.map(|at| stamped(request, at));
         let since = Instant::now();
-        match self.connection.ask(&self.cycle[self.next]).await? {
-            200 | 201 => self.seen.success(since.elapsed()),
+        match self.connection.ask(stamped.as_ref().unwrap_or(request)).await? {
+            200..=202 => self.seen.success(since.elapsed()),
             status => self.seen.error(|| format!("{status} {}", self.connection.text())),
         }
         self.next = (self.next + 1) % self.cycle.len();
         Ok(())
     }
+}
+
+fn stamped(request: &[u8], at: usize) -> Vec<u8> {
+    let word = stamp(STAMPED.fetch_add(1, Ordering::Relaxed));
+    let mut request = request.to_vec();
+    request[at..at + STAMP_LETTERS].copy_from_slice(word.as_bytes());
+    request
 }
 
 /// A persistent connection and its last response.
@@ -170,6 +200,21 @@ impl Connection {
     pub(crate) async fn ask(&mut self, request: &[u8]) -> Result<u16> {
         let answered = timeout(ANSWER_WITHIN, self.exchange(request));
         answered.await.context("no answer in time")?
+    }
+
+    /// Sends a request, and fails unless the response is a success.
+    pub(crate) async fn succeed(&mut self, request: &[u8]) -> Result<()> {
+        let status = self.ask(request).await?;
+        ensure!((200..300).contains(&status), "{status} {}", self.text());
+        Ok(())
+    }
+
+    /// The text in `field` of each object in the array `list` of the last response.
+    pub(crate) fn strings(&self, list: &str, field: &str) -> Result<Vec<String>> {
+        let body: Value = serde_json::from_slice(self.body())?;
+        let text = |item: &Value| item[field].as_str().map(str::to_owned);
+        let texts = body[list].as_array().and_then(|items| items.iter().map(text).collect());
+        texts.with_context(|| format!("the response has no {list} with {field}"))
     }
 
     /// Body of the last response.

@@ -10,7 +10,9 @@ mod checkpoints;
 mod claims;
 mod cpu;
 mod cpu_partition;
+mod documents;
 mod earlier;
+mod elastic;
 mod etcd;
 mod extract;
 mod figures;
@@ -26,17 +28,21 @@ mod models;
 mod pace;
 mod poisoning;
 mod priority;
+mod programs;
 mod proposals;
 mod replicas;
 mod retrieval;
 mod sample;
 mod scale;
+mod scans;
 mod sessions;
 mod skep;
 mod steal_time;
 mod table;
+mod texts;
 mod uploads;
 mod wal;
+mod writes;
 
 use std::process::ExitCode;
 
@@ -51,7 +57,7 @@ use table::line;
 #[global_allocator]
 static MEMORY: MiMalloc = MiMalloc;
 
-/// Compare skep with etcd, bare axum and the bare disk
+/// Compare skep with etcd, Postgres, Meilisearch, bare axum and the bare disk
 #[derive(Debug, Parser)]
 #[command(name = "benches", arg_required_else_help = true)]
 struct Arguments {
@@ -63,6 +69,16 @@ struct Arguments {
 enum Command {
     /// Replicated writes: skep's Raft, skep over HTTP, etcd; three processes each
     Proposals(proposals::Plan),
+    /// Submissions, small jobs and new documents on three nodes, compared with puts of etcd
+    Writes(writes::Plan),
+    /// Loading, searching and editing documents on one node, compared with Postgres and Meilisearch
+    Documents(documents::Plan),
+    /// A million documents in one tenant: searches during and after the load, memory and disk
+    LargeTenant(documents::large::Plan),
+    /// CPU time for scans of new English texts
+    Scans(scans::Plan),
+    /// A cluster grows from 3 to 24 nodes and shrinks again during writes; cost of its idle nodes
+    Elastic(elastic::Plan),
     /// GET /v1/me with a cached key, compared with bare axum
     Http(http::Plan),
     /// Limit checks with a quota batch, compared with bare axum, and their latency at half load
@@ -141,6 +157,11 @@ async fn main() -> ExitCode {
 async fn run(command: Command) -> Result<()> {
     match command {
         Command::Proposals(plan) => proposals::run(&plan).await,
+        Command::Writes(plan) => Box::pin(writes::run(&plan)).await,
+        Command::Documents(plan) => Box::pin(documents::run(&plan)).await,
+        Command::LargeTenant(plan) => Box::pin(documents::large::run(&plan)).await,
+        Command::Scans(plan) => Box::pin(scans::run(&plan)).await,
+        Command::Elastic(plan) => Box::pin(elastic::run(&plan)).await,
         Command::Http(plan) => http::run(&plan).await,
         Command::Limits(plan) => limits::run(&plan).await,
         Command::Earlier(plan) => earlier::run(&plan).await,

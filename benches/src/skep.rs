@@ -16,9 +16,12 @@ use tokio::time::Instant;
 use crate::table::line;
 
 const NODES: usize = 3;
-const SHARDS: usize = 16;
+/// Shards of a cluster by default.
+pub(crate) const SHARDS: usize = 16;
 const SPREAD_WITHIN: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(200);
+/// A view of the cluster asks every node, so a large cluster is asked less often.
+const PLACEMENT_POLL: Duration = Duration::from_secs(1);
 /// Largest number of tenants that are created to find one with the right leader. Each fails with a probability of at
 /// most 2/3.
 const TENANTS_MAX: usize = 64;
@@ -87,13 +90,33 @@ impl Skep {
         nodes: usize,
         settings: &[String],
     ) -> Result<Skep> {
+        Self::form(binary, nodes, settings, Vec::new()).await
+    }
+
+    /// Starts a cluster with this number of shards.
+    pub(crate) async fn start_sharded(
+        nodes: usize,
+        shards: usize,
+        settings: &[String],
+    ) -> Result<Skep> {
+        // Earlier builds have the default number and lack the flag.
+        let flag = (shards != SHARDS).then(|| vec!["--shards".to_owned(), shards.to_string()]);
+        Self::form(binary()?, nodes, settings, Vec::from_iter(flag)).await
+    }
+
+    async fn form(
+        binary: PathBuf,
+        nodes: usize,
+        settings: &[String],
+        arguments: Vec<Vec<String>>,
+    ) -> Result<Skep> {
         let directory = tempfile::Builder::new().prefix("skep-bench-").tempdir()?;
         let cluster = Cluster::open(Spec {
             binary,
             directory: directory.path().to_owned(),
             ports: free_ports(nodes)?,
             settings: settings.to_vec(),
-            arguments: Vec::new(),
+            arguments,
             flag_variables: BTreeSet::new(),
             own_groups: false,
             outlive: false,
@@ -281,12 +304,51 @@ impl Skep {
                 let shards = view.shards.iter().filter(|shard| shard.id != "0");
                 shards.filter(|shard| led(shard.leader.as_deref())).count()
             };
-            let least = SHARDS / self.nodes();
+            let least = view.shards.len().saturating_sub(1) / self.nodes();
             if view.nodes.iter().filter(|node| led(&node.id) >= least).count() == self.nodes() {
                 return Ok(());
             }
             ensure!(Instant::now() < deadline, "leadership is not spread in {SPREAD_WITHIN:?}");
             tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// Adds nodes, one after the other, and waits until they have their share of replicas and leaders.
+    pub(crate) async fn grow(&mut self, nodes: usize, within: Duration) -> Result<()> {
+        while self.nodes() < nodes {
+            self.cluster.add(free_ports(1)?[0]).await?;
+        }
+        self.wait_placed(nodes, within).await
+    }
+
+    /// Removes all but the first `nodes` at once, and waits until those have all replicas and the others have ended.
+    pub(crate) async fn shrink(&self, nodes: usize, within: Duration) -> Result<()> {
+        let admin = self.cluster.admin()?;
+        for i in nodes..self.nodes() {
+            admin.remove_node(&self.cluster.name(i)).await?;
+        }
+        self.wait_placed(nodes, within).await
+    }
+
+    /// Waits until exactly `nodes` are members and run, and placement has nothing left to change.
+    async fn wait_placed(&self, nodes: usize, within: Duration) -> Result<()> {
+        let admin = self.cluster.admin_of(0)?;
+        let deadline = Instant::now() + within;
+        loop {
+            let view = admin.cluster().await?.body;
+            let members = view.nodes.len();
+            let running = self.alive().len();
+            let moves = view.moves.len();
+            let planned = admin.plan_of_placement().await?.body.changes.len();
+            if members == nodes && running == nodes && moves + planned == 0 {
+                return Ok(());
+            }
+            ensure!(running >= nodes, "only {running} of {nodes} nodes run");
+            ensure!(
+                Instant::now() < deadline,
+                "after {within:?}: {members} members, {running} running, {moves} moves, {planned} planned"
+            );
+            tokio::time::sleep(PLACEMENT_POLL).await;
         }
     }
 

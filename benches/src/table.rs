@@ -13,7 +13,7 @@ pub(crate) fn preamble(title: &str) {
     let load = load.split(' ').next().unwrap_or("?").to_owned();
     println!("\n{title}\n{cores} cores, load {load} at the start, all on 127.0.0.1");
     if cfg!(debug_assertions) {
-        println!("WARNING: not a release build; the figures mean nothing");
+        println!("WARNING: not a release build; only the CPU times of optimised servers are valid");
     }
 }
 

@@ -239,7 +239,7 @@ impl Membership {
             return Ok(());
         }
         let secrets = Secrets { pepper: rand::random(), cookie: self.cookie };
-        host.bootstrap(secrets, registration).await?;
+        host.bootstrap(secrets, registration, SHARDS).await?;
         for number in 1..NODES as u8 {
             let expires_at = wall().plus_ms(nodes::TOKEN_TTL_MAX_S * 1000);
             let token = token_digest(&secret(number));

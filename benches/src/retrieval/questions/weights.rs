@@ -1,7 +1,7 @@
 //! Fits the weights of answers by words, and prints them beside those in `actors/search/src/answer/weights.rs`. It reads
 //! only questions for tuning, and uses the search library without a node.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -164,8 +164,10 @@ impl Examples {
         index.commit()?;
         for labelled in &set.questions {
             let stems = terms(&labelled.question);
-            let ranking = index.rank(&stems, &|| false)?.context("the search was late")?;
-            let hits = rank(&ranking.scores, None, None, HITS).into_iter().map(|hit| hit.passage);
+            let ranking =
+                rank(&index.without(&HashSet::new()), &stems, None, None, HITS, &|| false)?;
+            let ranking = ranking.context("the search was late")?;
+            let hits = ranking.hits.iter().map(|hit| hit.passage);
             let hits: Vec<_> = hits.map(|hit| &places[&(hit.key, hit.start as usize)]).collect();
             let weights: Vec<_> = stems.into_iter().zip(ranking.weights).collect();
             self.add_question(labelled, &hits, &weights, places.len());

@@ -1,0 +1,85 @@
+//! One node of skep with a tenant without limits, and the requests for its documents.
+
+use anyhow::{Context, Result};
+
+use crate::load::{Connection, request};
+use crate::skep::{Limits, Skep};
+
+#[derive(Debug)]
+pub(super) struct Node {
+    pub(super) skep: Skep,
+    pub(super) session: Session,
+    /// The id of each document that was added through [`Node::add`].
+    ids: Vec<String>,
+}
+
+/// A connection with the key of the tenant.
+#[derive(Debug)]
+pub(super) struct Session {
+    address: String,
+    key: String,
+    connection: Connection,
+}
+
+impl Node {
+    pub(super) async fn start(settings: &[String]) -> Result<Node> {
+        let skep = Skep::start_with(1, settings).await?;
+        let key = skep.tenant("bench", Limits::None).await?.key;
+        let session = Session::open(skep.address(0), key).await?;
+        Ok(Node { skep, session, ids: Vec::new() })
+    }
+
+    pub(super) fn pid(&self) -> Result<u32> {
+        self.skep.pids().pop().context("the node has ended")
+    }
+
+    pub(super) async fn connect(&mut self) -> Result<()> {
+        self.session = self.session.another().await?;
+        Ok(())
+    }
+
+    pub(super) async fn add(&mut self, texts: &[String]) -> Result<()> {
+        self.session.add(texts).await?;
+        self.ids.extend(self.session.connection.strings("documents", "id")?);
+        Ok(())
+    }
+
+    pub(super) async fn prepend(&mut self, document: usize, word: &str) -> Result<()> {
+        let id = self.ids.get(document).context("no such document")?;
+        let change = format!(r#"{{"range":{{"start":0,"end":0}},"replacement":"{word} "}}"#);
+        let body = format!(r#"{{"documents":[{{"id":"{id}","changes":[{change}]}}]}}"#);
+        self.session.post("POST /v1/documents/redline", &body).await
+    }
+}
+
+impl Session {
+    async fn open(address: String, key: String) -> Result<Session> {
+        let connection = Connection::open(&address).await?;
+        Ok(Session { address, key, connection })
+    }
+
+    /// A new connection of the same tenant.
+    pub(super) async fn another(&self) -> Result<Session> {
+        Session::open(self.address.clone(), self.key.clone()).await
+    }
+
+    pub(super) async fn add(&mut self, texts: &[String]) -> Result<()> {
+        let documents = texts.join(r#""},{"text":""#);
+        let body = format!(r#"{{"documents":[{{"text":"{documents}"}}]}}"#);
+        self.post("POST /v1/documents/batch", &body).await
+    }
+
+    pub(super) async fn search(&mut self, query: &str) -> Result<()> {
+        self.post("POST /v1/search", &format!(r#"{{"query":"{query}","mode":"text"}}"#)).await
+    }
+
+    /// The passages that the last search found.
+    pub(super) fn hits(&self) -> Result<Vec<String>> {
+        self.connection.strings("data", "text")
+    }
+
+    async fn post(&mut self, route: &'static str, body: &str) -> Result<()> {
+        let request = request(route, &self.address, Some(&self.key), Some(body));
+        self.connection.succeed(&request).await.context(route)
+    }
+}
