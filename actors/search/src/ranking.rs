@@ -1,9 +1,10 @@
 //! Ranks passages by their words, by their vectors, or by both.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
+use crate::text::{Error, Scores, Visible, Wanted};
 use crate::vectors::{Filter, VectorIndex};
-use crate::{Passage, best};
+use crate::{IsLate, Passage};
 
 /// Passages that each of the two rankings contributes.
 pub const DEPTH: usize = 100;
@@ -22,19 +23,31 @@ pub struct Ranked {
     pub vector: Option<f32>,
 }
 
-/// The best passages, given their BM25 scores and the vector of the question.
-#[must_use]
+/// The best passages for a question, in order.
+#[derive(Debug, PartialEq)]
+pub struct Ranking {
+    pub hits: Vec<Ranked>,
+    /// The inverse document frequency of each stem.
+    pub weights: Vec<f32>,
+}
+
+/// Ranks passages for the stems and the vector of a question.
 pub fn rank(
-    by_text: &HashMap<Passage, f32>,
+    index: &Visible<'_>,
+    stems: &[String],
     by_vector: Option<(&VectorIndex, &[f32])>,
     filter: Filter<'_>,
     limit: usize,
-) -> Vec<Ranked> {
-    let allowed =
-        by_text.iter().filter(|(passage, _)| filter.is_none_or(|allows| allows(passage.key)));
-    let texts = best(allowed.map(|(&passage, &score)| (passage, score)).collect(), DEPTH);
+    is_late: IsLate<'_>,
+) -> Result<Option<Ranking>, Error> {
     let vectors =
         by_vector.map(|(index, query)| index.nearest(query, DEPTH, filter)).unwrap_or_default();
+    let named = vectors.iter().map(|hit| hit.0).collect();
+    // Without vectors, the order of the words is final.
+    let best = if by_vector.is_some() { DEPTH } else { limit };
+    let scores = index.score_passages(stems, Wanted { best, filter, named: &named }, is_late)?;
+    let Some(Scores { best: texts, named: mut by_text, weights }) = scores else { return Ok(None) };
+    by_text.extend(texts.iter().copied());
     let [best_text, best_vector] =
         [&texts, &vectors].map(|hits| hits.first().map_or(1.0, |hit| hit.1.max(1e-6)));
     let weight = if texts.is_empty() { 0.0 } else { TEXT_WEIGHT };
@@ -54,5 +67,5 @@ pub fn rank(
     ranked.sort_by_key(|hit| !reserved.contains(&hit.passage));
     ranked.truncate(limit);
     ranked.sort_by(|a, b| b.score.total_cmp(&a.score));
-    ranked
+    Ok(Some(Ranking { hits: ranked, weights }))
 }

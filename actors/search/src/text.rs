@@ -14,12 +14,15 @@ use crate::query::{Pattern, Query};
 use crate::words::{fold, stems, words};
 use crate::{IsLate, Key, Passage};
 
+mod bm25;
 mod directory;
 mod near;
+mod scores;
 mod store;
 mod tokenizer;
 mod visible;
 
+pub(crate) use scores::{Scores, Wanted};
 pub use store::{Error, OldFiles, Outdated, Store};
 pub use visible::Visible;
 
@@ -112,14 +115,6 @@ struct Size {
 
 /// Changes that the store lacks: new texts, and `None` for deleted ones.
 pub type Changes = HashMap<Key, Option<Analysed>>;
-
-/// The passages that have a stem of a question.
-#[derive(Debug, Default, PartialEq)]
-pub struct Ranking {
-    pub scores: HashMap<Passage, f32>,
-    /// The inverse document frequency of each stem.
-    pub weights: Vec<f32>,
-}
 
 /// The texts of one tenant.
 #[derive(Debug)]
@@ -250,11 +245,6 @@ impl TextIndex {
         Ok(Some(found))
     }
 
-    /// [`Visible::rank`] in all texts.
-    pub fn rank(&self, stems: &[String], is_late: IsLate<'_>) -> Result<Option<Ranking>, Error> {
-        self.without(&HashSet::new()).rank(stems, is_late)
-    }
-
     fn count(&mut self, key: Key, level: Level, length: u32) {
         for sizes in [self.sizes.entry(key).or_default(), &mut self.total] {
             sizes[level as usize].units += 1;
@@ -265,6 +255,13 @@ impl TextIndex {
     fn postings(&self, level: Level, pattern: &Pattern) -> Result<Vec<Posting>, Error> {
         let mut postings = self.store.postings(&self.tenant, level, pattern)?;
         postings.retain(|posting| !self.recent.contains_key(&posting.unit.key));
+        postings.extend(self.recent_postings(level, pattern));
+        postings.sort_unstable_by_key(|posting| posting.unit);
+        Ok(postings)
+    }
+
+    fn recent_postings(&self, level: Level, pattern: &Pattern) -> Vec<Posting> {
+        let mut postings = Vec::new();
         for (&key, text) in &self.recent {
             let units = text.iter().flat_map(|text| text.0.iter());
             for Unit { bytes, terms, length, .. } in units.filter(|unit| unit.level == level) {
@@ -277,7 +274,6 @@ impl TextIndex {
                 postings.extend((count > 0).then_some(Posting { unit, count, length: *length }));
             }
         }
-        postings.sort_unstable_by_key(|posting| posting.unit);
-        Ok(postings)
+        postings
     }
 }

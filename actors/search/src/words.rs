@@ -2,10 +2,10 @@
 //! `text::FORMAT`.
 
 use std::borrow::Cow;
-use std::collections::HashSet;
 use std::ops::Range;
 use std::sync::LazyLock;
 
+use rustc_hash::FxHashSet;
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
 
@@ -13,7 +13,7 @@ use unicode_normalization::char::is_combining_mark;
 const WORD_BYTES_MAX: usize = 4_096;
 
 /// English words that say nothing about the subject of a text.
-static STOP_WORDS: LazyLock<HashSet<&str>> = LazyLock::new(|| {
+static STOP_WORDS: LazyLock<FxHashSet<&str>> = LazyLock::new(|| {
     "a about also am an and any are as at be been being but by can could did do does for from had has have he her \
      him his how i if in into is it its many me much my of on or our please s shall she should so some such t tell \
      than that the their them then there these they this those to us was we were what when where which who whom whose \
@@ -24,19 +24,28 @@ static STOP_WORDS: LazyLock<HashSet<&str>> = LazyLock::new(|| {
 
 /// The words of a text, as ranges of bytes. A word includes its combining marks.
 pub fn words(text: &str) -> impl Iterator<Item = Range<usize>> {
-    let mut rest = text.char_indices().peekable();
+    let mut end = 0;
     std::iter::from_fn(move || {
-        let (start, first) = rest.find(|&(_, next)| next.is_alphanumeric() || is_emoji(next))?;
+        let begins = |&(_, next): &(usize, char)| next.is_alphanumeric() || is_emoji(next);
+        let (skipped, first) = text[end..].char_indices().find(begins)?;
+        let start = end + skipped;
         let is_joined = !stands_alone(first);
-        let goes_on = |&(at, next): &(usize, char)| {
-            is_joined
-                && next.is_alphanumeric()
-                && !stands_alone(next)
-                && !is_note_mark(&text[start..at], next)
-                || !next.is_ascii() && is_mark(next)
-        };
-        while rest.next_if(goes_on).is_some() {}
-        Some(start..rest.peek().map_or(text.len(), |&(end, _)| end))
+        end = start + first.len_utf8();
+        loop {
+            if is_joined {
+                end += text[end..].bytes().take_while(u8::is_ascii_alphanumeric).count();
+            }
+            let goes_on = |&next: &char| {
+                let is_letter = || next.is_alphanumeric() && !stands_alone(next);
+                !next.is_ascii()
+                    && (is_joined && is_letter() && !is_note_mark(&text[start..end], next)
+                        || is_mark(next))
+            };
+            let Some(next) = text[end..].chars().next().filter(goes_on) else {
+                return Some(start..end);
+            };
+            end += next.len_utf8();
+        }
     })
 }
 

@@ -23,11 +23,13 @@ use super::directory::EncryptedDirectory;
 use super::near::Near;
 use super::tokenizer::Prefixed;
 use super::{Changes, FORMAT, Level, Posting};
+use crate::Key;
 use crate::query::Pattern;
-use crate::{Key, Passage};
 
+mod passages;
 mod rewrite;
 
+pub(super) use passages::Stored;
 pub use rewrite::{OldFiles, Outdated};
 
 const WRITER_BYTES: usize = 32 << 20;
@@ -194,7 +196,7 @@ impl Store {
             Pattern::Word(_) | Pattern::Prefix(_) => None,
         };
         let mut found = Vec::new();
-        for Segment { reader, columns } in self.segments().iter() {
+        for segment @ Segment { reader, columns: [.., lengths] } in self.segments().iter() {
             let (terms, mut counts) = (reader.inverted_index(field)?, Vec::new());
             for term in matches(&terms, prefix, pattern, near.as_ref())? {
                 let mut postings =
@@ -206,15 +208,10 @@ impl Store {
             }
             counts.retain(|&(unit, _)| !reader.is_deleted(unit));
             counts.sort_unstable();
-            found.extend(counts.chunk_by(|a, b| a.0 == b.0).map(|counts| {
-                let [key, start, end, length] =
-                    columns.each_ref().map(|column| column.first(counts[0].0).unwrap_or(0));
-                let unit = Passage { key, start: start as u32, end: end as u32 };
-                Posting {
-                    unit,
-                    count: counts.iter().map(|(_, count)| count).sum(),
-                    length: length as u32,
-                }
+            found.extend(counts.chunk_by(|a, b| a.0 == b.0).map(|counts| Posting {
+                unit: segment.passage(counts[0].0),
+                count: counts.iter().map(|(_, count)| count).sum(),
+                length: lengths.first(counts[0].0).unwrap_or(0) as u32,
             }));
         }
         Ok(found)

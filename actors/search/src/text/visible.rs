@@ -4,20 +4,18 @@
 
 use std::collections::HashSet;
 
-use super::{Error, Level, Posting, Ranking, Size, TextIndex};
+use super::bm25::Bm25;
+use super::{Error, Level, Posting, Size, TextIndex};
 use crate::query::{Pattern, Phrase, Query};
 use crate::{IsLate, Key, Passage};
-
-const BM25_K1: f32 = 1.2;
-const BM25_B: f32 = 0.75;
 
 /// An index without some of its texts.
 #[derive(Debug)]
 pub struct Visible<'a> {
-    index: &'a TextIndex,
-    hidden: &'a HashSet<Key>,
+    pub(super) index: &'a TextIndex,
+    pub(super) hidden: &'a HashSet<Key>,
     /// The size of the other texts, by level.
-    total: [Size; 2],
+    pub(super) total: [Size; 2],
 }
 
 impl<'a> Visible<'a> {
@@ -104,41 +102,20 @@ impl<'a> Visible<'a> {
             if is_late() {
                 return Ok(None);
             }
-            found = Some(in_both(found, self.scores(Level::Text, pattern)?.1));
+            found = Some(in_both(found, self.scores(pattern)?));
         }
         Ok(Some(found.unwrap_or_default()))
     }
 
-    /// Scores the passages that have any of the stems.
-    pub fn rank(&self, stems: &[String], is_late: IsLate<'_>) -> Result<Option<Ranking>, Error> {
-        let mut ranking = Ranking::default();
-        for stem in stems {
-            if is_late() {
-                return Ok(None);
-            }
-            let (weight, scores) = self.scores(Level::Passage, &Pattern::Word(stem.clone()))?;
-            ranking.weights.push(weight);
-            for (passage, score) in scores {
-                *ranking.scores.entry(passage).or_default() += score;
-            }
-        }
-        Ok(Some(ranking))
-    }
-
-    /// The inverse document frequency of a pattern, and its BM25 score in each unit that has it, sorted by unit.
-    fn scores(&self, level: Level, pattern: &Pattern) -> Result<(f32, Vec<(Passage, f32)>), Error> {
-        let mut postings = self.index.postings(level, pattern)?;
+    /// The BM25 score of a pattern in each text that has it, sorted.
+    fn scores(&self, pattern: &Pattern) -> Result<Vec<(Passage, f32)>, Error> {
+        let mut postings = self.index.postings(Level::Text, pattern)?;
         if !self.hidden.is_empty() {
             postings.retain(|posting| !self.hidden.contains(&posting.unit.key));
         }
-        let Size { units, terms } = self.total[level as usize];
-        let weight = ((units as f32 + 1.0) / (postings.len() as f32 + 0.5)).ln();
-        let average = terms as f32 / units as f32;
-        let score = |Posting { unit, count, length }| {
-            let damping = BM25_K1 * (1.0 - BM25_B + BM25_B * length as f32 / average);
-            (unit, weight * count as f32 * (BM25_K1 + 1.0) / (count as f32 + damping))
-        };
-        Ok((weight, postings.into_iter().map(score).collect()))
+        let bm25 = Bm25::new(self.total[Level::Text as usize], postings.len());
+        let score = |Posting { unit, count, length }| (unit, bm25.score(count, length));
+        Ok(postings.into_iter().map(score).collect())
     }
 }
 

@@ -94,7 +94,7 @@ fn a_passage_is_found_by_its_title_and_its_headings() {
     )
     .unwrap();
     index.insert(1, Analysed::new("Handbook", RUNBOOK));
-    let found = |word| index.rank(&terms(word), &|| false).unwrap().unwrap().scores.len();
+    let found = |word| crate::by_words(&index, word).hits.len();
     assert_eq!(["Handbook", "Torley", "logging"].map(found), [2, 2, 1]);
 }
 

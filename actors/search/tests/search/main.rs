@@ -1,7 +1,7 @@
 //! Tests of the search crate: compares the indexes with exhaustive searches, and checks passages and answers.
 #![cfg(test)]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use rand::rngs::StdRng;
@@ -10,6 +10,7 @@ use search::answer::terms;
 use search::best;
 use search::passages::{PASSAGE_BYTES_MAX, passages, sentences};
 use search::query::{BadQuery, Query, Syntax};
+use search::ranking::{DEPTH, Ranking, rank};
 use search::rows::{BLOCK_ROWS, RowIndex};
 use search::text::{Analysed, Store, TextIndex};
 use search::vectors::{VectorIndex, cosine, quantise};
@@ -17,6 +18,7 @@ use search::vectors::{VectorIndex, cosine, quantise};
 mod answers;
 mod claims;
 mod quotes;
+mod ranking;
 mod reading;
 
 fn text(random: &mut StdRng, words: usize) -> String {
@@ -29,6 +31,12 @@ fn commit(store: &Store, tenant: &str, index: &mut TextIndex) {
     let changes = [(tenant.to_owned(), index.uncommitted().clone())];
     store.commit(&changes).unwrap();
     index.committed(&changes[0].1);
+}
+
+/// The passages of an index that are best by their words.
+fn by_words(index: &TextIndex, question: &str) -> Ranking {
+    let stems = terms(question);
+    rank(&index.without(&HashSet::new()), &stems, None, None, DEPTH, &|| false).unwrap().unwrap()
 }
 
 #[test]
@@ -129,8 +137,7 @@ fn scores_depend_on_neither_history_nor_commits_nor_other_tenants() {
         assert_eq!(found, expected, "{query:?}");
         assert_eq!(found.len(), texts.keys().copied().filter(matches).count().max(1), "{query:?}");
     }
-    let stems = terms("terms of the lease");
-    assert_eq!(index.rank(&stems, &|| false).unwrap(), fresh.rank(&stems, &|| false).unwrap());
+    assert_eq!(by_words(&index, "terms of the lease"), by_words(&fresh, "terms of the lease"));
     store.remove(vec!["ab".to_owned()]).unwrap();
     assert_eq!((open("ab").passages(), open("a").passages() > 0), (0, true));
 }
@@ -176,18 +183,6 @@ fn vector_search_agrees_with_an_exact_scan_after_deletions_and_under_a_filter() 
         }
     }
     assert!(agreed >= 48, "{agreed} of 50");
-}
-
-#[test]
-fn the_best_passage_by_words_stays_among_the_hybrid_hits() {
-    let (mut index, passage) =
-        (VectorIndex::default(), search::Passage { key: 0, start: 0, end: 1 });
-    for key in 0..20 {
-        index.insert(key, [(0..1, quantise(&[key as f32, 1.0]))]);
-    }
-    let hits =
-        search::ranking::rank(&[(passage, 9.0)].into(), Some((&index, &[1.0, 0.0])), None, 8);
-    assert_eq!((hits.len(), hits[7].passage), (8, passage));
 }
 
 #[test]
@@ -258,7 +253,8 @@ fn a_late_search_ends_without_a_result() {
     let query = Query::parse("rent due").unwrap();
     let stems = terms("rent due");
     assert_eq!(index.find(&query, &|| true).unwrap(), None);
-    assert_eq!(index.rank(&stems, &|| true).unwrap(), None);
+    let ranked = rank(&index.without(&HashSet::new()), &stems, None, None, 1, &|| true);
+    assert_eq!(ranked.unwrap(), None);
     assert_eq!(index.with_all(&stems, &|| true).unwrap(), None);
     let has_begun = std::cell::Cell::new(false);
     assert_eq!(query.occurrences(&"rent ".repeat(10_000), 1, &|| has_begun.replace(true)), None);

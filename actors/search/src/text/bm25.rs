@@ -1,0 +1,26 @@
+//! The BM25 score of a term in a unit.
+
+use super::Size;
+
+const K1: f32 = 1.2;
+const B: f32 = 0.75;
+
+/// The statistics of one term.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Bm25 {
+    /// The inverse document frequency.
+    pub(super) weight: f32,
+    average_length: f32,
+}
+
+impl Bm25 {
+    pub(super) fn new(Size { units, terms }: Size, units_with_term: usize) -> Self {
+        let weight = ((units as f32 + 1.0) / (units_with_term as f32 + 0.5)).ln();
+        Self { weight, average_length: terms as f32 / units as f32 }
+    }
+
+    pub(super) fn score(self, count: u32, length: u32) -> f32 {
+        let damping = K1 * (1.0 - B + B * length as f32 / self.average_length);
+        self.weight * count as f32 * (K1 + 1.0) / (count as f32 + damping)
+    }
+}

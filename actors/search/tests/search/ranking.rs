@@ -1,0 +1,98 @@
+//! Tests of the ranking of passages.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use search::answer::terms;
+use search::best;
+use search::ranking::rank;
+use search::text::{Analysed, Store, TextIndex};
+use search::vectors::{VectorIndex, quantise};
+
+const WORDS: [&str; 6] = ["rent", "fee", "term", "roof", "door", "key"];
+
+fn open(dir: &tempfile::TempDir) -> TextIndex {
+    let store = Store::open(dir.path(), encryption::Keyring::random()).unwrap();
+    TextIndex::open(Arc::new(store), "a".to_owned()).unwrap()
+}
+
+/// BM25 by its formula, for texts of one passage.
+fn scores(texts: &BTreeMap<u64, Vec<&str>>, question: &[&str]) -> BTreeMap<u64, f32> {
+    let all = texts.len() as f32;
+    let average = texts.values().map(Vec::len).sum::<usize>() as f32 / all;
+    let mut scores = BTreeMap::new();
+    for word in question {
+        let having = || texts.iter().filter(|(_, text)| text.contains(word));
+        let weight = ((all + 1.0) / (having().count() as f32 + 0.5)).ln();
+        for (&key, text) in having() {
+            let count = text.iter().filter(|own| *own == word).count() as f32;
+            let damping = 1.2 * (0.25 + 0.75 * text.len() as f32 / average);
+            *scores.entry(key).or_default() += weight * count * 2.2 / (count + damping);
+        }
+    }
+    scores
+}
+
+#[test]
+fn the_best_passages_are_those_of_an_exhaustive_search() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut random = StdRng::seed_from_u64(5);
+    let mut index = open(&dir);
+    let mut texts = BTreeMap::new();
+    // The first segment has several windows. Later steps delete from it, and the last ones are not committed.
+    for step in 0..7_300 {
+        let key = if step < 6_000 { step } else { random.random_range(0..7_000) };
+        let length = random.random_range(1..20);
+        let word = |_| WORDS[random.random_range(0..36) % random.random_range(1..=6)];
+        let text: Vec<_> = (0..length).map(word).collect();
+        index.insert(key, Analysed::new("", &text.join(" ")));
+        texts.insert(key, text);
+        if step >= 6_000 && step % 3 == 0 {
+            index.remove(key);
+            texts.remove(&key);
+        }
+        if step == 5_999 || step == 7_000 {
+            index.commit().unwrap();
+        }
+    }
+    let hidden: HashSet<u64> = (0..7_000).step_by(7).collect();
+    texts.retain(|key, _| !hidden.contains(key));
+    let allows = |key: u64| key.is_multiple_of(2);
+    for question in [&["rent"][..], &["key", "rent", "none"], &WORDS] {
+        let stems = terms(&question.join(" "));
+        let found = rank(&index.without(&hidden), &stems, None, Some(&allows), 30, &|| false);
+        let found = found.unwrap().unwrap().hits;
+        let all = scores(&texts, question);
+        let expected = best(all.clone().into_iter().filter(|hit| allows(hit.0)).collect(), 30);
+        assert_eq!(found.len(), 30);
+        for (hit, (_, score)) in found.iter().zip(expected) {
+            let key = hit.passage.key;
+            let is_near = |other: f32| (hit.text.unwrap() / other - 1.0).abs() < 1e-4;
+            assert!(allows(key) && is_near(score) && is_near(all[&key]), "{hit:?} for {score}");
+        }
+    }
+}
+
+#[test]
+fn hybrid_hits_have_the_best_passage_by_words_and_the_scores_of_all_words() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut index = open(&dir);
+    let mut vectors = VectorIndex::default();
+    // The longer a text, the lower its score by words and the higher its cosine.
+    for key in 0..150 {
+        let text = format!("rent{}", " fee".repeat(key as usize));
+        index.insert(key, Analysed::new("", &text));
+        let angle = 1.5 - key as f32 / 100.0;
+        vectors.insert(key, [(0..text.len() as u32, quantise(&[angle.cos(), angle.sin()]))]);
+    }
+    index.commit().unwrap();
+    let by_vector = Some((&vectors, &[1.0, 0.0][..]));
+    let found =
+        rank(&index.without(&HashSet::new()), &terms("rent"), by_vector, None, 8, &|| false);
+    let hits = found.unwrap().unwrap().hits;
+    let keys: Vec<_> = hits.iter().map(|hit| hit.passage.key).collect();
+    assert!(keys.len() == 8 && keys.contains(&0) && keys[0] > 100, "{keys:?}");
+    assert!(hits.iter().all(|hit| hit.text.is_some() && hit.vector.is_some()), "{hits:?}");
+}
