@@ -27,6 +27,8 @@ mod rewrite;
 
 /// Blobs that are read in parallel; each occupies a blocking thread.
 const READS_MAX: usize = 16;
+/// Up to this size, reading a blob from memory takes less time than a change of thread.
+const INLINE_BYTES_MAX: u32 = 16 << 10;
 /// A pack is compacted when less than this is in use; the second value holds while the disk is low.
 const SPARSE_PERCENT: u64 = 50;
 const SPARSE_PERCENT_IF_LOW: u64 = 90;
@@ -176,6 +178,17 @@ impl Disk {
     /// Reads a blob, if it is here. Damaged content is an error, and counts as missing from then on.
     pub(super) async fn read(&self, tenant: TenantId, digest: Digest) -> io::Result<Option<Bytes>> {
         let Inner { dir, index, reads, keys, .. } = &*self.inner;
+        if let Some(location) = index.get(tenant, digest)
+            && location.bytes <= INLINE_BYTES_MAX
+            && let path = pack::path(dir, location.pack)
+            && let Some(stored) =
+                pack::read_cached(&path, location.at, location.bytes, location.sum)
+            && let Ok(content) = pack::decrypt(keys, tenant, digest, stored)
+        {
+            // A loop over many blobs must let other tasks run.
+            tokio::task::coop::consume_budget().await;
+            return Ok(Some(content));
+        }
         let _permit = reads.acquire().await.map_err(io::Error::other)?;
         while let Some(location) = index.get(tenant, digest) {
             let path = pack::path(dir, location.pack);

@@ -301,6 +301,22 @@ pub(super) fn read(path: &Path, at: u32, bytes: u32, sum: u32) -> io::Result<Opt
     Ok(Some(content.into()))
 }
 
+/// Like [`read`], if the kernel has the blob in memory and it is sound. It does not wait for the disk.
+#[cfg(target_os = "linux")]
+pub(super) fn read_cached(path: &Path, at: u32, bytes: u32, sum: u32) -> Option<Bytes> {
+    use rustix::io::{ReadWriteFlags, preadv2};
+    let mut content = vec![0; bytes as usize];
+    let buffers = &mut [io::IoSliceMut::new(&mut content)];
+    let read =
+        preadv2(File::open(path).ok()?, buffers, u64::from(at), ReadWriteFlags::NOWAIT).ok()?;
+    (read == content.len() && crc32c::crc32c(&content) == sum).then(|| content.into())
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn read_cached(_: &Path, _: u32, _: u32, _: u32) -> Option<Bytes> {
+    None
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
