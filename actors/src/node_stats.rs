@@ -1,4 +1,4 @@
-//! Statistics that each node sends once a second, so that any node can show operators the whole cluster. No decision
+//! Statistics that each node sends every few seconds, so that any node can show operators the whole cluster. No decision
 //! depends on them.
 
 use std::collections::BTreeMap;
@@ -18,6 +18,8 @@ use crate::remote::{Envelope, PeerTransport};
 pub(crate) const KIND_NODE_STATS: u16 = 6;
 /// Interval between two reports of a node.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// A node with more peers reports only at every third interval, because each report goes to all of them.
+const FEW_PEERS_MAX: usize = 7;
 /// A checkpoint that lacks entries is overdue after this many checkpoint intervals.
 const OVERDUE: u64 = 3;
 /// Age at which a report expires.
@@ -133,8 +135,12 @@ impl ClusterStats {
     /// Sends the statistics of this node to every peer, for as long as the process runs.
     pub(crate) async fn broadcast(self, transport: Arc<dyn PeerTransport>) {
         let mut ticks = raft::ticks::ticks(INTERVAL);
-        loop {
+        for round in 0_u64.. {
             ticks.tick().await;
+            let peers = transport.peers_up();
+            if peers.len() > FEW_PEERS_MAX && !round.is_multiple_of(3) {
+                continue;
+            }
             let node_stats = match codec::encode(&NodeStats::of(&self.host)) {
                 Ok(node_stats) => Bytes::from(node_stats),
                 Err(error) => {
@@ -143,7 +149,7 @@ impl ClusterStats {
                 }
             };
             let envelope = Envelope::new(KIND_NODE_STATS, self.host.node().0, node_stats);
-            for peer in transport.peers_up() {
+            for peer in peers {
                 if let Err(error) = transport.send_unacked(peer, envelope.clone()) {
                     // The next report replaces this one.
                     debug!(peer, %error, "node stats not sent to peer");

@@ -156,7 +156,8 @@ impl StatusReporter {
             let peers = transport.peers_up();
             let same = load.is_as(&sent.0) && peers == sent.1;
             quiet = same && load.documents == 0;
-            if same && sent.2.elapsed() < REPEAT {
+            // A report that misses its tick by a moment would come so late that every peer probes this node.
+            if same && sent.2.elapsed() + INTERVAL / 2 < REPEAT {
                 continue;
             }
             let Some(envelope) = self.envelope(&load) else { continue };

@@ -21,6 +21,8 @@ const BATCH_MAX: usize = 64;
 
 /// Runs until it is aborted.
 pub(crate) async fn run(owned: Arc<OwnedShard>) {
+    // The shards of an idle node wake up together.
+    let mut ticks = raft::ticks::ticks(INTERVAL);
     loop {
         let due: Vec<_> =
             owned.group.view().timers.due(owned.clock.now()).take(BATCH_MAX).collect();
@@ -28,7 +30,11 @@ pub(crate) async fn run(owned: Arc<OwnedShard>) {
         let next = owned.group.view().timers.next_due().filter(|_| !fired.contains(&false));
         let wait =
             next.map_or(INTERVAL, |due| Duration::from_millis(due.ms_since(owned.clock.now())));
-        tokio::time::sleep(wait.clamp(PAUSE, INTERVAL)).await;
+        if wait < INTERVAL {
+            tokio::time::sleep(wait.max(PAUSE)).await;
+        } else {
+            ticks.tick().await;
+        }
     }
 }
 

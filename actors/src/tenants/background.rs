@@ -39,9 +39,10 @@ fn newer_plans(owned: &OwnedShard) -> Vec<Plan> {
 
 /// Invalidates the keys of tenants with changes whose proposers stopped waiting. Runs until the actor ends.
 pub(crate) async fn follow_undecided(owned: Arc<OwnedShard>, tenants: Tenants) {
+    let mut ticks = raft::ticks::ticks(INTERVAL);
     while let Ok(undecided) = tenants.take_undecided().await {
         tokio::spawn(invalidate_undecided(Arc::clone(&owned), tenants.clone(), undecided));
-        tokio::time::sleep(INTERVAL).await;
+        ticks.tick().await;
     }
 }
 
