@@ -62,6 +62,7 @@ tests:
       - {series: 'skep_build_info{job="skep", instance="a"}', values: '1x100'}
       - {series: 'up{job="skep", instance="a"}', values: '1x30'}
       - {series: 'skep_raft_leader{job="skep", instance="a", group="0"}', values: '1x30'}
+      - {series: 'skep_raft_groups{job="skep", instance="a"}', values: '17x30'}
     promql_expr_test:
       - expr: group by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
@@ -75,6 +76,7 @@ tests:
       - {series: 'up{job="skep", instance="a"}', values: '1x30'}
       - {series: 'up{job="skep", instance="b"}', values: '0x30'}
       - {series: 'skep_raft_leader{job="skep", instance="a", group="0"}', values: '1x30'}
+      - {series: 'skep_raft_groups{job="skep", instance="a"}', values: '17x30'}
     promql_expr_test:
       - expr: group by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m

@@ -33,12 +33,12 @@ groups:
           description: Tenants of these shards get 503. An election takes two seconds; after that a majority is missing.
           runbook_url: node/docs/operate/failures.md#no-majority
       - alert: SkepLeadersWrong
-        # 16 shards and the meta group. Leaders on a node that Prometheus cannot read are not counted.
-        expr: sum by (job) (skep_raft_leader) != 17 unless on (job) up == 0
+        # Leaders on a node that Prometheus cannot read are not counted.
+        expr: sum by (job) (skep_raft_leader) != max by (job) (skep_raft_groups) unless on (job) up == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }} has {{ $value }} leaders of Raft groups instead of 17"
+          summary: "{{ $labels.job }} has {{ $value }} leaders of Raft groups instead of one for each"
           description: Tenants of a shard without a leader get 503. Check that Prometheus reads every node.
           runbook_url: node/docs/operate/failures.md#no-majority
       - alert: SkepErrors

@@ -212,7 +212,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     peer_services.raft.set(Arc::clone(&host));
     let cookie = file.cookie().ok_or_else(|| failed("node.json has no cookie"))?;
     let was_member = membership::watch_membership(&host);
-    membership::finish_joining(&host, file, &data, &registration).await?;
+    membership::finish_joining(&host, file, &data, &registration, config.cluster.shards).await?;
 
     let blobs = Blobs::open(&data.join("blobs"), Arc::clone(&host), blob_settings(&config));
     let blobs = blobs.map_err(no_blobs)?;

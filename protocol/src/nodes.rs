@@ -17,8 +17,9 @@ use crate::{ClusterId, Digest, GroupId, Name, NodeId, ReplicaId, TenantId, Time}
 
 /// Replicas of a shard, if there are enough nodes.
 pub const REPLICAS: usize = 3;
-/// Shards of a new cluster.
+/// The default and least number of shards of a cluster, and the largest.
 pub const SHARDS: u32 = 16;
+pub const SHARDS_MAX: u32 = 256;
 /// Most join tokens that can be valid at a time.
 pub const TOKENS_MAX: usize = 1_000;
 /// Longest validity of a join token.
@@ -473,6 +474,13 @@ pub enum Command {
     /// Ends the [`Hold`] of a restored cluster, if it has one.
     Resume,
     Trust(crate::trust::Command),
+    /// Like [`Self::Bootstrap`], with more than [`SHARDS`] shards.
+    BootstrapWithShards {
+        cluster: ClusterId,
+        secrets: Secrets,
+        registration: Registration,
+        shards: u32,
+    },
 }
 
 #[cfg(test)]

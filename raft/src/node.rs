@@ -373,8 +373,12 @@ impl NodeHost {
         self: &Arc<Self>,
         secrets: Secrets,
         registration: Registration,
+        shards: u32,
     ) -> Result<(), HostError> {
-        for number in 0..=SHARDS {
+        // The last shard is created first, so a repetition keeps the number of the first attempt.
+        let begun = self.groups().last().map(|group| group.id().0.max(SHARDS));
+        let shards = begun.unwrap_or(shards);
+        for number in (0..=shards).rev() {
             let replica = ReplicaId(u64::from(number) + 1);
             let group = self.host(GroupId(number), replica).await?;
             let member = Member { node: self.local_node.node };
@@ -387,7 +391,10 @@ impl NodeHost {
             }
         }
         let cluster = self.peers.identity().cluster;
-        let command = nodes::Command::Bootstrap { cluster, secrets, registration };
+        let command = match shards {
+            SHARDS => nodes::Command::Bootstrap { cluster, secrets, registration },
+            _ => nodes::Command::BootstrapWithShards { cluster, secrets, registration, shards },
+        };
         let failed = |why: String| HostError::Bootstrap(why);
         let applied =
             self.propose_meta(command).await.map_err(|error| failed(error.to_string()))?;

@@ -227,6 +227,7 @@ async fn figures(cluster: &Cluster) -> Result<()> {
         ("skep_nodes{state=\"up\"}", 3.0),
         ("skep_nodes{state=\"down\"}", 0.0),
         ("skep_groups_without_leader", 0.0),
+        ("skep_raft_groups", 17.0),
         ("skep_raft_groups_under_replicated", 0.0),
         ("skep_replicas_moving", 0.0),
         ("skep_protocol_version", f64::from(ProtocolRange::SUPPORTED.max)),

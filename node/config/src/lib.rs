@@ -10,6 +10,7 @@ use actors::root_key::RootKeys;
 use formats::text::{self, TextError};
 use inference::EngineChoice;
 use protocol::addresses::Addresses;
+use protocol::nodes::{SHARDS, SHARDS_MAX};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
@@ -99,6 +100,7 @@ pub struct Node {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cluster {
+    pub shards: u32,
     pub replace_after_s: u32,
 }
 
@@ -283,6 +285,9 @@ pub fn load(sources: &Sources<'_>) -> Result<Config, ConfigError> {
         let most = CERTIFICATE_S.end();
         let wrong = format!("node.certificate_ttl_s must be {least} to {most}");
         return Err(ConfigError::Value(wrong));
+    }
+    if !(SHARDS..=SHARDS_MAX).contains(&config.cluster.shards) {
+        return Err(ConfigError::Value(format!("cluster.shards must be {SHARDS} to {SHARDS_MAX}")));
     }
     config.http.tls.check()?;
     config.mail.parse()?;

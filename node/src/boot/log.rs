@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::nodes::SHARDS;
+use protocol::nodes::SHARDS_MAX;
 use protocol::{GroupId, ReplicaId, codec};
 use raft::failpoint;
 use raft::network::{Class, Kind, Peers};
@@ -126,7 +126,8 @@ impl Log {
             directory.open()
         });
         let (wal, found) = opened.await?.map_err(unusable)?;
-        for group in 0..=SHARDS {
+        // The number of shards was lost with the cluster map.
+        for group in 0..=SHARDS_MAX {
             let retired = wal.group(group).retire(first.0 - 1).await;
             retired.map_err(|error| failed(&error.to_string()))?;
         }

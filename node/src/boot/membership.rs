@@ -208,6 +208,7 @@ pub(super) async fn finish_joining(
     mut file: NodeFile,
     data: &Path,
     registration: &Registration,
+    shards: u32,
 ) -> Result<(), BootError> {
     if file.bootstrapped {
         let saved = host.save_directory(&host.peers().trust().directory()).await;
@@ -217,7 +218,7 @@ pub(super) async fn finish_joining(
     } else {
         let cookie = file.cookie().ok_or_else(|| failed("node.json has no cookie"))?;
         let secrets = Secrets { pepper: rand::random(), cookie };
-        let bootstrapped = host.bootstrap(secrets, registration.clone()).await;
+        let bootstrapped = host.bootstrap(secrets, registration.clone(), shards).await;
         bootstrapped.map_err(|error| failed(&error.to_string()))?;
         file.bootstrapped = true;
         file.write(data).map_err(refused)?;

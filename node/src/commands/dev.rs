@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use crate::commands::launched::not_launched;
 
-const NODES_MAX: u16 = 15;
+const NODES_MAX: u16 = 32;
 const TENANT: &str = "demo";
 /// Names only the files of the cluster, because `--data` may be a directory with other files.
 const IGNORED: &str = "# Keys and data of `skep dev`.\n/.gitignore\n/dev.*\n/node-[0-9]*/\n/tls/\n";
@@ -26,6 +26,9 @@ pub(super) struct Args {
     /// Number of nodes
     #[arg(long, env = "SKEP_NODES", default_value_t = 3)]
     nodes: u16,
+    /// Number of shards of a new cluster, 16 to 256
+    #[arg(long, env = "SKEP_SHARDS", value_name = "N")]
+    shards: Option<u32>,
     /// Directory of the cluster; a second run with it resumes with the same keys and ports
     #[arg(long, env = "SKEP_DATA", value_name = "DIR", default_value = ".skep")]
     data: PathBuf,
@@ -117,6 +120,7 @@ fn spec(args: Args, certificate: Option<&LocalCertificate>) -> Result<Spec, Fail
     });
     let ports: Option<Vec<_>> = ports.collect();
     let mut settings = from_environment(super::variables::of_flags());
+    settings.extend(args.shards.map(|shards| format!("cluster.shards={shards}")));
     settings.extend(certificate.map(LocalCertificate::setting));
     Ok(Spec {
         binary: std::env::current_exe()?,

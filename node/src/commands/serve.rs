@@ -66,6 +66,9 @@ pub(super) struct Args {
     /// Address that other nodes are told
     #[arg(long, env = "SKEP_ADVERTISE_PEER", value_name = "ADDR")]
     advertise_peer: Option<String>,
+    /// Number of shards, 16 to 256, if this node creates a cluster; it cannot be changed later
+    #[arg(long, env = "SKEP_SHARDS", value_name = "N")]
+    shards: Option<String>,
     /// Peer addresses of nodes of the cluster to join, separated by commas; one that answers is enough. A node
     /// that has joined looks there for nodes that have moved
     #[arg(long, env = "SKEP_JOIN", value_name = "PEER_ADDR", value_delimiter = ',')]
@@ -176,6 +179,7 @@ async fn config_of(args: &Args) -> Result<Config, Failure> {
         ("node.peer", &args.peer),
         ("node.advertise_http", &args.advertise_http),
         ("node.advertise_peer", &args.advertise_peer),
+        ("cluster.shards", &args.shards),
     ];
     let mut last_reason = String::new();
     loop {

@@ -18,7 +18,7 @@ pub struct Storage {
     pub every: Duration,
     /// Entries that stay in the log behind a checkpoint, for followers that lag a little.
     pub keep_entries: u64,
-    /// Memory for pages of checkpoints; each group gets an equal part.
+    /// Memory for pages of checkpoints; each replica gets a seventeenth of it.
     pub cache_bytes: usize,
     pub space: Space,
     pub keys: Keyring,

@@ -106,7 +106,10 @@ impl Tables {
 
 pub(super) fn apply(tables: &mut Tables, now: Time, mut command: Command) -> Outcome {
     if let Command::Bootstrap { cluster, secrets, registration } = command {
-        return bootstrap(tables, now, cluster, secrets, registration);
+        return bootstrap(tables, now, cluster, secrets, registration, SHARDS);
+    }
+    if let Command::BootstrapWithShards { cluster, secrets, registration, shards } = command {
+        return bootstrap(tables, now, cluster, secrets, registration, shards);
     }
     if command == Command::Resume {
         if let Some(Hold::Since(_)) = tables.hold() {
@@ -132,9 +135,10 @@ pub(super) fn apply(tables: &mut Tables, now: Time, mut command: Command) -> Out
 
 fn change(map: &mut ClusterMap, now: Time, command: Command) -> Outcome {
     match command {
-        Command::Bootstrap { .. } | Command::Resume | Command::Trust(_) => {
-            unreachable!("handled by the caller")
-        }
+        Command::Bootstrap { .. }
+        | Command::BootstrapWithShards { .. }
+        | Command::Resume
+        | Command::Trust(_) => unreachable!("handled by the caller"),
         Command::Init { key } => {
             if !map.operators.is_empty() {
                 return Err(Refusal::Initialised);
@@ -186,6 +190,7 @@ fn bootstrap(
     cluster: ClusterId,
     secrets: Secrets,
     registration: Registration,
+    shards: u32,
 ) -> Outcome {
     if tables.map().is_some() {
         return Err(Refusal::Exists);
@@ -209,11 +214,11 @@ fn bootstrap(
         revision: 1,
         secrets,
         nodes: [(id, node.clone())].into(),
-        groups: (0..=SHARDS).map(alone).collect(),
+        groups: (0..=shards).map(alone).collect(),
         tokens: std::collections::BTreeMap::new(),
         operators: std::collections::BTreeMap::new(),
         next_node: 2,
-        next_replica: u64::from(SHARDS) + 2,
+        next_replica: u64::from(shards) + 2,
         plans: BuiltInPlan::ALL
             .map(|plan| plan.plan_at(protocol_version))
             .map(|plan| (plan.name.clone(), plan))

@@ -15,6 +15,7 @@ const STATES: [&str; 6] = ["up", "draining", "drained", "removing", "down", "los
 #[derive(Debug)]
 pub(super) struct Members {
     nodes: IntGaugeVec,
+    groups: IntGauge,
     leaderless: IntGauge,
     short: IntGauge,
     moving: IntGauge,
@@ -35,6 +36,7 @@ impl Members {
                 Opts::new("nodes", "Nodes by state, as this node sees them"),
                 &["state"],
             )?,
+            groups: IntGauge::new("raft_groups", "Shards of the cluster, and its meta group")?,
             leaderless: IntGauge::new(
                 "groups_without_leader",
                 "Groups with a replica on this node and without a known leader",
@@ -60,9 +62,10 @@ impl Members {
         })
     }
 
-    pub(super) fn all(&self) -> [&dyn Collector; 8] {
+    pub(super) fn all(&self) -> [&dyn Collector; 9] {
         [
             &self.nodes,
+            &self.groups,
             &self.leaderless,
             &self.short,
             &self.moving,
@@ -101,6 +104,7 @@ impl Members {
         for (state, count) in counts {
             self.nodes.with_label_values(&[state]).set(count);
         }
+        self.groups.set(map.groups.len() as i64);
         let short = map.groups.iter().filter(|(group, at)| {
             at.stable_replicas().count() < raft::placement::voters_wanted(map, **group)
         });
