@@ -48,6 +48,8 @@ pub struct ActorMetrics {
     /// Commands that owners on this node proposed, by origin: `request` or `system`. Divided by the number of
     /// requests, this is the number of commands that a request costs.
     pub commands: IntCounterVec,
+    /// Reads of records and searches that a follower on this node answered.
+    pub follower_reads: IntCounter,
     /// Requests refused by a limit, by policy.
     pub rate_limit_hits: IntCounterVec,
     /// Requests that limits in shadow mode would have refused, by policy.
@@ -312,6 +314,7 @@ impl ActorMetrics {
             task_results: counters("task_results_total", "Results sent to owners", "outcome"),
             proposal_seconds: timer("proposal_duration_seconds", "Time from proposal to outcome"),
             commands: counters("commands_proposed_total", "Commands proposed", "origin"),
+            follower_reads: counter("follower_reads_total", "Reads that a follower answered"),
             rate_limit_hits: counters("rate_limit_hits_total", "Refusals by limits", "policy"),
             shadowed: counters("limit_shadowed_total", "Refusals in shadow mode", "policy"),
             invalidation_seconds: timer(
@@ -355,6 +358,7 @@ impl ActorMetrics {
             Box::new(self.jobs_completed.clone()),
             Box::new(self.proposal_seconds.clone()),
             Box::new(self.commands.clone()),
+            Box::new(self.follower_reads.clone()),
             Box::new(self.rate_limit_hits.clone()),
             Box::new(self.shadowed.clone()),
             Box::new(self.invalidation_seconds.clone()),

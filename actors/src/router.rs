@@ -11,7 +11,7 @@ use opentelemetry::KeyValue;
 use protocol::nodes::ClusterMap;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::{CommandTime, GroupId, NodeId, TenantId, codec};
-use raft::NodeHost;
+use raft::{Group, NodeHost};
 use tokio::time::Instant;
 
 use crate::clock;
@@ -20,6 +20,10 @@ use crate::pepper::Pepper;
 use crate::remote::{CallFailure, Envelope, PeerTransport, ReplyFrame};
 use crate::state_query::StateQuery;
 use crate::trace;
+
+mod replicas;
+
+pub(crate) use replicas::LocalIndexes;
 
 /// Envelope kind: an [`OwnerRequest`] to an owner, answered with an [`OwnerResult`].
 pub const KIND_OWNER_REQUEST: u16 = 1;
@@ -55,6 +59,7 @@ struct Inner {
     host: Arc<NodeHost>,
     transport: OnceLock<Arc<dyn PeerTransport>>,
     owned: RwLock<BTreeMap<GroupId, Arc<dyn LocalOwner>>>,
+    indexes: OnceLock<Arc<dyn LocalIndexes>>,
     /// Last node that answered for each group. It is used when no replica here knows the leader.
     cache: Mutex<BTreeMap<GroupId, NodeId>>,
     next: AtomicU64,
@@ -92,6 +97,7 @@ impl Router {
                 host,
                 transport: OnceLock::new(),
                 owned: RwLock::default(),
+                indexes: OnceLock::new(),
                 cache: Mutex::default(),
                 next: AtomicU64::new(1),
             }),
@@ -148,8 +154,13 @@ impl Router {
     }
 
     /// Sends a request to the owner, wherever it is. Tries another node only while it is certain that nothing was
-    /// changed.
+    /// changed. A read of records or a search may be answered by another replica, with the same result.
     pub async fn request(&self, group: GroupId, request: OwnerRequest) -> Routed {
+        if replicas::can_answer(&request)
+            && let Some(routed) = Box::pin(self.request_replica(group, &request)).await
+        {
+            return routed;
+        }
         let deadline = Instant::now() + FIND_TIMEOUT;
         // Owners do not talk to a removed node.
         let given_up = || Instant::now() >= deadline || self.inner.host.is_removed();
@@ -204,16 +215,7 @@ impl Router {
     /// state alone cannot answer the request.
     #[must_use]
     pub fn stale_read(&self, group: GroupId, request: &OwnerRequest) -> Option<StaleRead> {
-        let here = self.inner.host.group(group)?;
-        // Read before the state, which can only get younger.
-        let (age, applied) = (here.age(), here.applied());
-        let view = here.view();
-        let time = clock::median_wall_clock().max(view.time);
-        let now = CommandTime { time, monotonic: view.monotonic, ..CommandTime::default() };
-        let response = StateQuery { view: &view, now, applied }.answer(request)?;
-        // A replica that has not heard from a leader is as old as the last entry that it has.
-        let age = age.unwrap_or_else(|| Duration::from_millis(time.ms_since(view.time)));
-        Some(StaleRead { response, age, leader: here.leader() })
+        read_replica(&self.inner.host.group(group)?, request)
     }
 
     /// Passes a request to the owner on this node, or returns which node may own the group.
@@ -334,4 +336,16 @@ impl Router {
     fn cache(&self) -> std::sync::MutexGuard<'_, BTreeMap<GroupId, NodeId>> {
         self.inner.cache.lock().unwrap_or_else(|_| std::process::abort())
     }
+}
+
+fn read_replica(here: &Group, request: &OwnerRequest) -> Option<StaleRead> {
+    // Read before the state, which can only get younger.
+    let (age, applied) = (here.age(), here.applied());
+    let view = here.view();
+    let time = clock::median_wall_clock().max(view.time);
+    let now = CommandTime { time, monotonic: view.monotonic, ..CommandTime::default() };
+    let response = StateQuery { view: &view, now, applied }.answer(request)?;
+    // A replica that has not heard from a leader is as old as the last entry that it has.
+    let age = age.unwrap_or_else(|| Duration::from_millis(time.ms_since(view.time)));
+    Some(StaleRead { response, age, leader: here.leader() })
 }

@@ -133,6 +133,7 @@ impl System {
         let key_cache = KeyCache::new(me);
         key_cache.start(deps.router.clone());
         let indexes = deps.start_indexes();
+        deps.router.set_indexes(Arc::clone(&indexes) as _);
         let erasure = deps.erasure(&indexes);
         let (fail, failed) = watch::channel(false);
         let start = tree::Start {

@@ -80,6 +80,8 @@ impl ProtocolRange {
     pub const PROTECTION: u16 = 11;
     /// First version with meters, their prices, budgets of API keys, invoices, credits and payments.
     pub const BILLING: u16 = 12;
+    /// First version in which a leader gives other replicas the index that a linearizable read needs.
+    pub const REPLICA_READS: u16 = 12;
 
     /// Whether this version is supported.
     #[must_use]

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::raft::ReadPolicy;
 use openraft::{Instant as _, ServerState};
 use protocol::codec::CodecError;
 use protocol::command::Encoded;
@@ -24,14 +23,8 @@ use crate::proposer::Proposer;
 use crate::types::Raft;
 
 mod leadership;
+mod reads;
 
-/// Time limit of a linearizable read.
-const READ_TIMEOUT: Duration = Duration::from_secs(2);
-/// For how long a linearizable read is retried after a majority did not answer, about the length of an
-/// election.
-const READ_RETRY_TIMEOUT: Duration = Duration::from_millis(600);
-/// Pause before each retry of a linearizable read.
-const READ_PAUSE: Duration = Duration::from_millis(25);
 /// Longest wait for running proposals before a leadership transfer.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Longest duration of a leadership transfer; afterwards this replica accepts proposals again.
@@ -103,6 +96,8 @@ pub(crate) struct Inner {
     leadership: watch::Receiver<Leadership>,
     checkpointer: Arc<Checkpointer>,
     leader_contact: Arc<LeaderContact>,
+    /// The last index that the leader gave this replica for a read, and when it was asked for.
+    asked_index: tokio::sync::Mutex<Option<(Instant, u64)>>,
     /// Whether openraft's timer for this group runs.
     ticks: AtomicBool,
     /// Set when the replica is stopped on purpose, so that its end is no fault.
@@ -154,6 +149,7 @@ impl Group {
             leadership,
             checkpointer,
             leader_contact,
+            asked_index: tokio::sync::Mutex::default(),
             ticks: AtomicBool::new(true),
             stopped,
         };
@@ -289,36 +285,6 @@ impl Group {
     /// this runs in parallel and a batch only joins the bytes.
     pub async fn propose(&self, epoch: Epoch, proposal: Encoded) -> Result<Applied, ProposeError> {
         self.inner.proposer.propose(epoch, proposal).await
-    }
-
-    /// A linearizable read (`ReadIndex`): the state with every write that was acknowledged before this call.
-    pub async fn read(&self) -> Result<StateView<'_>, ReadError> {
-        self.wait_read_index().await?;
-        Ok(self.view())
-    }
-
-    /// Waits until this replica has applied every acknowledged write. It must be the leader.
-    pub async fn wait_read_index(&self) -> Result<(), ReadError> {
-        let group = self.inner.id;
-        let began = Instant::now();
-        loop {
-            let read = self.inner.raft.ensure_linearizable(ReadPolicy::ReadIndex);
-            match tokio::time::timeout_at(began + READ_TIMEOUT, read).await {
-                Ok(Ok(_)) => {
-                    self.inner.leader_contact.record();
-                    return Ok(());
-                }
-                Ok(Err(error)) if error.forward_to_leader().is_some() => {
-                    return Err(ReadError::NotLeader { group, leader: self.leader() });
-                }
-                // openraft gives followers only one heartbeat interval to answer, which may be too short on a busy
-                // machine.
-                Ok(Err(_)) if began.elapsed() < READ_RETRY_TIMEOUT => {
-                    tokio::time::sleep(READ_PAUSE).await
-                }
-                Ok(Err(_)) | Err(_) => return Err(ReadError::NoQuorum { group }),
-            }
-        }
     }
 
     /// The local state, which may be stale.

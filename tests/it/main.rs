@@ -15,6 +15,7 @@ mod busy;
 mod cache;
 mod callbacks;
 mod callers;
+mod capacity;
 mod checkpoints;
 mod cli;
 mod clients;

@@ -1,26 +1,28 @@
-//! Answers searches on the owner of a shard.
+//! Answers searches on the replicas of a shard.
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use api::search::IndexStatus;
+use futures::future::BoxFuture;
 use protocol::documents::Document;
 use protocol::documents::search::{
     DEFAULT_ENCODER, Generation, Match, Mode, PassageMatch, Passages, Request, Tag,
 };
 use protocol::peer::OwnerResponse;
 use protocol::people::UserId;
+use protocol::records::Collection as _;
 use protocol::{GroupId, Refusal, TenantId};
 use raft::Group;
 use search::query::{BadQuery, Query, Syntax};
-use search::ranking::{self, Ranked};
-use search::text::Ranking;
+use search::ranking::{self, Ranked, Ranking};
 use search::vectors::Filter;
 use search::{IsLate, Key};
 use tokio::sync::OwnedRwLockReadGuard;
 use tokio::time::{Instant, timeout};
-use tracing::warn;
+use tracing::{debug, warn};
 
 use super::corpus::{Corpus, SpaceId, State};
 use super::{IndexError, Indexes};
@@ -28,10 +30,13 @@ use crate::admission::Grant;
 use crate::blobs::BlobError;
 use crate::models::NotReady;
 use crate::owner_request::{OwnerError, OwnerResult};
-use crate::shares::{CpuTime, Permit};
+use crate::router::LocalIndexes;
+use crate::shares::{Busy, CpuTime, Permit};
 
 /// Longest wait for the text index. The node of the client waits 8 s for the answer.
 const TEXTS_TIMEOUT: Duration = Duration::from_secs(6);
+/// The same on a follower, which can leave the search to the owner.
+const FOLLOWER_TEXTS_TIMEOUT: Duration = Duration::from_millis(250);
 /// Longest wait for a place among the searches that compute.
 const SEARCH_WAIT: Duration = Duration::from_secs(2);
 /// Longest wait for stored vectors that are not loaded yet.
@@ -55,6 +60,32 @@ struct Selection {
     tags: Vec<Tag>,
     /// The caller, if documents may be hidden from it.
     user: Option<UserId>,
+}
+
+impl LocalIndexes for Indexes {
+    fn search_replica(
+        self: Arc<Self>,
+        group: Group,
+        tenant: TenantId,
+        request: Request,
+    ) -> BoxFuture<'static, Option<OwnerResult>> {
+        Box::pin(async move {
+            group.view().tenants.get(tenant)?;
+            match self.search(&group, tenant, request).await {
+                Ok(response) => {
+                    serde_json::to_vec(&response).ok().map(OwnerResponse::Found).map(Ok)
+                }
+                // The owner would spend the same on these.
+                Err(error @ (IndexError::Deadline | IndexError::Busy(Busy::Share { .. }))) => {
+                    Some(Err(failure(error, group.id(), tenant)))
+                }
+                Err(error) => {
+                    debug!(%tenant, %error, "search left to the owner");
+                    None
+                }
+            }
+        })
+    }
 }
 
 impl Indexes {
@@ -135,12 +166,25 @@ impl Indexes {
         group: &Group,
         tenant: TenantId,
     ) -> Result<Arc<Corpus>, IndexError> {
+        if let Some(corpus) = self.up_to_date(group, tenant) {
+            corpus.may_lack_vectors.store(true, Ordering::Relaxed);
+            return Ok(corpus);
+        }
         let waiting = self.waiting.try_take(tenant, 1).map_err(|_| IndexError::Behind)?;
         let (indexes, replica) = (Arc::clone(self), group.clone());
         // The task goes on when the search stops waiting, because a commit must not be cancelled halfway.
         let caught_up =
             tokio::spawn(async move { (indexes.catch_up(&replica, tenant).await, waiting).0 });
-        timeout(TEXTS_TIMEOUT, caught_up).await.map_err(|_| IndexError::Behind)??
+        let wait = if group.is_owner() { TEXTS_TIMEOUT } else { FOLLOWER_TEXTS_TIMEOUT };
+        timeout(wait, caught_up).await.map_err(|_| IndexError::Behind)??
+    }
+
+    /// The indexes of a tenant, if they have nothing to read.
+    fn up_to_date(&self, group: &Group, tenant: TenantId) -> Option<Arc<Corpus>> {
+        let corpus = Arc::clone(self.tenants().get(&tenant)?);
+        let read = *corpus.texts_read.try_lock().ok()?;
+        let (position, _) = group.view().records.changes(tenant, Document::NAME, None);
+        (read == Some(position)).then_some(corpus)
     }
 
     async fn passages(
@@ -174,17 +218,18 @@ impl Indexes {
         let reader = user.clone();
         let ranked = self.compute(corpus.tenant, state, move |state, is_late| {
             let hidden = state.hidden_from(reader.as_ref());
-            let Ranking { scores: by_text, weights } =
-                state.text.without(&hidden).rank(&stems, is_late)?.ok_or(IndexError::Deadline)?;
             let by_vector =
                 vector.as_ref().map(|(space, vector)| (&state.spaces[space].index, &vector[..]));
             let is_filtered = !tags.is_empty() || !hidden.is_empty();
             let has_tags = state.filter(tags, is_late)?;
             let allows = |key: Key| !hidden.contains(&key) && has_tags(key);
             let filter: Filter<'_> = if is_filtered { Some(&allows) } else { None };
-            let ranked = ranking::rank(&by_text, by_vector, filter, limit).into_iter();
-            let ranked =
-                ranked.filter_map(|hit| Some((state.found(hit.passage.key, hit.score)?, hit)));
+            let texts = state.text.without(&hidden);
+            let ranked = ranking::rank(&texts, &stems, by_vector, filter, limit, is_late)?;
+            let Ranking { hits, weights } = ranked.ok_or(IndexError::Deadline)?;
+            let ranked = hits
+                .into_iter()
+                .filter_map(|hit| Some((state.found(hit.passage.key, hit.score)?, hit)));
             Ok((ranked.collect::<Vec<_>>(), stems.into_iter().zip(weights).collect()))
         });
         let ((ranked, weights), mut passages) = (ranked.await?, Vec::new());
@@ -216,7 +261,15 @@ impl Indexes {
         question: &str,
     ) -> Result<Option<(SpaceId, Arc<[f32]>)>, IndexError> {
         let began = Instant::now();
-        while self.load_vectors(group, corpus).await? && began.elapsed() < VECTORS_WAIT {}
+        while self.load_vectors(group, corpus).await? {
+            if began.elapsed() < VECTORS_WAIT {
+                continue;
+            }
+            if !group.is_owner() {
+                return Err(IndexError::Behind);
+            }
+            break;
+        }
         let Some(space) = corpus.state.read().await.active() else { return Ok(None) };
         match self.encoders.embed(Grant::of_search(corpus.tenant), space.1, &[question]).await {
             Err(IndexError::Model(NotReady::Gone)) => Ok(None),

@@ -69,7 +69,7 @@ impl PeerRequestHandler {
         let Ok(request) = codec::decode::<OwnerRequest>(&payload) else {
             return ReplyFrame::Internal;
         };
-        let answered = AssertUnwindSafe(self.router.request_local(group, &request)).catch_unwind();
+        let answered = AssertUnwindSafe(self.router.answer_peer(group, &request)).catch_unwind();
         match answered.await.unwrap_or_else(|_| Err(OwnerError::defect(group, &request))) {
             Err(OwnerError::NotOwner { leader, .. }) => {
                 ReplyFrame::NotOwner { leader_hint: leader.map(|node| node.0), epoch: 0 }

@@ -131,12 +131,9 @@ impl NodeHost {
     pub(super) async fn index_of(&self, group: &Group) -> Option<u64> {
         let leader = group.leader()?;
         if leader == self.local_node.node {
-            group.wait_read_index().await.ok()?;
-            return Some(group.applied());
+            return group.read_index().await.ok();
         }
-        let (class, kind, empty) = (Class::Control, Kind::Index, Bytes::new());
-        let call = self.peers.call(leader, class, kind, group.id(), empty, META_TIMEOUT);
-        codec::decode(&call.await.ok()?).ok()
+        group.index_from(&self.peers, leader, META_TIMEOUT).await
     }
 }
 

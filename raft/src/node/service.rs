@@ -178,8 +178,7 @@ async fn serve(
         }
         Kind::Index => {
             let here = host.group(group).ok_or_else(|| format!("group {group} is not here"))?;
-            here.wait_read_index().await.map_err(text)?;
-            write(&here.applied())
+            write(&here.read_index().await.map_err(text)?)
         }
         Kind::Directory => write(&*host.peers.trust().directory()),
         Kind::SnapshotBegin | Kind::SnapshotPart if !host.space().has_room_in_reserve(0) => {
