@@ -60,7 +60,7 @@ struct Inner {
     transport: OnceLock<Arc<dyn PeerTransport>>,
     owned: RwLock<BTreeMap<GroupId, Arc<dyn LocalOwner>>>,
     indexes: OnceLock<Arc<dyn LocalIndexes>>,
-    /// Last node that answered for each group. It is used when no replica here knows the leader.
+    /// The node to ask for each group, usually the last that answered. It is used when no replica here knows the leader.
     cache: Mutex<BTreeMap<GroupId, NodeId>>,
     next: AtomicU64,
 }
@@ -307,7 +307,7 @@ impl Router {
         }
     }
 
-    /// The leader that the local replica knows, else the last owner that answered, else the preferred leader of the
+    /// The leader that the local replica knows, else the node in the cache, else the preferred leader of the
     /// cluster map.
     fn believed_owner(&self, group: GroupId) -> Option<NodeId> {
         // A new replica does not know a leader yet.
@@ -329,8 +329,14 @@ impl Router {
         self.cache().insert(group, owner);
     }
 
+    /// The next attempt asks any living replica, which knows the leader. The cluster map goes on to prefer a dead
+    /// node until it counts as lost.
     fn forget(&self, group: GroupId) {
-        self.cache().remove(&group);
+        let next = self.random_replica(group);
+        match next {
+            Some(node) => self.cache().insert(group, node),
+            None => self.cache().remove(&group),
+        };
     }
 
     fn cache(&self) -> std::sync::MutexGuard<'_, BTreeMap<GroupId, NodeId>> {

@@ -20,7 +20,8 @@ async fn change_and_read(cluster: &Cluster, id: &str, round: usize) -> Result<()
     let word = &word;
     let target = &target;
     let reads = alive.into_iter().map(async |i| {
-        let document = call(cluster, i, key, "GET", target, None).await?.ok(200)?;
+        let document =
+            call(cluster, i, key, "GET", &format!("{target}?text=true"), None).await?.ok(200)?;
         same("the text", &document["text"], &json!(word))?;
         let query = json!({"query": word, "mode": "text"});
         let hits = call(cluster, i, key, "POST", "/v1/search", Some(&query)).await?.ok(200)?;
@@ -96,7 +97,8 @@ async fn a_cluster_keeps_its_number_of_shards_through_a_restore() -> Result<()> 
     let cluster = Cluster::revive(home, &admin, &tenant, options(to.path())).await?;
     same("groups without the setting", groups(&cluster).await?, 41)?;
     for (key, id) in stored {
-        let read = call(&cluster, 0, &key, "GET", &format!("/v1/documents/{id}"), None).await?;
+        let read =
+            call(&cluster, 0, &key, "GET", &format!("/v1/documents/{id}?text=true"), None).await?;
         same("the text", &read.ok(200)?["text"], &Value::from("kept"))?;
     }
     Ok(())

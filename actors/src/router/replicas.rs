@@ -84,7 +84,7 @@ impl Router {
     }
 
     /// Another node with a voting replica that has just been heard from.
-    fn random_replica(&self, group: GroupId) -> Option<NodeId> {
+    pub(super) fn random_replica(&self, group: GroupId) -> Option<NodeId> {
         let map = self.map()?;
         let transport = self.inner.transport.get()?;
         let nodes = map.groups.get(&group)?.stable_replicas().map(|(_, node)| node);

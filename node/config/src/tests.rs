@@ -63,6 +63,19 @@ fn a_backup_location_is_a_path_or_a_bucket_and_mistakes_are_reported() {
 }
 
 #[test]
+fn a_cluster_has_16_to_256_shards() {
+    let shards = |value: &str| {
+        let loaded =
+            load(&Sources { flags: pairs(&[("cluster.shards", value)]), ..Sources::default() });
+        loaded.map(|config| config.cluster.shards).map_err(|error| error.to_string())
+    };
+    assert_eq!(["16", "256"].map(shards), [Ok(16), Ok(256)]);
+    for wrong in ["15", "257"] {
+        assert_eq!(shards(wrong), Err("cluster.shards must be 16 to 256".to_owned()));
+    }
+}
+
+#[test]
 fn a_section_may_have_sections() {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     let text = b"[http]\nconsole = false\n[http.tls]\ncertificate = \"a.pem\"\n";

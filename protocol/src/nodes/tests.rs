@@ -44,3 +44,13 @@ fn a_token_reads_what_it_writes_and_nothing_else() {
         assert_eq!(JoinToken::parse(wrong), Err(BadId), "{wrong}");
     }
 }
+
+#[test]
+fn the_creation_of_a_cluster_with_more_shards_keeps_its_bytes() {
+    let cluster = ClusterId(1);
+    let secrets = Secrets { pepper: [2; 32], cookie: [3; 32] };
+    let registration = registered(4, 5);
+    let fields = crate::codec::encode_part(&(cluster, &secrets, &registration)).unwrap();
+    let command = Command::BootstrapWithShards { cluster, secrets, registration, shards: 64 };
+    assert_eq!(crate::codec::encode_part(&command).unwrap(), [&[25], &fields[..], &[64]].concat());
+}
