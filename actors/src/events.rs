@@ -54,7 +54,8 @@ pub(crate) fn start(
     me: NodeInstance,
     transport: &Arc<OnceLock<Arc<dyn PeerTransport>>>,
 ) -> OpenedEpochs {
-    let (opened, queue) = mpsc::channel(REPORT_MAX);
+    // A node alone opens all groups at once.
+    let (opened, queue) = mpsc::channel(REPORT_MAX + protocol::nodes::SHARDS_MAX as usize);
     let (host, transport) = (Arc::clone(host), Arc::clone(transport));
     let recorded = (0, BTreeMap::new());
     tokio::spawn(Reporter { host, me, transport, queue, recorded }.run());

@@ -25,6 +25,8 @@ use crate::types::Raft;
 mod leadership;
 mod reads;
 
+/// A replica that has not answered its leader for two election timeouts counts as silent.
+const ANSWER_AGE_MAX: Duration = crate::node::ELECTION_MAX.saturating_mul(2);
 /// Longest wait for running proposals before a leadership transfer.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Longest duration of a leadership transfer; afterwards this replica accepts proposals again.
@@ -79,6 +81,8 @@ pub struct MemberView {
     pub voter: bool,
     /// Entries that the replica is behind the leader; known only on the leader.
     pub lag: Option<u64>,
+    /// Whether the replica has answered this leader just now. One whose log was lost keeps its last `lag`.
+    pub is_answering: bool,
 }
 
 /// The local replica of a Raft group. Clones refer to the same replica.
@@ -309,9 +313,9 @@ impl Group {
     pub fn has_quorum(&self) -> bool {
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let fresh = 2 * crate::node::ELECTION_MAX;
         let alone = metrics.membership_config.voter_ids().count() == 1;
-        let acked = metrics.last_quorum_acked.as_ref().is_some_and(|at| at.elapsed() < fresh);
+        let acked =
+            metrics.last_quorum_acked.as_ref().is_some_and(|at| at.elapsed() < ANSWER_AGE_MAX);
         metrics.state == ServerState::Leader && (alone || acked)
     }
 
@@ -372,11 +376,16 @@ impl Group {
             let matched = metrics.replication.as_ref()?.get(&replica)?;
             Some(last.saturating_sub(matched.map_or(0, |id| id.index)))
         };
+        let is_answering = |replica: u64| {
+            let at = metrics.heartbeat.as_ref().and_then(|all| all.get(&replica)?.as_ref());
+            at.is_some_and(|at| at.elapsed() < ANSWER_AGE_MAX)
+        };
         let view = |(&replica, member): (&u64, &crate::types::Member)| MemberView {
             replica: ReplicaId(replica),
             node: member.node,
             voter: voters.contains(&replica),
             lag: lag(replica),
+            is_answering: is_answering(replica),
         };
         membership.nodes().map(view).collect()
     }

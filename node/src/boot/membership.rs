@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use actors::root_key::RootKeys;
-use protocol::nodes::{Command, Directory, JoinToken, Registration, Secrets, StartId};
+use protocol::nodes::{Command, Directory, JoinToken, Registration, SHARDS, Secrets, StartId};
 use protocol::{ClusterId, NodeId, Refusal, ReplicaId};
 use raft::NodeHost;
 use raft::network::trust::{CertificateAuthority, Credentials};
@@ -230,6 +230,10 @@ pub(super) async fn finish_joining(
     tokio::spawn(async move {
         register(&host, registration).await;
         until_in_map(&host).await;
+        let actual = host.map().borrow().as_ref().map(|map| map.shards().count() as u32);
+        if shards != SHARDS && actual != Some(shards) {
+            warn!(shards = actual, "cluster.shards is ignored: the cluster exists already");
+        }
         host.peers().forget_candidates();
         file.confirm_start();
         // If this fails, the next start only lists more earlier starts than necessary.

@@ -14,6 +14,7 @@ use launch::{
 use serde::Serialize;
 
 use crate::commands::launched::not_launched;
+use crate::commands::settings::shard_count;
 
 const NODES_MAX: u16 = 32;
 const TENANT: &str = "demo";
@@ -27,7 +28,7 @@ pub(super) struct Args {
     #[arg(long, env = "SKEP_NODES", default_value_t = 3)]
     nodes: u16,
     /// Number of shards of a new cluster, 16 to 256
-    #[arg(long, env = "SKEP_SHARDS", value_name = "N")]
+    #[arg(long, env = "SKEP_SHARDS", value_name = "N", value_parser = shard_count())]
     shards: Option<u32>,
     /// Directory of the cluster; a second run with it resumes with the same keys and ports
     #[arg(long, env = "SKEP_DATA", value_name = "DIR", default_value = ".skep")]

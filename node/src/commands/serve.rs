@@ -29,7 +29,7 @@ use web::event_stream::Streams;
 use web::metrics::Metrics;
 use web::restart::RestartSignal;
 
-use super::settings::Settings;
+use super::settings::{Settings, shard_count};
 use crate::boot::{self, BootError, Join, StartOptions};
 use crate::{front_door, log_filter, routes};
 
@@ -67,8 +67,8 @@ pub(super) struct Args {
     #[arg(long, env = "SKEP_ADVERTISE_PEER", value_name = "ADDR")]
     advertise_peer: Option<String>,
     /// Number of shards, 16 to 256, if this node creates a cluster; it cannot be changed later
-    #[arg(long, env = "SKEP_SHARDS", value_name = "N")]
-    shards: Option<String>,
+    #[arg(long, env = "SKEP_SHARDS", value_name = "N", value_parser = shard_count())]
+    shards: Option<u32>,
     /// Peer addresses of nodes of the cluster to join, separated by commas; one that answers is enough. A node
     /// that has joined looks there for nodes that have moved
     #[arg(long, env = "SKEP_JOIN", value_name = "PEER_ADDR", value_delimiter = ',')]
@@ -174,12 +174,13 @@ fn re_execute() -> Failure {
 /// Loads the settings, and waits while the service with one of their secrets is down.
 #[expect(clippy::print_stderr, reason = "the log starts only after the settings are loaded")]
 async fn config_of(args: &Args) -> Result<Config, Failure> {
+    let shards = args.shards.map(|shards| shards.to_string());
     let named = [
         ("node.http", &args.http),
         ("node.peer", &args.peer),
         ("node.advertise_http", &args.advertise_http),
         ("node.advertise_peer", &args.advertise_peer),
-        ("cluster.shards", &args.shards),
+        ("cluster.shards", &shards),
     ];
     let mut last_reason = String::new();
     loop {

@@ -7,6 +7,7 @@ use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use cli::failure::{Exit, Failure};
 use config::Sources;
+use protocol::nodes::{SHARDS, SHARDS_MAX};
 
 /// Flags that say where settings come from.
 #[derive(Debug, clap::Args)]
@@ -44,6 +45,11 @@ impl Settings {
             flags,
         }
     }
+}
+
+/// Reads the flag `--shards`.
+pub(super) fn shard_count() -> impl TypedValueParser<Value = u32> {
+    clap::value_parser!(u32).range(i64::from(SHARDS)..=i64::from(SHARDS_MAX))
 }
 
 /// Reads [`Pairs`]. The error of clap's own parsers quotes the value, which may have the password of `mail.url`.

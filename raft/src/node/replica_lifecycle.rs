@@ -145,6 +145,7 @@ impl NodeHost {
                 && member.voter
                 && stays.contains(&member.replica)
                 && !placement.leaving.contains(&member.replica)
+                && member.is_answering
                 && member.lag.is_some_and(|lag| lag <= crate::members::TRANSFER_LAG)
                 && is_up(member.node)
         });

@@ -101,7 +101,18 @@ impl Load {
         let documents = loads.values().map(|load| load.documents).sum::<u64>().max(backlog);
         let per_s: f64 = working.iter().map(|load| load.documents_per_s()).sum();
         let drain_s = documents as f64 / per_s.max(0.001);
+        let map = system.host.map().borrow().clone();
+        let members = map.iter().flat_map(|map| map.nodes.values()).filter(|it| it.takes_more());
         Self::of(working.len().max(1) as u64, drain_s, monitor.latest())
+            .with_members(members.count() as u64)
+    }
+
+    /// A cluster should not shrink while some of its nodes are down.
+    fn with_members(mut self, members: u64) -> Self {
+        if self.nodes < members {
+            self.recommended_nodes = self.recommended_nodes.max(members);
+        }
+        self
     }
 
     /// The load of a cluster with this number of nodes that needs `drain_s` seconds for its backlog.
@@ -182,6 +193,12 @@ impl Gauges {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_node_that_is_down_keeps_the_cluster_from_shrinking() {
+        let idle = |up| Load::of(up, 0.0, Resources::default()).with_members(6).recommended_nodes;
+        assert_eq!([6, 5].map(idle), [3, 6]);
+    }
 
     #[test]
     fn the_desired_nodes_follow_the_time_that_the_backlog_takes() {
