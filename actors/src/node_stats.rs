@@ -16,7 +16,7 @@ use crate::remote::{Envelope, PeerTransport};
 
 /// Envelope kind: [`NodeStats`], which get no answer.
 pub(crate) const KIND_NODE_STATS: u16 = 6;
-/// Interval between two reports of a node.
+/// Interval between two reports of a node with few peers.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A node with more peers reports only at every third interval, because each report goes to all of them.
 const FEW_PEERS_MAX: usize = 7;

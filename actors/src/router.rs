@@ -329,8 +329,8 @@ impl Router {
         self.cache().insert(group, owner);
     }
 
-    /// The next attempt asks any living replica, which knows the leader. The cluster map goes on to prefer a dead
-    /// node until it counts as lost.
+    /// Makes the next attempt ask any living replica, which knows the leader. The preferred leader of the cluster map
+    /// may be dead, because the map changes only when that node counts as lost.
     fn forget(&self, group: GroupId) {
         let next = self.random_replica(group);
         match next {
@@ -346,7 +346,8 @@ impl Router {
 
 fn read_replica(here: &Group, request: &OwnerRequest) -> Option<StaleRead> {
     // Read before the state, which can only get younger.
-    let (age, applied) = (here.age(), here.applied());
+    let age = here.age();
+    let applied = here.applied();
     let view = here.view();
     let time = clock::median_wall_clock().max(view.time);
     let now = CommandTime { time, monotonic: view.monotonic, ..CommandTime::default() };

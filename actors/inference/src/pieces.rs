@@ -81,7 +81,8 @@ mod tests {
             (1..=text.len()).rev().find_map(|end| pieces.binary_search(&&text[..end]).ok())
         };
         for &piece in pieces {
-            let (shorter, longer) = (&piece[..piece.len() - 1], [piece, b"s."].concat());
+            let shorter = &piece[..piece.len() - 1];
+            let longer = [piece, b"s."].concat();
             for text in [shorter, piece, &longer] {
                 assert_eq!(VOCABULARY.longest(text), by_trying(text), "{text:?}");
             }

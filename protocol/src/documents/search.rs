@@ -166,7 +166,7 @@ pub enum Mode {
     Vector,
 }
 
-/// A request to the indexes on the owner of a shard.
+/// A request to the indexes of a replica of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// The documents that may match a query, at some ranks.
@@ -189,7 +189,7 @@ pub enum Request {
         tags: Vec<Tag>,
         ranks: Range<usize>,
     },
-    /// A request of a user who is no admin. The owner answers as if the documents that are hidden from it did not exist.
+    /// A request of a user who is no admin. It is answered as if the documents that are hidden from it did not exist.
     ForUser(UserId, Box<Request>),
 }
 

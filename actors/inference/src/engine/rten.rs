@@ -40,7 +40,8 @@ impl RtenEngine {
         let node = |name: &str| model.node_id(name).map_err(|error| refused(&error));
         let tables = Tables::read(bytes);
         let tables = tables.ok_or_else(|| refused(&"the graph lacks its two tables of weights"))?;
-        let (models, kinds) = (node(&tables.names[0])?, node(&tables.names[1])?);
+        let models = node(&tables.names[0])?;
+        let kinds = node(&tables.names[1])?;
         let (scale, logits) = (node("scale")?, node("logits")?);
         let graph = Arc::new(Graph { model, tables, models, kinds, scale, logits });
         Ok(RtenEngine { graph, pool: one_thread() })

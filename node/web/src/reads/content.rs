@@ -1,4 +1,4 @@
-//! Reads of records, and searches in the indexes of an owner.
+//! Reads of records, and searches in the indexes of a replica.
 
 use actors::indexes::SearchResponse;
 use protocol::TenantId;
