@@ -11,23 +11,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::admission::Grant;
-use crate::shares::Busy;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use encryption::Keyring;
-use futures::future::BoxFuture;
 use protocol::jobs::Blob;
 use protocol::nodes::ClusterMap;
 use protocol::{Digest, GroupId, NodeId, TenantId};
 use raft::NodeHost;
-use raft::network::{CallError, Class, Kind, Peer, Service};
-use tokio::sync::mpsc;
+use raft::network::{CallError, Class, Kind, Service};
 use tracing::{debug, warn};
 
+mod batches;
 mod disk;
 mod erasure;
+mod error;
 mod gc;
 mod index;
 mod lost;
+mod messages;
 mod pack;
 mod pending;
 mod repair;
@@ -39,88 +39,28 @@ mod tenant;
 mod tests;
 mod writer;
 
+use batches::Batches;
 use disk::Disk;
 pub use disk::OpenError;
+pub use error::BlobError;
 pub(crate) use gc::OPERATION_MAX;
 pub use gc::ORPHAN_AGE;
+use messages::{BlobService, NOT_HERE, PEER_TIMEOUT};
 pub use pending::operation;
 pub(crate) use repair::BlobWatermarks;
 pub use share::disk_share;
 pub use tenant::TenantBlobs;
+use writer::NewBlob;
 
 /// Maximum size of a blob: one frame between nodes, less the blob's name.
 pub const BLOB_BYTES_MAX: usize = raft::network::FRAME_BYTES_MAX - 1024;
-/// Time limit for a peer to sync or send one blob.
-const PEER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Length of a blob's name in a message: the tenant id and the digest.
-const NAME_BYTES: usize = 16 + 32;
-/// Reply of a node that does not have a blob.
-const NOT_HERE: &str = "not here";
-/// Ends of error texts that mean a full disk or a used-up disk quota: ENOSPC and EDQUOT. Errors of a peer arrive only
-/// as text.
-const FULL: [&str; 2] = ["(os error 28)", "(os error 122)"];
-
-/// Why a blob could not be stored or read.
-#[derive(Debug, thiserror::Error)]
-pub enum BlobError {
-    #[error("blob of {bytes} bytes is larger than {BLOB_BYTES_MAX}")]
-    TooLarge { bytes: usize },
-    #[error("{synced} of {wanted} replicas have synced the blob")]
-    NoQuorum { synced: usize, wanted: usize },
-    /// With room on these disks, enough replicas would have synced the blob.
-    #[error("no room on the disk of {}: {synced} of {wanted} replicas have synced the blob", list(.full))]
-    Full { full: Vec<NodeId>, synced: usize, wanted: usize },
-    #[error("no reachable replica has blob {0:?}")]
-    Missing(Digest),
-    /// Every replica has answered that it lacks the blob.
-    #[error("blob {0} is lost on every replica")]
-    Lost(Digest),
-    #[error("the cluster map is not known yet")]
-    NoMap,
-    #[error(transparent)]
-    Share(#[from] Busy),
-    #[error("disk: {0}")]
-    Disk(#[from] io::Error),
-}
-
-impl BlobError {
-    /// Whether a lack of disk space is the only cause.
-    #[must_use]
-    pub fn is_full(&self) -> bool {
-        match self {
-            Self::Full { .. } => true,
-            Self::Disk(error) => is_full(&error.to_string()),
-            Self::TooLarge { .. }
-            | Self::NoQuorum { .. }
-            | Self::Missing(_)
-            | Self::Lost(_)
-            | Self::Share(_)
-            | Self::NoMap => false,
-        }
-    }
-
-    /// The error for a blob that no majority has synced.
-    fn not_synced(synced: usize, wanted: usize, full: Vec<NodeId>) -> Self {
-        if synced + full.len() < wanted {
-            return Self::NoQuorum { synced, wanted };
-        }
-        Self::Full { full, synced, wanted }
-    }
-}
-
-fn is_full(error: &str) -> bool {
-    FULL.iter().any(|full| error.contains(full))
-}
-
-fn list(nodes: &[NodeId]) -> String {
-    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
-}
 
 /// The blobs of this node, and access to those of other nodes.
 #[derive(Clone, Debug)]
 pub struct Blobs {
     host: Arc<NodeHost>,
     disk: Disk,
+    batches: Arc<Batches>,
     settings: Settings,
     lost: Arc<lost::LostBlobs>,
     refusals: Arc<share::Refusals>,
@@ -143,7 +83,8 @@ impl Blobs {
     pub fn open(dir: &Path, host: Arc<NodeHost>, settings: Settings) -> Result<Self, OpenError> {
         let disk = Disk::open_on(dir, host.space().clone(), host.keys().clone())?;
         let (lost, refusals, pending, removal_turn) = Default::default();
-        Ok(Self { host, disk, settings, lost, refusals, pending, removal_turn })
+        let batches = Arc::new(Batches::new(Arc::clone(&host), disk.clone()));
+        Ok(Self { host, disk, batches, settings, lost, refusals, pending, removal_turn })
     }
 
     /// Whether the disk of this node takes new content of this size. It is cheap enough for every request.
@@ -178,58 +119,9 @@ impl Blobs {
         self.check_share(tenant, grant.room(), content.len() as u64)?;
         let blob = Blob::plain(Digest::blake3(&content), content.len() as u64);
         let ticket = self.pending.ticket(tenant);
-        let nodes = self.nodes(group)?;
-        let wanted = nodes.len() / 2 + 1;
-        let (synced, mut outcomes) = mpsc::channel(nodes.len().max(1));
-        let alone = nodes == [self.host.node()];
-        let message = if alone { Bytes::new() } else { message(tenant, blob.digest, &content) };
-        for node in nodes {
-            let (blobs, synced) = (self.clone(), synced.clone());
-            let (content, message) = (content.clone(), message.clone());
-            let ticket = ticket.clone();
-            tokio::spawn(async move {
-                let stored = blobs.put_on(node, group, tenant, blob.digest, content, message).await;
-                drop(ticket);
-                // The write may have succeeded already; the additional copy is useful all the same.
-                let _ = synced.send((node, stored)).await;
-            });
-        }
-        drop(synced);
-        let (mut count, mut full) = (0, Vec::new());
-        while let Some((node, stored)) = outcomes.recv().await {
-            match stored {
-                Ok(()) => count += 1,
-                Err(error) if is_full(&error) => full.push(node),
-                Err(_) => {}
-            }
-            if count == wanted {
-                return Ok(blob);
-            }
-        }
-        full.sort_unstable();
-        Err(BlobError::not_synced(count, wanted, full))
-    }
-
-    async fn put_on(
-        &self,
-        node: NodeId,
-        group: GroupId,
-        tenant: TenantId,
-        digest: Digest,
-        content: Bytes,
-        message: Bytes,
-    ) -> Result<(), String> {
-        let stored = if node == self.host.node() {
-            self.disk.write(tenant, digest, content).await.map_err(|error| error.to_string())
-        } else {
-            let peers = self.host.peers();
-            let call = peers.call(node, Class::Bulk, Kind::BlobPut, group, message, PEER_TIMEOUT);
-            call.await.map(drop).map_err(|error| error.to_string())
-        };
-        if let Err(error) = &stored {
-            debug!(%node, error, "blob not stored");
-        }
-        stored
+        let new = NewBlob { tenant, digest: blob.digest, content };
+        self.batches.put(group, new, ticket).await?;
+        Ok(blob)
     }
 
     /// Reads a blob from this node or from another one, and checks its content.
@@ -275,7 +167,7 @@ impl Blobs {
         blob: Blob,
     ) -> Result<PeerLookup, BlobError> {
         let (map, peers) = (self.map()?, self.host.peers());
-        let message = message(tenant, blob.digest, &Bytes::new());
+        let message = messages::get(tenant, blob.digest);
         let replicas = self.nodes(group)?;
         let others = map.nodes.keys().filter(|node| !replicas.contains(node));
         let mut lookup = PeerLookup::Nowhere;
@@ -341,7 +233,7 @@ impl Blobs {
     /// Serves the blobs of this node to other nodes.
     #[must_use]
     pub fn service(&self) -> Arc<dyn Service> {
-        Arc::new(BlobService { disk: self.disk.clone() })
+        Arc::new(BlobService(self.disk.clone()))
     }
 
     fn map(&self) -> Result<Arc<ClusterMap>, BlobError> {
@@ -392,70 +284,4 @@ impl OfflineBlobs {
     pub async fn put(&self, tenant: TenantId, name: Digest, content: Bytes) -> io::Result<()> {
         self.0.write(tenant, name, content).await
     }
-}
-
-/// Handles the requests of other nodes to store or read a blob.
-struct BlobService {
-    disk: Disk,
-}
-
-impl Service for BlobService {
-    fn call(
-        &self,
-        _from: Peer,
-        kind: Kind,
-        _group: GroupId,
-        body: Bytes,
-    ) -> BoxFuture<'static, Result<Bytes, String>> {
-        let disk = self.disk.clone();
-        Box::pin(async move { serve(&disk, kind, body).await })
-    }
-}
-
-async fn serve(disk: &Disk, kind: Kind, body: Bytes) -> Result<Bytes, String> {
-    let (tenant, digest, content) = open_message(body).ok_or("not a blob message")?;
-    match kind {
-        Kind::BlobPut if Digest::blake3(&content) != digest => {
-            Err("content does not match its name".into())
-        }
-        Kind::BlobPut => {
-            let written = disk.write(tenant, digest, content).await;
-            written.map(|()| Bytes::new()).map_err(|error| error.to_string())
-        }
-        Kind::BlobGet => {
-            let content = disk.read_sound(tenant, digest).await;
-            let content = content.map_err(|error| error.to_string())?;
-            content.ok_or_else(|| NOT_HERE.to_owned())
-        }
-        Kind::Append
-        | Kind::Vote
-        | Kind::PreVote
-        | Kind::TransferLeader
-        | Kind::MetaPropose
-        | Kind::Index
-        | Kind::SnapshotBegin
-        | Kind::SnapshotPart
-        | Kind::SnapshotInstall
-        | Kind::ReplaceMetaReplica
-        | Kind::TakeSnapshot
-        | Kind::SnapshotRows
-        | Kind::Join
-        | Kind::JoinWithProof
-        | Kind::Directory => Err("not on this connection".to_owned()),
-    }
-}
-
-fn message(tenant: TenantId, digest: Digest, content: &Bytes) -> Bytes {
-    let mut message = BytesMut::with_capacity(NAME_BYTES + content.len());
-    message.extend_from_slice(&tenant.0.to_be_bytes());
-    message.extend_from_slice(&digest.0);
-    message.extend_from_slice(content);
-    message.freeze()
-}
-
-fn open_message(body: Bytes) -> Option<(TenantId, Digest, Bytes)> {
-    let name = body.get(..NAME_BYTES)?;
-    let tenant = TenantId(u128::from_be_bytes(name[..16].try_into().ok()?));
-    let digest = Digest(name[16..].try_into().ok()?);
-    Some((tenant, digest, body.slice(NAME_BYTES..)))
 }

@@ -96,6 +96,8 @@ pub enum Kind {
     JoinWithProof = 15,
     BlobPut = 20,
     BlobGet = 21,
+    /// Stores several blobs.
+    BlobBatch = 22,
 }
 
 impl Kind {
@@ -118,6 +120,7 @@ impl Kind {
             Self::JoinWithProof,
             Self::BlobPut,
             Self::BlobGet,
+            Self::BlobBatch,
         ]
         .into_iter()
         .find(|&kind| kind as u8 == number)

@@ -21,7 +21,7 @@ use tracing::{info, warn};
 
 use super::index::Index;
 use super::pack;
-use super::writer::Writer;
+use super::writer::{NewBlob, Writer};
 
 mod rewrite;
 
@@ -116,14 +116,22 @@ impl Disk {
         digest: Digest,
         content: Bytes,
     ) -> io::Result<()> {
-        if !self.inner.index.claim(tenant, digest) {
-            self.inner.index.count(tenant, content.len() as u64);
-            return self.inner.writer.write(tenant, digest, content).await;
+        self.write_all(&[NewBlob { tenant, digest, content }]).await
+    }
+
+    /// Like [`Self::write`]; the new blobs share a sync.
+    pub(super) async fn write_all(&self, blobs: &[NewBlob]) -> io::Result<()> {
+        let Inner { index, writer, .. } = &*self.inner;
+        let mut new = Vec::new();
+        for blob @ &NewBlob { tenant, digest, ref content } in blobs {
+            if !index.claim(tenant, digest) {
+                index.count(tenant, content.len() as u64);
+                new.push(blob.clone());
+            } else if !matches!(self.read_sound(tenant, digest).await, Ok(Some(_))) {
+                writer.rewrite(tenant, digest, content.clone()).await?;
+            }
         }
-        if let Ok(Some(_)) = self.read_sound(tenant, digest).await {
-            return Ok(());
-        }
-        self.inner.writer.rewrite(tenant, digest, content).await
+        if new.is_empty() { Ok(()) } else { writer.write(new).await }
     }
 
     pub(super) fn index(&self) -> Arc<Index> {

@@ -7,7 +7,8 @@ use futures::future::join_all;
 use protocol::{Digest, NodeId, TenantId};
 
 use super::disk::Disk;
-use super::{BlobError, is_full, pack};
+use super::error::is_full;
+use super::{BlobError, pack};
 
 const TENANT: TenantId = TenantId(9);
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
+use std::iter::repeat;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -19,7 +20,7 @@ use tracing::warn;
 use super::index::Index;
 use super::pack::{self, HEAD_BYTES, Head};
 
-/// Blobs in the queue of the thread. While it is full, callers wait.
+/// Orders in the queue of the thread. While it is full, callers wait.
 const ORDERS_MAX: usize = 64;
 /// Size at which no more blobs are added to a batch, which is synced at once.
 const BATCH_BYTES: usize = 8 << 20;
@@ -46,15 +47,27 @@ enum Request {
     Seal(oneshot::Sender<()>),
 }
 
-/// A request to write one blob.
+/// Content with its name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct NewBlob {
+    pub(super) tenant: TenantId,
+    pub(super) digest: Digest,
+    pub(super) content: Bytes,
+}
+
+/// A request to write some blobs.
 #[derive(Debug)]
 struct Order {
-    tenant: TenantId,
-    digest: Digest,
-    content: Bytes,
-    /// Writes the blob even if it is already here.
+    blobs: Vec<NewBlob>,
+    /// Writes the blobs even if they are already here.
     is_rewrite: bool,
     done: oneshot::Sender<io::Result<()>>,
+}
+
+impl Order {
+    fn bytes(&self) -> usize {
+        self.blobs.iter().map(|blob| blob.content.len()).sum()
+    }
 }
 
 impl Writer {
@@ -73,14 +86,9 @@ impl Writer {
         Ok(Self { orders: Some(orders), thread: Some(thread) })
     }
 
-    /// Stores a blob; it is durable on return.
-    pub(super) async fn write(
-        &self,
-        tenant: TenantId,
-        digest: Digest,
-        content: Bytes,
-    ) -> io::Result<()> {
-        self.order(tenant, digest, content, false).await
+    /// Stores blobs with one sync; they are durable on return.
+    pub(super) async fn write(&self, blobs: Vec<NewBlob>) -> io::Result<()> {
+        self.order(blobs, false).await
     }
 
     /// Copies a blob that is already here to the newest pack.
@@ -90,7 +98,7 @@ impl Writer {
         digest: Digest,
         content: Bytes,
     ) -> io::Result<()> {
-        self.order(tenant, digest, content, true).await
+        self.order(vec![NewBlob { tenant, digest, content }], true).await
     }
 
     /// Seals the open pack.
@@ -102,18 +110,12 @@ impl Writer {
         let _ = sealed.await;
     }
 
-    async fn order(
-        &self,
-        tenant: TenantId,
-        digest: Digest,
-        content: Bytes,
-        is_rewrite: bool,
-    ) -> io::Result<()> {
+    async fn order(&self, blobs: Vec<NewBlob>, is_rewrite: bool) -> io::Result<()> {
         let ended = || io::Error::other("no more blobs can be written");
         let (done, written) = oneshot::channel();
         let orders = self.orders.as_ref().ok_or_else(ended)?;
         orders
-            .send(Request::Write(Order { tenant, digest, content, is_rewrite, done }))
+            .send(Request::Write(Order { blobs, is_rewrite, done }))
             .await
             .map_err(|_| ended())?;
         written.await.map_err(|_| ended())?
@@ -162,7 +164,7 @@ impl Packer {
                 // A caller may have stopped waiting.
                 match request {
                     Request::Write(order) if self.fits(&order, bytes) => {
-                        bytes += order.content.len();
+                        bytes += order.bytes();
                         batch.push(order);
                     }
                     Request::Write(order) => drop(order.done.send(Err(no_room()))),
@@ -186,9 +188,9 @@ impl Packer {
         }
     }
 
-    /// Whether the disk has room for a blob after the `earlier` bytes of its batch.
+    /// Whether the disk has room for an order after the `earlier` bytes of its batch.
     fn fits(&self, order: &Order, earlier: usize) -> bool {
-        let bytes = (earlier + order.content.len()) as u64;
+        let bytes = (earlier + order.bytes()) as u64;
         if order.is_rewrite {
             self.space.has_room_in_reserve(bytes)
         } else {
@@ -205,7 +207,7 @@ impl Packer {
 
     fn serve(&mut self, batch: Vec<Order>) {
         let written = self.write(&batch).inspect_err(|error| {
-            warn!(%error, blobs = batch.len(), "blobs not written");
+            warn!(%error, orders = batch.len(), "blobs not written");
         });
         for order in batch {
             let copy = |error: &io::Error| io::Error::new(error.kind(), error.to_string());
@@ -216,12 +218,13 @@ impl Packer {
 
     fn write(&mut self, batch: &[Order]) -> io::Result<()> {
         let mut seen = BTreeSet::new();
-        let new = batch.iter().filter(|&&Order { tenant, digest, is_rewrite, .. }| {
+        let all = batch.iter().flat_map(|order| order.blobs.iter().zip(repeat(order.is_rewrite)));
+        let new = all.filter(|&(&NewBlob { tenant, digest, .. }, is_rewrite)| {
             let is_new = is_rewrite || !self.index.claim(tenant, digest);
             is_new && seen.insert((tenant, digest))
         });
         // Only this thread encrypts, so the keys in a pack never get older.
-        let encrypted = new.map(|&Order { tenant, digest, ref content, .. }| {
+        let encrypted = new.map(|(&NewBlob { tenant, digest, ref content }, _)| {
             let stored = pack::encrypt(&self.keys, tenant, digest, content.clone());
             (Head::of(tenant, digest, &stored), stored)
         });
