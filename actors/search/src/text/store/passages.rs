@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use rustc_hash::FxHashSet;
-use tantivy::postings::{Postings as _, SegmentPostings};
+use tantivy::postings::BlockSegmentPostings;
 use tantivy::schema::IndexRecordOption;
-use tantivy::{DocId, DocSet as _, TERMINATED};
+use tantivy::{DocId, TERMINATED};
 
 use super::{Error, Segment, Store, TERMS, prefix};
 use crate::text::Level;
@@ -21,9 +21,18 @@ pub(in crate::text) struct Stored {
     prefix: String,
     /// Texts that are hidden, or have changed since they were stored.
     left_out: FxHashSet<Key>,
-    /// Those of each segment, each with the number of its stem.
-    postings: Vec<Vec<(usize, SegmentPostings)>>,
+    /// Those of each segment.
+    postings: Vec<Vec<Cursor>>,
     stems: usize,
+}
+
+/// The unread postings of a stem in a segment. They are decoded a block at a time.
+#[derive(Clone)]
+struct Cursor {
+    stem: usize,
+    blocks: BlockSegmentPostings,
+    /// The first unread posting of the current block.
+    at: usize,
 }
 
 impl Stored {
@@ -40,14 +49,15 @@ impl Stored {
         for (segment, all) in self.segments.iter().zip(&mut self.postings) {
             let terms = segment.reader.inverted_index(TERMS)?;
             let Some(found) = terms.terms().get(&term)? else { continue };
-            let postings =
-                terms.read_postings_from_terminfo(&found, IndexRecordOption::WithFreqs)?;
+            let blocks =
+                terms.read_block_postings_from_terminfo(&found, IndexRecordOption::WithFreqs)?;
+            let postings = Cursor { stem: self.stems, blocks, at: 0 };
             passages += if self.left_out.is_empty() && !segment.reader.has_deletes() {
                 found.doc_freq as usize
             } else {
-                count(postings.clone(), |unit| segment.has(unit, &self.left_out))
+                postings.clone().count(|unit| segment.has(unit, &self.left_out))
             };
-            all.push((self.stems, postings));
+            all.push(postings);
         }
         self.stems += 1;
         Ok(passages)
@@ -63,24 +73,27 @@ impl Stored {
     ) -> bool {
         let mut scores = vec![0.0_f32; WINDOW];
         let mut scored = Vec::new();
+        let mut read = Vec::new();
         for (segment, all) in self.segments.iter().zip(&mut self.postings) {
             let [.., lengths] = &segment.columns;
-            while let Some(first) = first_unit(all) {
+            while let Some(first) = all.iter().filter_map(Cursor::unit).min() {
                 if is_late() {
                     return false;
                 }
                 let end = first.saturating_add(WINDOW as DocId).min(TERMINATED);
-                for (stem, postings) in all.iter_mut() {
-                    while postings.doc() < end {
-                        let unit = postings.doc();
-                        let sum = &mut scores[(unit - first) as usize];
-                        if *sum == 0.0 {
-                            scored.push(unit);
+                for postings in all.iter_mut() {
+                    let term = terms[postings.stem];
+                    postings.read_until(end, |units, counts| {
+                        read.resize(units.len(), None);
+                        lengths.first_vals(units, &mut read);
+                        for ((&unit, &count), length) in units.iter().zip(counts).zip(&read) {
+                            let sum = &mut scores[(unit - first) as usize];
+                            if *sum == 0.0 {
+                                scored.push(unit);
+                            }
+                            *sum += term.score(count, length.unwrap_or(0) as u32);
                         }
-                        let length = lengths.first(unit).unwrap_or(0) as u32;
-                        *sum += terms[*stem].score(postings.term_freq(), length);
-                        postings.advance();
-                    }
+                    });
                 }
                 // Rounding can make the weight of a stem zero, and then a unit is listed for each further stem.
                 if terms.iter().any(|term| term.weight <= 0.0) {
@@ -113,15 +126,30 @@ impl Segment {
     }
 }
 
-fn first_unit(all: &[(usize, SegmentPostings)]) -> Option<DocId> {
-    all.iter().map(|(_, postings)| postings.doc()).min().filter(|&unit| unit != TERMINATED)
-}
-
-fn count(mut postings: SegmentPostings, counts: impl Fn(DocId) -> bool) -> usize {
-    let mut count = 0;
-    while postings.doc() != TERMINATED {
-        count += usize::from(counts(postings.doc()));
-        postings.advance();
+impl Cursor {
+    fn unit(&self) -> Option<DocId> {
+        self.blocks.docs().get(self.at).copied()
     }
-    count
+
+    /// Calls `read` with the units before `end`, and with the number of times that each has the stem.
+    fn read_until(&mut self, end: DocId, mut read: impl FnMut(&[DocId], &[u32])) {
+        while self.unit().is_some_and(|unit| unit < end) {
+            let units = self.blocks.docs();
+            let range = self.at..units.partition_point(|&unit| unit < end);
+            read(&units[range.clone()], &self.blocks.freqs()[range.clone()]);
+            self.at = range.end;
+            if self.at == units.len() {
+                self.blocks.advance();
+                self.at = 0;
+            }
+        }
+    }
+
+    fn count(mut self, counts: impl Fn(DocId) -> bool) -> usize {
+        let mut count = 0;
+        self.read_until(TERMINATED, |units, _| {
+            count += units.iter().filter(|&&unit| counts(unit)).count();
+        });
+        count
+    }
 }
