@@ -42,8 +42,11 @@ const LEASE_TIMEOUT: Duration = Duration::from_secs(10);
 const GRACE: Duration = Duration::from_secs(3);
 /// Pause before a task is leased again whose worker did not receive it.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Tasks that are leased per poll, at most: it bounds the size of an answer.
-const POLL_TASKS_MAX: u32 = 64;
+/// Slots that a poll can fill, at most: it bounds the size of an answer.
+const POLL_SLOTS_MAX: u32 = 64;
+/// Least work that is worth a lease. A job is not divided into shorter tasks, and a poll gets those of several small
+/// jobs for one slot.
+const TASK_TIME_LEAST: Duration = Duration::from_millis(50);
 /// Interval at which the coordinator reads the state while jobs are open.
 const INTERVAL: Duration = Duration::from_millis(100);
 
@@ -221,11 +224,13 @@ impl State {
         waiting
     }
 
-    /// Leases up to `tasks` tasks to a worker. Tasks of lost workers come first.
-    fn lease_tasks(&mut self, worker: NodeInstance, tasks: u32, asker: WaitingWorker) {
+    /// Leases tasks for the free slots of a worker. Tasks of lost workers come first.
+    fn lease_tasks(&mut self, worker: NodeInstance, slots: u32, asker: WaitingWorker) {
         // A task that is leased to a worker that counts as lost would be leased again at once.
-        let most = if self.workers.is_alive(worker) { tasks.min(POLL_TASKS_MAX) } else { 0 };
-        let (keys, backlog) = self.next(most as usize);
+        let most = if self.workers.is_alive(worker) { slots.min(POLL_SLOTS_MAX) } else { 0 };
+        let pace = self.workers.last_report(worker.node, |load| load.document_us);
+        let pace = pace.map_or(Duration::MAX, Duration::from_micros);
+        let (keys, backlog) = self.next(most as usize, pace);
         self.workers.backlog().set(self.owned.group.id(), backlog);
         if keys.is_empty() {
             return send(asker.reply, Ok(OwnerResponse::Tasks(Vec::new(), backlog)));
@@ -238,15 +243,15 @@ impl State {
         });
     }
 
-    /// Takes up to `most` tasks; returns them and the remaining backlog.
-    fn next(&mut self, most: usize) -> (Vec<Key>, ShardBacklog) {
+    /// Takes tasks for up to `most` slots; returns them and the remaining backlog.
+    fn next(&mut self, most: usize, pace: Duration) -> (Vec<Key>, ShardBacklog) {
         let owned = Arc::clone(&self.owned);
         let view = owned.group.view();
         let now = owned.clock.now();
         let lost = most.min(self.orphaned.len());
         let mut keys: Vec<Key> = self.orphaned.drain(..lost).collect();
         keys.iter().for_each(|&key| self.queue.retake(key));
-        for key in self.queue.take(most - lost, &view, now) {
+        for key in self.queue.take(most - lost, pace, &view, now) {
             self.note_wait(&view, key, now);
             keys.push(key);
         }
@@ -422,8 +427,6 @@ pub fn task_documents(documents: usize, priority: Priority, pace: Duration) -> u
     const TASKS_WANTED: usize = 16;
     /// Minimum documents per task: below it, a lease costs more than the distribution gains.
     const DOCUMENTS_MIN: usize = 16;
-    /// Minimum time per task, for the same reason.
-    const TASK_TIME_LEAST: Duration = Duration::from_millis(50);
     /// Minimum for slow documents: a lease costs little compared with their run time.
     const SLOW_DOCUMENTS_MIN: usize = 8;
     /// Maximum time per task: when a job ends, other slots are idle for half of this on average.

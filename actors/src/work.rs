@@ -43,6 +43,8 @@ use prefetch::PrefetchTime;
 const TASKS_MAX: usize = 256;
 /// Tasks in progress per slot: one computes while another fetches or stores its blob.
 const TURNS_PER_SLOT: usize = 2;
+/// A task with smaller results gives up its turn before it stores them, so that those of many tasks share a sync.
+const SMALL_RESULT_BYTES_MAX: usize = 16 << 10;
 /// Documents that a slot gets at a time, at most, so that a waiting scan is not delayed by a whole task.
 const CHUNK_DOCUMENTS: usize = 8;
 /// Longest time for which a chunk should hold an inference slot; slow documents go in smaller chunks. The remaining
@@ -240,7 +242,7 @@ impl Worker {
         // The semaphore is never closed. Tasks that wait here hold no documents in memory. The extractor has limits of
         // its own, and a slow site must not keep the slots idle.
         let turns = u32::from(!task.work.kind.fetches());
-        let _turn = self.inner.turns.acquire_many(turns).await.map_err(text)?;
+        let turn = self.inner.turns.acquire_many(turns).await.map_err(text)?;
         let timer = metrics().task_seconds.start_timer();
         let began = Instant::now();
         let documents = task_lines::read(&self.input(task).await?).map_err(text)?;
@@ -248,6 +250,7 @@ impl Worker {
         let workload::Output { lines, counts, next } =
             workload::of(task.work.kind).run(self, task, documents).await?;
         timer.observe_duration();
+        let _turn = (lines.len() > SMALL_RESULT_BYTES_MAX || next.is_some()).then_some(turn);
         let store = |content| self.store(group, task, content);
         let Assignment { tenant, job, task, attempt, .. } = task;
         let output = store(lines).await?;

@@ -7,20 +7,26 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use protocol::jobs::{Job, NodeInstance, Priority, Status, Task, TaskState};
+use protocol::jobs::{Job, JobType, NodeInstance, Priority, Status, Task, TaskState};
 use protocol::peer::ShardBacklog;
 use protocol::tenants::{self, Tenant};
 use protocol::{JobId, TenantId, Time};
 use raft::state_machine::StateMachine;
 
-use super::Key;
 use super::fair_queue::DeficitRoundRobin;
+use super::{Key, TASK_TIME_LEAST};
 
 /// One task in this many is taken from the job that has waited longest.
 const AGED: u32 = 8;
 /// Running tasks of a tenant that fetch pages. Without a limit, a slow site would fill all workers.
 const FETCHING_MAX: usize = 4;
+/// Tasks that are taken at a time, in all and for one slot.
+const TAKEN_MAX: usize = 64;
+const SLOT_TASKS_MAX: u32 = 32;
+/// A longer text counts as several documents when the time of a task is estimated.
+const DOCUMENT_BYTES: u64 = 512;
 
 /// Identifies a job in the shard.
 type Name = (TenantId, JobId);
@@ -96,9 +102,16 @@ impl Queue {
         }
     }
 
-    /// Takes up to `most` tasks that may run now, in scheduling order. The caller calls [`Self::settled`] for each of
-    /// them when the state shows whether it was leased.
-    pub(super) fn take(&mut self, most: usize, view: &StateMachine, now: Time) -> Vec<Key> {
+    /// Takes tasks that may run now for some free slots, in scheduling order: one for each slot, or several short ones.
+    /// `pace` is the time for which the worker's built-in model needs a slot per document. The caller calls
+    /// [`Self::settled`] for each task when the state shows whether it was leased.
+    pub(super) fn take(
+        &mut self,
+        slots: usize,
+        pace: Duration,
+        view: &StateMachine,
+        now: Time,
+    ) -> Vec<Key> {
         let Self { lanes, taken, shares, .. } = self;
         let tenant = |id| view.tenants.get(id);
         let weight = |id| tenant(id).map_or(1, Tenant::weight);
@@ -107,11 +120,13 @@ impl Queue {
         }
         let look = StateAt { view, now };
         let mut tasks = Vec::new();
-        while tasks.len() < most {
+        let mut room = TASK_TIME_LEAST * slots as u32;
+        while !room.is_zero() && tasks.len() < TAKEN_MAX {
             let next = shares.next(weight, |id| lanes.get_mut(&id)?.next(tenant(id)?, look, taken));
             let Some(key) = next else { break };
             taken.insert(key);
             tasks.push(key);
+            room = room.saturating_sub(slot_time(key, pace, view).unwrap_or(TASK_TIME_LEAST));
         }
         tasks
     }
@@ -266,6 +281,17 @@ impl TenantQueue {
         self.count = self.count.wrapping_add(u32::from(found.is_some()));
         found
     }
+}
+
+/// The time for which a task occupies a slot, if it is known to be less than that of a task of a large job.
+fn slot_time((tenant, job, task): Key, pace: Duration, view: &StateMachine) -> Option<Duration> {
+    let job = view.jobs.get_open(tenant, job)?;
+    let task = job.tasks.get(task as usize)?;
+    let documents = task.documents.max((task.input.bytes / DOCUMENT_BYTES) as u32);
+    let is_built_in =
+        job.lifecycle.profile().kind == JobType::Scan && job.lifecycle.spec.model.is_none();
+    let time = pace.saturating_mul(documents).max(TASK_TIME_LEAST / SLOT_TASKS_MAX);
+    (is_built_in && time < TASK_TIME_LEAST).then_some(time)
 }
 
 fn taken_of(tenant: TenantId, taken: &BTreeSet<Key>) -> impl Iterator<Item = &Key> {

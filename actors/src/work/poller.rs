@@ -70,12 +70,12 @@ impl TaskPoller {
     fn poll(&mut self) {
         let board = self.local_worker.inner.workers.backlog();
         let waiting = board.waiting();
-        if waiting.is_empty() || !self.helps(&waiting) {
+        if waiting.is_empty() {
             return;
         }
         let on_the_way = self.open_polls.values().filter(|asked| asked.at.elapsed() < POLL_TIMEOUT);
         let room = self.local_worker.free_capacity(on_the_way.map(|asked| asked.tasks).sum());
-        if room == 0 {
+        if room == 0 || !self.helps(&waiting) {
             return;
         }
         let me = self.local_worker.inner.me;

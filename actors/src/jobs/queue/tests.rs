@@ -77,7 +77,7 @@ impl Bench {
     /// Takes and leases tasks; returns their jobs and numbers.
     fn lease(&mut self, most: usize) -> Vec<(u128, u32)> {
         self.queue.follow(&self.machine, self.now);
-        let keys = self.queue.take(most, &self.machine, self.now);
+        let keys = self.queue.take(most, Duration::MAX, &self.machine, self.now);
         for &(tenant, job, task) in &keys {
             let leased = self.change(tenant.0, Command::Lease { job, task, worker: WORKER });
             assert!(matches!(leased, Some(Reply::Leased(_))), "{leased:?}");
@@ -116,7 +116,7 @@ fn the_most_urgent_and_then_the_oldest_is_next_and_each_task_once() {
         bench.submit(1, job, &[16, 16], of(priority));
     }
     bench.queue.follow(&bench.machine, bench.now);
-    let first = bench.queue.take(3, &bench.machine, bench.now);
+    let first = bench.queue.take(3, Duration::MAX, &bench.machine, bench.now);
     let jobs: Vec<_> = first.iter().map(|&(_, job, task)| (job.0, task)).collect();
     assert_eq!(jobs, [(4, 0), (4, 1), (2, 0)]);
     // They were not leased, so the queue has them again.
@@ -128,6 +128,25 @@ fn the_most_urgent_and_then_the_oldest_is_next_and_each_task_once() {
         "the eighth is the oldest"
     );
     assert_eq!(bench.lease(9), []);
+}
+
+#[test]
+fn a_slot_gets_as_many_small_scans_as_make_one_task() {
+    let scans = |slots, pace_us, documents: &[u32]| {
+        let mut bench = Bench::new();
+        bench.tenant(1, 1, Override::Unlimited);
+        for (job, &documents) in (1..).zip(documents.iter().cycle().take(100)) {
+            bench.submit(1, job, &[documents], JobSpec::default());
+        }
+        bench.queue.follow(&bench.machine, bench.now);
+        bench.queue.take(slots, Duration::from_micros(pace_us), &bench.machine, bench.now).len()
+    };
+    assert_eq!([scans(1, 500, &[1]), scans(2, 500, &[1]), scans(9, 500, &[1])], [32, 64, 64]);
+    assert_eq!([scans(1, 10_000, &[1]), scans(1, 500, &[20]), scans(0, 500, &[1])], [5, 5, 0]);
+    assert_eq!(
+        [scans(2, 50_000, &[1]), scans(2, 500, &[256]), scans(1, 500, &[1, 256])],
+        [2, 2, 2]
+    );
 }
 
 #[test]
@@ -184,7 +203,7 @@ fn no_more_of_a_tenant_runs_than_it_may() {
     assert_eq!(bench.lease(9), [(1, 2)]);
     bench.complete(1, 1, 1);
     bench.queue.follow(&bench.machine, bench.now);
-    bench.queue.take(1, &bench.machine, bench.now);
+    bench.queue.take(1, Duration::MAX, &bench.machine, bench.now);
     assert_eq!(bench.waiting(), ShardBacklog::default(), "what is taken waits no more");
 }
 
