@@ -84,8 +84,6 @@ impl ProtocolRange {
     pub const REPLICA_READS: u16 = 12;
     /// First version in which one message stores several blobs.
     pub const BLOB_BATCHES: u16 = 13;
-    /// First version in which the idle nodes of a large cluster report less often.
-    pub const RARE_REPORTS: u16 = 13;
 
     /// Whether this version is supported.
     #[must_use]
