@@ -23,6 +23,7 @@ mod events;
 pub mod extract;
 mod handle;
 pub mod host_names;
+pub mod idle;
 pub mod indexes;
 pub mod jobs;
 pub mod key_cache;

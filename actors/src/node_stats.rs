@@ -12,18 +12,17 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use tracing::debug;
 
+use crate::idle;
 use crate::remote::{Envelope, PeerTransport};
 
 /// Envelope kind: [`NodeStats`], which get no answer.
 pub(crate) const KIND_NODE_STATS: u16 = 6;
-/// Interval between two reports of a node with few peers.
+/// Interval between two reports in a small cluster.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// A node with more peers reports only at every third interval, because each report goes to all of them.
-const FEW_PEERS_MAX: usize = 7;
 /// A checkpoint that lacks entries is overdue after this many checkpoint intervals.
 const OVERDUE: u64 = 3;
-/// Age at which a report expires.
-const AGE_MAX: Duration = Duration::from_secs(5);
+/// Time by which the next report may be late before the last one expires.
+const LATE_MAX: Duration = Duration::from_secs(4);
 
 /// Statistics of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,7 +118,7 @@ impl ClusterStats {
     #[must_use]
     pub fn all(&self) -> BTreeMap<NodeId, NodeStats> {
         let mut heard = self.peers.lock().unwrap_or_else(|_| std::process::abort());
-        heard.retain(|_, (_, at)| at.elapsed() < AGE_MAX);
+        heard.retain(|_, (_, at)| at.elapsed() < idle::stretched(INTERVAL) + LATE_MAX);
         let mut all: BTreeMap<_, _> =
             heard.iter().map(|(&node, (node_stats, _))| (node, node_stats.clone())).collect();
         drop(heard);
@@ -137,8 +136,7 @@ impl ClusterStats {
         let mut ticks = raft::ticks::ticks(INTERVAL);
         for round in 0_u64.. {
             ticks.tick().await;
-            let peers = transport.peers_up();
-            if peers.len() > FEW_PEERS_MAX && !round.is_multiple_of(3) {
+            if !round.is_multiple_of(idle::factor().into()) {
                 continue;
             }
             let node_stats = match codec::encode(&NodeStats::of(&self.host)) {
@@ -149,7 +147,7 @@ impl ClusterStats {
                 }
             };
             let envelope = Envelope::new(KIND_NODE_STATS, self.host.node().0, node_stats);
-            for peer in peers {
+            for peer in transport.peers_up() {
                 if let Err(error) = transport.send_unacked(peer, envelope.clone()) {
                     // The next report replaces this one.
                     debug!(peer, %error, "node stats not sent to peer");

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use tracing::{debug, info};
 
 use crate::blobs::BlobWatermarks;
+use crate::idle;
 use crate::jobs::workers::{KIND_DISK_FULL, KIND_LOAD};
 use crate::jobs::{WorkerLoad, WorkerState, Workers};
 use crate::remote::{Envelope, PeerState, PeerTransport};
@@ -26,7 +27,7 @@ use crate::work::Worker;
 const INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between two checks for a change while the node is idle.
 const IDLE_INTERVAL: Duration = Duration::from_millis(200);
-/// Interval between two reports while nothing changes. A node that is silent for a second counts as lost.
+/// Interval between two reports while nothing changes, in a small cluster.
 const REPEAT: Duration = Duration::from_millis(400);
 /// Time that a stopping node has to finish its tasks.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -157,7 +158,7 @@ impl StatusReporter {
             let same = load.is_as(&sent.0) && peers == sent.1;
             quiet = same && load.documents == 0;
             // A report that misses its tick by a moment would come so late that every peer probes this node.
-            if same && sent.2.elapsed() + INTERVAL / 2 < REPEAT {
+            if same && sent.2.elapsed() + INTERVAL / 2 < idle::stretched(REPEAT) {
                 continue;
             }
             let Some(envelope) = self.envelope(&load) else { continue };

@@ -117,7 +117,8 @@ pub trait PeerTransport: Send + Sync + 'static {
         up.map(|(&peer, _)| peer).collect()
     }
 
-    /// Whether a peer sent anything in the last `span`. Live nodes do so every 400 ms.
+    /// Whether a peer sent anything in the last `span`. Live nodes do so every 400 ms; in a large cluster, this
+    /// interval and the span are both [stretched](crate::idle).
     fn received_within(&self, peer: u64, span: Duration) -> bool;
 }
 
@@ -286,7 +287,9 @@ impl PeerTransport for ClusterTransport {
     fn received_within(&self, peer: u64, span: Duration) -> bool {
         let state = self.core.sessions.states().borrow().get(&peer).copied();
         let Some(PeerState::Up { incarnation }) = state else { return false };
-        self.core.gateway_state.received_within(PeerId { node: peer, incarnation }, span)
+        self.core
+            .gateway_state
+            .received_within(PeerId { node: peer, incarnation }, crate::idle::stretched(span))
     }
 }
 

@@ -462,6 +462,7 @@ async fn connect(
 
 fn want_peers(transport: &ClusterTransport, me: NodeId, map: Option<&ClusterMap>) {
     let Some(map) = map else { return };
+    actors::idle::follow(map);
     let others = map.nodes.values().filter(|node| node.id != me);
     let boots = others.map(|node| (node.id.0, node.registration.incarnation));
     transport.set_peers(boots.collect());

@@ -103,3 +103,37 @@ async fn a_cluster_keeps_its_number_of_shards_through_a_restore() -> Result<()> 
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_idle_nodes_of_a_large_cluster_report_rarely_and_a_silent_one_is_still_noticed() {
+    on_nodes(9, Options::default(), async |cluster| {
+        let nodes = async |cluster: &Cluster| {
+            let view = operator(cluster, 0, "GET", "/admin/v1/cluster", None).await?.ok(200)?;
+            view["nodes"].as_array().cloned().context("no nodes")
+        };
+        // In a small cluster, a report of this age would have expired.
+        eventually("an old report that counts", WITHIN, async || {
+            let nodes = nodes(cluster).await?;
+            ensure!(nodes.iter().all(|node| node["slots"].is_u64()), "a load is unknown");
+            let oldest = nodes.iter().filter_map(|node| node["last_seen_ms"].as_u64()).max();
+            ensure!(oldest > Some(1_200), "the oldest report has {oldest:?} ms");
+            Ok(())
+        })
+        .await?;
+        cluster.launcher().freeze(8);
+        eventually("a node that is down", WITHIN, async || {
+            let nodes = nodes(cluster).await?;
+            let is_frozen =
+                |node: &&Value| cluster.index_of(node["id"].as_str().unwrap()) == Some(8);
+            same(
+                "its state",
+                &nodes.iter().find(is_frozen).context("no node")?["state"],
+                &json!("down"),
+            )
+        })
+        .await?;
+        cluster.launcher().thaw(8);
+        Ok(())
+    })
+    .await;
+}

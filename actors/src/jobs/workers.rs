@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::backlog::BacklogTable;
+use crate::idle;
 use crate::remote::{PeerState, PeerTransport};
 
 /// Envelope kind: a [`WorkerLoad`]. Only the last one of a stopping node is confirmed.
@@ -19,7 +20,7 @@ pub(crate) const KIND_LOAD: u16 = 3;
 pub(crate) const KIND_DISK_FULL: u16 = 20;
 /// Time for which a node counts as full after it has said so.
 const FULL_FOR: Duration = Duration::from_secs(3);
-/// Age at which a load report expires. Its node gets no new tasks then.
+/// Age at which a load report expires in a small cluster. Its node gets no new tasks then.
 const LOAD_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// Whether a node takes tasks.
@@ -33,7 +34,7 @@ pub enum WorkerState {
     Stopping,
 }
 
-/// Load report of a node, sent every 100 ms, or every 400 ms while nothing changes. Only the latest one counts.
+/// Load report of a node, sent every 100 ms, or less often while nothing changes. Only the latest one counts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkerLoad {
     pub slots: u32,
@@ -142,14 +143,14 @@ impl Workers {
     #[must_use]
     pub fn loads(&self) -> BTreeMap<NodeId, WorkerLoad> {
         let loads = self.inner.loads.lock().unwrap_or_else(|_| std::process::abort());
-        let fresh = loads.iter().filter(|(_, (_, _, at))| at.elapsed() < LOAD_AGE_MAX);
+        let fresh = loads.iter().filter(|(_, (_, _, at))| is_fresh(*at));
         fresh.map(|(&node, (_, load, _))| (node, load.clone())).collect()
     }
 
     /// Nodes that take new tasks.
     pub(crate) fn working(&self) -> Vec<NodeId> {
         let loads = self.inner.loads.lock().unwrap_or_else(|_| std::process::abort());
-        let fresh = loads.iter().filter(|(_, (_, _, at))| at.elapsed() < LOAD_AGE_MAX);
+        let fresh = loads.iter().filter(|(_, (_, _, at))| is_fresh(*at));
         fresh.filter(|(_, (_, load, _))| load.works()).map(|(&node, _)| node).collect()
     }
 
@@ -170,7 +171,7 @@ impl Workers {
         read: impl Fn(&WorkerLoad) -> T,
     ) -> Option<T> {
         let loads = self.inner.loads.lock().unwrap_or_else(|_| std::process::abort());
-        let fresh = loads.get(&node).filter(|(_, _, at)| at.elapsed() < LOAD_AGE_MAX);
+        let fresh = loads.get(&node).filter(|(_, _, at)| is_fresh(*at));
         fresh.map(|(_, load, _)| read(load))
     }
 
@@ -215,6 +216,10 @@ impl Workers {
         });
         nodes.into_iter().map(|(node, load)| (node, load.slots.max(1))).collect()
     }
+}
+
+fn is_fresh(received: Instant) -> bool {
+    received.elapsed() < idle::stretched(LOAD_AGE_MAX)
 }
 
 #[cfg(test)]

@@ -14,10 +14,11 @@ use super::PeerId;
 use super::gateway::GatewayState;
 use super::link::{Link, PROBE_DEADLINE, Phase};
 use super::session::Sessions;
+use crate::idle;
 
 /// Interval between two probes of a silent peer.
 const PROBE_EVERY: Duration = Duration::from_millis(200);
-/// A peer that sent something within this time is not probed: nodes report their load every 400 ms.
+/// A peer that sent something within this time is not probed: the nodes of a small cluster report every 400 ms.
 const JUST_NOW: Duration = Duration::from_millis(450);
 /// Every so many ticks a peer is probed in any case, because a peer that sends may still not answer.
 const ASKED_EVERY: u64 = 10;
@@ -60,8 +61,10 @@ async fn until_silent(sessions: &Sessions, gateway_state: &GatewayState, link: &
                     misses = 0;
                 }
                 ticked = Instant::now();
-                let speaks = || peer(link).is_some_and(|peer| gateway_state.received_within(peer, JUST_NOW));
-                let due = moments.is_multiple_of(ASKED_EVERY) || !probes.is_empty();
+                // A peer that owes an answer is probed as soon as in a small cluster.
+                let factor = if link.window.depth() == 0 { idle::factor() } else { 1 };
+                let speaks = || peer(link).is_some_and(|peer| gateway_state.received_within(peer, JUST_NOW * factor));
+                let due = moments.is_multiple_of(ASKED_EVERY * u64::from(factor)) || !probes.is_empty();
                 if due || !speaks() {
                     probes.push(Arc::clone(link).probe());
                 }
