@@ -21,8 +21,10 @@ pub(super) fn split(text: &str) -> Vec<usize> {
     pieces
 }
 
-/// Three lists with an entry for each piece.
+/// Three lists with an entry for each piece, and an index of them.
 struct Vocabulary {
+    /// For each pair of bytes, the number of pieces that sort before it. The last entry counts all.
+    starts: Vec<u32>,
     /// Sorted by bytes.
     pieces: Vec<&'static [u8]>,
     /// The [`head`] of the piece. Numbers are much quicker to search than slices.
@@ -34,9 +36,11 @@ struct Vocabulary {
 impl Vocabulary {
     fn read() -> Vocabulary {
         let pieces: Vec<_> = LINES.lines().map(str::as_bytes).collect();
-        let heads = pieces.iter().copied().map(head).collect();
+        let heads: Vec<_> = pieces.iter().copied().map(head).collect();
+        let start = |pair| heads.partition_point(|&head| first_pair(head) < pair) as u32;
+        let starts = (0..=1 << u16::BITS).map(start).collect();
         let prefixes = Vec::with_capacity(pieces.len());
-        let mut vocabulary = Vocabulary { pieces, heads, prefixes };
+        let mut vocabulary = Vocabulary { starts, pieces, heads, prefixes };
         for at in 0..vocabulary.pieces.len() {
             let prefix = vocabulary.longest_among(at, vocabulary.pieces[at]);
             vocabulary.prefixes.push(prefix.map(|prefix| prefix as u32));
@@ -47,7 +51,8 @@ impl Vocabulary {
     /// Position of the longest piece that `text` begins with.
     fn longest(&self, text: &[u8]) -> Option<usize> {
         let head = head(text);
-        let before = self.heads.partition_point(|&other| other < head);
+        let [start, end] = [0, 1].map(|next| self.starts[first_pair(head) + next] as usize);
+        let before = start + self.heads[start..end].partition_point(|&other| other < head);
         let alike = self.heads[before..].iter().take_while(|&&other| other == head).count();
         let count = before + self.pieces[before..][..alike].partition_point(|&piece| piece <= text);
         self.longest_among(count, text)
@@ -68,6 +73,10 @@ impl Vocabulary {
 fn head(bytes: &[u8]) -> u64 {
     let padded = || std::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0));
     u64::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(padded))
+}
+
+fn first_pair(head: u64) -> usize {
+    (head >> (u64::BITS - u16::BITS)) as usize
 }
 
 #[cfg(test)]

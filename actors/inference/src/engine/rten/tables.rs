@@ -13,6 +13,8 @@ use crate::model::KINDS;
 const MODELS: usize = 2;
 /// The kinds of attacks have one row of weights for this many features.
 const KIND_SHARE: usize = 16;
+/// Rows that are read before they are added. In a loop that only reads, the processor waits for many of them at a time.
+const ROWS_AT_ONCE: usize = 256;
 /// The number of the type `int8` in ONNX.
 const INT8: i32 = 3;
 
@@ -46,9 +48,15 @@ impl Tables {
 fn sums<const COLUMNS: usize, const SHARE: usize>(table: &[u8], ids: &[i32]) -> [f32; COLUMNS] {
     let rows = table.as_chunks::<COLUMNS>().0;
     let mut sums = [0; COLUMNS];
-    for &id in ids {
-        for (sum, weight) in sums.iter_mut().zip(rows[id as usize / SHARE]) {
-            *sum += i32::from(weight.cast_signed());
+    let mut read = [[0; COLUMNS]; ROWS_AT_ONCE];
+    for ids in ids.chunks(ROWS_AT_ONCE) {
+        for (row, &id) in read.iter_mut().zip(ids) {
+            *row = rows[id as usize / SHARE];
+        }
+        for row in &read[..ids.len()] {
+            for (sum, weight) in sums.iter_mut().zip(row) {
+                *sum += i32::from(weight.cast_signed());
+            }
         }
     }
     sums.map(|sum| sum as f32)
