@@ -45,6 +45,8 @@ const TASKS_MAX: usize = 256;
 const TURNS_PER_SLOT: usize = 2;
 /// A task with smaller results gives up its turn before it stores them, so that those of many tasks share a sync.
 const SMALL_RESULT_BYTES_MAX: usize = 16 << 10;
+/// On a busy node, the results of tasks that are shorter than this are stored at this interval.
+const GATHER_INTERVAL: Duration = Duration::from_millis(20);
 /// Documents that a slot gets at a time, at most, so that a waiting scan is not delayed by a whole task.
 const CHUNK_DOCUMENTS: usize = 8;
 /// Longest time for which a chunk should hold an inference slot; slow documents go in smaller chunks. The remaining
@@ -251,6 +253,12 @@ impl Worker {
             workload::of(task.work.kind).run(self, task, documents).await?;
         timer.observe_duration();
         let _turn = (lines.len() > SMALL_RESULT_BYTES_MAX || next.is_some()).then_some(turn);
+        if began.elapsed() < GATHER_INTERVAL && self.inner.turns.available_permits() == 0 {
+            let mut ticks = raft::ticks::ticks(GATHER_INTERVAL);
+            // All tasks wait for the same tick. The first one is in the past.
+            ticks.tick().await;
+            ticks.tick().await;
+        }
         let store = |content| self.store(group, task, content);
         let Assignment { tenant, job, task, attempt, .. } = task;
         let output = store(lines).await?;
