@@ -32,7 +32,7 @@ mod shed;
 mod waits;
 pub(crate) mod workers;
 
-use queue::Queue;
+use queue::{Queue, TAKEN_MAX};
 use waits::WaitTimes;
 pub use workers::{WorkerLoad, WorkerState, Workers};
 
@@ -42,8 +42,6 @@ const LEASE_TIMEOUT: Duration = Duration::from_secs(10);
 const GRACE: Duration = Duration::from_secs(3);
 /// Pause before a task is leased again whose worker did not receive it.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Slots that a poll can fill, at most: it bounds the size of an answer.
-const POLL_SLOTS_MAX: u32 = 64;
 /// Least work that is worth a lease. A job is not divided into shorter tasks, and a poll gets those of several small
 /// jobs for one slot.
 const TASK_TIME_LEAST: Duration = Duration::from_millis(50);
@@ -227,10 +225,10 @@ impl State {
     /// Leases tasks for the free slots of a worker. Tasks of lost workers come first.
     fn lease_tasks(&mut self, worker: NodeInstance, slots: u32, asker: WaitingWorker) {
         // A task that is leased to a worker that counts as lost would be leased again at once.
-        let most = if self.workers.is_alive(worker) { slots.min(POLL_SLOTS_MAX) } else { 0 };
+        let most = if self.workers.is_alive(worker) { (slots as usize).min(TAKEN_MAX) } else { 0 };
         let pace = self.workers.last_report(worker.node, |load| load.document_us);
         let pace = pace.map_or(Duration::MAX, Duration::from_micros);
-        let (keys, backlog) = self.next(most as usize, pace);
+        let (keys, backlog) = self.next(most, pace);
         self.workers.backlog().set(self.owned.group.id(), backlog);
         if keys.is_empty() {
             return send(asker.reply, Ok(OwnerResponse::Tasks(Vec::new(), backlog)));

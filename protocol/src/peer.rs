@@ -109,7 +109,7 @@ pub enum OwnerRequest {
         worker: NodeInstance,
         tasks: Vec<(TenantId, JobId, u32, u32)>,
     },
-    /// A worker asks for at most this many tasks.
+    /// A worker asks for tasks, and has this many free slots.
     PollTasks {
         worker: NodeInstance,
         tasks: u32,

@@ -22,8 +22,8 @@ use super::{Key, TASK_TIME_LEAST};
 const AGED: u32 = 8;
 /// Running tasks of a tenant that fetch pages. Without a limit, a slow site would fill all workers.
 const FETCHING_MAX: usize = 4;
-/// Tasks that are taken at a time, in all and for one slot.
-const TAKEN_MAX: usize = 64;
+/// Tasks that are taken at a time, in all and for one slot. This bounds the size of the answer to a poll.
+pub(super) const TAKEN_MAX: usize = 64;
 const SLOT_TASKS_MAX: u32 = 32;
 /// A longer text counts as several documents when the time of a task is estimated.
 const DOCUMENT_BYTES: u64 = 512;
