@@ -24,7 +24,7 @@ const BATCH_BLOBS_MAX: usize = 128;
 /// Longest wait for the previous batch, so that replicas which do not answer delay no caller twice.
 const PREVIOUS_WAIT: Duration = Duration::from_millis(20);
 
-/// The small blobs that wait, by group. Each belongs to a caller that waits too, so the limits of callers bound them.
+/// The small blobs that wait, by group. None waits longer than [`PREVIOUS_WAIT`] before it is sent.
 ///
 /// Invariant: a group has a queue exactly while a task sends its batches.
 #[derive(Debug)]
@@ -91,7 +91,7 @@ impl Batches {
             let Some((batch, is_last)) = self.take(group) else { return };
             let sent = tokio::spawn(Arc::clone(&self).send(group, batch));
             if is_last {
-                // The callers get the outcome.
+                // Meanwhile the next batch grows. This one is sent also if the wait ends early.
                 let _ = tokio::time::timeout(PREVIOUS_WAIT, sent).await;
             }
         }
