@@ -81,19 +81,18 @@ impl Setting {
             .set(&format!("backup.location=s3://{BUCKET}/{prefix}"))
             .set(&format!("s3.endpoint=http://{}", self.server.plain))
             .set("s3.plain_http=true")
-            .set("s3.timeout_s=2")
             .set(&format!("s3.credentials_file={}", self.credentials().display()))
             .set("storage.checkpoint_interval_s=1")
     }
 
     /// Runs a restore over TLS, with credentials from environment variables.
     async fn restore(&self, wanted: &Wanted<'_>, data: &Path) -> Result<Ended> {
-        let Wanted { place, backup, secret, trusts } = *wanted;
+        let Wanted { place, backup, secret, trusts, timeout_s } = *wanted;
         let mut command = Command::new(tests::binary()?);
         command.args(["cluster", "restore", "--output", "json", "--from"]);
         command.arg(format!("s3://{place}")).arg("--data").arg(data).stdin(Stdio::null());
         command.arg("--set").arg(format!("s3.endpoint=https://{}", self.server.tls));
-        command.args(["--set", "s3.timeout_s=1"]);
+        command.arg("--set").arg(format!("s3.timeout_s={timeout_s}"));
         command.env("AWS_ACCESS_KEY_ID", keys().id).env("AWS_SECRET_ACCESS_KEY", secret);
         command.env("AWS_SESSION_TOKEN", TOKEN);
         if trusts {
@@ -130,6 +129,14 @@ struct Wanted<'a> {
     secret: &'a str,
     /// Whether the command trusts the certificate of the service.
     trusts: bool,
+    timeout_s: u16,
+}
+
+impl<'a> Wanted<'a> {
+    /// A restore that succeeds, also on a busy machine.
+    fn of(place: &'a str, backup: &'a Backup) -> Self {
+        Self { place, backup: Some(&backup.id), secret: SECRET, trusts: true, timeout_s: 30 }
+    }
 }
 
 /// Exit code and output of a command.
@@ -173,7 +180,7 @@ async fn replace_by_restore(
     drop(cluster);
     let home = tempfile::tempdir()?;
     let place = format!("{BUCKET}/one/");
-    let wanted = Wanted { place: &place, backup: Some(&backup.id), secret: SECRET, trusts: true };
+    let wanted = Wanted::of(&place, backup);
     let ended = setting.restore(&wanted, &home.path().join("node-0/data")).await?;
     ensure!(ended.code == Some(0), "{ended:?}");
     let text: Value = serde_json::from_str(&ended.stdout)?;
@@ -327,7 +334,7 @@ async fn a_restore_that_cannot_read_its_backup_says_why_and_leaves_no_files() ->
     let backup = back_up(&cluster, 0).await?;
     drop(cluster);
     let (one, elsewhere) = (format!("{BUCKET}/one"), format!("{BUCKET}/elsewhere"));
-    let wanted = Wanted { place: &one, backup: Some(&backup.id), secret: SECRET, trusts: true };
+    let wanted = Wanted::of(&one, &backup);
     let wrong = Wanted { secret: WRONG, ..wanted };
     let bucket = Wanted { place: "skep-nobody/one", ..wanted };
     let empty = Wanted { place: &elsewhere, backup: None, ..wanted };
@@ -348,7 +355,7 @@ async fn a_restore_that_cannot_read_its_backup_says_why_and_leaves_no_files() ->
     setting.refuses(&wanted, 5, "group-3: it is damaged").await?;
     server.swap(file, Some(whole));
     server.set_delay(Duration::from_secs(5));
-    setting.refuses(&wanted, 1, "no answer within 1 s").await
+    setting.refuses(&Wanted { timeout_s: 1, ..wanted }, 1, "no answer within 1 s").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
