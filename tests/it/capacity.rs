@@ -133,7 +133,17 @@ async fn the_idle_nodes_of_a_large_cluster_report_rarely_and_a_silent_one_is_sti
         })
         .await?;
         cluster.launcher().thaw(8);
-        Ok(())
+        cluster.kill(7).await?;
+        let is_down = |node: &Value| node["state"] == "down";
+        let is_old = |node: &Value| node["last_seen_ms"].as_u64() > Some(1_200);
+        let killed = eventually("a killed node", WITHIN, async || {
+            let is_killed =
+                |node: &Value| cluster.index_of(node["id"].as_str().unwrap()) == Some(7);
+            let killed = nodes(cluster).await?.into_iter().find(is_killed).context("no node")?;
+            ensure!(is_down(&killed) && is_old(&killed), "{killed}");
+            Ok(killed)
+        });
+        same("the slots of the killed node", &killed.await?["slots"], &Value::Null)
     })
     .await;
 }

@@ -143,14 +143,14 @@ impl Workers {
     #[must_use]
     pub fn loads(&self) -> BTreeMap<NodeId, WorkerLoad> {
         let loads = self.inner.loads.lock().unwrap_or_else(|_| std::process::abort());
-        let fresh = loads.iter().filter(|(_, (_, _, at))| is_fresh(*at));
+        let fresh = loads.iter().filter(|(node, (_, _, at))| self.is_fresh(**node, *at));
         fresh.map(|(&node, (_, load, _))| (node, load.clone())).collect()
     }
 
     /// Nodes that take new tasks.
     pub(crate) fn working(&self) -> Vec<NodeId> {
         let loads = self.inner.loads.lock().unwrap_or_else(|_| std::process::abort());
-        let fresh = loads.iter().filter(|(_, (_, _, at))| is_fresh(*at));
+        let fresh = loads.iter().filter(|(node, (_, _, at))| self.is_fresh(**node, *at));
         fresh.filter(|(_, (_, load, _))| load.works()).map(|(&node, _)| node).collect()
     }
 
@@ -171,7 +171,7 @@ impl Workers {
         read: impl Fn(&WorkerLoad) -> T,
     ) -> Option<T> {
         let loads = self.inner.loads.lock().unwrap_or_else(|_| std::process::abort());
-        let fresh = loads.get(&node).filter(|(_, _, at)| is_fresh(*at));
+        let fresh = loads.get(&node).filter(|(_, _, at)| self.is_fresh(node, *at));
         fresh.map(|(_, load, _)| read(load))
     }
 
@@ -180,6 +180,17 @@ impl Workers {
     pub fn since_last_report(&self, node: NodeId) -> Option<Duration> {
         let loads = self.inner.loads.lock().unwrap_or_else(|_| std::process::abort());
         loads.get(&node).map(|(_, _, at)| at.elapsed())
+    }
+
+    /// In a large cluster a report counts for longer, unless its node is known to be down.
+    fn is_fresh(&self, node: NodeId, received: Instant) -> bool {
+        let is_down = |transport: &Arc<dyn PeerTransport>| {
+            matches!(transport.states().borrow().get(&node.0), Some(PeerState::Down { .. }))
+        };
+        let age = received.elapsed();
+        age < LOAD_AGE_MAX
+            || age < idle::stretched(LOAD_AGE_MAX)
+                && !self.inner.transport.get().is_some_and(is_down)
     }
 
     fn is_stopping(&self, worker: NodeInstance) -> bool {
@@ -216,10 +227,6 @@ impl Workers {
         });
         nodes.into_iter().map(|(node, load)| (node, load.slots.max(1))).collect()
     }
-}
-
-fn is_fresh(received: Instant) -> bool {
-    received.elapsed() < idle::stretched(LOAD_AGE_MAX)
 }
 
 #[cfg(test)]
