@@ -238,18 +238,22 @@ impl Index {
             .packs
             .iter()
             .filter(|(_, pack)| pack.is_closed && !pack.is_listed && pack.all.0 > 0);
-        let closed: BTreeMap<_, _> = closed.map(|(&number, pack)| (number, pack.all)).collect();
+        let mut closed: BTreeMap<_, _> = closed.map(|(&number, pack)| (number, pack.all)).collect();
         if closed.values().map(|(blobs, _)| blobs).sum::<u32>() < UNLISTED_MAX {
             return Ok(());
         }
-        let is_moved = |(_, location): &Entry| closed.contains_key(&location.pack);
-        let entries: Vec<Entry> = state.unlisted.iter().copied().filter(is_moved).collect();
+        let entries: Vec<Entry> = state.unlisted.iter().copied().collect();
         drop(state);
-        let packs = closed.iter().map(|(&number, &(blobs, bytes))| {
-            Ok(ListedPack { number, blobs, bytes, stamp: pack::stamp(&self.dir, number)? })
-        });
-        let run =
-            Run::write(new_path(), packs.collect::<io::Result<_>>()?, entries.into_iter().map(Ok))?;
+        let mut packs = Vec::new();
+        for (number, (blobs, bytes)) in closed.clone() {
+            match pack::stamp(&self.dir, number) {
+                // An erasure has just rewritten it.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => _ = closed.remove(&number),
+                stamp => packs.push(ListedPack { number, blobs, bytes, stamp: stamp? }),
+            }
+        }
+        let is_moved = |(_, location): &Entry| closed.contains_key(&location.pack);
+        let run = Run::write(new_path(), packs, entries.into_iter().filter(is_moved).map(Ok))?;
         let mut state = self.state();
         state.runs.push(Arc::new(run));
         state.unlisted.retain(|entry| !is_moved(entry));
@@ -398,4 +402,25 @@ fn stored_bytes(location: BlobLocation) -> u64 {
 
 fn run_path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{number:010}.{EXTENSION}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_is_written_although_a_pack_has_just_been_deleted() {
+        let dir = tempfile::tempdir().unwrap();
+        let index = Index::open(dir.path()).unwrap();
+        for blob in 0..UNLISTED_MAX {
+            let digest = Digest::blake3(blob.to_string());
+            index.insert(&Head::of(TenantId::CLUSTER, digest, b"text"), 1 + blob % 2, blob);
+        }
+        index.close(1);
+        index.close(2);
+        std::fs::write(pack::path(dir.path(), 1), "").unwrap();
+        index.spill();
+        assert_eq!(index.last_listed_pack(), Some(1));
+        assert_eq!(index.state().runs[0].entries, UNLISTED_MAX as usize / 2);
+    }
 }
