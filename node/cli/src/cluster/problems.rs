@@ -308,9 +308,16 @@ pub fn clock_skews<'a>(clocks: &BTreeMap<&'a str, i64>) -> Vec<(&'a str, i64)> {
 }
 
 fn versions(view: &ClusterView) -> Option<Problem> {
-    let mut by_version: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    // Builds between two releases have the same version, and may differ in their protocol.
+    let is_one_release = view.nodes.windows(2).all(|pair| pair[0].version == pair[1].version);
+    let mut by_version: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for node in &view.nodes {
-        by_version.entry(&node.version).or_default().push(&node.id);
+        let version = if is_one_release {
+            format!("protocol {}", node.wire.max)
+        } else {
+            node.version.clone()
+        };
+        by_version.entry(version).or_default().push(&node.id);
     }
     if by_version.len() < 2 {
         return None;

@@ -8,6 +8,7 @@ use super::*;
 fn healthy() -> Value {
     let node = |id: &str| {
         json!({"id": id, "state": "up", "version": "1.0.0", "http": "", "peer": "", "lag": 0,
+            "wire": {"min": 1, "max": 13},
             "damaged": 0, "heard_ms": 50, "clock_ahead_ms": 2, "certificate_term_s": 86400,
             "certificate_expires_at": "2026-11-22T00:00:00.000Z"})
     };
@@ -141,6 +142,10 @@ fn two_versions_are_an_upgrade_under_way() {
     check(
         &[("/nodes/1/version", "1.1.0".into())],
         &["warn versions: 1.0.0 on n1, n3; 1.1.0 on n2"],
+    );
+    check(
+        &[("/nodes/1/wire/max", 14.into())],
+        &["warn versions: protocol 13 on n1, n3; protocol 14 on n2"],
     );
 }
 
