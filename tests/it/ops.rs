@@ -436,5 +436,11 @@ async fn a_node_that_is_not_ready_tells_how_it_is() -> Result<()> {
     same("status", code, 0)?;
     let text = list(&view, "problems").iter().any(|problem| problem["about"] == "quorum");
     ensure!(text, "{view}");
+    for (name, earlier) in
+        [("/protocol_version", "/wire"), ("/nodes/0/protocol_versions", "/nodes/0/wire")]
+    {
+        ensure!(view.pointer(name).is_some(), "no {name} in {view}");
+        same(name, view.pointer(name), view.pointer(earlier))?;
+    }
     Ok(())
 }

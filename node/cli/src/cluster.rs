@@ -88,7 +88,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
     let output = context.output;
     match command {
         Command::Status => {
-            let view = client.cluster().await?;
+            let view = client.json(client::Call::get("/admin/v1/cluster")).await?;
             output.detail(&format!("{:?}", view.meta));
             status::show(&view.body, output)
         }

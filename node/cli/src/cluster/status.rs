@@ -1,9 +1,11 @@
 //! `skep cluster status`: problems first, then nodes, shards and moves.
 
+use client::ClientError;
 use client::cluster::{ClusterView, MoveView, NodeView, ReplicaView, ShardView};
-use serde::Serialize;
+use serde::Deserialize as _;
+use serde_json::{Value, json};
 
-use super::problems::{self, Problem, ProblemSeverity};
+use super::problems::{self, ProblemSeverity};
 use crate::failure::Failure;
 use crate::output::Output;
 
@@ -25,18 +27,17 @@ const NODES: [&str; 13] = [
 const SHARDS: [&str; 5] = ["SHARD", "LEADER", "REPLICAS (* votes, -n behind)", "EPOCH", "APPLIED"];
 const MOVES: [&str; 5] = ["SHARD", "NODE", "DIRECTION", "STAGE", "LAG"];
 
-/// The view of the cluster, and the problems found in it.
-#[derive(Serialize)]
-struct Status<'a> {
-    problems: &'a [Problem],
-    #[serde(flatten)]
-    view: &'a ClusterView,
-}
-
-pub(super) fn show(view: &ClusterView, output: Output) -> Result<(), Failure> {
+/// Shows a response of `GET /admin/v1/cluster`, and the problems found in it.
+pub(super) fn show(response: &Value, output: Output) -> Result<(), Failure> {
+    let unreadable =
+        |source| ClientError::Decode { what: "the cluster's state".to_owned(), source };
+    let view = &ClusterView::deserialize(response).map_err(unreadable)?;
     let problems = problems::problems(view);
     if output.is_json() {
-        return Ok(output.json(&Status { problems: &problems, view })?);
+        let mut status = json!({"problems": problems});
+        add_fields(&mut status, &json!(view));
+        add_fields(&mut status, response);
+        return Ok(output.json(&status)?);
     }
     let leader = view.leader.as_deref().unwrap_or("nobody");
     let cluster = &view.cluster_id;
@@ -56,6 +57,21 @@ pub(super) fn show(view: &ClusterView, output: Output) -> Result<(), Failure> {
         return Ok(());
     }
     Ok(output.table(&MOVES, view.moves.iter().map(movement).collect())?)
+}
+
+/// Adds the fields that `to` lacks, at any depth. The others keep their types, on which scripts rely.
+fn add_fields(to: &mut Value, from: &Value) {
+    match (to, from) {
+        (Value::Object(to), Value::Object(from)) => {
+            for (name, value) in from {
+                add_fields(to.entry(name).or_insert_with(|| value.clone()), value);
+            }
+        }
+        (Value::Array(to), Value::Array(from)) => {
+            to.iter_mut().zip(from).for_each(|(to, from)| add_fields(to, from));
+        }
+        _ => {}
+    }
 }
 
 fn node(node: &NodeView) -> Vec<String> {
