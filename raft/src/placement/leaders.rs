@@ -76,11 +76,12 @@ pub(super) fn even(map: &ClusterMap, up: &BTreeSet<NodeId>) -> Vec<Command> {
     changes.into_iter().map(|(group, node)| Command::SetPreferredLeader { group, node }).collect()
 }
 
-/// Number of leaderships per node after all nodes have followed the map. It includes the meta group, which is
-/// work too.
+/// Number of leaderships per node after all nodes have followed the map. The meta group counts as a half, so
+/// that its leader is among the nodes with the fewest shards, and has no fewer than they.
 fn leader_loads<'a>(map: &'a ClusterMap, up: &'a BTreeSet<NodeId>) -> NodeLoads<'a> {
     let mut loads = NodeLoads::new(map, up);
     map.groups.values().for_each(|placement| loads.take(placement.preferred));
+    loads.lighter = map.groups.get(&GroupId::META).map(|meta| meta.preferred);
     loads
 }
 

@@ -24,11 +24,13 @@ pub(super) struct NodeLoads<'a> {
     pub(super) map: &'a ClusterMap,
     up: &'a BTreeSet<NodeId>,
     load: BTreeMap<NodeId, u64>,
+    /// The node of whose load one counts as a half.
+    pub(super) lighter: Option<NodeId>,
 }
 
 impl<'a> NodeLoads<'a> {
     pub(super) fn new(map: &'a ClusterMap, up: &'a BTreeSet<NodeId>) -> Self {
-        Self { map, up, load: BTreeMap::new() }
+        Self { map, up, load: BTreeMap::new(), lighter: None }
     }
 
     pub(super) fn take(&mut self, node: NodeId) {
@@ -45,18 +47,22 @@ impl<'a> NodeLoads<'a> {
         self.load.get(&node).copied().unwrap_or(0)
     }
 
+    fn halves(&self, node: NodeId) -> u64 {
+        (2 * self.load(node)).saturating_sub(u64::from(self.lighter == Some(node)))
+    }
+
     fn weight(&self, node: NodeId) -> u64 {
         self.map.nodes.get(&node).map_or(1, |node| u64::from(node.registration.weight.max(1)))
     }
 
     /// Decrease of the sum of `load² / weight` when the node has one less.
     pub(super) fn cost_decrease(&self, node: NodeId) -> u64 {
-        (2 * self.load(node)).saturating_sub(1) * SCALE / self.weight(node)
+        self.halves(node).saturating_sub(1) * SCALE / self.weight(node)
     }
 
     /// Increase of the same sum when the node has one more.
     pub(super) fn cost_increase(&self, node: NodeId) -> u64 {
-        (2 * self.load(node) + 1) * SCALE / self.weight(node)
+        (self.halves(node) + 1) * SCALE / self.weight(node)
     }
 
     pub(super) fn is_up(&self, node: NodeId) -> bool {

@@ -225,6 +225,8 @@ fn leaderships_are_even_whichever_node_leads_the_meta_group() {
         meta.settle();
         assert_eq!(meta.map().groups[&GroupId::META].preferred, leader);
         assert!(spread(&meta.leads()) <= 1, "{:?}", meta.leads());
+        let shards = meta.map().shards().filter(|(_, placement)| placement.preferred == leader);
+        assert_eq!(shards.count(), 5);
         assert_eq!(meta_led_by(meta.map(), leader), None);
     }
 }
@@ -302,6 +304,8 @@ proptest! {
         prop_assert!(meta.map().shards().all(|(_, at)| at.replicas.len() == nodes.min(REPLICAS)));
         prop_assert!(spread(&meta.replicas()) <= 1, "{:?}", meta.replicas());
         prop_assert!(spread(&meta.leads()) <= 1, "{:?}", meta.leads());
+        let shards_led = meta.count(meta.map().shards().map(|(_, placement)| placement.preferred));
+        prop_assert!(spread(&shards_led) <= 1, "{shards_led:?}");
         prop_assert_eq!(meta.map().groups[&GroupId::META].voting.len(), meta_voters(nodes));
     }
 
