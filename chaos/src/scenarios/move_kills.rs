@@ -1,6 +1,7 @@
 //! Kills nodes at every step of a replica's move. Whichever node dies, every shard ends with three voters, no move
 //! stays unfinished, and no data is lost.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -103,15 +104,7 @@ async fn round(live: &mut Live, place: &str, victim: Victim, seed: u64) -> Resul
     let deaths = heal(live, victim, &leaving).await?;
     ensure!(deaths > 0, "nobody came to the place");
     let healed = began.elapsed();
-    // Nodes that did not reach the failpoint still have it set.
-    for i in 0..NODES - 1 {
-        live.cluster.stop(i).await?;
-        live.cluster.start(i)?;
-        tokio::select! {
-            ready = live.cluster.wait_ready(i, READY_WITHIN) => ready?,
-            () = thaw_all(&live.cluster) => {}
-        }
-    }
+    disarm(&mut live.cluster).await?;
     let mut writers = working.rest().await?;
     writers.writers.iter_mut().for_each(|writer| writer.leave_out(NODES - 1));
     let found = checks::ledgers(&mut writers).await?;
@@ -176,10 +169,31 @@ async fn heal(live: &mut Live, victim: Victim, leaving: &str) -> Result<usize> {
     }
 }
 
-/// Continues every node that stops at the failpoint. Never returns.
-async fn thaw_all(cluster: &Cluster) {
+/// Restarts the remaining nodes without the failpoint. Those that still have it may stop or die at it meanwhile.
+async fn disarm(cluster: &mut Cluster) -> Result<()> {
+    let mut armed = BTreeSet::from_iter(0..NODES - 1);
+    while let Some(i) = armed.pop_first() {
+        cluster.stop(i).await?;
+        cluster.start(i)?;
+        loop {
+            let dead = tokio::select! {
+                ready = cluster.wait_ready(i, READY_WITHIN) => break ready?,
+                dead = next_death(cluster, &armed) => dead,
+            };
+            armed.remove(&dead);
+            cluster.start(dead)?;
+        }
+    }
+    Ok(())
+}
+
+/// Continues every node that stops at the failpoint, until one of these has died.
+async fn next_death(cluster: &Cluster, nodes: &BTreeSet<usize>) -> usize {
     loop {
         (0..NODES).filter(|&i| cluster.is_frozen(i)).for_each(|i| cluster.thaw(i));
+        if let Some(&dead) = nodes.iter().find(|&&i| cluster.exit_status(i).is_some()) {
+            return dead;
+        }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
