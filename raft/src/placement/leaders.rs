@@ -76,8 +76,8 @@ pub(super) fn even(map: &ClusterMap, up: &BTreeSet<NodeId>) -> Vec<Command> {
     changes.into_iter().map(|(group, node)| Command::SetPreferredLeader { group, node }).collect()
 }
 
-/// Number of leaderships per node after all nodes have followed the map. The meta group counts as a half, so
-/// that its leader is among the nodes with the fewest shards, and has no fewer than they.
+/// Number of leaderships per node after all nodes have followed the map. The meta group counts as half a
+/// shard. With equal weights, its leader therefore leads as many shards as the least loaded node.
 fn leader_loads<'a>(map: &'a ClusterMap, up: &'a BTreeSet<NodeId>) -> NodeLoads<'a> {
     let mut loads = NodeLoads::new(map, up);
     map.groups.values().for_each(|placement| loads.take(placement.preferred));

@@ -24,7 +24,7 @@ pub(super) struct NodeLoads<'a> {
     pub(super) map: &'a ClusterMap,
     up: &'a BTreeSet<NodeId>,
     load: BTreeMap<NodeId, u64>,
-    /// The node of whose load one counts as a half.
+    /// The leader of the meta group, if leaderships are counted. That group weighs half as much as a shard.
     pub(super) lighter: Option<NodeId>,
 }
 
@@ -47,6 +47,7 @@ impl<'a> NodeLoads<'a> {
         self.load.get(&node).copied().unwrap_or(0)
     }
 
+    /// The load of a node in half shards.
     fn halves(&self, node: NodeId) -> u64 {
         (2 * self.load(node)).saturating_sub(u64::from(self.lighter == Some(node)))
     }
