@@ -255,8 +255,10 @@ async fn traces(cluster: &Cluster, (line, body): &Call) -> Result<Traces> {
     eventually("the audit records", Duration::from_secs(10), async || {
         let audit = call(cluster, 0, key, "GET", "/v1/audit?order=desc", None).await?.ok(200)?;
         let records = audit["data"].as_array().context("records")?.iter().take(ADMITTED + 2);
-        let codes: Vec<_> = records.map(|record| record["code"].as_str()).collect();
-        same("codes", codes, vec![Some("rate_limited"), Some("ok"), Some("ok"), Some("ok")])?;
+        let mut codes: Vec<_> = records.map(|record| record["code"].as_str()).collect();
+        // Each node writes the records of its reads and refusals at its own time.
+        codes.sort_unstable();
+        same("codes", codes, vec![Some("ok"), Some("ok"), Some("ok"), Some("rate_limited")])?;
         // A job is billed when it ends.
         let jobs = call(cluster, 0, key, "GET", "/v1/jobs", None).await?.ok(200)?;
         let mut jobs = jobs["data"].as_array().context("jobs")?.iter();
