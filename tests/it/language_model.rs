@@ -14,6 +14,7 @@ use crate::documents::create;
 use crate::stage::{eventually, same};
 
 mod llama;
+mod outage;
 
 const DEPOSIT: &str = "The deposit for Alder Lodge is 2400 euros.";
 const QUESTION: &str = "How much is the deposit for Alder Lodge?";

@@ -75,6 +75,9 @@ pub struct CitedAnswer {
     /// Passages that were left out because a scan finds an attack in them.
     #[serde(default)]
     pub withheld: usize,
+    /// Why this turn may be missing in its conversation. Absent if it was stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conversation_error: Option<String>,
     pub timings: AnswerTimings,
 }
 

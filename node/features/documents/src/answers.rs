@@ -19,7 +19,6 @@ use protocol::keys::Scope;
 use protocol::prices::Meter;
 use protocol::records::RecordKey;
 use search::answer;
-use serde_json::json;
 use tracing::warn;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -167,9 +166,11 @@ fn streamed(draft: Draft, keeper: Keeper, place: StreamPermit) -> Response {
             draft.finish(|text| drop(sender.unbounded_send(AnswerEventData::delta(text)))),
         )
         .await;
-        let answer = json!(answer);
+        // Through its text, because `json!` would widen the scores to other digits than a whole response has.
+        let json = serde_json::to_vec(&answer).unwrap_or_default();
+        let answer = serde_json::from_slice(&json).unwrap_or_default();
         if is_first {
-            Box::pin(keeper.keep(&app, answer.to_string().into())).await;
+            Box::pin(keeper.keep(&app, json.into())).await;
         }
         drop((sender.unbounded_send(AnswerEventData::Done(answer)), place));
         None
@@ -258,7 +259,6 @@ impl Ask {
             .await?;
         admitted.quoted.0.extend(earlier_quoted.0.iter().cloned());
         let is_repeated = admitted.replayed.is_some();
-        let conversation = conversation.filter(|_| !is_repeated);
         Ok((
             admitted,
             Draft {
@@ -308,10 +308,15 @@ impl Draft {
                 citations: answer.citations.clone(),
                 quoted: self.quoted_by(&answer),
             };
-            let appended =
-                conversations::append(&self.app, &self.viewpoint, self.grant, name, turn);
+            // The first attempt of a repeated request had another id, and may have ended before it stored its turn.
+            let is_stored = |kept: &Turn| {
+                kept.id == turn.id || (self.is_repeated && kept.question == turn.question)
+            };
+            let Self { app, viewpoint, grant, .. } = &self;
+            let appended = conversations::append(app, viewpoint, *grant, name, &turn, is_stored);
             if let Err(problem) = Box::pin(appended).await {
                 warn!(code = ?problem.code(), "turn of a conversation not stored");
+                answer.conversation_error = Some(problem.message().to_owned());
             }
         }
         answer.timings.total_ms = elapsed();

@@ -1,6 +1,8 @@
 //! `/v1/conversations`: the last questions and answers under a name that the client chooses. Each user has
 //! names of its own, and the API keys of a tenant share theirs.
 
+use std::time::{Duration, Instant};
+
 use actors::admission::Grant;
 use api::List;
 use api::records::DeletedRecord;
@@ -19,7 +21,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
-use web::error::Problem;
+use web::error::{Code, Problem};
 use web::grants::{Viewpoint, user_entry, user_key};
 use web::idempotency::Idempotency;
 use web::json::BodyDigests;
@@ -41,6 +43,9 @@ const ONE: &str = "/v1/conversations/{name}";
 const TURNS_KEPT: usize = 10;
 /// Attempts to store a turn while other questions of the conversation store theirs.
 const ATTEMPTS_MAX: usize = 10;
+/// Time for which a turn is tried again while its shard cannot take it. A failover takes less.
+const OUTAGE_MAX: Duration = Duration::from_secs(20);
+const OUTAGE_PAUSE: Duration = Duration::from_millis(200);
 const KEPT_MS: u64 = 30 * 24 * 3_600_000;
 
 /// The name of the conversation in the request path.
@@ -161,12 +166,38 @@ async fn turns_of(
     Ok(actors::indexes::unless_lost(stored)?.unwrap_or_default())
 }
 
+/// Stores a turn, unless the conversation has one that `is_stored` selects. The question is charged already, so this
+/// waits for the end of a failover.
 pub(super) async fn append(
     app: &App,
     viewpoint: &Viewpoint,
     grant: Grant,
     name: &RecordKey,
-    turn: Turn,
+    turn: &Turn,
+    is_stored: impl Fn(&Turn) -> bool,
+) -> Result<(), Problem> {
+    let began = Instant::now();
+    loop {
+        match try_append(app, viewpoint, grant, name, turn, &is_stored).await {
+            Err(problem) if is_outage(&problem) && began.elapsed() < OUTAGE_MAX => {
+                tokio::time::sleep(OUTAGE_PAUSE).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+fn is_outage(problem: &Problem) -> bool {
+    matches!(problem.code(), Code::NoLeader | Code::NoQuorum | Code::Deadline | Code::Overloaded)
+}
+
+async fn try_append(
+    app: &App,
+    viewpoint: &Viewpoint,
+    grant: Grant,
+    name: &RecordKey,
+    turn: &Turn,
+    is_stored: impl Fn(&Turn) -> bool,
 ) -> Result<(), Problem> {
     let tenant = grant.tenant();
     let key = key_of(viewpoint.user_id().as_ref(), name);
@@ -176,6 +207,9 @@ pub(super) async fn append(
             Some((stored, _)) => turns_of(app, viewpoint.tenant, stored).await?,
             None => Vec::new(),
         };
+        if turns.iter().any(&is_stored) {
+            return Ok(());
+        }
         let version = found.as_ref().map_or(0, |(_, version)| *version);
         let title = found.and_then(|(stored, _)| stored.title);
         turns.push(turn.clone());

@@ -48,6 +48,7 @@ impl Draft {
             Some(Judge::Reranker) => "reranker",
         };
         CitedAnswer {
+            conversation_error: None,
             id: String::new(),
             answer,
             citations,
