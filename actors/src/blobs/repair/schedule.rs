@@ -17,8 +17,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const YOUNG: Duration = Duration::from_secs(30);
 /// Time between two passes if no blob was missing for long. Such a pass reads rows and the index, no blobs.
 const SELDOM: Duration = Duration::from_secs(60);
-/// While the group's leader waits for the replica, the pause is this many times as long as the last pass, which takes
-/// 5 % of a core.
+/// While the group's leader waits for the replica, the pause is this many times as long as a last pass that fetched
+/// nothing, so that such passes take 5 % of a core.
 const PAUSE_FACTOR: u32 = 20;
 /// Passes in a row after which a blob that no node has is given up.
 const PASSES_MAX: u32 = 40;
@@ -100,9 +100,12 @@ impl RepairSchedule {
     ) -> PassOutcome {
         let now = took.end;
         self.last_applied = applied;
-        self.rested = now + (now.duration_since(took.start) * PAUSE_FACTOR).max(PAUSE);
         if pass.fetched > 0 {
+            // Its time went into the transfer. A new replica needs another pass for the entries after its snapshot.
+            self.rested = now + PAUSE;
             self.last_fetch = now;
+        } else {
+            self.rested = now + (now.duration_since(took.start) * PAUSE_FACTOR).max(PAUSE);
         }
         if pass.undecided == 0 && pass.nowhere <= self.given_up {
             return self.content(pass, now, PassOutcome::Complete);
@@ -179,6 +182,17 @@ mod tests {
         assert_eq!(schedule.record(pass(0, 3, 0), APPLIED, later..later), PassOutcome::Incomplete);
         assert_eq!(schedule.record(pass(2, 0, 0), APPLIED, later..later), PassOutcome::Complete);
         assert_eq!(schedule.record(pass(0, 1, 0), APPLIED, later..later), PassOutcome::Incomplete);
+    }
+
+    #[test]
+    fn a_move_does_not_rest_for_the_time_that_its_blobs_took() {
+        let began = Instant::now();
+        let ended = began + Duration::from_secs(1);
+        for (fetched, is_due) in [(500, true), (0, false)] {
+            let mut schedule = RepairSchedule::begin(began);
+            schedule.record(pass(fetched, 0, 0), APPLIED, began..ended);
+            assert_eq!(schedule.is_due(ended + PAUSE, APPLIED + 1, true), is_due, "{fetched}");
+        }
     }
 
     #[test]
