@@ -27,6 +27,7 @@ use tracing::{error, warn};
 use crate::admission::{self, Answer, Grant};
 use crate::blobs::{BlobError, Blobs};
 use crate::indexes::Indexes;
+use crate::metrics::metrics;
 use crate::owned_shard::OwnedShard;
 use crate::owner_request::{OwnerError, OwnerResult};
 use crate::shares::Pool;
@@ -128,6 +129,7 @@ impl DocumentStore {
             }
         }
         let is_deletion = matches!(change, Change::Delete { .. });
+        let is_dry_run = matches!(change, Change::Redline { is_dry_run: true, .. });
         let _external_locks = self.lock(owned, tenant, external_records(&change)).await?;
         let external_checks = resolve(&owned.group, tenant, &mut change)?;
         let _room = self.indexes.wait_for_room(&owned.group, tenant, &change).await?;
@@ -142,9 +144,17 @@ impl DocumentStore {
             author,
             user,
             now,
+            protocol: owned.map().map_or(0, |map| map.protocol_version),
         };
-        let Decision { mut checks, mut writes, changed, current_version, is_unfit, is_revocation } =
-            decider.decide(change).await?;
+        let Decision {
+            mut checks,
+            mut writes,
+            changed,
+            current_version,
+            is_unfit,
+            is_revocation,
+            refusal,
+        } = decider.decide(change).await?;
         checks.extend(external_checks);
         let is_free = is_deletion || is_revocation;
         let admission =
@@ -182,6 +192,10 @@ impl DocumentStore {
                 (Ok(_), Some(Some(first))) => result = KeptResult::payload(first)?,
                 _ => {}
             }
+            let is_decided = applied.outcome.is_ok() || !refusal.is_empty();
+            if is_decided && applied.replayed.is_none() && !is_dry_run {
+                Box::pin(report(owned, tenant, &changed, refusal)).await;
+            }
         }
         Ok(OwnerResponse::DocumentsChanged(Box::new(response), result))
     }
@@ -213,6 +227,21 @@ impl DocumentStore {
         let lock = known.upgrade().unwrap_or_default();
         *known = Arc::downgrade(&lock);
         lock
+    }
+}
+
+/// Counts the outcomes of redlines, and publishes the event of a refusal that has failed its transaction.
+async fn report(owned: &OwnedShard, tenant: TenantId, changed: &Changed, writes: Vec<Write>) {
+    for redline in &changed.redlines {
+        let outcome = redline.reason.as_ref().unwrap_or(&redline.status);
+        metrics().redlines.with_label_values(&[outcome.as_str()]).inc();
+    }
+    if writes.is_empty() {
+        return;
+    }
+    let transaction = Box::new(Transaction { writes, ..Transaction::default() });
+    if let Err(error) = owned.propose(Command::Transact(tenant, transaction)).await {
+        warn!(%tenant, %error, "event of a refused redline not published");
     }
 }
 

@@ -29,6 +29,7 @@ pub mod jobs;
 pub mod key_cache;
 mod leases;
 mod limits;
+pub mod measures;
 pub mod metrics;
 pub mod models;
 pub mod node_keys;

@@ -66,6 +66,12 @@ pub struct ActorMetrics {
     pub auth_failures: IntCounter,
     /// Answers that the language model did not write, by cause.
     pub answer_fallbacks: IntCounterVec,
+    /// Answers, by whether the documents had one.
+    pub answers: IntCounterVec,
+    /// Documents of redlines, by their status or the reason of their refusal.
+    pub redlines: IntCounterVec,
+    /// Runs of pipelines that have completed or failed.
+    pub runs: IntCounterVec,
     /// Metrics of the analyses that requests have run.
     pub analyses: AnalysisMetrics,
     /// Metrics of the result cache.
@@ -333,6 +339,13 @@ impl ActorMetrics {
                 "Answers that the language model did not write",
                 "cause",
             ),
+            answers: counters(
+                "answers_total",
+                "Answers, by whether the documents had one",
+                "outcome",
+            ),
+            redlines: counters("redlines_total", "Documents of redlines, by outcome", "outcome"),
+            runs: counters("pipeline_runs_total", "Runs that have completed or failed", "status"),
             analyses: AnalysisMetrics::new(),
             cache: ResultCacheMetrics::new(),
             models: ModelMetrics::new(),
@@ -367,6 +380,9 @@ impl ActorMetrics {
             Box::new(self.audit_signatures.clone()),
             Box::new(self.auth_failures.clone()),
             Box::new(self.answer_fallbacks.clone()),
+            Box::new(self.answers.clone()),
+            Box::new(self.redlines.clone()),
+            Box::new(self.runs.clone()),
             Box::new(self.analyses.completed.clone()),
             Box::new(self.analyses.seconds.clone()),
             Box::new(self.analyses.threats.clone()),

@@ -10,7 +10,7 @@ use futures::stream::FuturesUnordered;
 use protocol::TenantId;
 use protocol::id::MessageId;
 use protocol::outbox::{Command, Delivery, Event};
-use serde_json::{Value, json};
+use serde_json::json;
 use tracing::{debug, warn};
 
 use crate::clock;
@@ -108,7 +108,7 @@ impl Outbox {
         // The wait in a backup and in the hold of a restored cluster is no fault of the receiver.
         let tried_since = delivery.queued_at.max(owned.active_since().unwrap_or_default());
         let age = Duration::from_millis(owned.clock.now().ms_since(tried_since));
-        let response = self.send(owned, delivery, receiver).await;
+        let response = self.send(owned, tenant, delivery, receiver).await;
         let status = response.as_ref().ok().map(|response| response.status);
         let retry_after = response.as_ref().ok().and_then(Response::retry_after);
         let is_gone = status == Some(GONE) && receiver.is_webhook();
@@ -167,14 +167,20 @@ impl Outbox {
     async fn send(
         &self,
         owned: &OwnedShard,
+        tenant: TenantId,
         delivery: &Delivery,
         receiver: &Receiver,
     ) -> Result<Response, String> {
         let Delivery { message, created_at, .. } = delivery;
-        let data = match &message.event {
-            Event::JobEnded(job) => json!(api::jobs::Job::of(job, owned.group.id())),
-            Event::Other { data, .. } => serde_json::from_str(data).unwrap_or(Value::Null),
-            Event::Mail { .. } => Value::Null,
+        let data = if let Event::Audit { after, last } = message.event {
+            let mut records =
+                owned.group.view().audit.after(tenant, after, (last - after) as usize);
+            // Retention may have dropped the first ones.
+            records.retain(|link| link.record.seq <= last);
+            let records = Vec::from_iter(records.iter().map(api::audit::Record::of));
+            json!({"tenant_id": tenant.to_string(), "records": records})
+        } else {
+            api::feed::data_of(&message.event, owned.group.id())
         };
         let body = json!({"type": message.event.kind(), "timestamp": created_at.to_string(), "data": data}).to_string();
         let (id, now) = (message.id.to_string(), (clock::wall().0 / 1000).to_string());

@@ -91,13 +91,17 @@ impl OwnedShard {
         self.replicate(command, idempotency, request_info).await
     }
 
-    /// Makes the shard keep accounts as soon as every node can apply the entries.
-    pub(crate) async fn begin_billing(&self) -> Result<(), OwnerError> {
-        if self.group.view().billing.is_active() || !self.supports_protocol(ProtocolRange::BILLING)
-        {
+    /// Makes the shard keep accounts and feeds, each as soon as every node can apply the entries.
+    pub(crate) async fn begin_tables(&self) -> Result<(), OwnerError> {
+        let (command, is_active) = if self.supports_protocol(ProtocolRange::FEED) {
+            (Command::BeginFeed, self.group.view().feed.is_active())
+        } else {
+            (Command::BeginBilling, self.group.view().billing.is_active())
+        };
+        if is_active || !self.supports_protocol(ProtocolRange::BILLING) {
             return Ok(());
         }
-        let proposal = Encoded::of(self.clock.stamp(), None, &Command::BeginBilling, None);
+        let proposal = Encoded::of(self.clock.stamp(), None, &command, None);
         self.group.propose(self.owner.epoch, proposal.map_err(ProposeError::from)?).await?;
         Ok(())
     }
@@ -110,8 +114,8 @@ impl OwnedShard {
         request_info: Option<&RequestInfo>,
     ) -> OwnerResult {
         if matches!(command, Command::Tenant(..)) {
-            // The first tenant of a new cluster must not work before its account exists.
-            Box::pin(self.begin_billing()).await?;
+            // The first tenant of a new cluster must not work before its account and its feed exist.
+            Box::pin(self.begin_tables()).await?;
         }
         let at = match command.tenant() {
             Some(tenant) => self.stamp(&self.group.view(), tenant),
@@ -202,6 +206,8 @@ pub(crate) fn invalidation_of(command: &Command) -> Option<Invalidation> {
         | Command::Outbox(..)
         | Command::EraseOutcomes(_)
         | Command::BeginBilling
+        | Command::BeginFeed
+        | Command::Measure(_)
         | Command::Billing(..)
         | Command::Tally(_)
         | Command::KeysUsed(_) => None,

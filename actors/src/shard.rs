@@ -202,6 +202,9 @@ impl Mailboxes {
             | OwnerRequest::Outbox(..)
             | OwnerRequest::UsageDays(_)
             | OwnerRequest::Billing(..)
+            | OwnerRequest::Feed(..)
+            | OwnerRequest::FeedEnds(_)
+            | OwnerRequest::Measures(..)
             | OwnerRequest::Usage { .. } => self.deliver_to_tenants(request),
         }
     }

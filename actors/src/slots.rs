@@ -318,6 +318,8 @@ fn run(
                 let scanned = scan(scanner, source, &texts);
                 hold(delay * texts.len() as u32);
                 pace.record(texts.len(), began.elapsed());
+                let failed = scanned.iter().filter(|scanned| scanned.is_err()).count();
+                crate::measures::model(scanner.identity(), began.elapsed(), texts.len(), failed);
                 let _ = reply.send(scanned);
             }
             Work::Judge(source, scores, reply) => {
@@ -326,6 +328,13 @@ fn run(
             Work::Score(model, reply) => {
                 let scored = model.score(&texts.iter().collect::<Vec<_>>());
                 hold(delay * texts.len() as u32);
+                let done = scored.iter().flatten().filter(|scored| scored.is_ok()).count();
+                crate::measures::model(
+                    model.identity(),
+                    began.elapsed(),
+                    texts.len(),
+                    texts.len() - done,
+                );
                 let _ = reply.send(scored);
             }
         });

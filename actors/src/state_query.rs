@@ -40,6 +40,8 @@ impl StateQuery<'_> {
             | OwnerRequest::JobEvents(tenant, ..)
             | OwnerRequest::Record(tenant, _)
             | OwnerRequest::Outbox(tenant, _)
+            | OwnerRequest::Feed(tenant, _)
+            | OwnerRequest::Measures(tenant, _)
             | OwnerRequest::Records(tenant, _)
                 if view.tenants.get(*tenant).is_none() && !tenant.is_directory() =>
             {
@@ -64,6 +66,15 @@ impl StateQuery<'_> {
                     }
                 }
                 Some(OwnerResponse::Deliveries(page))
+            }
+            OwnerRequest::Feed(tenant, query) => {
+                Some(OwnerResponse::Feed(view.feed.page(*tenant, query, bounded(query.limit))))
+            }
+            OwnerRequest::FeedEnds(tenants) => Some(OwnerResponse::FeedEnds(
+                tenants.iter().map(|&it| view.feed.last(it)).collect(),
+            )),
+            OwnerRequest::Measures(tenant, query) => {
+                Some(OwnerResponse::Measures(view.measures.page(*tenant, query)))
             }
             OwnerRequest::Tenant(tenant) => view
                 .tenants

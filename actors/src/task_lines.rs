@@ -10,6 +10,7 @@ use api::scan::Provenance;
 use bytes::Bytes;
 use formats::{Origin, Place};
 use inference::ModelIdentity;
+use protocol::documents::Stage;
 use protocol::{Digest, Name};
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +40,17 @@ pub struct Document {
     /// The options of its job, if that anonymizes. A retry or a schedule keeps them with the document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anonymize: Option<AnonymizeOptions>,
+    /// The parts that a pipeline takes from step to step. No worker reads them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub carried: Option<Box<Carried>>,
+}
+
+/// The title of a document in a pipeline, the name of its uploaded file, and the steps that it has passed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Carried {
+    pub title: Option<String>,
+    pub file: Option<String>,
+    pub stages: Vec<Stage>,
 }
 
 impl Document {

@@ -49,6 +49,18 @@ impl RenderedVerdict {
     }
 }
 
+/// Whether a text would be quarantined without its personal data, by [`inference::Verdict::is_attack`]. A verdict that
+/// the detector cannot read is an attack.
+#[must_use]
+pub fn is_attack(verdict: &Verdict) -> bool {
+    let of_detector = || {
+        let mut fields = serde_json::json!(verdict);
+        fields["tokens"] = 0.into();
+        serde_json::from_value::<inference::Verdict>(fields).ok()
+    };
+    verdict.quarantine && of_detector().is_none_or(|verdict| verdict.is_attack())
+}
+
 /// The form in the result cache, which nodes of different builds share. `decided_by` follows from the other fields,
 /// and the place of a span in a file does not belong to the text.
 impl Serialize for RenderedVerdict {

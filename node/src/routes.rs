@@ -12,7 +12,7 @@ use jobs::{Reports, TaskTotals};
 use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
 use web::portable::Kinds;
-use web::{context, docs, health, openapi, records};
+use web::{context, docs, health, openapi};
 
 #[cfg(test)]
 mod tests;
@@ -37,6 +37,7 @@ pub(crate) fn features(
     features.insert(Arc::new(Reports::default()));
     features.insert(Arc::new(people::Settings::of(config)));
     features.insert(Arc::new(people::ProviderCalls::default()));
+    features.insert(Arc::new(feed::Listeners::default()));
     features.insert(Arc::new(portable()));
     let gate = people::Gate::start();
     features.insert(Arc::new(gate.map_err(|error| format!("no thread for passwords: {error}"))?));
@@ -58,6 +59,7 @@ fn portable() -> Kinds {
         documents::portable(),
         jobs::portable(),
         pages::portable(),
+        pipelines::portable(),
         protection::portable(),
     ];
     Kinds(all.into_iter().flatten().collect())
@@ -67,7 +69,6 @@ fn table() -> OpenApiRouter<App> {
     OpenApiRouter::with_openapi(openapi::base())
         .merge(health::routes())
         .merge(docs::routes())
-        .merge(records::routes())
         .merge(accounts::routes())
         .merge(billing::routes())
         .merge(people::routes())
@@ -77,5 +78,8 @@ fn table() -> OpenApiRouter<App> {
         .merge(pages::routes())
         .merge(analyses::routes())
         .merge(protection::routes())
+        .merge(feed::routes())
+        .merge(pipelines::routes())
+        .merge(analytics::routes())
         .merge(compat::routes())
 }

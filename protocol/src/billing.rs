@@ -284,6 +284,11 @@ pub enum Query {
     Credits,
     /// The usage of the newest months, up to this one of the tenant.
     Months(u16),
+    /// The rows of all periods in the order of their ids, with the base fee of today.
+    Ledger {
+        after: Option<RowId>,
+        limit: u32,
+    },
 }
 
 /// The answer to a [`Query`].
@@ -301,6 +306,7 @@ pub enum Report {
     },
     /// The newest month first.
     Months(Vec<(Month, crate::usage::Usage)>),
+    Ledger(Vec<(RowId, Amount)>),
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use crate::usage::Cached;
 use crate::versions::ProtocolRange;
 use crate::{
     CommandTime, GroupId, JobId, KeyId, NodeId, ReplicaId, TenantId, Time, audit, billing, jobs,
-    keys, limits, models, nodes, outbox, tenants, usage,
+    keys, limits, measures, models, nodes, outbox, tenants, usage,
 };
 
 /// Most proposals in one log entry.
@@ -137,6 +137,10 @@ pub enum Command {
     Billing(TenantId, billing::Command),
     /// Work that a node has counted without log entries.
     Tally(Vec<(billing::Tallied, billing::Tally)>),
+    /// Like [`Self::BeginBilling`], and from this entry on the shard also keeps the feeds of its tenants. It needs the
+    /// protocol version [`ProtocolRange::FEED`].
+    BeginFeed,
+    Measure(Vec<measures::Measured>),
 }
 
 impl Command {
@@ -184,6 +188,8 @@ impl Command {
             | Self::Upgrade
             | Self::EraseOutcomes(_)
             | Self::BeginBilling
+            | Self::BeginFeed
+            | Self::Measure(_)
             | Self::Tally(_)
             | Self::KeysUsed(_) => None,
         }

@@ -4,21 +4,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::DocumentId;
 use crate::jobs::Blob;
-use crate::records::{Collection, IndexEntry, RecordId, RecordKey};
+use crate::outbox::Event;
+use crate::records::{Collection, IndexEntry, RecordId, RecordKey, Write};
+use crate::versions::ProtocolRange;
 use crate::{Digest, Time};
 
 mod access;
 mod change;
 mod copies;
+mod event;
+mod lineage;
 mod policy;
 pub mod search;
 
+pub use crate::outbox::{DocumentEvent, EVENT_TYPES, Happening};
 pub use access::{Access, Action, Denial, DocumentRole, GRANTS_MAX, UserGrant};
 pub use change::{
     Base, Change, Choice, Comparison, NewDocument, NotProposed, OnRefusal, Origin, Place, Redline,
     Rules, Target, Update,
 };
 pub use copies::{KeptResult, Receipt, SourceUpload, UPLOAD_KEPT_MS};
+pub use lineage::{Lineage, Stage, Trail};
 pub use policy::Policy;
 
 pub const TEXT_CHARS_MAX: usize = 5_000_000;
@@ -99,13 +105,23 @@ impl Document {
     /// The records of the document apart from its versions.
     pub fn current_records(&self) -> impl Iterator<Item = RecordId> {
         let vectors = [0, 1].map(|generation| search::Vectors::record(self.id, generation));
-        [Self::record(self.id)].into_iter().chain(vectors).chain(self.external_record())
+        [Self::record(self.id), Lineage::record(self.id)]
+            .into_iter()
+            .chain(vectors)
+            .chain(self.external_record())
     }
 
     /// All records that are deleted with the document.
     pub fn records(&self) -> impl Iterator<Item = RecordId> {
         let kept = (1..=self.version).rev().take(VERSIONS_KEPT as usize);
         kept.map(|version| Version::record(self.id, version)).chain(self.current_records())
+    }
+
+    /// The write that publishes an event of the document, if the cluster has this protocol version.
+    #[must_use]
+    pub fn event(&self, happening: Happening, protocol: u16) -> Option<Write> {
+        let event = || Event::Document(Box::new(DocumentEvent::new(happening, self)));
+        (protocol >= ProtocolRange::FEED).then(|| Write::Publish(event()))
     }
 
     /// The file that has the formatting of a version: the newest one up to it, or else the first one.

@@ -88,6 +88,11 @@ uuid_id!(
     "ana_"
 );
 uuid_id!(
+    /// A run of a pipeline: a version 7 UUID as `run_` and 22 base62 digits.
+    RunId,
+    "run_"
+);
+uuid_id!(
     /// A schedule: a version 7 UUID as `sch_` and 22 base62 digits.
     ScheduleId,
     "sch_"

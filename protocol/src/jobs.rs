@@ -328,6 +328,12 @@ pub enum Command {
     Delete {
         job: JobId,
     },
+    /// Drops the documents of a job that has ended. Its status and its counts stay.
+    Erase {
+        job: JobId,
+        /// A stored blob without documents that replaces each input. Without one, the results are dropped too.
+        placeholder: Option<Blob>,
+    },
 }
 
 /// A new job for the failed documents of an earlier one.

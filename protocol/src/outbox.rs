@@ -7,12 +7,18 @@ use crate::id::MessageId;
 use crate::jobs::Job;
 use crate::{Digest, TenantId, Time};
 
+mod document;
+
+pub use document::{DocumentEvent, EVENT_TYPES, Happening};
+
 /// With this many undelivered messages, a tenant's requests that would add more are refused.
 pub const MESSAGES_MAX: u64 = 100_000;
 /// How long a dead letter is kept.
 pub const DEAD_LETTER_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 /// How long a delivery stays in the history of its webhook after it has ended.
 pub const HISTORY_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+/// The type of the messages with audit records.
+pub const AUDIT_RECORDED: &str = "audit.recorded";
 const WEBHOOKS: &str = "/v1/webhooks/";
 
 /// A webhook of one tenant: a small integer, counted from 1, never reused.
@@ -71,9 +77,21 @@ pub enum Event {
     /// The job has a final status.
     JobEnded(Box<Job>),
     /// An event of a transaction, with its data in JSON.
-    Other { kind: String, data: String },
+    Other {
+        kind: String,
+        data: String,
+    },
     /// An encrypted mail, which goes to the SMTP server and not to the URL.
-    Mail { kind: String, sealed: String },
+    Mail {
+        kind: String,
+        sealed: String,
+    },
+    Document(Box<DocumentEvent>),
+    /// The audit records after one number, up to another. The owner reads them for each attempt.
+    Audit {
+        after: u64,
+        last: u64,
+    },
 }
 
 impl Event {
@@ -88,7 +106,23 @@ impl Event {
         match self {
             Self::JobEnded(job) => format!("job.{}", job.status.name()),
             Self::Other { kind, .. } | Self::Mail { kind, .. } => kind.clone(),
+            Self::Document(event) => event.kind().to_owned(),
+            Self::Audit { .. } => AUDIT_RECORDED.to_owned(),
         }
+    }
+
+    /// About the size of the encoded event. Replicas must agree on it.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        let extra = match self {
+            Self::JobEnded(job) => {
+                512 + job.lifecycle.profile().callback_url.as_ref().map_or(0, String::len)
+            }
+            Self::Other { data, .. } | Self::Mail { sealed: data, .. } => data.len(),
+            Self::Document(event) => event.extra_bytes(),
+            Self::Audit { .. } => 0,
+        };
+        48 + extra as u64
     }
 }
 

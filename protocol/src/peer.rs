@@ -22,7 +22,7 @@ use crate::tenants::{Status, Tenant};
 use crate::usage::{DaysQuery, DaysReport, Period, Report};
 use crate::{
     Applied, Command, Digest, GroupId, JobId, KeyId, Name, Refusal, TenantId, Time, documents,
-    outbox, tenants,
+    feed, measures, outbox, tenants,
 };
 
 pub mod admission;
@@ -172,6 +172,10 @@ pub enum OwnerRequest {
         session: RecordKey,
     },
     Billing(TenantId, crate::billing::Query),
+    Feed(TenantId, Box<feed::Query>),
+    /// Reads the number of the newest event of each of these tenants.
+    FeedEnds(Vec<TenantId>),
+    Measures(TenantId, measures::Query),
 }
 
 impl LimitsView {
@@ -248,6 +252,9 @@ pub enum OwnerResponse {
     /// The user of a session. The view is the same for all sessions of the user.
     SessionView(Box<KeyView>, Box<Member>),
     Billing(Box<crate::billing::Report>),
+    Feed(feed::Page),
+    FeedEnds(Vec<u64>),
+    Measures(Vec<(measures::RowId, measures::Measure)>),
 }
 
 /// Asks the owner of a shard to decide a [`documents::Change`] and to propose it.

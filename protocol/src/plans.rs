@@ -263,6 +263,8 @@ pub struct Overrides {
     pub max_stored_bytes: Override,
     pub user_rate: Override,
     pub user_burst: Override,
+    pub events_retention_days: Override,
+    pub questions_retention_days: Override,
     /// Limits in shadow mode; `None` is as in the plan.
     pub shadow: Option<Policies>,
 }
@@ -305,6 +307,10 @@ pub struct Limits {
     /// Requests per second of all sessions of one user.
     pub user_rate: Option<u64>,
     pub user_burst: Option<u64>,
+    /// Days for which the feed keeps an event. Here `None` is a default, and not unlimited.
+    pub events_retention_days: Option<u64>,
+    /// The same for the log of questions; with 0 there is none.
+    pub questions_retention_days: Option<u64>,
     /// The features that the plan closes. A flag of the tenant overrides this.
     pub disabled_features: Features,
     /// Limits in shadow mode: they count requests and never reject them.
@@ -335,6 +341,10 @@ impl Overrides {
             max_stored_bytes: self.max_stored_bytes.over(limits.max_stored_bytes),
             user_rate: self.user_rate.over(limits.user_rate),
             user_burst: self.user_burst.over(limits.user_burst),
+            events_retention_days: self.events_retention_days.over(limits.events_retention_days),
+            questions_retention_days: self
+                .questions_retention_days
+                .over(limits.questions_retention_days),
             disabled_features: limits.disabled_features,
             shadow: self.shadow.unwrap_or(limits.shadow),
         }

@@ -219,7 +219,7 @@ pub enum Write {
     Delete(RecordId),
     /// Adds a message to the outbox.
     Send(Message),
-    /// Adds a message for each webhook of the tenant that has chosen this event.
+    /// Adds an event to the feed of the tenant, and a message for each webhook that has chosen it.
     Publish(Event),
     /// Gives a record the version and the times that it had in another cluster.
     Backdate(RecordId, RecordVersion),

@@ -4,8 +4,10 @@
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
-use crate::outbox::WebhookId;
+use crate::documents::EVENT_TYPES;
+use crate::outbox::{AUDIT_RECORDED, WebhookId};
 use crate::records::{Collection, IndexEntry, RecordKey};
+use crate::versions::ProtocolRange;
 
 pub const ANALYSIS_FINDING: &str = "analysis.finding";
 pub const SCHEDULE_MISSED: &str = "schedule.missed";
@@ -15,8 +17,10 @@ pub const USAGE_THRESHOLD: &str = "usage.threshold";
 pub const INVOICE_CREATED: &str = "invoice.created";
 pub const INVOICE_PAID: &str = "invoice.paid";
 pub const PAYMENT_CONFIRMED: &str = "payment.confirmed";
-/// The events that a webhook can choose.
-pub const EVENTS: [&str; 11] = [
+pub const PIPELINE_COMPLETED: &str = "pipeline.completed";
+pub const PIPELINE_FAILED: &str = "pipeline.failed";
+/// The events that a webhook can choose. All but the last are also in the feed.
+pub const EVENTS: [&str; 18] = [
     "job.completed",
     "job.failed",
     "job.cancelled",
@@ -28,7 +32,16 @@ pub const EVENTS: [&str; 11] = [
     INVOICE_CREATED,
     INVOICE_PAID,
     PAYMENT_CONFIRMED,
+    EVENT_TYPES[0],
+    EVENT_TYPES[1],
+    EVENT_TYPES[2],
+    EVENT_TYPES[3],
+    PIPELINE_COMPLETED,
+    PIPELINE_FAILED,
+    AUDIT_RECORDED,
 ];
+/// The number of events in this list that are older than the feed.
+const EARLIER_EVENTS: usize = 11;
 
 /// A webhook as it is stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -57,6 +70,13 @@ impl Webhook {
     #[must_use]
     pub fn key_of(id: WebhookId) -> RecordKey {
         RecordKey::of_id(format_args!("{:010}", id.0))
+    }
+
+    /// The protocol version that its events need.
+    #[must_use]
+    pub fn protocol(&self) -> u16 {
+        let is_new = |event: &RecordKey| EVENTS[EARLIER_EVENTS..].contains(&event.as_str());
+        if self.events.iter().any(is_new) { ProtocolRange::FEED } else { ProtocolRange::WORKLOADS }
     }
 
     /// The index entry of the webhooks that get an event.

@@ -22,10 +22,13 @@ pub(crate) mod base;
 pub mod billing;
 mod digest;
 pub mod events;
+pub mod feed;
+mod forwarding;
 pub mod idempotency;
 pub mod jobs;
 pub mod keys;
 pub mod limits;
+pub mod measures;
 mod models;
 pub mod nodes;
 pub mod operators;
@@ -79,6 +82,9 @@ pub struct StateMachine {
     pub records: records::Tables,
     pub outbox: outbox::Tables,
     pub timers: timers::Tables,
+    pub feed: feed::Tables,
+    pub measures: measures::Tables,
+    forwarding: forwarding::Tables,
     stored: stored_bytes::Tables,
     /// The newest checkpoint, if there is one.
     base: Option<Arc<dyn Base>>,
@@ -117,6 +123,9 @@ impl StateMachine {
             records: records::Tables::default(),
             outbox: outbox::Tables::default(),
             timers: timers::Tables::default(),
+            feed: feed::Tables::default(),
+            measures: measures::Tables::default(),
+            forwarding: forwarding::Tables::default(),
             stored: stored_bytes::Tables::default(),
             base: None,
             markers: VecDeque::new(),
@@ -252,6 +261,12 @@ impl StateMachine {
                 billing::begin(self);
                 Ok(Reply::Done)
             }
+            Command::BeginFeed => {
+                billing::begin(self);
+                feed::begin(self);
+                Ok(Reply::Done)
+            }
+            Command::Measure(all) => measures::add(self, all),
             Command::Billing(tenant, command) => {
                 billing::apply(self, now, tenant, command, effects)
             }

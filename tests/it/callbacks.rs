@@ -43,14 +43,14 @@ struct Attempt {
 }
 
 /// An HTTP server of the test that records the deliveries that it gets.
-struct Receiver {
-    address: String,
+pub(crate) struct Receiver {
+    pub(crate) address: String,
     attempts: Arc<Mutex<Vec<Attempt>>>,
 }
 
 impl Receiver {
     /// Answers 500 to the requests for which `fails` holds.
-    async fn start(
+    pub(crate) async fn start(
         fails: impl Fn(&str, &Value) -> bool + Clone + Send + Sync + 'static,
     ) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
@@ -77,12 +77,17 @@ impl Receiver {
         Ok(receiver)
     }
 
-    fn options(&self) -> Options {
+    pub(crate) fn options(&self) -> Options {
         Options::default().set(&format!("fetch.allow={}", self.address))
     }
 
     fn attempts(&self) -> MutexGuard<'_, Vec<Attempt>> {
         self.attempts.lock().expect("no panic")
+    }
+
+    /// The bodies of the accepted deliveries.
+    pub(crate) fn events(&self) -> Vec<Value> {
+        self.attempts().iter().filter(|it| it.is_accepted).map(|it| it.event.clone()).collect()
     }
 
     /// Waits for this many different messages, and returns the first accepted attempt of each.

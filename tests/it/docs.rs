@@ -46,7 +46,11 @@ fn settings_in_the_manual_exist() {
     let is_section = |word: &str| settings.keys().any(|key| key.starts_with(&format!("{word}.")));
     check("setting", |word| match word.split_once('.') {
         Some((section, key)) if is_section(section) => {
-            FILE_ENDINGS.contains(&key) || settings.contains_key(word) || is_section(word)
+            let is_event = protocol::webhooks::EVENTS.contains(&word);
+            FILE_ENDINGS.contains(&key)
+                || settings.contains_key(word)
+                || is_section(word)
+                || is_event
         }
         Some(_) | None => true,
     });

@@ -13,7 +13,7 @@ mod imports;
 mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 31] = [
+const CRATES: [&str; 34] = [
     "protocol",
     "protocol/api",
     "protocol/client",
@@ -33,12 +33,15 @@ const CRATES: [&str; 31] = [
     "node/server",
     "node/features/accounts",
     "node/features/analyses",
+    "node/features/analytics",
     "node/features/billing",
     "node/features/cluster",
     "node/features/documents",
+    "node/features/feed",
     "node/features/jobs",
     "node/features/pages",
     "node/features/people",
+    "node/features/pipelines",
     "node/features/protection",
     "node/compat",
     "tests",

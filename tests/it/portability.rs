@@ -82,6 +82,8 @@ impl Home<'_> {
         let submitted = text(&self.send("POST /v1/jobs", job.clone()).await?, "id")?;
         self.send("POST /v1/schedules", json!({"cron": "30 2 1 1 *", "job": job})).await?;
         self.send("PUT /v1/datasets/first", json!({"jobs": [submitted]})).await?;
+        self.send("PUT /v1/pipelines/intake", json!({"steps": [{"name": "scan", "type": "scan"}]}))
+            .await?;
         self.send("PUT /v1/collections/leases", json!({"legal_hold": true})).await?;
         self.send("PUT /v1/audit/retention", json!({"retention_days": 400})).await?;
         let admin = self.cluster.admins()?;
@@ -107,6 +109,7 @@ impl Home<'_> {
             "documents?limit=500",
             "documents?collection=leases&external_id=lease",
             "datasets",
+            "pipelines",
             "roles",
             "config",
             "features",
@@ -249,7 +252,7 @@ async fn a_user_exports_only_its_own_data() {
 
         let own = export(&ann, "?user=ann").await?;
         let wanted =
-            json!({"conversations": 1, "document_versions": 1, "documents": 1, "users": 1});
+            json!({"conversations": 1, "document_versions": 1, "documents": 1, "questions": 1, "users": 1});
         same("records", &manifest(&own.body)?["records"], &wanted)?;
         ensure!(
             own.text().contains("Ann keeps bees.") && !own.text().contains("nine"),

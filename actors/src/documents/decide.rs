@@ -6,7 +6,7 @@ use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::codec::CodecError;
 use protocol::documents::{
-    Access, Action, Change, Denial, Document, NewDocument, OnRefusal, Place, Redline,
+    Access, Action, Change, Denial, Document, Happening, NewDocument, OnRefusal, Place, Redline,
     WHOLE_TEXT_EVERY,
 };
 use protocol::id::DocumentId;
@@ -101,6 +101,8 @@ pub(super) struct Decision {
     pub(super) is_unfit: bool,
     /// The change only takes access away, so no limit refuses it.
     pub(super) is_revocation: bool,
+    /// The event of a refusal that fails the transaction. It needs a log entry of its own.
+    pub(super) refusal: Vec<Write>,
 }
 
 impl Decision {
@@ -144,6 +146,7 @@ impl Decision {
         };
         let record = record.clone();
         self.current_version = result.version.unwrap_or(0);
+        self.refusal = std::mem::take(&mut self.writes);
         self.is_unfit = check == Check::Unchanged(0);
         self.checks.push((record, check));
     }
@@ -206,6 +209,8 @@ pub(super) struct Decider<'a> {
     /// `None` for an API key or an operator.
     pub(super) user: Option<&'a Member>,
     pub(super) now: Time,
+    /// The active protocol version.
+    pub(super) protocol: u16,
 }
 
 impl Decider<'_> {
@@ -229,6 +234,7 @@ impl Decider<'_> {
                     self.require(id, if_version, Action::Delete, &mut decision)?
                 {
                     decision.writes = document.records().map(Write::Delete).collect();
+                    decision.writes.extend(document.event(Happening::Deleted, self.protocol));
                 }
             }
             Change::Redline { documents, unit, base, on_refusal, remark, is_dry_run } => {

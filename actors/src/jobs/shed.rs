@@ -46,6 +46,7 @@ fn submitted<'a>(
         | Command::Expire { .. }
         | Command::Cancel { .. }
         | Command::Delete { .. }
+        | Command::Erase { .. }
         | Command::Pause { .. }
         | Command::Resume { .. } => None,
     }

@@ -39,8 +39,8 @@ pub(crate) async fn run(owned: Arc<OwnedShard>, limits: RateLimits) {
 
 /// Upgrades the shard as soon as every node can apply the entries.
 async fn upgrade(owned: &OwnedShard) {
-    if let Err(error) = owned.begin_billing().await {
-        debug!(group = %owned.group.id(), %error, "billing not begun yet");
+    if let Err(error) = owned.begin_tables().await {
+        debug!(group = %owned.group.id(), %error, "accounts and feeds not begun yet");
     }
     if owned.group.view().is_upgraded() || !owned.supports_protocol(ProtocolRange::RECORDS) {
         return;

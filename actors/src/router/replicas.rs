@@ -1,4 +1,4 @@
-//! Lets every replica of a shard answer reads of records and searches, so that the reads of one tenant use several
+//! Lets every replica of a shard answer reads of records and events, and searches, so that the reads of one tenant use several
 //! nodes. A replica that cannot answer at once leaves the request to the owner.
 
 use std::sync::Arc;
@@ -29,7 +29,10 @@ pub(crate) trait LocalIndexes: Send + Sync {
 /// Whether the answer depends on nothing that only the owner has.
 pub(super) fn can_answer(request: &OwnerRequest) -> bool {
     let OwnerRequest::Search(_, search) = request else {
-        return matches!(request, OwnerRequest::Record(..) | OwnerRequest::Records(..));
+        return matches!(
+            request,
+            OwnerRequest::Record(..) | OwnerRequest::Records(..) | OwnerRequest::Feed(..)
+        );
     };
     let search = if let Request::ForUser(_, search) = &**search { search } else { search };
     !matches!(**search, Request::Status | Request::History(_))

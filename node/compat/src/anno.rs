@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
-use axum::routing::post;
+use axum::routing::{get, post};
 use futures::StreamExt as _;
 use pages::extract;
 use protocol::Digest;
@@ -25,6 +25,7 @@ use web::replies::Once;
 mod crawl_status;
 mod jobs;
 mod probes;
+mod stream;
 mod tenant;
 mod watches;
 
@@ -49,7 +50,8 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
     for path in BROWSER_ROUTES {
         own = own.route(path, post(|| async { Problem::new(Code::Validation).detail(NO_BROWSER) }));
     }
-    own.merge(jobs::routes())
+    own.route("/anno/v1/content/stream", get(stream::open))
+        .merge(jobs::routes())
         .merge(probes::routes())
         .merge(tenant::routes())
         .merge(watches::routes())

@@ -39,6 +39,7 @@ mod conversations;
 mod listing;
 mod probes;
 mod sign_in;
+mod sockets;
 mod upload;
 
 const QUERY_CHARS_MAX: usize = 500;
@@ -67,6 +68,7 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
         .merge(conversations::routes())
         .merge(probes::routes())
         .merge(sign_in::routes())
+        .merge(sockets::routes())
 }
 
 request_schemas!(Advice = "ApfaAdvice", Semantic = "ApfaSearch");

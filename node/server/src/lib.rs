@@ -11,6 +11,7 @@ mod socket;
 mod stream;
 pub mod tls;
 mod unread;
+pub mod upgrade;
 
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -315,6 +316,8 @@ impl Server {
             if cause.is_user() {
                 return socket.reset();
             }
+        } else if let Some(upgrade) = shared.upgrade.get() {
+            return upgrade.serve(Box::new(socket.into_stream())).await;
         }
         socket.close().await;
     }
@@ -335,6 +338,10 @@ impl Server {
         });
         let instead = instead.filter(|_| !gate::is_open(request.uri().path()));
         let mut response = instead.unwrap_or(&self.router).clone().oneshot(request).await?;
+        if let Some(upgrade) = response.extensions_mut().remove() {
+            // A connection has no further request after this one.
+            let _ = shared.upgrade.set(upgrade);
+        }
         let rest = shared.unread().take();
         let closes = response.headers().contains_key(CONNECTION);
         // Reading a body that waits for `100 Continue` would request it.

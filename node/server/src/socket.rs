@@ -7,7 +7,7 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, BytesMut};
@@ -20,6 +20,7 @@ use crate::Limits;
 use crate::fast_path::FastPath;
 use crate::framing::{Framer, Step};
 use crate::stream::Stream;
+use crate::upgrade::Upgrade;
 
 /// Bytes read at once.
 const READ_BYTES: usize = 32 << 10;
@@ -35,6 +36,8 @@ pub(super) struct Shared {
     pub(super) busy: AtomicBool,
     /// The connection is to end; the fast path answers no further request.
     pub(super) stopping: AtomicBool,
+    /// Set by a response that changes the protocol.
+    pub(super) upgrade: OnceLock<Upgrade>,
     unread: Mutex<Option<Incoming>>,
 }
 
@@ -154,6 +157,11 @@ impl Socket {
             self.received.advance(length);
         }
         true
+    }
+
+    /// The connection for another protocol. Its client sends nothing before it has the response.
+    pub(super) fn into_stream(self) -> Stream {
+        self.stream
     }
 
     /// Ends the connection in the middle of a response. HTTP/1.0 clients, which some proxies are, take a close for

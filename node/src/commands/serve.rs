@@ -299,6 +299,8 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
         pages::watches::start(&app),
         cluster::encryption::start(&app),
         billing::start_exports(&app),
+        pipelines::start(&app),
+        feed::start(&app),
     ];
     let router = routes::routes(app, config.http.console)
         .map_err(|error| Failure::failed(error.to_string()))?;

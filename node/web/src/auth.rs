@@ -131,7 +131,8 @@ impl Principal {
         tenant: impl Fn() -> TenantId,
     ) -> Result<Self, Problem> {
         let route = parts.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
-        let principal = Self::of_request(parts, app, route).await?;
+        let principal = Self::of_request(parts, app, route).await;
+        let principal = principal.inspect_err(|problem| count_outage(parts, problem))?;
         let key = principal.metered_key();
         let tenant = key.map_or_else(tenant, |key| key.tenant.id);
         let key = key.and_then(|key| key.key.of_api_key());
@@ -278,6 +279,16 @@ pub struct RequestHead {
 }
 
 impl RequestHead {
+    /// The caller of a long request with the rights that it has now.
+    pub async fn caller<const S: u8>(
+        &self,
+        app: &App,
+        tenant: TenantId,
+    ) -> Result<Caller<S>, Problem> {
+        let principal = self.principal(app).await?;
+        admit::<S>(&principal).map(|()| Caller { tenant, principal })
+    }
+
     async fn principal(&self, app: &App) -> Result<Principal, Problem> {
         let principal = Principal::of(app, &Credential::read(&self.headers)?, "").await?;
         principal.check_address(self.address)?;
@@ -305,6 +316,17 @@ fn address_refused(address: Option<IpAddr>) -> Problem {
 
 pub(crate) fn client_address(parts: &Parts) -> Option<IpAddr> {
     parts.extensions.get::<Arc<Context>>()?.client().address
+}
+
+/// Counts a request against the service level of the tenant in its API key, if no owner could check the key.
+fn count_outage(parts: &Parts, problem: &Problem) {
+    if problem.code().meaning().status.is_server_error()
+        && let Ok(credential) = Credential::read(&parts.headers)
+        && let Ok(key) = keys::ApiKey::parse(credential.expose())
+        && let Some(context) = parts.extensions.get::<Arc<Context>>()
+    {
+        actors::measures::request(key.tenant(), context.started.elapsed(), true);
+    }
 }
 
 fn record_caller(parts: &Parts, caller: CallerIdentity) {

@@ -18,7 +18,7 @@ use crate::query::Consistency;
 use crate::reads;
 
 /// The routes whose `POST`, `PUT` and `PATCH` a feature closes, as the route table spells them.
-const ROUTES: [(Feature, &[&str]); 6] = [
+const ROUTES: [(Feature, &[&str]); 7] = [
     (
         Feature::Jobs,
         &[
@@ -31,6 +31,7 @@ const ROUTES: [(Feature, &[&str]); 6] = [
             "/sentineldf/v1/scan/async",
             "/v1/crawls",
             "/v1/schedules",
+            "/v1/schedules/{id}/backfill",
             "/v1/schedules/{id}/resume",
             "/v1/schedules/{id}/trigger",
             "/anno/v1/crawl",
@@ -86,6 +87,10 @@ const ROUTES: [(Feature, &[&str]); 6] = [
             "/anno/v1/crawl",
             "/anno/v1/jobs",
         ],
+    ),
+    (
+        Feature::Pipelines,
+        &["/v1/pipelines/{name}", "/v1/pipelines/{name}/runs", "/v1/runs/{id}/retry"],
     ),
     (Feature::Analyses, &["/v1/analyses", "/smartcompute/analyze"]),
     (

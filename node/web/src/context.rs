@@ -236,6 +236,8 @@ async fn around(
     let response = match context.caller() {
         Some(caller) => {
             caller.spend(busy, request_bytes, &response);
+            let has_failed = response.status().is_server_error();
+            actors::measures::request(caller.tenant, context.started.elapsed(), has_failed);
             crate::memory::counted(response, caller.tenant, &method).await
         }
         None => response,

@@ -324,13 +324,17 @@ impl Problem {
         self.code
     }
 
-    /// Clients of APFA repeat a 429, and take 402 for a plan that is used up.
-    pub(crate) fn for_path(mut self, path: &str) -> Self {
+    /// Whether a quota of a day or a month is used up.
+    pub fn is_used_up(&self) -> bool {
         // The limit of a meter has the name of no policy.
         let policy = self.more.limit.as_ref().map(|limit| Policy::of_name(&limit.policy));
-        let is_used_up = self.code == Code::QuotaExceeded
-            && matches!(policy, Some(None | Some(Policy::PerDay | Policy::PerMonth)));
-        if is_used_up && Interface::of(path) == Some(Interface::Apfa) {
+        self.code == Code::QuotaExceeded
+            && matches!(policy, Some(None | Some(Policy::PerDay | Policy::PerMonth)))
+    }
+
+    /// Clients of APFA repeat a 429, and take 402 for a plan that is used up.
+    pub(crate) fn for_path(mut self, path: &str) -> Self {
+        if self.is_used_up() && Interface::of(path) == Some(Interface::Apfa) {
             self.code = Code::PlanLimit;
         }
         self

@@ -119,7 +119,7 @@ impl<S: EventSource> Reader<S> {
 pub struct Streams {
     open: Pool,
     /// Cancelled when the node stops, so that readers reconnect to another node.
-    stop: CancellationToken,
+    pub stop: CancellationToken,
 }
 
 impl Streams {

@@ -9,7 +9,7 @@ use protocol::{Digest, TenantId};
 
 use crate::app::App;
 use crate::auth::Caller;
-use crate::error::Problem;
+use crate::error::{Code, Problem};
 use crate::query::Consistency;
 use crate::quoted::Quoted;
 use crate::records::internal;
@@ -36,6 +36,19 @@ impl<const S: u8> Caller<S> {
 }
 
 impl Viewpoint {
+    /// The viewpoint of an API key, which sees everything.
+    #[must_use]
+    pub fn of_tenant(tenant: TenantId) -> Self {
+        Self { tenant, user: None }
+    }
+
+    /// 403 for a user who is no admin.
+    pub fn check_unlimited(&self) -> Result<(), Problem> {
+        let refusal =
+            || Problem::new(Code::ScopeMissing).detail("only an admin or an API key may do this");
+        self.limited_to().map_or(Ok(()), |_| Err(refusal()))
+    }
+
     /// `None` for an API key or an operator.
     #[must_use]
     pub fn user(&self) -> Option<&Member> {
@@ -90,7 +103,7 @@ impl Viewpoint {
         tenant: TenantId,
         quoted: &Quoted,
     ) -> Result<bool, Problem> {
-        Ok(!Self { tenant, user: None }.sees_all(app, quoted).await?)
+        Ok(!Self::of_tenant(tenant).sees_all(app, quoted).await?)
     }
 
     async fn if_hidden(&self, app: &App, id: String) -> Result<Option<String>, Problem> {

@@ -59,6 +59,12 @@ impl IdempotentWrite {
         Self { key: idempotency.key().map(str::to_owned), scope, fingerprint, request_info }
     }
 
+    /// A write that no request has asked for. Its key must be one that no client can send.
+    pub fn of_system(tenant: TenantId, key: String, request_info: RequestInfo) -> Self {
+        let scope = IdempotencyScope::Tenant(tenant);
+        Self { key: Some(key), scope, fingerprint: Digest([0; 32]), request_info }
+    }
+
     /// The request as the audit records it.
     pub fn request_info(&self) -> &RequestInfo {
         &self.request_info

@@ -43,6 +43,7 @@ pub async fn turn_of(tenant: TenantId, request: &OwnerRequest) -> Result<Option<
         OwnerRequest::Audit(query) | OwnerRequest::FindAudit(query, _) => query.limit,
         OwnerRequest::Records(_, query) => query.limit,
         OwnerRequest::Outbox(_, query) => query.limit,
+        OwnerRequest::Feed(_, query) => query.limit,
         OwnerRequest::Jobs { limit, .. }
         | OwnerRequest::FindJobs { limit, .. }
         | OwnerRequest::FindJobsByDetails { limit, .. } => *limit,

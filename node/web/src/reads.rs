@@ -13,6 +13,7 @@ use crate::served::Served;
 
 mod accounts;
 mod content;
+mod feed;
 mod jobs;
 
 pub use accounts::{
@@ -20,6 +21,7 @@ pub use accounts::{
     tenants, usage, usage_days,
 };
 pub use content::{record, records, search};
+pub use feed::{feed, feed_ends, measures};
 pub use jobs::{JobPage, JobRange, find_jobs, find_jobs_by_details, job, job_events, jobs, queue};
 
 /// A request to an owner whose reply is a `T`.

@@ -1,10 +1,9 @@
 //! Shared handlers of all collections: reading, listing, writing and deleting records, with cursors, entity tags
-//! and Idempotency-Keys. Also the export of all records of a tenant.
+//! and Idempotency-Keys.
 
 use actors::key_cache::SlotGuard;
 use api::List;
-use api::records::{ExportedRecord, Resource};
-use axum::extract::State;
+use api::records::Resource;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
@@ -14,51 +13,15 @@ use protocol::records::{
 use protocol::versions::ProtocolRange;
 use protocol::{Command, Reply, TenantId, codec};
 use serde::Serialize;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::app::{App, CommittedWrite};
-use crate::auth::{Caller, Operator};
+use crate::auth::Caller;
 use crate::conditions::{Conditions, tagged};
 use crate::error::{Code, Problem};
 use crate::idempotency::IdempotentWrite;
-use crate::json::WithStored;
-use crate::openapi::ProblemResponse;
-use crate::query::{Consistency, Order, Page, Query, Read, Segments};
+use crate::query::{Consistency, Order, Page, Read};
 use crate::reads::{self, Fetched};
 use crate::served::Served;
-
-/// The routes of this file.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(export))
-}
-
-/// All records of a tenant, by collection and key
-#[utoipa::path(get, path = "/v1/tenants/{id}/records", tag = "tenants",
-    operation_id = "tenants_records",
-    params(("id" = String, Path, description = "The tenant"), Query<Read<Page>>),
-    responses((status = 200, description = "A page", body = List<ExportedRecord>),
-        (status = 404, response = ProblemResponse)))]
-async fn export(
-    State(app): State<App>,
-    _: Operator,
-    path: Result<Segments<(TenantId,)>, Problem>,
-    Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
-    let Segments((tenant,)) = path?;
-    let show = |id: RecordId, record: Record| {
-        let stored: Box<serde_json::value::RawValue> = record.value().ok()?;
-        let exported = ExportedRecord {
-            collection: id.collection.to_string(),
-            key: id.key.to_string(),
-            personal: record.content.is_personal,
-            value: serde_json::Value::Null,
-            versioned: record.version().into(),
-        };
-        Some(WithStored::new(exported, "value", stored))
-    };
-    app.record_page(tenant, (None, None), page, show).await
-}
 
 impl App {
     /// Reads a record; 404 if there is none.

@@ -4,7 +4,7 @@ use axum::http::Method;
 use protocol::operators::Right;
 
 /// The reads that the right `monitor` allows. None of them shows content of a tenant.
-const MONITORED: [&str; 23] = [
+const MONITORED: [&str; 25] = [
     "/admin/v1/backups",
     "/admin/v1/backups/{id}",
     "/admin/v1/cluster",
@@ -14,6 +14,7 @@ const MONITORED: [&str; 23] = [
     "/admin/v1/shards/{id}/digest",
     "/admin/v1/trust",
     "/admin/v1/trust/rotation",
+    "/v1/exports/models",
     "/v1/limits",
     "/v1/models",
     "/v1/models/{name}",
@@ -21,6 +22,7 @@ const MONITORED: [&str; 23] = [
     "/v1/plans",
     "/v1/plans/{name}",
     "/v1/queue",
+    "/v1/service-level",
     "/v1/tenants",
     "/v1/tenants/{id}",
     "/v1/tenants/{id}/costs",

@@ -26,8 +26,15 @@ pub struct Schedule {
     pub time_zone: String,
     /// `none`, `last` or `all`.
     pub catch_up: String,
+    /// The type of its jobs, or `pipeline`.
     pub job_type: String,
     pub job_name: Option<String>,
+    /// The pipeline that it runs in place of a job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pipeline: Option<String>,
+    /// Past ticks that a backfill has yet to start.
+    #[serde(default)]
+    pub backfill_pending: usize,
     /// Verifies the callbacks of its jobs. Only the response to the creation has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub callback_secret: Option<String>,
@@ -48,6 +55,9 @@ pub struct ScheduleRun {
     /// 0 for a run on request.
     pub ticks: u64,
     pub job_id: Option<String>,
+    /// The run, if the schedule has a pipeline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run_id: Option<String>,
     /// Why the job was refused.
     pub error: Option<String>,
     pub created_at: String,

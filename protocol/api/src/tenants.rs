@@ -42,6 +42,12 @@ pub struct Limits {
     /// Bytes of texts, versions, metadata, uploads, jobs and vectors, in one copy.
     #[serde(default)]
     pub max_stored_bytes: Option<u64>,
+    /// Days for which the feed keeps an event; 7 if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub events_retention_days: Option<u64>,
+    /// Days for which the log keeps a question; 30 if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub questions_retention_days: Option<u64>,
     /// Limits in shadow mode: they count requests and never reject them.
     #[serde(default)]
     #[schema(value_type = Vec<Policy>)]

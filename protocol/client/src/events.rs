@@ -4,17 +4,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::following::Following;
 use crate::lenient::optional_text;
-use crate::lines::Lines;
 use crate::{Answer, Call, Client, ClientError, List};
 
 const EVENTS: &str = "/admin/v1/events";
 /// Time without a line after which a stream is opened again. Nodes send one every 10 s.
 const SILENCE_MAX: Duration = Duration::from_secs(25);
-/// Longest duration of one stream; after it, the next one continues.
-const STREAM_TIMEOUT: Duration = Duration::from_secs(3_600);
-/// Pause before a stream that has ended is opened again.
-const REOPEN_PAUSE: Duration = Duration::from_millis(200);
 
 /// An event in the life of the cluster. Each kind has some of the fields after `kind`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
@@ -74,39 +70,21 @@ impl Client {
 
     /// Follows cluster events: first the stored ones after event `after`, then new ones as they happen.
     pub fn follow_cluster_events(&self, filter: EventFilter, after: u64) -> ClusterEvents {
-        let client = self.clone().with_timeout(STREAM_TIMEOUT);
-        ClusterEvents { client, filter, last: after, lines: None }
+        ClusterEvents { stream: Following::new(self, SILENCE_MAX), filter, last: after }
     }
 }
 
 /// A stream of cluster events. When its node ends, it continues at another one.
 #[derive(Debug)]
 pub struct ClusterEvents {
-    client: Client,
+    stream: Following,
     filter: EventFilter,
     last: u64,
-    lines: Option<Lines>,
 }
 
 impl ClusterEvents {
     /// Waits for the next event.
     pub async fn next(&mut self) -> Result<ClusterEvent, ClientError> {
-        loop {
-            let Some(lines) = &mut self.lines else {
-                let call = self.filter.call().accept("text/event-stream").last_event_id(self.last);
-                self.lines = Some(Lines::new(self.client.open(call).await?.body));
-                continue;
-            };
-            let Ok(Ok(Some(line))) = tokio::time::timeout(SILENCE_MAX, lines.next()).await else {
-                self.lines = None;
-                tokio::time::sleep(REOPEN_PAUSE).await;
-                continue;
-            };
-            let Some(data) = line.strip_prefix(b"data: ") else { continue };
-            let event: ClusterEvent = serde_json::from_slice(data)
-                .map_err(|source| ClientError::Decode { what: "an event".to_owned(), source })?;
-            self.last = event.id;
-            return Ok(event);
-        }
+        self.stream.next(|| self.filter.call(), &mut self.last).await
     }
 }

@@ -73,6 +73,12 @@ pub struct PlanDetails {
     pub user_rate: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user_burst: Option<u64>,
+    /// Days for which the feed keeps an event; 7 if `None`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub events_retention_days: Option<u64>,
+    /// Days for which the log keeps a question; 30 if `None`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub questions_retention_days: Option<u64>,
     /// The features that are closed to its tenants.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disabled_features: Vec<String>,

@@ -11,7 +11,7 @@ use crate::{Answer, Call, Client, ClientError};
 
 const TAR: &str = "application/x-tar";
 /// Longest time for a whole export.
-const EXPORT_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+pub(crate) const EXPORT_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A tar file that is read as it arrives. It is complete only if it ends with a [`Manifest`] that fits it.
 #[derive(Debug)]

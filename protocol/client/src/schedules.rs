@@ -3,7 +3,9 @@
 use api::records::DeletedRecord;
 pub use api::schedules::{Recurrence, Schedule, ScheduleRun};
 use serde::Serialize;
+use serde_json::json;
 
+use crate::pipelines::RunInput;
 use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};
 
 const SCHEDULES: &str = "/v1/schedules";
@@ -15,7 +17,8 @@ pub struct NewSchedule {
     pub every_s: Option<u64>,
     pub time_zone: Option<String>,
     pub catch_up: Option<String>,
-    /// The body of `POST /v1/jobs`.
+    /// The body of `POST /v1/jobs`; `null` for a pipeline.
+    #[serde(skip_serializing_if = "serde_json::Value::is_null")]
     pub job: serde_json::Value,
 }
 
@@ -25,6 +28,33 @@ impl Client {
         new: &NewSchedule,
     ) -> Result<Answer<Schedule>, ClientError> {
         self.json(Call::post(SCHEDULES).json(new)?.idempotency_key(new_idempotency_key())).await
+    }
+
+    /// Creates a schedule that runs a pipeline with this input. `new` has no job.
+    pub async fn create_pipeline_schedule(
+        &self,
+        new: &NewSchedule,
+        pipeline: &str,
+        input: &RunInput,
+    ) -> Result<Answer<Schedule>, ClientError> {
+        let mut body = json!(new);
+        body["pipeline"] = json!(input);
+        body["pipeline"]["name"] = pipeline.into();
+        self.json(Call::post(SCHEDULES).json(&body)?.idempotency_key(new_idempotency_key())).await
+    }
+
+    /// Starts the work of each tick from one past time until before another, both in RFC 3339.
+    pub async fn backfill_schedule(
+        &self,
+        id: &str,
+        from: &str,
+        to: &str,
+    ) -> Result<Answer<Schedule>, ClientError> {
+        let call = Call::post(SCHEDULES)
+            .segment(id)
+            .segment("backfill")
+            .json(&json!({"from": from, "to": to}))?;
+        self.json(call.idempotency_key(new_idempotency_key())).await
     }
 
     /// A page of the schedules, oldest first.

@@ -118,8 +118,8 @@ def declaration(model: Model, is_request: bool) -> str:
         elif not each.is_required or kind.endswith(" | None"):
             kind = kind.removesuffix(" | None") + " | None = None"
         name = re.sub(r"\W", "_", each.name) + "_" * keyword.iskeyword(each.name)
-        # The client removes the underscore of a query parameter such as `from_`.
-        if name != each.name and not model.name.endswith("Query"):
+        # The client removes the underscore of an argument such as `from_`.
+        if name != each.name and not (is_request and name == f"{each.name}_"):
             if is_request:
                 raise ValueError(f"{model.name}.{each.name} cannot be a keyword argument")
             kind, has_default, _ = kind.partition(" = ")

@@ -25,6 +25,8 @@ use crate::versions::ProtocolRange;
 use crate::{CommandTime, Name, Time, tenants, usage};
 use crate::{outbox, records};
 
+mod feed;
+
 fn entry(command: Command) -> Entry {
     let proposal = Proposal::new(CommandTime::at(Time(1_795_219_200_123)), command);
     Entry { epoch: Epoch(7), proposals: vec![proposal] }

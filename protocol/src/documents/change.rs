@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Denial, ExternalId, File, Remark, Unit, UserGrant};
+use super::{Denial, ExternalId, File, Remark, Trail, Unit, UserGrant};
 use crate::id::DocumentId;
 use crate::people::Member;
 use crate::records::{RecordId, RecordKey};
@@ -119,6 +119,9 @@ pub struct NewDocument {
     pub external_id: Option<String>,
     #[serde(default)]
     pub origin: Origin,
+    /// Set by a pipeline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trail: Option<Box<Trail>>,
 }
 
 impl NewDocument {
@@ -133,6 +136,7 @@ impl NewDocument {
             text,
             external_id: None,
             origin: Origin::default(),
+            trail: None,
         }
     }
 

@@ -22,21 +22,25 @@ enum ExtendedOption<T, L> {
     Four(Option<T>, [L; 4]),
     /// Also with `user_rate`, `user_burst` and `disabled_features`, which a tenant cannot override.
     Seven(Option<T>, [L; 7]),
+    /// Also with `events_retention_days` and `questions_retention_days`.
+    Nine(Option<T>, [L; 9]),
 }
 
 impl<T, L: Copy + Default + PartialEq> ExtendedOption<T, L> {
-    fn of(value: Option<T>, more: [L; 7]) -> Self {
+    fn of(value: Option<T>, more: [L; 9]) -> Self {
         let [first, second, third, fourth, ..] = more;
+        let [seven @ .., _, _] = more;
         match more.iter().rposition(|&field| field != L::default()) {
             None => value.map_or(Self::Nothing, Self::Just),
             Some(0 | 1) => Self::Two(value, [first, second]),
             Some(2) => Self::Three(value, [first, second, third]),
             Some(3) => Self::Four(value, [first, second, third, fourth]),
-            Some(_) => Self::Seven(value, more),
+            Some(4..=6) => Self::Seven(value, seven),
+            Some(_) => Self::Nine(value, more),
         }
     }
 
-    fn parts(self) -> (Option<T>, [L; 7]) {
+    fn parts(self) -> (Option<T>, [L; 9]) {
         let padded = |fields: &[L]| from_fn(|index| fields.get(index).copied().unwrap_or_default());
         match self {
             Self::Nothing => (None, padded(&[])),
@@ -44,7 +48,8 @@ impl<T, L: Copy + Default + PartialEq> ExtendedOption<T, L> {
             Self::Two(value, more) => (value, padded(&more)),
             Self::Three(value, more) => (value, padded(&more)),
             Self::Four(value, more) => (value, padded(&more)),
-            Self::Seven(value, more) => (value, more),
+            Self::Seven(value, more) => (value, padded(&more)),
+            Self::Nine(value, more) => (value, more),
         }
     }
 }
@@ -77,6 +82,8 @@ impl From<super::Overrides> for Overrides {
             of.user_rate,
             of.user_burst,
             Override::Plan,
+            of.events_retention_days,
+            of.questions_retention_days,
         ];
         Self {
             rate: of.rate,
@@ -99,8 +106,17 @@ impl From<super::Overrides> for Overrides {
 impl From<Overrides> for super::Overrides {
     fn from(of: Overrides) -> Self {
         let (shadow, more) = of.shadow.parts();
-        let [max_running, weight, retention_days, max_stored_bytes, user_rate, user_burst, _] =
-            more;
+        let [
+            max_running,
+            weight,
+            retention_days,
+            max_stored_bytes,
+            user_rate,
+            user_burst,
+            _,
+            events_retention_days,
+            questions_retention_days,
+        ] = more;
         Self {
             rate: of.rate,
             burst: of.burst,
@@ -120,6 +136,8 @@ impl From<Overrides> for super::Overrides {
             max_stored_bytes,
             user_rate,
             user_burst,
+            events_retention_days,
+            questions_retention_days,
             shadow,
         }
     }
@@ -154,6 +172,8 @@ impl From<super::Limits> for Limits {
             of.user_rate,
             of.user_burst,
             disabled,
+            of.events_retention_days,
+            of.questions_retention_days,
         ];
         Self {
             rate: of.rate,
@@ -184,6 +204,8 @@ impl From<Limits> for super::Limits {
             user_rate,
             user_burst,
             disabled,
+            events_retention_days,
+            questions_retention_days,
         ] = more;
         Self {
             rate: of.rate,
@@ -204,6 +226,8 @@ impl From<Limits> for super::Limits {
             max_stored_bytes,
             user_rate,
             user_burst,
+            events_retention_days,
+            questions_retention_days,
             disabled_features: Features(disabled.unwrap_or_default()),
             shadow: of.shadow,
         }

@@ -19,6 +19,7 @@ pub enum TimerId {
     DeadLetter(MessageId),
     CountStored,
     Billing,
+    Feed,
 }
 
 /// An action and its time.
@@ -50,6 +51,8 @@ pub enum Action {
     DropOldAudit { days: u32 },
     /// Brings the tenant's account up to its day, and sets itself again.
     EndDay,
+    /// Drops events that are older than their retention, and sets itself again while the feed has any.
+    DropOldEvents,
 }
 
 /// A queue of [`Action::Wake`] timers. Slow work in one queue delays no other timer.
@@ -60,6 +63,7 @@ pub enum Queue {
     Erasures,
     Rotations,
     MeterExports,
+    Runs,
 }
 
 impl Queue {

@@ -11,9 +11,9 @@ use protocol::audit::{
 use protocol::{Applied, CommandTime, Digest, Outcome, Refusal, Reply, TenantId, Time, codec};
 use serde::{Deserialize, Serialize};
 
-use super::StateMachine;
 use super::paged::Paged;
 use super::resident::Table;
+use super::{StateMachine, forwarding};
 
 mod retention;
 
@@ -259,6 +259,7 @@ pub(super) fn append_call(
         replayed: applied.replayed.is_some(),
         count: 1,
     });
+    forwarding::send_next(machine, tenant);
     true
 }
 
@@ -302,6 +303,7 @@ pub(super) fn apply(
             count,
         });
     }
+    forwarding::send_next(machine, tenant);
     Ok(Reply::Done)
 }
 

@@ -13,7 +13,7 @@ use protocol::{CommandTime, Effect, JobId, Outcome, Refusal, TenantId};
 use super::paged::Paged;
 use super::resident::Table;
 use super::table::Rows as _;
-use super::{Direction, StateMachine, billing, timers, webhooks};
+use super::{Direction, StateMachine, billing, feed, records, timers};
 
 mod changes;
 mod grow;
@@ -177,6 +177,7 @@ pub(super) fn apply(
         }
         Command::Expire { job } => lifecycle::expire(machine, now, tenant, job),
         Command::Delete { job } => retention::delete(machine, tenant, job),
+        Command::Erase { job, placeholder } => retention::erase(machine, tenant, job, placeholder),
         Command::Cancel { job } => lifecycle::cancel(machine, now, tenant, job),
         Command::Pause { job } => lifecycle::pause(machine, now, tenant, job),
         Command::Resume { job } => lifecycle::resume(machine, now, tenant, job, effects),
@@ -220,7 +221,8 @@ fn release(machine: &mut StateMachine, tenant: TenantId, job: JobId, documents: 
         }
         let url = of.lifecycle.profile().callback_url.clone();
         let event = Event::JobEnded(Box::new(of.without_tasks()));
-        webhooks::publish(machine, tenant, &event);
+        feed::publish(machine, tenant, event.clone());
+        records::wake_run(machine, tenant, job);
         if let Some(url) = url {
             machine.outbox.send(tenant, Message { id: MessageId(job.0), url, event }, machine.time);
         }

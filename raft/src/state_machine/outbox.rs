@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::paged::Paged;
 use super::resident::Table;
-use super::{Direction, StateMachine};
+use super::{Direction, StateMachine, forwarding};
 
 /// The messages and their order.
 #[derive(Debug, Clone, Default)]
@@ -178,6 +178,7 @@ pub(super) fn apply(machine: &mut StateMachine, tenant: TenantId, command: Comma
             outbox.attempted(tenant, id)?.attempts += 1;
             let delivered = outbox.dequeue(tenant, id, now);
             if let Some(delivered) = delivered.filter(|it| it.message.webhook().is_some()) {
+                forwarding::end(machine, tenant, &delivered.message, true);
                 keep(machine, tenant, Delivery { error: None, ..delivered });
             }
         }
@@ -188,6 +189,7 @@ pub(super) fn apply(machine: &mut StateMachine, tenant: TenantId, command: Comma
             if let Some(pause_ms) = pause_ms {
                 outbox.set_due(tenant, id, Some(now.plus_ms(pause_ms)));
             } else if let Some(dead) = outbox.dequeue(tenant, id, now) {
+                forwarding::end(machine, tenant, &dead.message, false);
                 keep(machine, tenant, dead);
             }
         }

@@ -20,10 +20,13 @@ use super::billing::{self, Order, Work};
 use super::limits::{self, Charge};
 use super::paged::Paged;
 use super::stored_bytes::{self, Place};
-use super::{StateMachine, admission, jobs, webhooks};
+use super::{StateMachine, admission, feed, forwarding, jobs};
 
 mod holds;
 mod journal;
+mod runs;
+
+pub(super) use runs::wake_run;
 
 /// Collection, index entry, and the key of a record that has this entry.
 pub(super) type EntryKey = (RecordKey, IndexEntry, RecordKey);
@@ -66,6 +69,12 @@ impl Tables {
             page.records.push((id, record.into_owned()));
         }
         page
+    }
+
+    /// Whether a collection of a tenant has a record. This is cheaper than a query.
+    pub(super) fn has_any(&self, tenant: TenantId, collection: &'static str) -> bool {
+        let counters = self.collections.get(&(tenant, RecordKey::constant(collection)));
+        counters.is_some_and(|counters| counters.records > 0)
     }
 
     pub(super) fn select(
@@ -236,14 +245,16 @@ pub(super) fn transact(
         match write {
             Write::Put { id, content, timer, .. } => {
                 machine.timers.set(tenant, TimerId::Record(id.clone()), timer);
+                forwarding::follow(machine, tenant, &id, Some(&content));
                 versions.push(machine.records.put(tenant, id, content, now.time));
             }
             Write::Backdate(id, to) => machine.records.backdate(tenant, id, to),
             Write::Meter(..) => {}
             Write::Deposit(deposit) => billing::deposit(machine, tenant, now, deposit),
             Write::Send(message) => machine.outbox.send(tenant, message, now.time),
-            Write::Publish(event) => webhooks::publish(machine, tenant, &event),
+            Write::Publish(event) => feed::publish(machine, tenant, event),
             Write::Delete(id) => {
+                forwarding::follow(machine, tenant, &id, None);
                 machine.records.delete(tenant, &id);
                 machine.timers.set(tenant, TimerId::Record(id), None);
             }

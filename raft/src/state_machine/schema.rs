@@ -21,8 +21,8 @@ use protocol::{Digest, JobId, KeyId, MonotonicTime, Name, TenantId, Time};
 
 use super::table::{AnyTable, Key, Value, encode};
 use super::{
-    RowChange, StateMachine, audit, billing, events, idempotency, jobs, keys, limits, nodes,
-    operators, outbox, records, stored_bytes, tenants, timers, usage,
+    RowChange, StateMachine, audit, billing, events, feed, forwarding, idempotency, jobs, keys,
+    limits, measures, nodes, operators, outbox, records, stored_bytes, tenants, timers, usage,
 };
 
 /// Tables from this number on are indexes that each replica derives from the other tables. They are not part of
@@ -37,7 +37,7 @@ const TIMERS: u8 = 23;
 const OPEN_JOBS: u8 = FIRST_DERIVED;
 const OUTCOMES_BY_AGE: u8 = FIRST_DERIVED + 1;
 const TIMERS_BY_DUE: u8 = FIRST_DERIVED + 2;
-const TABLES: usize = 43;
+const TABLES: usize = 48;
 
 /// All tables with their numbers, which never change. The patterns name every field, so that a new one is an error
 /// until it is listed.
@@ -63,6 +63,9 @@ macro_rules! tables {
             timers: timers::Tables { timers, by_due },
             stored: stored_bytes::Tables { sums },
             outbox: outbox::Tables { messages, queues, by_due: messages_by_due, counts },
+            feed: feed::Tables { began: feed_began, heads: feed_heads, pages: feed_pages },
+            forwarding: forwarding::Tables { positions },
+            measures: measures::Tables { rows: measures },
         } = $machine;
         [
             (0, map as _), (1, tenants as _), (2, plans as _), (3, keys as _), (4, last as _),
@@ -75,6 +78,7 @@ macro_rules! tables {
             (28, hold as _), (29, sums as _), (30, starts as _),
             (31, rotation as _), (32, billing_began as _), (33, accounts as _), (34, figures as _), (35, ledger as _),
             (36, invoices as _), (37, credits as _), (38, wallets as _), (39, claims as _),
+            (40, feed_began as _), (41, feed_heads as _), (42, feed_pages as _), (43, positions as _), (44, measures as _),
             (OPEN_JOBS, open as _), (OUTCOMES_BY_AGE, by_age as _), (TIMERS_BY_DUE, by_due as _),
         ]
     }};
@@ -176,6 +180,7 @@ keys_of_a_tenant!(
     (Digest, u64) = (Digest([0; 32]), 0),
     (Time, MessageId) = (Time(0), MessageId(0)),
     RowId = RowId::first_of(0),
+    protocol::measures::RowId = Default::default(),
     TimerId = TimerId::TrialEnd
 );
 
@@ -251,6 +256,10 @@ values_without_blobs!(
     Amount,
     Invoice,
     Credit,
+    feed::Head,
+    Vec<protocol::feed::Entry>,
+    forwarding::Position,
+    protocol::measures::Measure,
     // The record of a timer names the blobs that its action needs.
     Timer
 );

@@ -210,6 +210,7 @@ fn set_timers(machine: &mut StateMachine, tenant: &Tenant) {
     }
     // The time zone may be a new one, and only the entry of a timer has its offset.
     super::billing::set_timer(machine, tenant.id, machine.time);
+    super::feed::set_timer(machine, tenant.id, machine.time);
     // The timer of a trial that is over has fired or is about to.
     if tenant.trial_ends_at.is_none_or(|end| end > machine.time) {
         let trial = tenant.trial_ends_at.map(|due| Timer { due, action: Action::EndTrial });

@@ -9,7 +9,7 @@ use protocol::{CommandTime, Effect, Outcome, Refusal, Reply, TenantId, Time};
 use super::base::Direction;
 use super::paged::Paged;
 use super::table::Rows as _;
-use super::{StateMachine, audit, billing, jobs, records, stored_bytes, tenants};
+use super::{StateMachine, audit, billing, feed, jobs, records, stored_bytes, tenants};
 
 /// Due time, tenant and id of a timer.
 pub(super) type Due = (Time, TenantId, TimerId);
@@ -111,6 +111,7 @@ pub(super) fn fire(
         Action::CountStored => stored_bytes::count(machine, tenant),
         Action::DropOldAudit { days } => audit::drop_old(machine, tenant, days),
         Action::EndDay => billing::set_timer(machine, tenant, now.day_ends()),
+        Action::DropOldEvents => feed::drop_old(machine, tenant),
         Action::Purge => tenants::purge(machine, tenant),
         Action::Transact(transaction) => {
             return records::transact(machine, now, tenant, *transaction, effects);

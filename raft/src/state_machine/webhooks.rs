@@ -17,9 +17,7 @@ const OVERFLOW_PAUSE_MS: u64 = 60_000;
 pub(super) fn publish(machine: &mut StateMachine, tenant: TenantId, event: &Event) {
     let now = machine.time;
     for webhook in subscribers(machine, tenant, event) {
-        let newest =
-            Query { state: State::History(webhook), after: None, limit: 1, ascending: false };
-        let last = machine.outbox.select(tenant, &newest).next().map(Cow::into_owned);
+        let last = newest(machine, tenant, webhook);
         // Earlier releases keep every failure, and they know no limit on stored bytes.
         let has_just_overflowed = machine.stored_bytes(tenant).is_some()
             && last.as_ref().is_some_and(|last| {
@@ -46,7 +44,20 @@ pub(super) fn publish(machine: &mut StateMachine, tenant: TenantId, event: &Even
     }
 }
 
+/// The last delivery in the history of a webhook.
+pub(super) fn newest(
+    machine: &StateMachine,
+    tenant: TenantId,
+    webhook: WebhookId,
+) -> Option<Delivery> {
+    let query = Query { state: State::History(webhook), after: None, limit: 1, ascending: false };
+    machine.outbox.select(tenant, &query).next().map(Cow::into_owned)
+}
+
 fn subscribers(machine: &StateMachine, tenant: TenantId, event: &Event) -> Vec<WebhookId> {
+    if !machine.records.has_any(tenant, Webhook::NAME) {
+        return Vec::new();
+    }
     let Ok(kind) = RecordKey::parse(&event.kind()) else { return Vec::new() };
     let query = records::Query {
         collection: Some(RecordKey::constant(Webhook::NAME)),

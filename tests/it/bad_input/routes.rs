@@ -48,10 +48,15 @@ const FOREIGN: [&str; 8] = [
     "/smartcompute/",
 ];
 /// Routes for operators outside of `/admin/v1`.
-const OPERATORS: [&str; 3] = ["/v1/tenants", "/v1/plans", "/v1/models"];
+const OPERATORS: [&str; 4] = ["/v1/tenants", "/v1/plans", "/v1/models", "/v1/exports/models"];
 /// Routes with the scopes of jobs.
-const LIKE_JOBS: [&str; 6] = [
+const LIKE_JOBS: [&str; 11] = [
     "/v1/analyses",
+    "/v1/events",
+    "/v1/exports/jobs",
+    "/v1/exports/questions",
+    "/v1/pipelines",
+    "/v1/runs",
     "/v1/schedules",
     "/v1/sources",
     "/v1/watches",
@@ -203,7 +208,7 @@ impl Route {
 
     pub(super) fn body_bytes_max(&self) -> usize {
         match unprefixed(&self.operation.path) {
-            "/v1/scan" | "/v1/analyze" | "/v1/jobs" => 64 << 20,
+            "/v1/scan" | "/v1/analyze" | "/v1/jobs" | "/v1/pipelines/{name}/runs" => 64 << 20,
             "/v1/mbom" | "/v1/extract" | "/v1/anonymize" => 16 << 20,
             "/v1/documents" | "/v1/documents/{id}/text" => 64 << 20,
             "/redline/documents" | "/redline/documents/{id}/append" => 64 << 20,
@@ -250,6 +255,8 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         }
         ("PUT", "/v1/audit/retention") => Guard::Tenant(Some("keys:write")),
         (_, "/v1/export") => Guard::Tenant(None),
+        (_, "/v1/exports/audit") => Guard::Tenant(Some("audit:read")),
+        (_, "/v1/exports/usage" | "/v1/service-level") => Guard::Tenant(Some("usage:read")),
         (_, path) if path.starts_with("/v1/audit") => Guard::Tenant(Some("audit:read")),
         (_, path) if path.starts_with("/v1/limits") => Guard::Tenant(None),
         (_, "/apfa/health" | "/apfa/metrics" | "/apfa/agents/status") => Guard::Open,

@@ -10,7 +10,7 @@ use crate::stage::call;
 
 const SECRET: &str = "confidential";
 /// The beginnings of all paths that such a key may read.
-const ALLOWED: [&str; 14] = [
+const ALLOWED: [&str; 16] = [
     "/admin/v1/backups",
     "/admin/v1/cluster",
     "/admin/v1/encryption",
@@ -18,10 +18,12 @@ const ALLOWED: [&str; 14] = [
     "/admin/v1/plan",
     "/admin/v1/shards",
     "/admin/v1/trust",
+    "/v1/exports/models",
     "/v1/limits",
     "/v1/models",
     "/v1/plans",
     "/v1/queue",
+    "/v1/service-level",
     "/v1/tenants",
     "/v1/usage",
     "/v1/whoami",

@@ -15,14 +15,16 @@ use crate::openapi::{Operation, operations};
 use crate::stage::{eventually, same, text, unlimited_account};
 
 /// Operations that refuse every request of this test: their texts are ids or secrets, or they need a model.
-const REFUSING: [&str; 9] = [
+const REFUSING: [&str; 11] = [
     "POST /apfa/api/billing/checkout",
     "POST /openai/v1/embeddings",
     "POST /openai/v1/rerank",
     "POST /sentineldf/v1/billing/subscribe",
     "POST /sentineldf/v1/scan/async",
     "POST /v1/indexes/rebuild",
+    "POST /v1/runs/{id}/retry",
     "POST /v1/scan/async",
+    "POST /v1/schedules/{id}/backfill",
     "POST /v1/webhooks/{id}/rotate",
     "PUT /apfa/conversations/{name}/messages/{id}/feedback",
 ];
@@ -105,6 +107,8 @@ fn additions(document: &str) -> Value {
         "POST /v1/documents/redline": {"documents": [{"id": document, "changes": [change]}]},
         "PATCH /redline/documents/{id}": {"changes": [change]},
         "POST /v1/jobs": {"documents": documents},
+        "PUT /v1/pipelines/{name}": {"steps": [{"name": WORD, "type": "scan"}]},
+        "POST /v1/pipelines/{name}/runs": {"documents": documents},
         "POST /v1/schedules": {"every_s": 86_400, "job": {"type": "scan", "documents": documents}},
     })
 }

@@ -19,7 +19,7 @@ use crate::stage::{
 /// The source with the table of closed routes.
 const TABLE: &str = include_str!("../../../node/web/src/closed.rs");
 /// Beginnings of the paths of features that can be closed.
-const PARTS: [&str; 16] = [
+const PARTS: [&str; 17] = [
     "/anno/",
     "/apfa/",
     "/redline/",
@@ -33,6 +33,7 @@ const PARTS: [&str; 16] = [
     "/v1/indexes",
     "/v1/jobs",
     "/v1/pipelines",
+    "/v1/runs",
     "/v1/schedules",
     "/v1/watches",
     "/v1/webhooks",

@@ -47,9 +47,11 @@ const ABOVE_FEATURES: [&str; 5] = ["compat", "clap", "cli", "terminal", "launch"
 /// Crates that may use features besides the features themselves.
 const USE_FEATURES: [&str; 2] = ["node", "node/compat"];
 /// Features, each with the features that it may use. No other feature uses another.
-const BUILD_ON: [(&str, &[&str]); 3] = [
+const BUILD_ON: [(&str, &[&str]); 5] = [
+    ("node/features/analytics", &["documents"]),
     ("node/features/documents", &["jobs"]),
     ("node/features/pages", &["jobs"]),
+    ("node/features/pipelines", &["documents", "jobs", "pages"]),
     ("node/features/protection", &["documents", "jobs", "people"]),
 ];
 /// Paths under `node` that may name the replies of owners as they are sent: the transport and the typed requests.

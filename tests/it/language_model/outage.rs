@@ -13,7 +13,7 @@ use super::{DEPOSIT, QUESTION, says};
 use crate::stage::{call, same, text};
 
 /// Longer than a request waits for an owner.
-const OUTAGE: Duration = Duration::from_secs(9);
+const OUTAGE: Duration = Duration::from_secs(4);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_turn_is_stored_after_an_outage_or_its_answer_says_that_it_was_not() -> Result<()> {

@@ -3,9 +3,9 @@
 use api::documents::{RedlineResult, StoredDocument, WriteStatus};
 use protocol::Digest;
 use protocol::documents::{
-    Access, Action, Base, Document, ExternalId, FILES_KEPT, KeptFile, NewDocument, Origin, Redline,
-    Remark, SourceUpload, Splice, Text, UPLOAD_KEPT_MS, Unit, Update, VERSIONS_KEPT, Version,
-    WHOLE_TEXT_EVERY,
+    Access, Action, Base, Document, ExternalId, FILES_KEPT, Happening, KeptFile, Lineage,
+    NewDocument, Origin, Redline, Remark, SourceUpload, Splice, Text, UPLOAD_KEPT_MS, Unit, Update,
+    VERSIONS_KEPT, Version, WHOLE_TEXT_EVERY,
 };
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
@@ -42,9 +42,22 @@ impl Decider<'_> {
     pub(super) async fn create(
         &self,
         found: Option<Document>,
+        mut new: NewDocument,
+    ) -> Result<Written, Failure> {
+        let lineage = new.trail.take().map(|trail| Lineage { document: new.id, trail: *trail });
+        let mut written = self.create_or_update(found, new).await?;
+        written.writes.extend(lineage.as_ref().map(Write::put).transpose()?);
+        Ok(written)
+    }
+
+    async fn create_or_update(
+        &self,
+        found: Option<Document>,
         new: NewDocument,
     ) -> Result<Written, Failure> {
-        let NewDocument { id, title, collection, metadata: value, text, external_id, origin } = new;
+        let NewDocument {
+            id, title, collection, metadata: value, text, external_id, origin, ..
+        } = new;
         if let Some(document) = found {
             // A client that knows the id replaces the whole document, and an import keeps what others have added.
             let cleared = document.metadata.filter(|_| external_id.is_none()).map(|_| json!({}));
@@ -140,10 +153,16 @@ impl Decider<'_> {
             diff: None,
         };
         let refused = |Unfit { reason, change }| {
+            let happening = Happening::Refused { reason: reason.to_owned() };
+            let document = found.as_ref().filter(|_| !is_dry_run);
+            let event = document.and_then(|document| document.event(happening, self.protocol));
             let reason = Some(reason.to_owned());
-            Ok((RedlineResult { reason, change, ..result("refused", Vec::new()) }, Vec::new()))
+            Ok((
+                RedlineResult { reason, change, ..result("refused", Vec::new()) },
+                Vec::from_iter(event),
+            ))
         };
-        let Some(mut document) = found else { return refused(Unfit::new("not_found")) };
+        let Some(mut document) = found.clone() else { return refused(Unfit::new("not_found")) };
         if document.access.check(self.user, Action::Edit).is_err() {
             return refused(Unfit::new("forbidden"));
         }
@@ -237,7 +256,9 @@ impl Decider<'_> {
             .checked_sub(VERSIONS_KEPT)
             .map(|oldest| Write::Delete(Version::record(id, oldest)));
         let writes = [Write::put(document)?, Write::put(&entry)?].into_iter();
-        Ok(writes.chain(oldest).chain(self.note_upload(id, upload)?).collect())
+        let happening = if version == 1 { Happening::Created } else { Happening::Changed };
+        let event = document.event(happening, self.protocol);
+        Ok(writes.chain(oldest).chain(event).chain(self.note_upload(id, upload)?).collect())
     }
 
     /// The write that lets an erasure find the upload from which a text was read.

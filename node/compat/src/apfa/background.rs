@@ -38,9 +38,9 @@ const ANSWER_WITHIN_MS: u64 = 300_000;
 
 /// The record of a question, with the best answer so far.
 #[derive(Serialize, Deserialize)]
-struct AdviceRequest {
+pub(super) struct AdviceRequest {
     id: RecordKey,
-    created_at: Time,
+    pub(super) created_at: Time,
     updated_at: Time,
     answer: Blob,
     /// The answer is extractive, and the language model may still replace it.
@@ -147,14 +147,7 @@ pub(super) async fn progress(
     path: Keyed,
     _: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
-    let found = app.find::<AdviceRequest>(caller.tenant, key(path)?).await?;
-    let (request, _) = found.ok_or_else(Problem::not_found)?;
-    let viewpoint = caller.viewpoint(&app).await?;
-    if !viewpoint.reaches(request.user.as_ref())
-        || !viewpoint.sees_all(&app, &request.quoted).await?
-    {
-        return Err(Problem::not_found());
-    }
+    let request = find(&app, &caller, key(path)?).await?;
     let blobs = app.system.blobs.of(caller.tenant);
     let (status, percent, result) = if request.is_processing(clock::wall()) {
         ("processing", 0, Value::Null)
@@ -166,6 +159,20 @@ pub(super) async fn progress(
         "current_processing_stage": status, "stage_specific_metadata": {}, "result": result, "error_message": null,
         "created_at": request.created_at.to_string(), "updated_at": request.updated_at.to_string(),
     })))
+}
+
+/// A question; 404 if the caller may not see it or its answer.
+pub(super) async fn find(
+    app: &App,
+    caller: &Caller<JOBS_READ>,
+    id: RecordKey,
+) -> Result<AdviceRequest, Problem> {
+    let (request, _) =
+        app.find::<AdviceRequest>(caller.tenant, id).await?.ok_or_else(Problem::not_found)?;
+    let viewpoint = caller.viewpoint(app).await?;
+    let is_seen = viewpoint.reaches(request.user.as_ref())
+        && viewpoint.sees_all(app, &request.quoted).await?;
+    if is_seen { Ok(request) } else { Err(Problem::not_found()) }
 }
 
 /// Deletes the advice that quotes a deleted document or belongs to an erased user. An erasure also deletes advice whose
@@ -180,7 +187,7 @@ pub(crate) async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
 }
 
 impl AdviceRequest {
-    fn is_processing(&self, now: Time) -> bool {
+    pub(super) fn is_processing(&self, now: Time) -> bool {
         self.awaits_model && now.ms_since(self.created_at) <= ANSWER_WITHIN_MS
     }
 

@@ -31,7 +31,7 @@ const METRICS: [(&str, &str); 7] = [
 const REFUSED: [(&str, &[&str]); 5] = [
     ("skep has no market data", &["/apfa/market/{*rest}"]),
     (
-        "this build has no WebSockets and no live streams",
+        "skep does not have this stream: GET /v1/events has the events of a tenant",
         &["/apfa/ws/{*rest}", "/apfa/metrics/stream"],
     ),
     (

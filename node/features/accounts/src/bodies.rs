@@ -100,6 +100,10 @@ fn meaning(limit: &str) -> &'static str {
         "max_running" => "Tasks that run at the same time",
         "weight" => "Share of inference time, relative to other tenants",
         "retention_days" => "Days after which finished jobs and their results are deleted",
+        "events_retention_days" => "Days for which the feed keeps an event; `null` is 7",
+        "questions_retention_days" => {
+            "Days for which the log keeps a question; `null` is 30, and 0 keeps none"
+        }
         _ => "",
     }
 }
@@ -126,6 +130,16 @@ fn overrides(object: &mut Object<'_, '_>) -> Option<Overrides> {
         weight: override_within(object, "weight", 1..=WEIGHT_MAX),
         retention_days: override_within(object, "retention_days", 1..=RETENTION_DAYS_MAX),
         max_stored_bytes: override_within(object, "max_stored_bytes", 0..=STORED_BYTES_MAX),
+        events_retention_days: override_within(
+            object,
+            "events_retention_days",
+            1..=RETENTION_DAYS_MAX,
+        ),
+        questions_retention_days: override_within(
+            object,
+            "questions_retention_days",
+            0..=RETENTION_DAYS_MAX,
+        ),
         shadow: None,
     };
     let shadow = object.nullable("shadow", |limits| {

@@ -32,7 +32,7 @@ const LIST: &str = "/v1/keys";
 /// Longest time for which a replaced key works beside its successor: a day.
 const OVERLAP_S_MAX: u64 = 86_400;
 /// Limits of the tenant as a whole, which an override for one key cannot set.
-const OF_THE_TENANT: [&str; 13] = [
+const OF_THE_TENANT: [&str; 15] = [
     "rate",
     "burst",
     "per_month",
@@ -46,6 +46,8 @@ const OF_THE_TENANT: [&str; 13] = [
     "max_stored_bytes",
     "user_rate",
     "user_burst",
+    "events_retention_days",
+    "questions_retention_days",
 ];
 
 /// The routes of this file.

@@ -147,6 +147,10 @@ pub(crate) fn check_limits(app: &App, limits: &Limits) -> Result<(), Problem> {
 /// The protocol version that brought the newest of the limits that are set.
 fn needed_protocol(limits: &Limits) -> Option<u16> {
     let newest_first = [
+        (
+            limits.events_retention_days.or(limits.questions_retention_days).is_some(),
+            ProtocolRange::FEED,
+        ),
         (limits.user_rate.or(limits.user_burst).is_some(), ProtocolRange::PEOPLE),
         (limits.shadow.has(Policy::UserRate), ProtocolRange::PEOPLE),
         (!limits.disabled_features.is_empty(), ProtocolRange::PEOPLE),
@@ -174,6 +178,8 @@ pub(crate) fn limits(limits: &Limits) -> api::tenants::Limits {
         key_burst,
         user_rate: limits.user_rate,
         user_burst: limits.user_burst,
+        events_retention_days: limits.events_retention_days,
+        questions_retention_days: limits.questions_retention_days,
         per_minute,
         per_day,
         per_month,

@@ -103,6 +103,8 @@ fn check_overrides(app: &App, overrides: &mut Overrides) -> Result<(), Problem> 
         (&mut overrides.max_stored_bytes, ProtocolRange::ADMISSION),
         (&mut overrides.user_rate, ProtocolRange::PEOPLE),
         (&mut overrides.user_burst, ProtocolRange::PEOPLE),
+        (&mut overrides.events_retention_days, ProtocolRange::FEED),
+        (&mut overrides.questions_retention_days, ProtocolRange::FEED),
     ] {
         if *limit == Override::Unlimited && app.check_protocol(since).is_err() {
             *limit = Override::Plan;
@@ -117,6 +119,8 @@ fn check_overrides(app: &App, overrides: &mut Overrides) -> Result<(), Problem> 
         max_stored_bytes: set(overrides.max_stored_bytes),
         user_rate: set(overrides.user_rate),
         user_burst: set(overrides.user_burst),
+        events_retention_days: set(overrides.events_retention_days),
+        questions_retention_days: set(overrides.questions_retention_days),
         shadow: overrides.shadow.unwrap_or_default(),
         ..Limits::default()
     };

@@ -10,9 +10,11 @@ use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 use protocol::TenantId;
+use protocol::documents::EVENT_TYPES;
 use protocol::id::MessageId;
+use protocol::keys::Scope;
 use protocol::outbox::State::History;
-use protocol::outbox::{Delivery, WebhookId};
+use protocol::outbox::{AUDIT_RECORDED, Delivery, WebhookId};
 use protocol::records::{Check, Collection, RecordId, RecordKey, Write};
 use protocol::versions::ProtocolRange;
 use protocol::webhooks::{EVENTS, PreviousSecret, Webhook};
@@ -157,6 +159,15 @@ async fn create(
         paused: None,
         previous: None,
     };
+    app.check_protocol(unnumbered.protocol())?;
+    let has_audit = unnumbered.events.iter().any(|event| event.as_str() == AUDIT_RECORDED);
+    if has_audit && !caller.scopes().has(Scope::AuditRead) {
+        return Err(Problem::scope_missing(Scope::AuditRead.name()));
+    }
+    if unnumbered.events.iter().any(|event| EVENT_TYPES.contains(&event.as_str())) {
+        // A webhook also gets the events of restricted documents.
+        caller.viewpoint(&app).await?.check_unlimited()?;
+    }
     let decide = || async {
         let (LastId(last), version) =
             app.find(caller.tenant, LastId::default().key()).await?.unwrap_or_default();

@@ -13,6 +13,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use futures::{StreamExt as _, stream};
+use protocol::Time;
 use protocol::admission::Demand;
 use protocol::id::AnswerId;
 use protocol::keys::Scope;
@@ -44,7 +45,9 @@ mod conversations;
 mod events;
 mod extract;
 mod feedback;
+pub mod log;
 mod model;
+mod outage;
 mod prompt;
 mod write;
 
@@ -56,6 +59,7 @@ pub const PASSAGES_DEFAULT: usize = 8;
 const PASSAGES_MAX: usize = 50;
 /// Documents of earlier turns that a turn names. Without a limit, the list would grow with each turn.
 const INHERITED_MAX: usize = 100;
+const SUBJECT_CHARS_MAX: usize = 256;
 const NO_ANSWER: &str = "The documents do not say.";
 
 /// The routes of answers, conversations and feedback.
@@ -66,14 +70,15 @@ pub fn routes() -> OpenApiRouter<App> {
         .merge(feedback::routes())
 }
 
-/// Removes the turns that quote a deleted document, and the conversations and feedback of an erased user.
+/// Removes the turns that quote a deleted document, and the conversations, feedback and questions of an erased user.
 pub async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
     conversations::sweep(sweep).await?;
+    log::sweep(sweep).await?;
     feedback::sweep(sweep).await
 }
 
-pub(crate) fn portable() -> [web::portable::Kind; 2] {
-    [conversations::portable::kind(), feedback::portable()]
+pub(crate) fn portable() -> [web::portable::Kind; 3] {
+    [conversations::portable::kind(), feedback::portable(), log::portable()]
 }
 
 /// A question, and where its answer is looked for.
@@ -88,6 +93,7 @@ pub struct Ask {
 struct Request {
     ask: Ask,
     is_streamed: bool,
+    subject: Option<String>,
 }
 
 request_schemas!(Request = "Question");
@@ -100,13 +106,22 @@ impl FromShape for Request {
         let stream = object
             .optional("stream", |flag| flag.about("Answer with server-sent events").boolean());
         let conversation = object.optional("conversation_id", conversation);
+        let subject = object.optional("subject", |subject| {
+            subject
+                .about("The subject of flags for the log of questions; the user if absent")
+                .text(1..=SUBJECT_CHARS_MAX)
+        });
         let tags = tags(object);
         let search = Search::hybrid(
             object.required("question", question)?,
             tags,
             limit.unwrap_or(PASSAGES_DEFAULT),
         );
-        Some(Self { ask: Ask { search, conversation }, is_streamed: stream.unwrap_or(false) })
+        Some(Self {
+            ask: Ask { search, conversation },
+            is_streamed: stream.unwrap_or(false),
+            subject,
+        })
     }
 }
 
@@ -128,12 +143,13 @@ async fn create(
     idempotency: Idempotency,
     body: Json<Request>,
 ) -> Result<Response, Problem> {
-    let Request { ask, is_streamed } = body.value;
+    let Request { ask, is_streamed, subject } = body.value;
     let once = Once::new(&app, &caller, &idempotency, body.digests).demand(ask.demand(&caller)?);
     let retrieve = |grant| Box::pin(ask.retrieve(&app, &caller, grant, &idempotency, body.digests));
     if !is_streamed {
         let compute = async |grant| {
             let (admitted, draft) = retrieve(grant).await?;
+            let draft = Draft { flag_subject: subject, ..draft };
             Ok(admitted.respond(StatusCode::OK, &Box::pin(draft.finish(|_| {})).await))
         };
         return once.respond(compute).await;
@@ -143,6 +159,7 @@ async fn create(
         Step::Compute(mut keeper) => {
             let (admitted, draft) = retrieve(keeper.grant).await?;
             keeper.quoted = admitted.quoted.clone();
+            let draft = Draft { flag_subject: subject, ..draft };
             Ok(admitted.complete(streamed(draft, keeper, place)))
         }
         Step::Repeat(first, answer) => {
@@ -202,6 +219,10 @@ pub struct Draft {
     is_filtered: bool,
     pub found: Retrieved,
     began: Instant,
+    asked_at: Time,
+    /// Whether the question goes into the log.
+    keeps_log: bool,
+    flag_subject: Option<String>,
 }
 
 impl Ask {
@@ -240,7 +261,8 @@ impl Ask {
     ) -> Result<(CommittedWrite, Draft), Problem> {
         let Self { search, conversation } = self;
         let began = Instant::now();
-        let id = feedback::new_id(app, caller.tenant)?;
+        let asked_at = actors::clock::wall();
+        let id = feedback::new_id(app, caller.tenant, asked_at)?;
         let viewpoint = caller.viewpoint(app).await?;
         let turns = match &conversation {
             Some(name) => Box::pin(conversations::visible(app, &viewpoint, name)).await?,
@@ -259,6 +281,9 @@ impl Ask {
             .await?;
         admitted.quoted.0.extend(earlier_quoted.0.iter().cloned());
         let is_repeated = admitted.replayed.is_some();
+        // The questions of an operator are not those of the tenant.
+        let retention = caller.key().map(|key| key.tenant.limits().questions_retention_days);
+        let keeps_log = !is_repeated && retention.is_some_and(|days| days != Some(0));
         Ok((
             admitted,
             Draft {
@@ -275,6 +300,9 @@ impl Ask {
                 is_filtered,
                 found,
                 began,
+                asked_at,
+                keeps_log,
+                flag_subject: None,
             },
         ))
     }
@@ -320,6 +348,11 @@ impl Draft {
             }
         }
         answer.timings.total_ms = elapsed();
+        let outcome = if answer.citations.is_empty() { "unanswered" } else { "answered" };
+        metrics().answers.with_label_values(&[outcome]).inc();
+        if let Err(problem) = Box::pin(log::add(&self, &answer)).await {
+            warn!(code = ?problem.code(), "question not logged");
+        }
         answer
     }
 

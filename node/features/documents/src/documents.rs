@@ -33,6 +33,7 @@ mod export;
 mod fields;
 mod granted;
 pub mod history;
+mod lineage;
 mod list;
 pub(crate) mod portable;
 pub mod redline;
@@ -44,7 +45,7 @@ use fields::{Content, Patch, PutText, check_unconditional};
 pub use fields::{Create, NewText, check_title, metadata, new_id, text};
 pub use granted::{Granted, Redliner};
 pub use list::all;
-pub use store::{change_documents, required_version, stored_document};
+pub use store::{change_documents, required_version, store_batch, stored_document};
 use write::Request;
 
 const ALL: &str = "/v1/documents";
@@ -66,6 +67,7 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
         .merge(export::routes())
         .merge(redline::routes())
         .merge(batch::routes())
+        .merge(lineage::routes())
 }
 
 /// Store a document

@@ -63,7 +63,7 @@ impl FromShape for Anonymize {
 }
 
 /// Reads the fields `entities` and `mode`; `None` if the object has neither.
-pub(crate) fn options(object: &mut Object<'_, '_>) -> Option<AnonymizeOptions> {
+pub fn options(object: &mut Object<'_, '_>) -> Option<AnonymizeOptions> {
     let types = TYPES.map(|name| (name, name));
     let entities = object.optional("entities", |all| {
         let all = all.about("The types that anonymizing replaces; by default all that it can find");
@@ -111,7 +111,7 @@ async fn anonymize(
 
 /// The model for names, if it serves and the tenant may use it. Its absence is a problem only for a caller that asks
 /// for `PERSON` by name.
-pub(crate) async fn names_model(
+pub async fn names_model(
     app: &App,
     tenant: Option<&Tenant>,
     options: Option<&AnonymizeOptions>,

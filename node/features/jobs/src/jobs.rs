@@ -23,6 +23,7 @@ use web::signed;
 
 mod backlog;
 mod document;
+pub mod estimate;
 pub mod events;
 pub mod inputs;
 mod life;
@@ -60,6 +61,7 @@ pub(crate) fn routes() -> OpenApiRouter<App> {
         .routes(routes!(poisoning::report))
         .routes(routes!(document::document))
         .routes(routes!(events::events))
+        .routes(routes!(estimate::get))
         .routes(routes!(life::cancel))
         .routes(routes!(life::pause))
         .routes(routes!(life::resume))

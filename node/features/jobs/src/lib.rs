@@ -3,17 +3,18 @@
 use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
 
-mod anonymize;
+pub mod anonymize;
 mod datasets;
 mod jobs;
 pub mod mbom;
 pub mod recurring;
+pub mod runs;
 pub mod scan;
 pub mod schedules;
 pub mod uploads;
 
 pub use jobs::{
-    Named, Reports, TaskTotals, events, inputs, kept_until, pages, result_lines, results,
+    Named, Reports, TaskTotals, estimate, events, inputs, kept_until, pages, result_lines, results,
     submission, unread,
 };
 

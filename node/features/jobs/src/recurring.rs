@@ -9,6 +9,7 @@ use api::records::{DeletedRecord, Resource, Versioned};
 use api::schedules::Recurrence;
 use axum::http::StatusCode;
 use axum::response::Response;
+use futures::FutureExt as _;
 use protocol::jobs::Blob;
 use protocol::limits::BillingContext;
 use protocol::records::timers::{Action, Queue, Timer};
@@ -30,8 +31,10 @@ use web::reads;
 use web::records::internal;
 
 mod runner;
+mod waker;
 
 pub use runner::{Step, reason};
+pub use waker::{Waker, tenant_rests};
 
 /// Entries of one history. A new one replaces the oldest.
 const HISTORY_MAX: u64 = 100;
@@ -55,6 +58,11 @@ pub trait Routine: Clone + Serialize + DeserializeOwned + Send + Sync + 'static 
 
     /// The first due time after a creation or a pause.
     fn start(&self, now: Time) -> Option<Time>;
+
+    /// A past time whose work comes first, also during a pause.
+    fn backlog(&self) -> Option<Time> {
+        None
+    }
 
     /// Does due work and commits it. It is called again as long as the record is due.
     fn step(
@@ -107,7 +115,7 @@ impl<R: Routine> Collection for Recurring<R> {
             Some(Rest::WithTenant) => Queue::RESTING,
             Some(Rest::Backoff { until, .. }) => until,
         };
-        self.due.map(|due| Timer { due: due.max(not_before), action: Action::Wake(R::QUEUE) })
+        self.next().map(|due| Timer { due: due.max(not_before), action: Action::Wake(R::QUEUE) })
     }
 }
 
@@ -217,6 +225,11 @@ impl<R: Routine> Recurring<R> {
         app.list_records::<Entry<R>>(tenant, Some(by_parent(key)), page).await
     }
 
+    /// The time of the next step.
+    fn next(&self) -> Option<Time> {
+        self.routine.backlog().or(self.due)
+    }
+
     pub fn pause(&mut self) {
         (self.is_paused, self.due) = (true, None);
     }
@@ -322,6 +335,6 @@ fn by_parent(value: RecordKey) -> IndexEntry {
 
 /// Runs the records of the kind `R` in the supervision tree, until the result is dropped.
 pub fn supervise<R: Routine>(app: &App, name: &'static str) -> SupervisedTask {
-    let for_task = app.clone();
-    app.system.supervise(name, move || runner::run::<R>(for_task.clone()))
+    let step = |app, tenant, id| runner::wake::<R>(app, tenant, id).boxed();
+    Waker { queue: R::QUEUE, running_max: R::RUNNING_MAX, step }.supervise(app, name)
 }

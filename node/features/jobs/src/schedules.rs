@@ -1,4 +1,4 @@
-//! `/v1/schedules`: jobs that are submitted by a cron expression or at an interval.
+//! `/v1/schedules`: jobs and runs of pipelines that start by a cron expression or at an interval.
 
 use actors::clock;
 use actors::system::SupervisedTask;
@@ -10,7 +10,7 @@ use axum::response::Response;
 use protocol::Name;
 use protocol::id::ScheduleId;
 use protocol::limits::BillingContext;
-use protocol::records::{RecordKey, Transaction};
+use protocol::records::RecordKey;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::admission::{Admitted, storing};
@@ -28,16 +28,18 @@ use web::query::{Keyed, NoQuery, Page, Query, Read, key};
 use web::reads;
 use web::records::internal;
 
-use crate::jobs::submission::{Prepared, Submit};
 use crate::recurring::{self, Recurring};
 
+mod backfill;
 mod firing;
 mod local_time;
 pub(crate) mod portable;
 mod timetable;
+mod work;
 
 pub use firing::Schedule;
 use timetable::{CatchUp, Rhythm, Timetable};
+use work::Work;
 
 const EVERY_S_MAX: u64 = 366 * 86_400;
 
@@ -52,6 +54,7 @@ pub fn routes() -> OpenApiRouter<App> {
         .routes(routes!(pause))
         .routes(routes!(resume))
         .routes(routes!(trigger))
+        .routes(routes!(backfill::backfill))
 }
 
 /// Body of `POST /v1/schedules`.
@@ -59,7 +62,7 @@ struct Create {
     rhythm: Option<Rhythm>,
     time_zone: Option<Name>,
     catch_up: CatchUp,
-    job: Submit,
+    work: Work,
 }
 
 request_schemas!(Create = "CreateSchedule");
@@ -79,13 +82,12 @@ impl FromShape for Create {
         let catch_up = object.optional("catch_up", |rule| {
             rule.about("The overdue ticks that still run; `last` if absent").one_of(&CatchUp::NAMES)
         });
-        let job =
-            object.required("job", |job| job.named("ScheduledJob").object(Submit::from_shape));
+        let work = Work::read(object);
         Some(Self {
             rhythm: cron.xor(every_s),
             time_zone,
             catch_up: catch_up.unwrap_or(CatchUp::Last),
-            job: job?,
+            work: work?,
         })
     }
 }
@@ -102,14 +104,9 @@ async fn create(
     body: Json<Create>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let Create { rhythm, time_zone, catch_up, job } = body.value;
+    let Create { rhythm, time_zone, catch_up, work } = body.value;
     let rhythm = rhythm.ok_or_else(|| Problem::invalid("/cron", "give either cron or every_s"))?;
-    if job.spec.run_at.is_some() {
-        return Err(Problem::invalid("/job/run_at", "cannot be given in a schedule"));
-    }
-    if job.unique_key.is_some() {
-        return Err(Problem::invalid("/job/unique_key", "cannot be given in a schedule"));
-    }
+    work.check()?;
     caller.check_size(0, body.digests.bytes)?;
     let (tenant, _) = app.fetch(reads::tenant(caller.tenant)).await?.value;
     let time_zone = time_zone.or(tenant.time_zone).as_ref().map_or("UTC", Name::as_str).to_owned();
@@ -117,9 +114,8 @@ async fn create(
     if timetable.after(clock::wall()).next().is_none() {
         return Err(Problem::invalid("/cron", "matches no time in the future"));
     }
-    let callback_secret =
-        app.callback_secret(caller.tenant, job.profile.callback_url.as_deref())?;
-    let grant = match caller.admit(&app, &write, storing(job.demand().bytes)).await? {
+    let callback_secret = app.callback_secret(caller.tenant, work.callback_url())?;
+    let grant = match caller.admit(&app, &write, storing(work.bytes())).await? {
         Admitted::Work(grant) => grant,
         Admitted::Repeated(first) => {
             let sealed = first.replayed.clone().flatten().ok_or_else(|| internal(()))?;
@@ -132,10 +128,7 @@ async fn create(
             ));
         }
     };
-    let Prepared { profile, spec, tasks, .. } =
-        job.prepare(&app, &caller, grant).await.map_err(|problem| problem.within("/job"))?;
-    let schedule =
-        Schedule { timetable, profile, spec, tasks, submitted: 0, missed: 0, last_refusal: None };
+    let schedule = Box::pin(work.store(&app, &caller, grant, timetable)).await?;
     let id = RecordKey::of_id(ScheduleId(uuid::Uuid::now_v7().as_u128()));
     let (written, shown) = Stored::create(&app, &caller, &write, id, schedule).await?;
     Ok(written.respond(StatusCode::CREATED, &api::schedules::Schedule { callback_secret, ..shown }))
@@ -162,17 +155,30 @@ async fn trigger(
     let decide = || async {
         let found = app.find::<Stored>(caller.tenant, key.clone()).await?;
         let (mut schedule, version) = found.ok_or_else(Problem::not_found)?;
-        closed::check(caller.key(), closed::needs_of_job(&schedule.routine.profile))?;
-        let (admission, run) = schedule.submit(billing, now, now);
+        check_caller(&app, &caller, &schedule.routine).await?;
+        let (mut transaction, run) =
+            schedule.submit(&app, caller.tenant, billing, now, now).await?;
         let run = api::schedules::ScheduleRun { ticks: 0, ..run };
-        let mut transaction =
-            Transaction { admission, writes: schedule.log(run.clone())?, checks: Vec::new() };
+        transaction.writes.extend(schedule.log(run.clone())?);
         transaction.replace(&schedule, version).map_err(internal)?;
         Ok((transaction, run))
     };
     let (written, run) =
         app.commit_decision(&caller, &write, (StatusCode::OK, Cost::Units(0)), decide).await?;
     Ok(written.respond(StatusCode::OK, &run))
+}
+
+/// Refuses a caller who may not start the work of a schedule. A run writes documents whatever their grants are.
+async fn check_caller(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    schedule: &Schedule,
+) -> Result<(), Problem> {
+    closed::check(caller.key(), schedule.needs())?;
+    if schedule.pipeline.is_none() {
+        return Ok(());
+    }
+    caller.viewpoint(app).await?.check_unlimited()
 }
 
 /// Schedules of the tenant

@@ -11,6 +11,7 @@ mod erasures;
 mod export;
 mod outcomes;
 mod passes;
+mod records;
 mod retention;
 
 pub use export::portable;
@@ -21,6 +22,7 @@ pub fn routes() -> OpenApiRouter<App> {
         .merge(erasures::routes())
         .merge(collections::routes())
         .merge(export::routes())
+        .merge(records::routes())
 }
 
 /// Runs the erasures of the shards that this node owns, until the result is dropped. `facades` sweeps the records of

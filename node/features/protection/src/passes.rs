@@ -83,7 +83,9 @@ impl Shard {
     async fn pass_tenant(&mut self, sweep: &Sweep, facades: Sweeper) -> Result<(), Problem> {
         // A restored cluster may lack a later hold, so retention waits until the operator resumes the cluster.
         if sweep.app.system.host.active_since().is_some() {
-            retention::apply(sweep, actors::clock::median_wall_clock()).await?;
+            let now = actors::clock::median_wall_clock();
+            retention::apply(sweep, now).await?;
+            Box::pin(documents::answers::log::expire(sweep, now)).await?;
         }
         let since = self.swept.get(&sweep.tenant).copied().unwrap_or(0);
         let (position, changed) =

@@ -2,7 +2,7 @@
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::audit::RequestInfo;
-use protocol::documents::{Document, Policy};
+use protocol::documents::{Document, Happening, Policy};
 use protocol::records::{Check, Page, Record, RecordId, Transaction, Write};
 use protocol::{Command, Time};
 use web::error::Problem;
@@ -73,7 +73,8 @@ async fn delete_if_old(
     }
     let checks =
         vec![same_policy, (Document::record(document.id), Check::Unchanged(record.version))];
-    let writes = document.records().map(Write::Delete).collect();
+    let event = document.event(Happening::Deleted, sweep.app.map()?.protocol_version);
+    let writes = document.records().map(Write::Delete).chain(event).collect();
     let transaction = Transaction { checks, writes, ..Transaction::default() };
     let command = Command::Transact(sweep.tenant, Box::new(transaction));
     let audited = Box::new(RequestInfo::of_system(format!("/v1/documents/{}", document.id)));

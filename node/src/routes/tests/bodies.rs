@@ -16,15 +16,21 @@ fn mistakes(reader: Reader, body: &Value) -> Vec<String> {
 }
 
 /// An object with all fields of such a set needs exactly one of them. Its schema says so only in words.
-const ALTERNATIVES: [&[&str]; 3] =
-    [&["search_terms", "query"], &["documents", "inputs"], &["url", "html", "file_id"]];
+const ALTERNATIVES: [&[&str]; 4] = [
+    &["search_terms", "query"],
+    &["job", "pipeline"],
+    &["documents", "inputs"],
+    &["url", "html", "file_id"],
+];
 
 /// Begins the description of a flag that must not be `true`. Its schema says so only in words.
 const ONLY_FALSE: &str = "Only `false`";
 
 fn alternatives(schema: &Value) -> &'static [&'static str] {
     let has_all = |names: &&[&str]| names.iter().all(|name| !schema["properties"][name].is_null());
-    ALTERNATIVES.into_iter().find(has_all).unwrap_or_default()
+    // A run needs no input, and takes at most one.
+    let is_run = has_all(&["documents", "inputs", "urls"].as_slice());
+    ALTERNATIVES.into_iter().find(has_all).filter(|_| !is_run).unwrap_or_default()
 }
 
 /// Schemas, with what is behind their references.

@@ -15,6 +15,7 @@ const PARAMETERS: [&str; 7] =
 /// Parameters of a query that carry numbers, times, ids or fixed words. The values of all others may be content, so a
 /// new parameter is masked until it is listed here.
 const WITHOUT_CONTENT: &[&str] = &[
+    "after",
     "at",
     "buffer",
     "by",

@@ -216,6 +216,11 @@ impl<'v> Item<'_, 'v> {
         self
     }
 
+    /// Whether the value is a text, for a field that has a short form.
+    pub fn is_text(&self) -> bool {
+        matches!(self.value, Value::Text(_))
+    }
+
     /// Notes a mistake at this value.
     pub fn wrong<T>(self, detail: impl Display) -> Option<T> {
         self.findings.add(self.at, detail);

@@ -26,6 +26,7 @@ from .types import (
     AuditListQuery,
     AuditRecord,
     AuditRetention,
+    BackfillSchedule,
     Backup,
     BatchResults,
     Begun,
@@ -40,6 +41,7 @@ from .types import (
     ClusterEventsQuery,
     ConfigVersion,
     ConfirmPasswordReset,
+    Consumer,
     ConversationTurn,
     CreateAccessToken,
     CreateAnalysis,
@@ -67,6 +69,7 @@ from .types import (
     DocumentBatch,
     DocumentCollection,
     DocumentDiff,
+    DocumentLineage,
     DocumentResult,
     DocumentsDiffQuery,
     DocumentsExportQuery,
@@ -82,10 +85,17 @@ from .types import (
     ExplainLimits,
     Explanation,
     ExportedRecord,
+    ExportsAuditQuery,
+    ExportsJobsQuery,
+    ExportsModelsQuery,
+    ExportsQuestionsQuery,
+    ExportsUsageQuery,
     ExtractContent,
     Extraction,
     Feedback,
     FeedbackListQuery,
+    FeedEvent,
+    FeedListQuery,
     FileScan,
     FileScanStatus,
     Flag,
@@ -102,6 +112,7 @@ from .types import (
     InvoicesUpcomingQuery,
     Job,
     JobDocument,
+    JobEstimate,
     JobReport,
     JobsListQuery,
     JobsResultsQuery,
@@ -142,16 +153,20 @@ from .types import (
     PasswordSet,
     Payment,
     PaymentEventReceipt,
+    Pipeline,
+    PipelineRun,
     PlacementPlan,
     Plan,
     PublishedKey,
     PutAuditRetention,
+    PutConsumer,
     PutDataset,
     PutDocumentAccess,
     PutDocumentCollection,
     PutDocumentText,
     PutFlag,
     PutMeterExport,
+    PutPipeline,
     PutPlan,
     PutRole,
     PutTenantConfig,
@@ -167,6 +182,7 @@ from .types import (
     Redline,
     RedlineResults,
     RefreshSession,
+    RejectedDocument,
     RequestPasswordReset,
     ResetAccepted,
     Restart,
@@ -174,18 +190,21 @@ from .types import (
     RestoreTenantConfig,
     ResultSummary,
     Resumed,
+    RetryRun,
     ReviewDocument,
     ReviewSummary,
     Role,
     RotateKey,
     RotateKeys,
     RotateWebhook,
+    RunsListQuery,
     ScanAnswer,
     ScanDocuments,
     ScanFiles,
     Schedule,
     ScheduleRun,
     SearchPassages,
+    ServiceLevel,
     Session,
     SessionsListQuery,
     SessionTokens,
@@ -197,6 +216,7 @@ from .types import (
     SignInOptions,
     SignUp,
     SignUpForKey,
+    StartRun,
     StoredDocument,
     SubmitCrawl,
     SubmitJob,
@@ -223,6 +243,7 @@ from .types import (
     UsageDays,
     UsageDaysQuery,
     UsageGetQuery,
+    UsageServiceLevelQuery,
     User,
     Version,
     VersionDeleted,
@@ -657,6 +678,54 @@ class CollectionsApi(Resource):
         return self._client.json(DocumentCollection, call)
 
 
+class ConsumersApi(Resource):
+    def list(self, **query: Unpack[ListQuery]) -> Pages[Consumer]:
+        """The positions of all readers, by name."""
+        call = Call("GET", "/v1/events/consumers", query=query)
+        return Pages(self._client, Consumer, call)
+
+    def delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete the position of a reader."""
+        call = Call(
+            "DELETE",
+            f"/v1/events/consumers/{segment(name)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(DeletedRecord, call)
+
+    def get(self, name: str, /, **query: Unpack[ReadQuery]) -> Consumer:
+        """The position of a reader."""
+        call = Call("GET", f"/v1/events/consumers/{segment(name)}", query=query)
+        return self._client.json(Consumer, call)
+
+    def put(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[PutConsumer],
+    ) -> Consumer:
+        """Store the position of a reader."""
+        call = Call(
+            "PUT",
+            f"/v1/events/consumers/{segment(name)}",
+            body=given(body),
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(Consumer, call)
+
+
 class ConversationsApi(Resource):
     def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
         """Delete a conversation."""
@@ -861,6 +930,11 @@ class DocumentsApi(Resource):
         call = Call("GET", f"/v1/documents/{segment(id)}/export", query=query)
         return save(self._client, call, path)
 
+    def lineage(self, id: str, /) -> DocumentLineage:
+        """The source of a document, and the steps that have made its text."""
+        call = Call("GET", f"/v1/documents/{segment(id)}/lineage")
+        return self._client.json(DocumentLineage, call)
+
     def restore(
         self,
         id: str,
@@ -937,6 +1011,78 @@ class ErasuresApi(Resource):
         return self._client.json(Erasure, call)
 
 
+class ExportsApi(Resource):
+    def audit(self, **query: Unpack[ExportsAuditQuery]) -> bytes:
+        """The audit records as a table."""
+        call = Call("GET", "/v1/exports/audit", query=query)
+        return self._client.content(call)
+
+    def audit_to_file(self, path: FilePath, /, **query: Unpack[ExportsAuditQuery]) -> None:
+        """The audit records as a table.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", "/v1/exports/audit", query=query)
+        return save(self._client, call, path)
+
+    def jobs(self, **query: Unpack[ExportsJobsQuery]) -> bytes:
+        """The jobs as a table."""
+        call = Call("GET", "/v1/exports/jobs", query=query)
+        return self._client.content(call)
+
+    def jobs_to_file(self, path: FilePath, /, **query: Unpack[ExportsJobsQuery]) -> None:
+        """The jobs as a table.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", "/v1/exports/jobs", query=query)
+        return save(self._client, call, path)
+
+    def models(self, **query: Unpack[ExportsModelsQuery]) -> bytes:
+        """Calls, latency and errors of each version of a model, by day."""
+        call = Call("GET", "/v1/exports/models", query=query)
+        return self._client.content(call)
+
+    def models_to_file(self, path: FilePath, /, **query: Unpack[ExportsModelsQuery]) -> None:
+        """Calls, latency and errors of each version of a model, by day.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", "/v1/exports/models", query=query)
+        return save(self._client, call, path)
+
+    def questions(self, **query: Unpack[ExportsQuestionsQuery]) -> bytes:
+        """The log of questions, with latency, feedback and flags."""
+        call = Call("GET", "/v1/exports/questions", query=query)
+        return self._client.content(call)
+
+    def questions_to_file(
+        self,
+        path: FilePath,
+        /,
+        **query: Unpack[ExportsQuestionsQuery],
+    ) -> None:
+        """The log of questions, with latency, feedback and flags.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", "/v1/exports/questions", query=query)
+        return save(self._client, call, path)
+
+    def usage(self, **query: Unpack[ExportsUsageQuery]) -> bytes:
+        """The usage by day, meter and API key, with its price."""
+        call = Call("GET", "/v1/exports/usage", query=query)
+        return self._client.content(call)
+
+    def usage_to_file(self, path: FilePath, /, **query: Unpack[ExportsUsageQuery]) -> None:
+        """The usage by day, meter and API key, with its price.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", "/v1/exports/usage", query=query)
+        return save(self._client, call, path)
+
+
 class ExtractApi(Resource):
     def crawl(
         self,
@@ -964,6 +1110,23 @@ class FacadesApi(Resource):
         """Usage of the current month, in the form of the published dashboard."""
         call = Call("GET", "/v1/usage/me")
         return self._client.json(Any, call)
+
+
+class FeedApi(Resource):
+    def list(self, **query: Unpack[FeedListQuery]) -> Pages[FeedEvent]:
+        """Events of the tenant, as a list or as they happen."""
+        call = Call("GET", "/v1/events", query=query)
+        return Pages(self._client, FeedEvent, call)
+
+    def list_stream(
+        self,
+        *,
+        last_event_id: int | None = None,
+        **query: Unpack[FeedListQuery],
+    ) -> Iterator[FeedEvent]:
+        """Events of the tenant, as a list or as they happen."""
+        call = Call("GET", "/v1/events", query=query, last_event_id=last_event_id)
+        return self._client.events(FeedEvent, call)
 
 
 class FeedbackApi(Resource):
@@ -1112,6 +1275,11 @@ class JobsApi(JobHelpers):
         """A document of a job, with its text and its result."""
         call = Call("GET", f"/v1/jobs/{segment(id)}/documents/{segment(doc_id)}", query=query)
         return self._client.json(JobDocument, call)
+
+    def estimate(self, id: str, /) -> JobEstimate:
+        """Estimate when a job ends."""
+        call = Call("GET", f"/v1/jobs/{segment(id)}/estimate")
+        return self._client.json(JobEstimate, call)
 
     def events(self, id: str, /, *, last_event_id: int | None = None) -> Iterator[Event]:
         """Events of a job, as they happen."""
@@ -1441,6 +1609,71 @@ class PasswordsApi(Resource):
         return self._client.json(PasswordSet, call)
 
 
+class PipelinesApi(Resource):
+    def list(self, **query: Unpack[ListQuery]) -> Pages[Pipeline]:
+        """Pipelines of the tenant, by name."""
+        call = Call("GET", "/v1/pipelines", query=query)
+        return Pages(self._client, Pipeline, call)
+
+    def delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a pipeline; its runs stay."""
+        call = Call(
+            "DELETE",
+            f"/v1/pipelines/{segment(name)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(DeletedRecord, call)
+
+    def get(self, name: str, /, **query: Unpack[ReadQuery]) -> Pipeline:
+        """One pipeline."""
+        call = Call("GET", f"/v1/pipelines/{segment(name)}", query=query)
+        return self._client.json(Pipeline, call)
+
+    def put(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[PutPipeline],
+    ) -> Pipeline:
+        """Create or replace a pipeline; runs that have begun keep their steps."""
+        call = Call(
+            "PUT",
+            f"/v1/pipelines/{segment(name)}",
+            body=given(body),
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(Pipeline, call)
+
+    def run(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[StartRun],
+    ) -> PipelineRun:
+        """Start a run of a pipeline."""
+        call = Call(
+            "POST",
+            f"/v1/pipelines/{segment(name)}/runs",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(PipelineRun, call)
+
+
 class PlansApi(Resource):
     def list(self) -> Pages[Plan]:
         """The plans, by name."""
@@ -1471,6 +1704,7 @@ class PlansApi(Resource):
                 "burst",
                 "concurrency",
                 "default_model",
+                "events_retention_days",
                 "key_burst",
                 "key_rate",
                 "max_backlog",
@@ -1482,6 +1716,7 @@ class PlansApi(Resource):
                 "per_day",
                 "per_minute",
                 "per_month",
+                "questions_retention_days",
                 "rate",
                 "retention_days",
                 "shadow",
@@ -1591,6 +1826,52 @@ class RolesApi(Resource):
         return self._client.json(Role, call)
 
 
+class RunsApi(Resource):
+    def list(self, **query: Unpack[RunsListQuery]) -> Pages[PipelineRun]:
+        """Runs of the tenant, without the progress of their open jobs."""
+        call = Call("GET", "/v1/runs", query=query)
+        return Pages(self._client, PipelineRun, call)
+
+    def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a run whose inputs are erased."""
+        call = Call("DELETE", f"/v1/runs/{segment(id)}", key=idempotency_key or new_key())
+        return self._client.json(DeletedRecord, call)
+
+    def get(self, id: str, /) -> PipelineRun:
+        """One run, with the present counts of its steps."""
+        call = Call("GET", f"/v1/runs/{segment(id)}")
+        return self._client.json(PipelineRun, call)
+
+    def cancel(self, id: str, /, *, idempotency_key: str | None = None) -> PipelineRun:
+        """Cancel a run that is running or has failed, and erase its inputs; documents that it has
+        stored stay.
+        """
+        call = Call("POST", f"/v1/runs/{segment(id)}/cancel", key=idempotency_key or new_key())
+        return self._client.json(PipelineRun, call)
+
+    def rejected(self, id: str, /, **query: Unpack[PageQuery]) -> Pages[RejectedDocument]:
+        """The documents that the steps of a run have quarantined or failed."""
+        call = Call("GET", f"/v1/runs/{segment(id)}/rejected", query=query)
+        return Pages(self._client, RejectedDocument, call)
+
+    def retry(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[RetryRun],
+    ) -> PipelineRun:
+        """Repeat what has failed in a run; from now on it counts for the key of this request."""
+        call = Call(
+            "POST",
+            f"/v1/runs/{segment(id)}/retry",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(PipelineRun, call)
+
+
 class ScanApi(Resource):
     def texts(
         self,
@@ -1689,6 +1970,23 @@ class SchedulesApi(Resource):
     def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
         """One schedule."""
         call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
+        return self._client.json(Schedule, call)
+
+    def backfill(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[BackfillSchedule],
+    ) -> Schedule:
+        """Start the job or the pipeline of a schedule for each of its ticks in a past time."""
+        call = Call(
+            "POST",
+            f"/v1/schedules/{segment(id)}/backfill",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
         return self._client.json(Schedule, call)
 
     def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Schedule:
@@ -2174,6 +2472,11 @@ class UploadsApi(UploadHelpers):
 
 
 class UsageApi(Resource):
+    def service_level(self, **query: Unpack[UsageServiceLevelQuery]) -> ServiceLevel:
+        """Availability and latency of the tenant's requests."""
+        call = Call("GET", "/v1/service-level", query=query)
+        return self._client.json(ServiceLevel, call)
+
     def get(self, **query: Unpack[UsageGetQuery]) -> Usage:
         """Usage of the tenant, exact to the last acknowledged request."""
         call = Call("GET", "/v1/usage", query=query)
@@ -2439,6 +2742,10 @@ class Skep(Client):
         return CollectionsApi(self)
 
     @property
+    def consumers(self) -> ConsumersApi:
+        return ConsumersApi(self)
+
+    @property
     def conversations(self) -> ConversationsApi:
         return ConversationsApi(self)
 
@@ -2455,12 +2762,20 @@ class Skep(Client):
         return ErasuresApi(self)
 
     @property
+    def exports(self) -> ExportsApi:
+        return ExportsApi(self)
+
+    @property
     def extract(self) -> ExtractApi:
         return ExtractApi(self)
 
     @property
     def facades(self) -> FacadesApi:
         return FacadesApi(self)
+
+    @property
+    def feed(self) -> FeedApi:
+        return FeedApi(self)
 
     @property
     def feedback(self) -> FeedbackApi:
@@ -2507,6 +2822,10 @@ class Skep(Client):
         return PasswordsApi(self)
 
     @property
+    def pipelines(self) -> PipelinesApi:
+        return PipelinesApi(self)
+
+    @property
     def plans(self) -> PlansApi:
         return PlansApi(self)
 
@@ -2521,6 +2840,10 @@ class Skep(Client):
     @property
     def roles(self) -> RolesApi:
         return RolesApi(self)
+
+    @property
+    def runs(self) -> RunsApi:
+        return RunsApi(self)
 
     @property
     def scan(self) -> ScanApi:

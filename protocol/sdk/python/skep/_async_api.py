@@ -26,6 +26,7 @@ from .types import (
     AuditListQuery,
     AuditRecord,
     AuditRetention,
+    BackfillSchedule,
     Backup,
     BatchResults,
     Begun,
@@ -40,6 +41,7 @@ from .types import (
     ClusterEventsQuery,
     ConfigVersion,
     ConfirmPasswordReset,
+    Consumer,
     ConversationTurn,
     CreateAccessToken,
     CreateAnalysis,
@@ -67,6 +69,7 @@ from .types import (
     DocumentBatch,
     DocumentCollection,
     DocumentDiff,
+    DocumentLineage,
     DocumentResult,
     DocumentsDiffQuery,
     DocumentsExportQuery,
@@ -82,10 +85,17 @@ from .types import (
     ExplainLimits,
     Explanation,
     ExportedRecord,
+    ExportsAuditQuery,
+    ExportsJobsQuery,
+    ExportsModelsQuery,
+    ExportsQuestionsQuery,
+    ExportsUsageQuery,
     ExtractContent,
     Extraction,
     Feedback,
     FeedbackListQuery,
+    FeedEvent,
+    FeedListQuery,
     FileScan,
     FileScanStatus,
     Flag,
@@ -102,6 +112,7 @@ from .types import (
     InvoicesUpcomingQuery,
     Job,
     JobDocument,
+    JobEstimate,
     JobReport,
     JobsListQuery,
     JobsResultsQuery,
@@ -142,16 +153,20 @@ from .types import (
     PasswordSet,
     Payment,
     PaymentEventReceipt,
+    Pipeline,
+    PipelineRun,
     PlacementPlan,
     Plan,
     PublishedKey,
     PutAuditRetention,
+    PutConsumer,
     PutDataset,
     PutDocumentAccess,
     PutDocumentCollection,
     PutDocumentText,
     PutFlag,
     PutMeterExport,
+    PutPipeline,
     PutPlan,
     PutRole,
     PutTenantConfig,
@@ -167,6 +182,7 @@ from .types import (
     Redline,
     RedlineResults,
     RefreshSession,
+    RejectedDocument,
     RequestPasswordReset,
     ResetAccepted,
     Restart,
@@ -174,18 +190,21 @@ from .types import (
     RestoreTenantConfig,
     ResultSummary,
     Resumed,
+    RetryRun,
     ReviewDocument,
     ReviewSummary,
     Role,
     RotateKey,
     RotateKeys,
     RotateWebhook,
+    RunsListQuery,
     ScanAnswer,
     ScanDocuments,
     ScanFiles,
     Schedule,
     ScheduleRun,
     SearchPassages,
+    ServiceLevel,
     Session,
     SessionsListQuery,
     SessionTokens,
@@ -197,6 +216,7 @@ from .types import (
     SignInOptions,
     SignUp,
     SignUpForKey,
+    StartRun,
     StoredDocument,
     SubmitCrawl,
     SubmitJob,
@@ -223,6 +243,7 @@ from .types import (
     UsageDays,
     UsageDaysQuery,
     UsageGetQuery,
+    UsageServiceLevelQuery,
     User,
     Version,
     VersionDeleted,
@@ -657,6 +678,54 @@ class AsyncCollectionsApi(AsyncResource):
         return await self._client.json(DocumentCollection, call)
 
 
+class AsyncConsumersApi(AsyncResource):
+    def list(self, **query: Unpack[ListQuery]) -> AsyncPages[Consumer]:
+        """The positions of all readers, by name."""
+        call = Call("GET", "/v1/events/consumers", query=query)
+        return AsyncPages(self._client, Consumer, call)
+
+    async def delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete the position of a reader."""
+        call = Call(
+            "DELETE",
+            f"/v1/events/consumers/{segment(name)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
+
+    async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> Consumer:
+        """The position of a reader."""
+        call = Call("GET", f"/v1/events/consumers/{segment(name)}", query=query)
+        return await self._client.json(Consumer, call)
+
+    async def put(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[PutConsumer],
+    ) -> Consumer:
+        """Store the position of a reader."""
+        call = Call(
+            "PUT",
+            f"/v1/events/consumers/{segment(name)}",
+            body=given(body),
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(Consumer, call)
+
+
 class AsyncConversationsApi(AsyncResource):
     async def delete(self, name: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
         """Delete a conversation."""
@@ -861,6 +930,11 @@ class AsyncDocumentsApi(AsyncResource):
         call = Call("GET", f"/v1/documents/{segment(id)}/export", query=query)
         return await save(self._client, call, path)
 
+    async def lineage(self, id: str, /) -> DocumentLineage:
+        """The source of a document, and the steps that have made its text."""
+        call = Call("GET", f"/v1/documents/{segment(id)}/lineage")
+        return await self._client.json(DocumentLineage, call)
+
     async def restore(
         self,
         id: str,
@@ -937,6 +1011,78 @@ class AsyncErasuresApi(AsyncResource):
         return await self._client.json(Erasure, call)
 
 
+class AsyncExportsApi(AsyncResource):
+    async def audit(self, **query: Unpack[ExportsAuditQuery]) -> bytes:
+        """The audit records as a table."""
+        call = Call("GET", "/v1/exports/audit", query=query)
+        return await self._client.content(call)
+
+    async def audit_to_file(self, path: FilePath, /, **query: Unpack[ExportsAuditQuery]) -> None:
+        """The audit records as a table.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", "/v1/exports/audit", query=query)
+        return await save(self._client, call, path)
+
+    async def jobs(self, **query: Unpack[ExportsJobsQuery]) -> bytes:
+        """The jobs as a table."""
+        call = Call("GET", "/v1/exports/jobs", query=query)
+        return await self._client.content(call)
+
+    async def jobs_to_file(self, path: FilePath, /, **query: Unpack[ExportsJobsQuery]) -> None:
+        """The jobs as a table.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", "/v1/exports/jobs", query=query)
+        return await save(self._client, call, path)
+
+    async def models(self, **query: Unpack[ExportsModelsQuery]) -> bytes:
+        """Calls, latency and errors of each version of a model, by day."""
+        call = Call("GET", "/v1/exports/models", query=query)
+        return await self._client.content(call)
+
+    async def models_to_file(self, path: FilePath, /, **query: Unpack[ExportsModelsQuery]) -> None:
+        """Calls, latency and errors of each version of a model, by day.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", "/v1/exports/models", query=query)
+        return await save(self._client, call, path)
+
+    async def questions(self, **query: Unpack[ExportsQuestionsQuery]) -> bytes:
+        """The log of questions, with latency, feedback and flags."""
+        call = Call("GET", "/v1/exports/questions", query=query)
+        return await self._client.content(call)
+
+    async def questions_to_file(
+        self,
+        path: FilePath,
+        /,
+        **query: Unpack[ExportsQuestionsQuery],
+    ) -> None:
+        """The log of questions, with latency, feedback and flags.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", "/v1/exports/questions", query=query)
+        return await save(self._client, call, path)
+
+    async def usage(self, **query: Unpack[ExportsUsageQuery]) -> bytes:
+        """The usage by day, meter and API key, with its price."""
+        call = Call("GET", "/v1/exports/usage", query=query)
+        return await self._client.content(call)
+
+    async def usage_to_file(self, path: FilePath, /, **query: Unpack[ExportsUsageQuery]) -> None:
+        """The usage by day, meter and API key, with its price.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", "/v1/exports/usage", query=query)
+        return await save(self._client, call, path)
+
+
 class AsyncExtractApi(AsyncResource):
     async def crawl(
         self,
@@ -964,6 +1110,23 @@ class AsyncFacadesApi(AsyncResource):
         """Usage of the current month, in the form of the published dashboard."""
         call = Call("GET", "/v1/usage/me")
         return await self._client.json(Any, call)
+
+
+class AsyncFeedApi(AsyncResource):
+    def list(self, **query: Unpack[FeedListQuery]) -> AsyncPages[FeedEvent]:
+        """Events of the tenant, as a list or as they happen."""
+        call = Call("GET", "/v1/events", query=query)
+        return AsyncPages(self._client, FeedEvent, call)
+
+    def list_stream(
+        self,
+        *,
+        last_event_id: int | None = None,
+        **query: Unpack[FeedListQuery],
+    ) -> AsyncIterator[FeedEvent]:
+        """Events of the tenant, as a list or as they happen."""
+        call = Call("GET", "/v1/events", query=query, last_event_id=last_event_id)
+        return self._client.events(FeedEvent, call)
 
 
 class AsyncFeedbackApi(AsyncResource):
@@ -1112,6 +1275,11 @@ class AsyncJobsApi(AsyncJobHelpers):
         """A document of a job, with its text and its result."""
         call = Call("GET", f"/v1/jobs/{segment(id)}/documents/{segment(doc_id)}", query=query)
         return await self._client.json(JobDocument, call)
+
+    async def estimate(self, id: str, /) -> JobEstimate:
+        """Estimate when a job ends."""
+        call = Call("GET", f"/v1/jobs/{segment(id)}/estimate")
+        return await self._client.json(JobEstimate, call)
 
     def events(self, id: str, /, *, last_event_id: int | None = None) -> AsyncIterator[Event]:
         """Events of a job, as they happen."""
@@ -1441,6 +1609,71 @@ class AsyncPasswordsApi(AsyncResource):
         return await self._client.json(PasswordSet, call)
 
 
+class AsyncPipelinesApi(AsyncResource):
+    def list(self, **query: Unpack[ListQuery]) -> AsyncPages[Pipeline]:
+        """Pipelines of the tenant, by name."""
+        call = Call("GET", "/v1/pipelines", query=query)
+        return AsyncPages(self._client, Pipeline, call)
+
+    async def delete(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete a pipeline; its runs stay."""
+        call = Call(
+            "DELETE",
+            f"/v1/pipelines/{segment(name)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
+
+    async def get(self, name: str, /, **query: Unpack[ReadQuery]) -> Pipeline:
+        """One pipeline."""
+        call = Call("GET", f"/v1/pipelines/{segment(name)}", query=query)
+        return await self._client.json(Pipeline, call)
+
+    async def put(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[PutPipeline],
+    ) -> Pipeline:
+        """Create or replace a pipeline; runs that have begun keep their steps."""
+        call = Call(
+            "PUT",
+            f"/v1/pipelines/{segment(name)}",
+            body=given(body),
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(Pipeline, call)
+
+    async def run(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[StartRun],
+    ) -> PipelineRun:
+        """Start a run of a pipeline."""
+        call = Call(
+            "POST",
+            f"/v1/pipelines/{segment(name)}/runs",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(PipelineRun, call)
+
+
 class AsyncPlansApi(AsyncResource):
     def list(self) -> AsyncPages[Plan]:
         """The plans, by name."""
@@ -1471,6 +1704,7 @@ class AsyncPlansApi(AsyncResource):
                 "burst",
                 "concurrency",
                 "default_model",
+                "events_retention_days",
                 "key_burst",
                 "key_rate",
                 "max_backlog",
@@ -1482,6 +1716,7 @@ class AsyncPlansApi(AsyncResource):
                 "per_day",
                 "per_minute",
                 "per_month",
+                "questions_retention_days",
                 "rate",
                 "retention_days",
                 "shadow",
@@ -1591,6 +1826,52 @@ class AsyncRolesApi(AsyncResource):
         return await self._client.json(Role, call)
 
 
+class AsyncRunsApi(AsyncResource):
+    def list(self, **query: Unpack[RunsListQuery]) -> AsyncPages[PipelineRun]:
+        """Runs of the tenant, without the progress of their open jobs."""
+        call = Call("GET", "/v1/runs", query=query)
+        return AsyncPages(self._client, PipelineRun, call)
+
+    async def delete(self, id: str, /, *, idempotency_key: str | None = None) -> DeletedRecord:
+        """Delete a run whose inputs are erased."""
+        call = Call("DELETE", f"/v1/runs/{segment(id)}", key=idempotency_key or new_key())
+        return await self._client.json(DeletedRecord, call)
+
+    async def get(self, id: str, /) -> PipelineRun:
+        """One run, with the present counts of its steps."""
+        call = Call("GET", f"/v1/runs/{segment(id)}")
+        return await self._client.json(PipelineRun, call)
+
+    async def cancel(self, id: str, /, *, idempotency_key: str | None = None) -> PipelineRun:
+        """Cancel a run that is running or has failed, and erase its inputs; documents that it has
+        stored stay.
+        """
+        call = Call("POST", f"/v1/runs/{segment(id)}/cancel", key=idempotency_key or new_key())
+        return await self._client.json(PipelineRun, call)
+
+    def rejected(self, id: str, /, **query: Unpack[PageQuery]) -> AsyncPages[RejectedDocument]:
+        """The documents that the steps of a run have quarantined or failed."""
+        call = Call("GET", f"/v1/runs/{segment(id)}/rejected", query=query)
+        return AsyncPages(self._client, RejectedDocument, call)
+
+    async def retry(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[RetryRun],
+    ) -> PipelineRun:
+        """Repeat what has failed in a run; from now on it counts for the key of this request."""
+        call = Call(
+            "POST",
+            f"/v1/runs/{segment(id)}/retry",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(PipelineRun, call)
+
+
 class AsyncScanApi(AsyncResource):
     async def texts(
         self,
@@ -1689,6 +1970,23 @@ class AsyncSchedulesApi(AsyncResource):
     async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
         """One schedule."""
         call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
+        return await self._client.json(Schedule, call)
+
+    async def backfill(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[BackfillSchedule],
+    ) -> Schedule:
+        """Start the job or the pipeline of a schedule for each of its ticks in a past time."""
+        call = Call(
+            "POST",
+            f"/v1/schedules/{segment(id)}/backfill",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
         return await self._client.json(Schedule, call)
 
     async def pause(self, id: str, /, *, idempotency_key: str | None = None) -> Schedule:
@@ -2174,6 +2472,11 @@ class AsyncUploadsApi(AsyncUploadHelpers):
 
 
 class AsyncUsageApi(AsyncResource):
+    async def service_level(self, **query: Unpack[UsageServiceLevelQuery]) -> ServiceLevel:
+        """Availability and latency of the tenant's requests."""
+        call = Call("GET", "/v1/service-level", query=query)
+        return await self._client.json(ServiceLevel, call)
+
     async def get(self, **query: Unpack[UsageGetQuery]) -> Usage:
         """Usage of the tenant, exact to the last acknowledged request."""
         call = Call("GET", "/v1/usage", query=query)
@@ -2439,6 +2742,10 @@ class AsyncSkep(AsyncClient):
         return AsyncCollectionsApi(self)
 
     @property
+    def consumers(self) -> AsyncConsumersApi:
+        return AsyncConsumersApi(self)
+
+    @property
     def conversations(self) -> AsyncConversationsApi:
         return AsyncConversationsApi(self)
 
@@ -2455,12 +2762,20 @@ class AsyncSkep(AsyncClient):
         return AsyncErasuresApi(self)
 
     @property
+    def exports(self) -> AsyncExportsApi:
+        return AsyncExportsApi(self)
+
+    @property
     def extract(self) -> AsyncExtractApi:
         return AsyncExtractApi(self)
 
     @property
     def facades(self) -> AsyncFacadesApi:
         return AsyncFacadesApi(self)
+
+    @property
+    def feed(self) -> AsyncFeedApi:
+        return AsyncFeedApi(self)
 
     @property
     def feedback(self) -> AsyncFeedbackApi:
@@ -2507,6 +2822,10 @@ class AsyncSkep(AsyncClient):
         return AsyncPasswordsApi(self)
 
     @property
+    def pipelines(self) -> AsyncPipelinesApi:
+        return AsyncPipelinesApi(self)
+
+    @property
     def plans(self) -> AsyncPlansApi:
         return AsyncPlansApi(self)
 
@@ -2521,6 +2840,10 @@ class AsyncSkep(AsyncClient):
     @property
     def roles(self) -> AsyncRolesApi:
         return AsyncRolesApi(self)
+
+    @property
+    def runs(self) -> AsyncRunsApi:
+        return AsyncRunsApi(self)
 
     @property
     def scan(self) -> AsyncScanApi:

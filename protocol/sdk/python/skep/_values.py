@@ -8,13 +8,20 @@ from datetime import date, datetime, timezone
 
 
 def given(fields: Mapping[str, object], *nullable: str) -> dict[str, object]:
-    """The fields that are not `None`. In the `nullable` ones, `None` removes a stored value."""
-    return {name: value for name, value in fields.items() if value is not None or name in nullable}
+    """The fields that are not `None`. In the `nullable` ones, `None` removes a stored value.
+
+    A name such as `from_` loses its underscore.
+    """
+    return {
+        name.rstrip("_"): value
+        for name, value in fields.items()
+        if value is not None or name in nullable
+    }
 
 
 def parameters(query: Mapping[str, object]) -> dict[str, str]:
-    """The parameters of a URL. A name such as `from_` loses its underscore."""
-    return {name.rstrip("_"): _text(value) for name, value in given(query).items()}
+    """The parameters of a URL."""
+    return {name: _text(value) for name, value in given(query).items()}
 
 
 def json_bytes(body: object) -> bytes:

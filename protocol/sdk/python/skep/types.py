@@ -74,6 +74,8 @@ Priority = Literal["low", "normal", "high", "urgent"]
 #: Whether an answer has helped.
 Rating = Literal["up", "down"]
 Right = Literal["monitor", "read", "tenants", "cluster", "all"]
+#: The state of a run, or of one of its steps.
+RunStatus = Literal["pending", "running", "completed", "failed", "cancelled"]
 ScanSource = Literal["auto", "prompt", "document"]
 Scope = Literal[
     "scan",
@@ -89,6 +91,8 @@ Sensitivity = Literal["public", "internal", "sensitive", "restricted"]
 #: How a session has begun.
 SessionMethod = Literal["password", "sso"]
 Severity = Literal["low", "medium", "high", "critical"]
+#: The work of a step.
+StepType = Literal["extract", "crawl", "scan", "anonymize", "store", "embed", "rebuild_index"]
 TenantStatus = Literal["trial", "active", "suspended", "expired"]
 #: A role that every tenant has.
 UserRole = Literal["viewer", "editor", "admin"]
@@ -329,6 +333,13 @@ class AuditRetention:
     """Older records are dropped; null keeps all."""
 
 
+class BackfillSchedule(TypedDict):
+    from_: datetime | str
+    """The earliest tick"""
+    to: datetime | str
+    """Only ticks before this time, and before now"""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Backup:
     """A backup."""
@@ -532,6 +543,8 @@ class CitedAnswer:
     """Empty if the documents do not answer the question."""
     confidence: float
     """The probability that the best sentence of the documents answers the question."""
+    conversation_error: str | None = None
+    """Why this turn may be missing in its conversation. Absent if it was stored."""
     fallback: str | None = None
     """Why a language model, a reader or a reranker of the operator did not give this answer."""
     id: str | None = None
@@ -752,15 +765,17 @@ class CreatePayment(TypedDict):
     """A plan on offer with this base fee. The tenant gets it with the confirmation"""
 
 
-class CreateSchedule(TypedDict):
-    catch_up: NotRequired[Literal["none", "last", "all"] | None]
+class CreateSchedule(TypedDict, total=False):
+    catch_up: Literal["none", "last", "all"] | None
     """The overdue ticks that still run; `last` if absent"""
-    cron: NotRequired[str | None]
+    cron: str | None
     """Five fields, or six with seconds first"""
-    every_s: NotRequired[int | None]
+    every_s: int | None
     """Instead of `cron`"""
-    job: ScheduledJob
-    time_zone: NotRequired[str | None]
+    job: ScheduledJob | None
+    pipeline: ScheduledPipeline | None
+    """Instead of `job`: the name of a pipeline, and the input of each run"""
+    time_zone: str | None
     """That of the tenant if absent"""
 
 
@@ -815,7 +830,7 @@ class CreateWatch(TypedDict):
 
 
 class CreateWebhook(TypedDict):
-    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed"]]
+    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "audit.recorded"]]
     secret: NotRequired[str | None]
     """`whsec_` and 16 to 64 bytes in base64; random if absent"""
     url: str
@@ -959,6 +974,21 @@ class DocumentGrant:
     role: DocumentRole
     user: str
     """The name of the user."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class DocumentLineage:
+    """The origin of a document."""
+
+    pipeline: str | None = None
+    run_id: str | None = None
+    source: str | None = None
+    """The URL, name of a file or id with which it entered a run. Without a run, its `external_id`
+    or the name of its file.
+    """
+    steps: list[LineageStep]
+    unread: list[Unread]
+    """The parts of the source that were left out."""
 
 
 class DocumentText(TypedDict):
@@ -1166,6 +1196,53 @@ class Explanation:
     title: str
 
 
+class ExportsAuditQuery(TypedDict, total=False):
+    from_: datetime | str | None
+    """Rows from this time on"""
+    to: datetime | str | None
+    """Rows before this time"""
+    format: Literal["ndjson", "parquet"] | None
+    """`ndjson` if absent"""
+
+
+class ExportsJobsQuery(TypedDict, total=False):
+    from_: datetime | str | None
+    """Rows from this time on"""
+    to: datetime | str | None
+    """Rows before this time"""
+    format: Literal["ndjson", "parquet"] | None
+    """`ndjson` if absent"""
+
+
+class ExportsModelsQuery(TypedDict, total=False):
+    from_: datetime | str | None
+    """Rows from this time on"""
+    to: datetime | str | None
+    """Rows before this time"""
+    format: Literal["ndjson", "parquet"] | None
+    """`ndjson` if absent"""
+
+
+class ExportsQuestionsQuery(TypedDict, total=False):
+    flag: str | None
+    """The flag whose state is the column `variant`"""
+    from_: datetime | str | None
+    """Rows from this time on"""
+    to: datetime | str | None
+    """Rows before this time"""
+    format: Literal["ndjson", "parquet"] | None
+    """`ndjson` if absent"""
+
+
+class ExportsUsageQuery(TypedDict, total=False):
+    from_: datetime | str | None
+    """Rows from this time on"""
+    to: datetime | str | None
+    """Rows before this time"""
+    format: Literal["ndjson", "parquet"] | None
+    """`ndjson` if absent"""
+
+
 class ExtractContent(TypedDict, total=False):
     confidence: bool | None
     """`false` saves the second extractor"""
@@ -1213,6 +1290,36 @@ class Failure:
     code: FailureCode
     """`worker_lost`, `task_failed` or `deadline_exceeded`."""
     detail: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class FeedEvent:
+    """An event of a tenant."""
+
+    data: Any
+    """The same as in the message to a webhook."""
+    seq: int
+    """Counts the events of the tenant from 1, alike on every node."""
+    timestamp: str
+    type: str
+    """Such as `document.created`."""
+
+
+class FeedListQuery(TypedDict, total=False):
+    types: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed"]] | None
+    """Only events of these types"""
+    after: int | None
+    """Events after this `seq`; 0, the default, begins at the oldest kept"""
+    consumer: str | None
+    """Instead of `after`: the stored position of this reader"""
+    since: datetime | str | None
+    """Events from this time on"""
+    limit: int | None
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"] | None
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str | None
+    """`next_cursor` of the page before"""
 
 
 class FeedbackListQuery(TypedDict, total=False):
@@ -1512,6 +1619,19 @@ class JobDocument:
     """Number of the task that the document belongs to."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class JobEstimate:
+    """The expected end of a job."""
+
+    documents_left: int
+    """The documents that the estimate counts: those of the job without a result, and before its
+    first result the tenant's whole queue.
+    """
+    documents_per_s: float | None = None
+    estimated_end_at: str | None = None
+    """`null` for a job that has ended or is paused, for a crawl, and while no rate is known."""
+
+
 class JobOptions(TypedDict, total=False):
     column: str | Sequence[str] | None
     """The column or field of `inputs` with the text, or a list of them"""
@@ -1665,6 +1785,18 @@ class Label:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Latency:
+    """Milliseconds until the head of a response. A percentile is the upper end of its bucket, and
+    `null` above 30 s.
+    """
+
+    mean: float | None = None
+    p50: int | None = None
+    p95: int | None = None
+    p99: int | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
 class Limit:
     """State of one limit."""
 
@@ -1696,6 +1828,8 @@ class LimitOverrides(TypedDict, total=False):
     """Requests of the tenant at once"""
     concurrency: int | None
     """Requests that run at the same time"""
+    events_retention_days: int | None
+    """Days for which the feed keeps an event; `null` is 7"""
     key_burst: int | None
     """Requests of one API key at once"""
     key_rate: int | None
@@ -1716,6 +1850,8 @@ class LimitOverrides(TypedDict, total=False):
     """Requests per minute"""
     per_month: int | None
     """Documents per calendar month in the tenant's time zone"""
+    questions_retention_days: int | None
+    """Days for which the log keeps a question; `null` is 30, and 0 keeps none"""
     rate: int | None
     """Requests of the tenant per second"""
     retention_days: int | None
@@ -1750,6 +1886,8 @@ class Limits:
     """Cents per calendar month."""
     burst: int | None = None
     concurrency: int | None = None
+    events_retention_days: int | None = None
+    """Days for which the feed keeps an event; 7 if absent."""
     key_burst: int | None = None
     key_rate: int | None = None
     max_backlog: int | None = None
@@ -1762,6 +1900,8 @@ class Limits:
     per_day: int | None = None
     per_minute: int | None = None
     per_month: int | None = None
+    questions_retention_days: int | None = None
+    """Days for which the log keeps a question; 30 if absent."""
     rate: int | None = None
     retention_days: int | None = None
     """Days after which finished jobs and their results are deleted; `null` keeps them."""
@@ -1774,6 +1914,19 @@ class Limits:
     """Weight of the tenant when inference time is shared; `null` is the weight of the built-in
     plan.
     """
+
+
+@dataclass(frozen=True, kw_only=True)
+class LineageStep:
+    """One step on the way of a document."""
+
+    input_sha256: str
+    job_id: str | None = None
+    model: str | None = None
+    output_sha256: str
+    """That of the text after the step."""
+    type: str
+    """The type of a step of a pipeline, or `edit` for all later changes of the text."""
 
 
 class ListQuery(TypedDict, total=False):
@@ -2109,6 +2262,49 @@ class NewKey(Key):
     api_key: str
 
 
+class NewStep(TypedDict):
+    name: str
+    needs: NotRequired[Sequence[str] | None]
+    """The steps that must complete first: none for a first step, and the one before if absent"""
+    options: NotRequired[NewStepOptions | None]
+    type: Literal["extract", "crawl", "scan", "anonymize", "store", "embed", "rebuild_index"]
+
+
+class NewStepOptions(TypedDict, total=False):
+    collection: str | None
+    """store"""
+    depth: Literal["fast", "thorough"] | None
+    """scan"""
+    entities: Sequence[Literal["PERSON", "EMAIL_ADDRESS", "PHONE_NUMBER", "CREDIT_CARD", "SSN", "IBAN", "IP_ADDRESS", "SECRET"]] | None
+    """The types that anonymizing replaces; by default all that it can find"""
+    exclude: Sequence[str] | None
+    """crawl: beginnings of paths; `*` is any text, and a last `$` is the end"""
+    include: Sequence[str] | None
+    """crawl: beginnings of paths; `*` is any text, and a last `$` is the end"""
+    max_depth: int | None
+    """crawl: 2 if absent"""
+    max_failed_percent: int | None
+    """The step fails if more documents do; 0 if absent, and 100 for a crawl"""
+    max_pages: int | None
+    """crawl: 20 if absent"""
+    max_quarantined_percent: int | None
+    """scan: the step fails if it quarantines more"""
+    mode: Literal["label", "mask", "hash"] | None
+    """The form of a replacement; `label` if absent"""
+    model: str | None
+    """embed, rebuild_index: an encoder"""
+    retries: int | None
+    """Further attempts after a failure; none if absent"""
+    retry_delay_s: int | None
+    """The pause before each; 60 if absent"""
+    sitemaps: bool | None
+    """crawl: also read the sitemaps"""
+    source: Literal["auto", "prompt", "document"] | None
+    """scan"""
+    url: str | None
+    """crawl: for runs without `urls`"""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Node:
     """A node."""
@@ -2359,6 +2555,36 @@ class PaymentEventReceipt:
 
 
 @dataclass(frozen=True, kw_only=True)
+class PipelineRun:
+    """One run of a pipeline."""
+
+    created_at: str
+    date: str
+    """The day that replaces `{date}` in its URLs."""
+    ended_at: str | None = None
+    estimated_end_at: str | None = None
+    """Only when one running run is read, and a rate is known for each of its open steps."""
+    id: str
+    pipeline: str
+    schedule_id: str | None = None
+    """The schedule that has started it."""
+    status: RunStatus
+    """`running`, `completed`, `failed` or `cancelled`."""
+    steps: list[RunStep]
+
+
+@dataclass(frozen=True, kw_only=True)
+class PipelineStep:
+    """A step of a pipeline."""
+
+    name: str
+    needs: list[str]
+    """The steps that must complete first. A step without any gets the input of the run."""
+    options: StepOptions
+    type: StepType
+
+
+@dataclass(frozen=True, kw_only=True)
 class PlacementPlan:
     """Response of `GET /admin/v1/plan` and `POST /admin/v1/rebalance`."""
 
@@ -2566,6 +2792,11 @@ class PutAuditRetention(TypedDict, total=False):
     """Older records are dropped; all are kept if absent"""
 
 
+class PutConsumer(TypedDict):
+    seq: int
+    """The last event that the reader has handled"""
+
+
 class PutDataset(TypedDict, total=False):
     description: str | None
     expires_at: datetime | str | None
@@ -2619,6 +2850,10 @@ class PutMeterExport(TypedDict):
     """Each needs a meter at Stripe whose event is named `skep_` and the meter"""
 
 
+class PutPipeline(TypedDict):
+    steps: Sequence[NewStep]
+
+
 class PutPlan(TypedDict, total=False):
     base_minor: int | None
     """The fee for a whole month, in cents"""
@@ -2636,6 +2871,8 @@ class PutPlan(TypedDict, total=False):
     """Model of jobs that name none; `null` is the built-in one"""
     disabled_features: Sequence[Literal["jobs", "documents", "answers", "extract", "analyses", "webhooks", "pipelines"]] | None
     """Features that are closed, but for reading and deleting"""
+    events_retention_days: int | None
+    """Days for which the feed keeps an event; `null` is 7"""
     features: Sequence[str] | None
     key_burst: int | None
     """Requests of one API key at once"""
@@ -2663,6 +2900,8 @@ class PutPlan(TypedDict, total=False):
     """Prices and limits for a calendar month"""
     priority_percent: PriorityPercent | None
     """The price of jobs by priority; 100 if absent"""
+    questions_retention_days: int | None
+    """Days for which the log keeps a question; `null` is 30, and 0 keeps none"""
     rate: int | None
     """Requests of the tenant per second"""
     retention_days: int | None
@@ -2730,6 +2969,8 @@ class Question(TypedDict):
     question: str
     stream: NotRequired[bool | None]
     """Answer with server-sent events"""
+    subject: NotRequired[str | None]
+    """The subject of flags for the log of questions; the user if absent"""
 
 
 class QuestionFields(TypedDict):
@@ -2741,6 +2982,8 @@ class QuestionFields(TypedDict):
     k: NotRequired[int | None]
     """Passages that are read; 8 if absent"""
     question: str
+    subject: NotRequired[str | None]
+    """The subject of flags for the log of questions; the user if absent"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2897,6 +3140,19 @@ class RefreshSession(TypedDict):
 
 
 @dataclass(frozen=True, kw_only=True)
+class RejectedDocument:
+    """A document that a step has not passed on."""
+
+    file: str | None = None
+    """The name of its uploaded file."""
+    id: str
+    reason: str
+    status: str
+    """`quarantined` or `failed`."""
+    step: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class ReplacedEntity:
     """A piece of personal data or a secret that was replaced."""
 
@@ -3019,6 +3275,11 @@ class Resumed:
     """Always `true`."""
 
 
+class RetryRun(TypedDict, total=False):
+    force: bool | None
+    """A step that has rejected too many documents completes without them"""
+
+
 class ReviewDocument(TypedDict, total=False):
     note: str | None
 
@@ -3089,6 +3350,44 @@ class Rule(Limit):
     reason: str
 
 
+class RunDocument(TypedDict):
+    content: str
+    id: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class RunStep:
+    """A step in one run."""
+
+    attempts: int
+    counts: StepCounts
+    ended_at: str | None = None
+    error: str | None = None
+    """Why the step has failed, or why it waits."""
+    job_id: str | None = None
+    """The job of the latest attempt; `null` for a step without one."""
+    name: str
+    needs: list[str]
+    recall: float | None = None
+    """The recall that a `rebuild_index` has measured."""
+    started_at: str | None = None
+    status: RunStatus
+    type: StepType
+
+
+class RunsListQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"] | None
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    pipeline: str | None
+    """Only the runs of this one"""
+    limit: int | None
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"] | None
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str | None
+    """`next_cursor` of the page before"""
+
+
 @dataclass(frozen=True, kw_only=True)
 class ScanAnswer:
     """Response of `POST /v1/scan`."""
@@ -3142,6 +3441,8 @@ class ScheduleRun:
     error: str | None = None
     """Why the job was refused."""
     job_id: str | None = None
+    run_id: str | None = None
+    """The run, if the schedule has a pipeline."""
     schedule_id: str
     status: str
     """`submitted`, `missed` or `refused`."""
@@ -3169,6 +3470,15 @@ class ScheduledJob(TypedDict):
     """While a job with this key is unfinished, a submission gets 409 with its `job_id`"""
 
 
+class ScheduledPipeline(TypedDict):
+    documents: NotRequired[Sequence[RunDocument] | None]
+    inputs: NotRequired[Sequence[str] | None]
+    """Ids of uploaded files"""
+    name: str
+    urls: NotRequired[Sequence[str] | None]
+    """For a first step `extract` or `crawl`; `{date}` stands for the day of the run"""
+
+
 class SearchPassages(TypedDict):
     collection: NotRequired[str | None]
     filter: NotRequired[Mapping[str, Any] | None]
@@ -3180,6 +3490,34 @@ class SearchPassages(TypedDict):
     query: str
     rerank: NotRequired[bool | None]
     """Order the hits with the reranker; `limit` is then at most 50"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ServiceFigures:
+    """Availability and latency of some requests."""
+
+    availability: float | None = None
+    """The share of the requests without such a response, from 0 to 1; `null` without requests."""
+    errors: int
+    """Responses with a status from 500 on."""
+    latency_ms: Latency
+    requests: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class ServiceDay(ServiceFigures):
+    """The figures of one day in UTC."""
+
+    date: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ServiceLevel(ServiceFigures):
+    """Response of `GET /v1/service-level`."""
+
+    days: list[ServiceDay]
+    """The days with requests."""
+    period: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -3359,6 +3697,51 @@ class Spoken:
     active: int | None = None
     max: int
     min: int
+
+
+class StartRun(TypedDict, total=False):
+    documents: Sequence[RunDocument] | None
+    inputs: Sequence[str] | None
+    """Ids of uploaded files"""
+    urls: Sequence[str] | None
+    """For a first step `extract` or `crawl`; `{date}` stands for the day of the run"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StepCounts:
+    """The documents of a step."""
+
+    done: int
+    """Documents with a result, also quarantined ones."""
+    failed: int
+    partly_read: int
+    """Documents with a result of whose source parts were not read. Their lineage names the parts.
+    """
+    quarantined: int
+    """Known when a scan has ended."""
+    total: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class StepOptions:
+    """The options of a step. Each type takes some of them."""
+
+    collection: str | None = None
+    depth: str | None = None
+    entities: list[str] | None = None
+    exclude: list[str] | None = None
+    include: list[str] | None = None
+    max_depth: int | None = None
+    max_failed_percent: int | None = None
+    max_pages: int | None = None
+    max_quarantined_percent: int | None = None
+    mode: str | None = None
+    model: str | None = None
+    retries: int | None = None
+    retry_delay_s: int | None = None
+    sitemaps: bool | None = None
+    source: str | None = None
+    url: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -3821,6 +4204,11 @@ class UsageGetQuery(TypedDict, total=False):
     period: Literal["current_month", "last_month", "ytd"] | None
 
 
+class UsageServiceLevelQuery(TypedDict, total=False):
+    period: str | None
+    """`current_month`, the default, `last_month`, `ytd` or a month like `2027-01`, in UTC"""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Verdict:
     """The verdict on one document."""
@@ -3904,6 +4292,15 @@ class AnalysisSource(Versioned):
 
 
 @dataclass(frozen=True, kw_only=True)
+class Consumer(Versioned):
+    """The stored position of a reader."""
+
+    name: str
+    seq: int
+    """The last event that the reader has handled."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Dataset(Versioned):
     """A data set, and what the tenant has decided about it."""
 
@@ -3968,6 +4365,14 @@ class IdentityProvider(Versioned):
 
 
 @dataclass(frozen=True, kw_only=True)
+class Pipeline(Versioned):
+    """Steps that documents pass one after the other."""
+
+    name: str
+    steps: list[PipelineStep]
+
+
+@dataclass(frozen=True, kw_only=True)
 class Recurrence(Versioned):
     """The fields that schedules and watches share."""
 
@@ -3981,6 +4386,8 @@ class Recurrence(Versioned):
 class Schedule(Recurrence):
     """A job that is submitted again and again."""
 
+    backfill_pending: int | None = None
+    """Past ticks that a backfill has yet to start."""
     callback_secret: str | None = None
     """Verifies the callbacks of its jobs. Only the response to the creation has it."""
     catch_up: str
@@ -3989,8 +4396,11 @@ class Schedule(Recurrence):
     every_s: int | None = None
     job_name: str | None = None
     job_type: str
+    """The type of its jobs, or `pipeline`."""
     missed: int
     """Ticks without a job: too late, or refused."""
+    pipeline: str | None = None
+    """The pipeline that it runs in place of a job."""
     submitted: int
     """Jobs that it has submitted."""
     time_zone: str

@@ -18,6 +18,7 @@ import type {
   AuditListQuery,
   AuditRecord,
   AuditRetention,
+  BackfillSchedule,
   Backup,
   BatchResults,
   Begun,
@@ -32,6 +33,7 @@ import type {
   ClusterEventsQuery,
   ConfigVersion,
   ConfirmPasswordReset,
+  Consumer,
   ConversationTurn,
   CreateAccessToken,
   CreateAnalysis,
@@ -59,6 +61,7 @@ import type {
   DocumentBatch,
   DocumentCollection,
   DocumentDiff,
+  DocumentLineage,
   DocumentResult,
   DocumentVersion,
   DocumentsDiffQuery,
@@ -74,8 +77,15 @@ import type {
   Explained,
   Explanation,
   ExportedRecord,
+  ExportsAuditQuery,
+  ExportsJobsQuery,
+  ExportsModelsQuery,
+  ExportsQuestionsQuery,
+  ExportsUsageQuery,
   ExtractContent,
   Extraction,
+  FeedEvent,
+  FeedListQuery,
   Feedback,
   FeedbackListQuery,
   FileScan,
@@ -94,6 +104,7 @@ import type {
   InvoicesUpcomingQuery,
   Job,
   JobDocument,
+  JobEstimate,
   JobReport,
   JobsListQuery,
   JobsResultsQuery,
@@ -134,16 +145,20 @@ import type {
   PasswordSet,
   Payment,
   PaymentEventReceipt,
+  Pipeline,
+  PipelineRun,
   PlacementPlan,
   Plan,
   PublishedKey,
   PutAuditRetention,
+  PutConsumer,
   PutDataset,
   PutDocumentAccess,
   PutDocumentCollection,
   PutDocumentText,
   PutFlag,
   PutMeterExport,
+  PutPipeline,
   PutPlan,
   PutRole,
   PutTenantConfig,
@@ -159,6 +174,7 @@ import type {
   Redline,
   RedlineResults,
   RefreshSession,
+  RejectedDocument,
   RequestPasswordReset,
   ResetAccepted,
   Restart,
@@ -166,18 +182,21 @@ import type {
   RestoreTenantConfig,
   ResultSummary,
   Resumed,
+  RetryRun,
   ReviewDocument,
   ReviewSummary,
   Role,
   RotateKey,
   RotateKeys,
   RotateWebhook,
+  RunsListQuery,
   ScanAnswer,
   ScanDocuments,
   ScanFiles,
   Schedule,
   ScheduleRun,
   SearchPassages,
+  ServiceLevel,
   Session,
   SessionTokens,
   SessionsListQuery,
@@ -189,6 +208,7 @@ import type {
   SignUp,
   SignUpForKey,
   SignedUp,
+  StartRun,
   StoredDocument,
   SubmitCrawl,
   SubmitJob,
@@ -215,6 +235,7 @@ import type {
   UsageDays,
   UsageDaysQuery,
   UsageGetQuery,
+  UsageServiceLevelQuery,
   User,
   Version,
   VersionDeleted,
@@ -531,6 +552,42 @@ export class CollectionsApi extends Resource {
   }
 }
 
+export class ConsumersApi extends Resource {
+  /** The positions of all readers, by name. */
+  list(query: ListQuery = {}, options?: CallOptions): List<Consumer> {
+    return new List(this.client, { method: 'GET', path: '/v1/events/consumers', query, options });
+  }
+
+  /** Delete the position of a reader. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({
+      method: 'DELETE',
+      path: path`/v1/events/consumers/${name}`,
+      options,
+    });
+  }
+
+  /** The position of a reader. */
+  get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<Consumer> {
+    return this.client.json({
+      method: 'GET',
+      path: path`/v1/events/consumers/${name}`,
+      query,
+      options,
+    });
+  }
+
+  /** Store the position of a reader. */
+  put(name: string, body: PutConsumer, options?: CallOptions): Promise<Consumer> {
+    return this.client.json({
+      method: 'PUT',
+      path: path`/v1/events/consumers/${name}`,
+      body,
+      options,
+    });
+  }
+}
+
 export class ConversationsApi extends Resource {
   /** Delete a conversation. */
   delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
@@ -660,6 +717,11 @@ export class DocumentsApi extends Resource {
     });
   }
 
+  /** The source of a document, and the steps that have made its text. */
+  lineage(id: string, options?: CallOptions): Promise<DocumentLineage> {
+    return this.client.json({ method: 'GET', path: path`/v1/documents/${id}/lineage`, options });
+  }
+
   /** Make the text of an earlier version the next version. */
   restore(id: string, body: RestoreDocument, options?: CallOptions): Promise<StoredDocument> {
     return this.client.json({
@@ -713,6 +775,87 @@ export class ErasuresApi extends Resource {
   }
 }
 
+export class ExportsApi extends Resource {
+  /** The audit records as a table. */
+  audit(query: ExportsAuditQuery = {}, options?: CallOptions): Promise<Bytes> {
+    return this.client.bytes({ method: 'GET', path: '/v1/exports/audit', query, options });
+  }
+
+  /**
+   * The audit records as a table.
+   *
+   * Writes the response to a file, whole or not at all.
+   */
+  auditToFile(file: string, query: ExportsAuditQuery = {}, options?: CallOptions): Promise<void> {
+    return save(this.client, file, { method: 'GET', path: '/v1/exports/audit', query, options });
+  }
+
+  /** The jobs as a table. */
+  jobs(query: ExportsJobsQuery = {}, options?: CallOptions): Promise<Bytes> {
+    return this.client.bytes({ method: 'GET', path: '/v1/exports/jobs', query, options });
+  }
+
+  /**
+   * The jobs as a table.
+   *
+   * Writes the response to a file, whole or not at all.
+   */
+  jobsToFile(file: string, query: ExportsJobsQuery = {}, options?: CallOptions): Promise<void> {
+    return save(this.client, file, { method: 'GET', path: '/v1/exports/jobs', query, options });
+  }
+
+  /** Calls, latency and errors of each version of a model, by day. */
+  models(query: ExportsModelsQuery = {}, options?: CallOptions): Promise<Bytes> {
+    return this.client.bytes({ method: 'GET', path: '/v1/exports/models', query, options });
+  }
+
+  /**
+   * Calls, latency and errors of each version of a model, by day.
+   *
+   * Writes the response to a file, whole or not at all.
+   */
+  modelsToFile(file: string, query: ExportsModelsQuery = {}, options?: CallOptions): Promise<void> {
+    return save(this.client, file, { method: 'GET', path: '/v1/exports/models', query, options });
+  }
+
+  /** The log of questions, with latency, feedback and flags. */
+  questions(query: ExportsQuestionsQuery = {}, options?: CallOptions): Promise<Bytes> {
+    return this.client.bytes({ method: 'GET', path: '/v1/exports/questions', query, options });
+  }
+
+  /**
+   * The log of questions, with latency, feedback and flags.
+   *
+   * Writes the response to a file, whole or not at all.
+   */
+  questionsToFile(
+    file: string,
+    query: ExportsQuestionsQuery = {},
+    options?: CallOptions,
+  ): Promise<void> {
+    return save(this.client, file, {
+      method: 'GET',
+      path: '/v1/exports/questions',
+      query,
+      options,
+    });
+  }
+
+  /** The usage by day, meter and API key, with its price. */
+  usage(query: ExportsUsageQuery = {}, options?: CallOptions): Promise<Bytes> {
+    return this.client.bytes({ method: 'GET', path: '/v1/exports/usage', query, options });
+  }
+
+  /**
+   * The usage by day, meter and API key, with its price.
+   *
+   * Writes the response to a file, whole or not at all.
+   */
+  usageToFile(file: string, query: ExportsUsageQuery = {}, options?: CallOptions): Promise<void> {
+    return save(this.client, file, { method: 'GET', path: '/v1/exports/usage', query, options });
+  }
+}
+
 export class ExtractApi extends Resource {
   /** Crawl a site, as a job. */
   crawl(body: SubmitCrawl, options?: CallOptions): Promise<Submitted> {
@@ -729,6 +872,18 @@ export class FacadesApi extends Resource {
   /** Usage of the current month, in the form of the published dashboard. */
   usageDashboard(options?: CallOptions): Promise<unknown> {
     return this.client.json({ method: 'GET', path: '/v1/usage/me', options });
+  }
+}
+
+export class FeedApi extends Resource {
+  /** Events of the tenant, as a list or as they happen. */
+  list(query: FeedListQuery = {}, options?: CallOptions): List<FeedEvent> {
+    return new List(this.client, { method: 'GET', path: '/v1/events', query, options });
+  }
+
+  /** Events of the tenant, as a list or as they happen. */
+  listStream(query: FeedListQuery = {}, options?: CallOptions): AsyncGenerator<FeedEvent> {
+    return this.client.events({ method: 'GET', path: '/v1/events', query, options });
   }
 }
 
@@ -841,6 +996,11 @@ export class JobsApi extends JobHelpers {
       query,
       options,
     });
+  }
+
+  /** Estimate when a job ends. */
+  estimate(id: string, options?: CallOptions): Promise<JobEstimate> {
+    return this.client.json({ method: 'GET', path: path`/v1/jobs/${id}/estimate`, options });
   }
 
   /** Events of a job, as they happen. */
@@ -1119,6 +1279,38 @@ export class PasswordsApi extends Resource {
   }
 }
 
+export class PipelinesApi extends Resource {
+  /** Pipelines of the tenant, by name. */
+  list(query: ListQuery = {}, options?: CallOptions): List<Pipeline> {
+    return new List(this.client, { method: 'GET', path: '/v1/pipelines', query, options });
+  }
+
+  /** Delete a pipeline; its runs stay. */
+  delete(name: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/pipelines/${name}`, options });
+  }
+
+  /** One pipeline. */
+  get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<Pipeline> {
+    return this.client.json({ method: 'GET', path: path`/v1/pipelines/${name}`, query, options });
+  }
+
+  /** Create or replace a pipeline; runs that have begun keep their steps. */
+  put(name: string, body: PutPipeline, options?: CallOptions): Promise<Pipeline> {
+    return this.client.json({ method: 'PUT', path: path`/v1/pipelines/${name}`, body, options });
+  }
+
+  /** Start a run of a pipeline. */
+  run(name: string, body: StartRun = {}, options?: CallOptions): Promise<PipelineRun> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/pipelines/${name}/runs`,
+      body,
+      options,
+    });
+  }
+}
+
 export class PlansApi extends Resource {
   /** The plans, by name. */
   list(options?: CallOptions): List<Plan> {
@@ -1220,6 +1412,46 @@ export class RolesApi extends Resource {
   }
 }
 
+export class RunsApi extends Resource {
+  /** Runs of the tenant, without the progress of their open jobs. */
+  list(query: RunsListQuery = {}, options?: CallOptions): List<PipelineRun> {
+    return new List(this.client, { method: 'GET', path: '/v1/runs', query, options });
+  }
+
+  /** Delete a run whose inputs are erased. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/runs/${id}`, options });
+  }
+
+  /** One run, with the present counts of its steps. */
+  get(id: string, options?: CallOptions): Promise<PipelineRun> {
+    return this.client.json({ method: 'GET', path: path`/v1/runs/${id}`, options });
+  }
+
+  /**
+   * Cancel a run that is running or has failed, and erase its inputs; documents that it has stored
+   * stay.
+   */
+  cancel(id: string, options?: CallOptions): Promise<PipelineRun> {
+    return this.client.json({ method: 'POST', path: path`/v1/runs/${id}/cancel`, options });
+  }
+
+  /** The documents that the steps of a run have quarantined or failed. */
+  rejected(id: string, query: PageQuery = {}, options?: CallOptions): List<RejectedDocument> {
+    return new List(this.client, {
+      method: 'GET',
+      path: path`/v1/runs/${id}/rejected`,
+      query,
+      options,
+    });
+  }
+
+  /** Repeat what has failed in a run; from now on it counts for the key of this request. */
+  retry(id: string, body: RetryRun = {}, options?: CallOptions): Promise<PipelineRun> {
+    return this.client.json({ method: 'POST', path: path`/v1/runs/${id}/retry`, body, options });
+  }
+}
+
 export class ScanApi extends Resource {
   /** Score texts for attacks. */
   texts(body: AnalyzeTexts, options?: CallOptions): Promise<AnalyzeAnswer> {
@@ -1264,7 +1496,7 @@ export class SchedulesApi extends Resource {
   }
 
   /** Create a schedule. */
-  create(body: CreateSchedule, options?: CallOptions): Promise<Schedule> {
+  create(body: CreateSchedule = {}, options?: CallOptions): Promise<Schedule> {
     return this.client.json({ method: 'POST', path: '/v1/schedules', body, options });
   }
 
@@ -1276,6 +1508,16 @@ export class SchedulesApi extends Resource {
   /** One schedule. */
   get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Schedule> {
     return this.client.json({ method: 'GET', path: path`/v1/schedules/${id}`, query, options });
+  }
+
+  /** Start the job or the pipeline of a schedule for each of its ticks in a past time. */
+  backfill(id: string, body: BackfillSchedule, options?: CallOptions): Promise<Schedule> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/schedules/${id}/backfill`,
+      body,
+      options,
+    });
   }
 
   /** Pause a schedule. */
@@ -1642,6 +1884,11 @@ export class UploadsApi extends UploadHelpers {
 }
 
 export class UsageApi extends Resource {
+  /** Availability and latency of the tenant's requests. */
+  serviceLevel(query: UsageServiceLevelQuery = {}, options?: CallOptions): Promise<ServiceLevel> {
+    return this.client.json({ method: 'GET', path: '/v1/service-level', query, options });
+  }
+
   /** Usage of the tenant, exact to the last acknowledged request. */
   get(query: UsageGetQuery = {}, options?: CallOptions): Promise<Usage> {
     return this.client.json({ method: 'GET', path: '/v1/usage', query, options });
@@ -1820,12 +2067,15 @@ export class Skep extends Client {
   readonly billing = new BillingApi(this);
   readonly cluster = new ClusterApi(this);
   readonly collections = new CollectionsApi(this);
+  readonly consumers = new ConsumersApi(this);
   readonly conversations = new ConversationsApi(this);
   readonly datasets = new DatasetsApi(this);
   readonly documents = new DocumentsApi(this);
   readonly erasures = new ErasuresApi(this);
+  readonly exports = new ExportsApi(this);
   readonly extract = new ExtractApi(this);
   readonly facades = new FacadesApi(this);
+  readonly feed = new FeedApi(this);
   readonly feedback = new FeedbackApi(this);
   readonly flags = new FlagsApi(this);
   readonly identityProvider = new IdentityProviderApi(this);
@@ -1837,10 +2087,12 @@ export class Skep extends Client {
   readonly operations = new OperationsApi(this);
   readonly outbox = new OutboxApi(this);
   readonly passwords = new PasswordsApi(this);
+  readonly pipelines = new PipelinesApi(this);
   readonly plans = new PlansApi(this);
   readonly provider = new ProviderApi(this);
   readonly quarantine = new QuarantineApi(this);
   readonly roles = new RolesApi(this);
+  readonly runs = new RunsApi(this);
   readonly scan = new ScanApi(this);
   readonly schedules = new SchedulesApi(this);
   readonly search = new SearchApi(this);

@@ -233,6 +233,13 @@ export interface AuditRetention {
   retention_days?: number | null;
 }
 
+export interface BackfillSchedule {
+  /** The earliest tick */
+  from: Date | string;
+  /** Only ticks before this time, and before now */
+  to: Date | string;
+}
+
 /** A backup. */
 export interface Backup {
   blobs?: number | null;
@@ -416,6 +423,8 @@ export interface CitedAnswer {
   citations: Citation[];
   /** The probability that the best sentence of the documents answers the question. */
   confidence: number;
+  /** Why this turn may be missing in its conversation. Absent if it was stored. */
+  conversation_error?: string | null;
   /** Why a language model, a reader or a reranker of the operator did not give this answer. */
   fallback?: string | null;
   /** Names the answer in feedback. */
@@ -515,6 +524,13 @@ export interface ConfirmPasswordReset {
   password: string;
   /** From the link of a reset or an invitation */
   token: string;
+}
+
+/** The stored position of a reader. */
+export interface Consumer extends Versioned {
+  name: string;
+  /** The last event that the reader has handled. */
+  seq: number;
 }
 
 /** A block of the content, as plain text. */
@@ -632,7 +648,9 @@ export interface CreateSchedule {
   cron?: string;
   /** Instead of `cron` */
   every_s?: number;
-  job: ScheduledJob;
+  job?: ScheduledJob;
+  /** Instead of `job`: the name of a pipeline, and the input of each run */
+  pipeline?: ScheduledPipeline;
   /** That of the tenant if absent */
   time_zone?: string;
 }
@@ -688,7 +706,7 @@ export interface CreateWatch {
 }
 
 export interface CreateWebhook {
-  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed')[];
+  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'audit.recorded')[];
   /** `whsec_` and 16 to 64 bytes in base64; random if absent */
   secret?: string;
   url: string;
@@ -831,6 +849,20 @@ export interface DocumentGrant {
   role: DocumentRole;
   /** The name of the user. */
   user: string;
+}
+
+/** The origin of a document. */
+export interface DocumentLineage {
+  pipeline?: string | null;
+  run_id?: string | null;
+  /**
+   * The URL, name of a file or id with which it entered a run. Without a run, its `external_id` or
+   * the name of its file.
+   */
+  source?: string | null;
+  steps: LineageStep[];
+  /** The parts of the source that were left out. */
+  unread: Unread[];
 }
 
 /** Result of one document. */
@@ -1099,6 +1131,53 @@ export interface ExportedRecord extends Versioned {
   value: unknown;
 }
 
+export interface ExportsAuditQuery {
+  /** Rows from this time on */
+  from?: Date | string | null | undefined;
+  /** Rows before this time */
+  to?: Date | string | null | undefined;
+  /** `ndjson` if absent */
+  format?: 'ndjson' | 'parquet' | null | undefined;
+}
+
+export interface ExportsJobsQuery {
+  /** Rows from this time on */
+  from?: Date | string | null | undefined;
+  /** Rows before this time */
+  to?: Date | string | null | undefined;
+  /** `ndjson` if absent */
+  format?: 'ndjson' | 'parquet' | null | undefined;
+}
+
+export interface ExportsModelsQuery {
+  /** Rows from this time on */
+  from?: Date | string | null | undefined;
+  /** Rows before this time */
+  to?: Date | string | null | undefined;
+  /** `ndjson` if absent */
+  format?: 'ndjson' | 'parquet' | null | undefined;
+}
+
+export interface ExportsQuestionsQuery {
+  /** The flag whose state is the column `variant` */
+  flag?: string | null | undefined;
+  /** Rows from this time on */
+  from?: Date | string | null | undefined;
+  /** Rows before this time */
+  to?: Date | string | null | undefined;
+  /** `ndjson` if absent */
+  format?: 'ndjson' | 'parquet' | null | undefined;
+}
+
+export interface ExportsUsageQuery {
+  /** Rows from this time on */
+  from?: Date | string | null | undefined;
+  /** Rows before this time */
+  to?: Date | string | null | undefined;
+  /** `ndjson` if absent */
+  format?: 'ndjson' | 'parquet' | null | undefined;
+}
+
 export interface ExtractContent {
   /** `false` saves the second extractor */
   confidence?: boolean;
@@ -1154,6 +1233,34 @@ export type Feature =
   | 'analyses'
   | 'webhooks'
   | 'pipelines';
+
+/** An event of a tenant. */
+export interface FeedEvent {
+  /** The same as in the message to a webhook. */
+  data: unknown;
+  /** Counts the events of the tenant from 1, alike on every node. */
+  seq: number;
+  timestamp: string;
+  /** Such as `document.created`. */
+  type: string;
+}
+
+export interface FeedListQuery {
+  /** Only events of these types */
+  types?: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed')[] | null | undefined;
+  /** Events after this `seq`; 0, the default, begins at the oldest kept */
+  after?: number | null | undefined;
+  /** Instead of `after`: the stored position of this reader */
+  consumer?: string | null | undefined;
+  /** Events from this time on */
+  since?: Date | string | null | undefined;
+  /** Most items on the page; 50 if absent */
+  limit?: number | null | undefined;
+  /** By age: `asc`, the default, begins with the oldest */
+  order?: 'asc' | 'desc' | null | undefined;
+  /** `next_cursor` of the page before */
+  cursor?: string | null | undefined;
+}
 
 /** The rating of an answer. */
 export interface Feedback extends Versioned {
@@ -1436,6 +1543,18 @@ export interface JobDocument {
   task: number;
 }
 
+/** The expected end of a job. */
+export interface JobEstimate {
+  /**
+   * The documents that the estimate counts: those of the job without a result, and before its first
+   * result the tenant's whole queue.
+   */
+  documents_left: number;
+  documents_per_s?: number | null;
+  /** `null` for a job that has ended or is paused, for a crawl, and while no rate is known. */
+  estimated_end_at?: string | null;
+}
+
 export interface JobOptions {
   /** The column or field of `inputs` with the text, or a list of them */
   column?: string | string[];
@@ -1580,6 +1699,17 @@ export interface Label {
   score: number;
 }
 
+/**
+ * Milliseconds until the head of a response. A percentile is the upper end of its bucket, and
+ * `null` above 30 s.
+ */
+export interface Latency {
+  mean?: number | null;
+  p50?: number | null;
+  p95?: number | null;
+  p99?: number | null;
+}
+
 /** State of one limit. */
 export interface Limit {
   /** Capacity of the token bucket of a rate limit. */
@@ -1624,6 +1754,8 @@ export interface LimitOverrides {
   burst?: number | null;
   /** Requests that run at the same time */
   concurrency?: number | null;
+  /** Days for which the feed keeps an event; `null` is 7 */
+  events_retention_days?: number | null;
   /** Requests of one API key at once */
   key_burst?: number | null;
   /** Requests of one API key per second */
@@ -1644,6 +1776,8 @@ export interface LimitOverrides {
   per_minute?: number | null;
   /** Documents per calendar month in the tenant's time zone */
   per_month?: number | null;
+  /** Days for which the log keeps a question; `null` is 30, and 0 keeps none */
+  questions_retention_days?: number | null;
   /** Requests of the tenant per second */
   rate?: number | null;
   /** Days after which finished jobs and their results are deleted */
@@ -1676,6 +1810,8 @@ export interface Limits {
   budget?: number | null;
   burst?: number | null;
   concurrency?: number | null;
+  /** Days for which the feed keeps an event; 7 if absent. */
+  events_retention_days?: number | null;
   key_burst?: number | null;
   key_rate?: number | null;
   max_backlog?: number | null;
@@ -1688,6 +1824,8 @@ export interface Limits {
   per_day?: number | null;
   per_minute?: number | null;
   per_month?: number | null;
+  /** Days for which the log keeps a question; 30 if absent. */
+  questions_retention_days?: number | null;
   rate?: number | null;
   /** Days after which finished jobs and their results are deleted; `null` keeps them. */
   retention_days?: number | null;
@@ -1700,6 +1838,17 @@ export interface Limits {
    * Weight of the tenant when inference time is shared; `null` is the weight of the built-in plan.
    */
   weight?: number | null;
+}
+
+/** One step on the way of a document. */
+export interface LineageStep {
+  input_sha256: string;
+  job_id?: string | null;
+  model?: string | null;
+  /** That of the text after the step. */
+  output_sha256: string;
+  /** The type of a step of a pipeline, or `edit` for all later changes of the text. */
+  type: string;
 }
 
 export interface ListQuery {
@@ -1999,6 +2148,49 @@ export interface NewOperatorKey extends OperatorKey {
   api_key: string;
 }
 
+export interface NewStep {
+  name: string;
+  /** The steps that must complete first: none for a first step, and the one before if absent */
+  needs?: string[];
+  options?: NewStepOptions;
+  type: 'extract' | 'crawl' | 'scan' | 'anonymize' | 'store' | 'embed' | 'rebuild_index';
+}
+
+export interface NewStepOptions {
+  /** store */
+  collection?: string;
+  /** scan */
+  depth?: 'fast' | 'thorough';
+  /** The types that anonymizing replaces; by default all that it can find */
+  entities?: ('PERSON' | 'EMAIL_ADDRESS' | 'PHONE_NUMBER' | 'CREDIT_CARD' | 'SSN' | 'IBAN' | 'IP_ADDRESS' | 'SECRET')[];
+  /** crawl: beginnings of paths; `*` is any text, and a last `$` is the end */
+  exclude?: string[];
+  /** crawl: beginnings of paths; `*` is any text, and a last `$` is the end */
+  include?: string[];
+  /** crawl: 2 if absent */
+  max_depth?: number;
+  /** The step fails if more documents do; 0 if absent, and 100 for a crawl */
+  max_failed_percent?: number;
+  /** crawl: 20 if absent */
+  max_pages?: number;
+  /** scan: the step fails if it quarantines more */
+  max_quarantined_percent?: number;
+  /** The form of a replacement; `label` if absent */
+  mode?: 'label' | 'mask' | 'hash';
+  /** embed, rebuild_index: an encoder */
+  model?: string;
+  /** Further attempts after a failure; none if absent */
+  retries?: number;
+  /** The pause before each; 60 if absent */
+  retry_delay_s?: number;
+  /** crawl: also read the sitemaps */
+  sitemaps?: boolean;
+  /** scan */
+  source?: 'auto' | 'prompt' | 'document';
+  /** crawl: for runs without `urls` */
+  url?: string;
+}
+
 /** A new tenant and its first API key. */
 export interface NewTenant extends Tenant {
   /** The API key. It is only shown once. */
@@ -2238,6 +2430,38 @@ export interface PaymentEventReceipt {
 
 export type Period = 'current_month' | 'last_month' | 'ytd';
 
+/** Steps that documents pass one after the other. */
+export interface Pipeline extends Versioned {
+  name: string;
+  steps: PipelineStep[];
+}
+
+/** One run of a pipeline. */
+export interface PipelineRun {
+  created_at: string;
+  /** The day that replaces `{date}` in its URLs. */
+  date: string;
+  ended_at?: string | null;
+  /** Only when one running run is read, and a rate is known for each of its open steps. */
+  estimated_end_at?: string | null;
+  id: string;
+  pipeline: string;
+  /** The schedule that has started it. */
+  schedule_id?: string | null;
+  /** `running`, `completed`, `failed` or `cancelled`. */
+  status: RunStatus;
+  steps: RunStep[];
+}
+
+/** A step of a pipeline. */
+export interface PipelineStep {
+  name: string;
+  /** The steps that must complete first. A step without any gets the input of the run. */
+  needs: string[];
+  options: StepOptions;
+  type: StepType;
+}
+
 export type PlacementChange = 'add_replica' | 'remove_replica' | 'lead' | 'remove_node';
 
 /** Response of `GET /admin/v1/plan` and `POST /admin/v1/rebalance`. */
@@ -2408,6 +2632,11 @@ export interface PutAuditRetention {
   retention_days?: number;
 }
 
+export interface PutConsumer {
+  /** The last event that the reader has handled */
+  seq: number;
+}
+
 export interface PutDataset {
   description?: string;
   /** When the entry is deleted */
@@ -2461,6 +2690,10 @@ export interface PutMeterExport {
   meters: ('requests' | 'documents' | 'searches' | 'answers' | 'redlines' | 'pages' | 'analyses' | 'stored_mib_days')[];
 }
 
+export interface PutPipeline {
+  steps: NewStep[];
+}
+
 export interface PutPlan {
   /** The fee for a whole month, in cents */
   base_minor?: number;
@@ -2479,6 +2712,8 @@ export interface PutPlan {
   default_model?: string | null;
   /** Features that are closed, but for reading and deleting */
   disabled_features?: ('jobs' | 'documents' | 'answers' | 'extract' | 'analyses' | 'webhooks' | 'pipelines')[];
+  /** Days for which the feed keeps an event; `null` is 7 */
+  events_retention_days?: number | null;
   features?: string[];
   /** Requests of one API key at once */
   key_burst?: number | null;
@@ -2506,6 +2741,8 @@ export interface PutPlan {
   prices?: MeterPrices;
   /** The price of jobs by priority; 100 if absent */
   priority_percent?: PriorityPercent;
+  /** Days for which the log keeps a question; `null` is 30, and 0 keeps none */
+  questions_retention_days?: number | null;
   /** Requests of the tenant per second */
   rate?: number | null;
   /** Days after which finished jobs and their results are deleted */
@@ -2571,6 +2808,8 @@ export interface Question {
   question: string;
   /** Answer with server-sent events */
   stream?: boolean;
+  /** The subject of flags for the log of questions; the user if absent */
+  subject?: string;
 }
 
 export interface QuestionFields {
@@ -2582,6 +2821,8 @@ export interface QuestionFields {
   /** Passages that are read; 8 if absent */
   k?: number;
   question: string;
+  /** The subject of flags for the log of questions; the user if absent */
+  subject?: string;
 }
 
 /** Response of `GET /v1/queue`. */
@@ -2742,6 +2983,17 @@ export interface RefreshSession {
   refresh_token: string;
 }
 
+/** A document that a step has not passed on. */
+export interface RejectedDocument {
+  /** The name of its uploaded file. */
+  file?: string | null;
+  id: string;
+  reason: string;
+  /** `quarantined` or `failed`. */
+  status: string;
+  step: string;
+}
+
 /** A piece of personal data or a secret that was replaced. */
 export interface ReplacedEntity {
   /** The character after its last one. */
@@ -2850,6 +3102,11 @@ export interface Resumed {
   resumed: boolean;
 }
 
+export interface RetryRun {
+  /** A step that has rejected too many documents completes without them */
+  force?: boolean;
+}
+
 export interface ReviewDocument {
   note?: string;
 }
@@ -2912,6 +3169,45 @@ export interface Rule extends Limit {
   reason: string;
 }
 
+export interface RunDocument {
+  content: string;
+  id: string;
+}
+
+/** The state of a run, or of one of its steps. */
+export type RunStatus = 'pending' | 'running' | 'completed' | 'failed' | 'cancelled';
+
+/** A step in one run. */
+export interface RunStep {
+  attempts: number;
+  counts: StepCounts;
+  ended_at?: string | null;
+  /** Why the step has failed, or why it waits. */
+  error?: string | null;
+  /** The job of the latest attempt; `null` for a step without one. */
+  job_id?: string | null;
+  name: string;
+  needs: string[];
+  /** The recall that a `rebuild_index` has measured. */
+  recall?: number | null;
+  started_at?: string | null;
+  status: RunStatus;
+  type: StepType;
+}
+
+export interface RunsListQuery {
+  /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
+  consistency?: 'linearizable' | 'stale' | null | undefined;
+  /** Only the runs of this one */
+  pipeline?: string | null | undefined;
+  /** Most items on the page; 50 if absent */
+  limit?: number | null | undefined;
+  /** By age: `asc`, the default, begins with the oldest */
+  order?: 'asc' | 'desc' | null | undefined;
+  /** `next_cursor` of the page before */
+  cursor?: string | null | undefined;
+}
+
 /** Response of `POST /v1/scan`. */
 export interface ScanAnswer {
   page: number;
@@ -2964,6 +3260,8 @@ export type ScanSource = 'auto' | 'prompt' | 'document';
 
 /** A job that is submitted again and again. */
 export interface Schedule extends Recurrence {
+  /** Past ticks that a backfill has yet to start. */
+  backfill_pending?: number;
   /** Verifies the callbacks of its jobs. Only the response to the creation has it. */
   callback_secret?: string | null;
   /** `none`, `last` or `all`. */
@@ -2971,9 +3269,12 @@ export interface Schedule extends Recurrence {
   cron?: string | null;
   every_s?: number | null;
   job_name?: string | null;
+  /** The type of its jobs, or `pipeline`. */
   job_type: string;
   /** Ticks without a job: too late, or refused. */
   missed: number;
+  /** The pipeline that it runs in place of a job. */
+  pipeline?: string | null;
   /** Jobs that it has submitted. */
   submitted: number;
   time_zone: string;
@@ -2987,6 +3288,8 @@ export interface ScheduleRun {
   /** Why the job was refused. */
   error?: string | null;
   job_id?: string | null;
+  /** The run, if the schedule has a pipeline. */
+  run_id?: string | null;
   schedule_id: string;
   /** `submitted`, `missed` or `refused`. */
   status: string;
@@ -3014,6 +3317,15 @@ export interface ScheduledJob {
   unique_key?: string;
 }
 
+export interface ScheduledPipeline {
+  documents?: RunDocument[];
+  /** Ids of uploaded files */
+  inputs?: string[];
+  name: string;
+  /** For a first step `extract` or `crawl`; `{date}` stands for the day of the run */
+  urls?: string[];
+}
+
 export type Scope =
   | 'scan'
   | 'jobs:read'
@@ -3038,6 +3350,28 @@ export interface SearchPassages {
 
 /** The class of a text: that of its most sensitive entity, whether or not this was replaced. */
 export type Sensitivity = 'public' | 'internal' | 'sensitive' | 'restricted';
+
+/** The figures of one day in UTC. */
+export interface ServiceDay extends ServiceFigures {
+  date: string;
+}
+
+/** Availability and latency of some requests. */
+export interface ServiceFigures {
+  /** The share of the requests without such a response, from 0 to 1; `null` without requests. */
+  availability?: number | null;
+  /** Responses with a status from 500 on. */
+  errors: number;
+  latency_ms: Latency;
+  requests: number;
+}
+
+/** Response of `GET /v1/service-level`. */
+export interface ServiceLevel extends ServiceFigures {
+  /** The days with requests. */
+  days: ServiceDay[];
+  period: string;
+}
 
 /** One sign-in of a user. */
 export interface Session extends Versioned {
@@ -3217,6 +3551,56 @@ export interface Spoken {
   max: number;
   min: number;
 }
+
+export interface StartRun {
+  documents?: RunDocument[];
+  /** Ids of uploaded files */
+  inputs?: string[];
+  /** For a first step `extract` or `crawl`; `{date}` stands for the day of the run */
+  urls?: string[];
+}
+
+/** The documents of a step. */
+export interface StepCounts {
+  /** Documents with a result, also quarantined ones. */
+  done: number;
+  failed: number;
+  /** Documents with a result of whose source parts were not read. Their lineage names the parts. */
+  partly_read: number;
+  /** Known when a scan has ended. */
+  quarantined: number;
+  total: number;
+}
+
+/** The options of a step. Each type takes some of them. */
+export interface StepOptions {
+  collection?: string | null;
+  depth?: string | null;
+  entities?: string[] | null;
+  exclude?: string[] | null;
+  include?: string[] | null;
+  max_depth?: number | null;
+  max_failed_percent?: number | null;
+  max_pages?: number | null;
+  max_quarantined_percent?: number | null;
+  mode?: string | null;
+  model?: string | null;
+  retries?: number | null;
+  retry_delay_s?: number | null;
+  sitemaps?: boolean | null;
+  source?: string | null;
+  url?: string | null;
+}
+
+/** The work of a step. */
+export type StepType =
+  | 'extract'
+  | 'crawl'
+  | 'scan'
+  | 'anonymize'
+  | 'store'
+  | 'embed'
+  | 'rebuild_index';
 
 /** A document of a tenant. */
 export interface StoredDocument {
@@ -3626,6 +4010,11 @@ export interface UsageGetQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
   consistency?: 'linearizable' | 'stale' | null | undefined;
   period?: 'current_month' | 'last_month' | 'ytd' | null | undefined;
+}
+
+export interface UsageServiceLevelQuery {
+  /** `current_month`, the default, `last_month`, `ytd` or a month like `2027-01`, in UTC */
+  period?: string | null | undefined;
 }
 
 /** A person who works for a tenant. */

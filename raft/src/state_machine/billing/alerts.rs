@@ -9,7 +9,7 @@ use protocol::webhooks::USAGE_THRESHOLD;
 use protocol::{CommandTime, KeyId, TenantId};
 use serde::{Deserialize, Serialize};
 
-use crate::state_machine::{StateMachine, webhooks};
+use crate::state_machine::{StateMachine, feed};
 
 const PERCENTS: [u8; 3] = [50, 80, 100];
 
@@ -74,7 +74,7 @@ impl Level {
                 key_id: key.map(|key| key.0),
             };
             if let Ok(event) = Event::new(USAGE_THRESHOLD, &data) {
-                webhooks::publish(machine, tenant, &event);
+                feed::publish(machine, tenant, event);
             }
         }
     }

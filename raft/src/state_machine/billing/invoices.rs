@@ -12,7 +12,7 @@ use protocol::{CommandTime, Outcome, Refusal, Reply, TenantId, Time};
 use serde::Serialize;
 
 use super::{Period, Tables};
-use crate::state_machine::{Direction, StateMachine, webhooks};
+use crate::state_machine::{Direction, StateMachine, feed};
 
 impl Period {
     /// The invoice of the period if it ends at this time, before credits.
@@ -152,6 +152,6 @@ fn announce(machine: &mut StateMachine, tenant: TenantId, kind: &str, invoice: &
         total: Total { amount_minor: invoice.total_minor(), currency: CURRENCY },
     };
     if let Ok(event) = Event::new(kind, &data) {
-        webhooks::publish(machine, tenant, &event);
+        feed::publish(machine, tenant, event);
     }
 }

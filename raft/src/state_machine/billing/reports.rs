@@ -92,6 +92,18 @@ impl Tables {
                 let page = self.invoices.range(keys, direction).take(*limit as usize);
                 Report::Invoices(page.map(|(_, invoice)| invoice.into_owned()).collect())
             }
+            Query::Ledger { after, limit } => {
+                let [first, last] = [0, u64::MAX].map(|period| (id, RowId::first_of(period)));
+                let keys = Direction::Ascending.bounds(first, last, after.map(|it| (id, it)));
+                let stored = self.rows.range(keys, Direction::Ascending).take(*limit as usize);
+                let mut rows: BTreeMap<_, _> =
+                    stored.map(|((_, row), amount)| (row, *amount)).collect();
+                let today = days::base_of_day(tenant, account);
+                if let Some((row, amount)) = today.filter(|(row, _)| Some(*row) > *after) {
+                    rows.entry(row).or_default().add(amount);
+                }
+                Report::Ledger(rows.into_iter().take(*limit as usize).collect())
+            }
             Query::Credits => self.credit_report(id, now.time),
             Query::Months(count) => {
                 let months = std::iter::successors(Some(now.month()), |it| Some(it.previous()));

@@ -1,6 +1,7 @@
 //! Deletes finished jobs, on request or after the `retention_days` of their tenant. Their blobs go with the next
 //! garbage collection.
 
+use protocol::jobs::Blob;
 use protocol::records::timers::{Action, Timer, TimerId};
 use protocol::{JobId, Outcome, Refusal, Reply, TenantId};
 
@@ -43,6 +44,28 @@ pub(super) fn delete(machine: &mut StateMachine, tenant: TenantId, id: JobId) ->
         return Err(Refusal::JobEnded(status));
     }
     remove(machine, tenant, id);
+    Ok(Reply::Done)
+}
+
+/// Drops the documents of a job that has ended, and its results unless there is a placeholder for the documents.
+pub(super) fn erase(
+    machine: &mut StateMachine,
+    tenant: TenantId,
+    id: JobId,
+    placeholder: Option<Blob>,
+) -> Outcome {
+    let status = super::find(machine, tenant, id)?.status;
+    if !status.is_terminal() {
+        return Err(Refusal::JobEnded(status));
+    }
+    let job = machine.jobs.get_mut(tenant, id).ok_or(Refusal::NotFound)?;
+    let before = stored_bytes::of_job(job);
+    match placeholder {
+        Some(placeholder) => job.tasks.iter_mut().for_each(|task| task.input = placeholder),
+        None => job.tasks.clear(),
+    }
+    let growth = stored_bytes::of_job(job) - before;
+    machine.stored.change(tenant, &Place::Job(id), growth);
     Ok(Reply::Done)
 }
 

@@ -22,6 +22,7 @@ fn check(webhook: &mut Webhook, arrival: &mut Arrival<'_>) -> Result<(), Problem
     let events = &webhook.events;
     let are_known = events.iter().all(|event| EVENTS.contains(&event.as_str()));
     require(are_known && (1..=EVENTS.len()).contains(&events.len()), "events")?;
+    arrival.app.check_protocol(webhook.protocol())?;
     arrival.calls(&webhook.url)?;
     let id = webhook.id.0;
     arrival.needs(LastId::default().key(), move |last: &LastId| (1..=last.0).contains(&id));

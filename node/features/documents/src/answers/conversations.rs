@@ -1,7 +1,7 @@
 //! `/v1/conversations`: the last questions and answers under a name that the client chooses. Each user has
 //! names of its own, and the API keys of a tenant share theirs.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use actors::admission::Grant;
 use api::List;
@@ -21,7 +21,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
-use web::error::{Code, Problem};
+use web::error::Problem;
 use web::grants::{Viewpoint, user_entry, user_key};
 use web::idempotency::Idempotency;
 use web::json::BodyDigests;
@@ -32,7 +32,7 @@ use web::quoted::Quoted;
 use web::records::internal;
 use web::sweep::{Sweep, deletion_of};
 
-use super::feedback;
+use super::{feedback, outage};
 
 pub(super) mod portable;
 mod threads;
@@ -45,7 +45,6 @@ const TURNS_KEPT: usize = 10;
 const ATTEMPTS_MAX: usize = 10;
 /// Time for which a turn is tried again while its shard cannot take it. A failover takes less.
 const OUTAGE_MAX: Duration = Duration::from_secs(20);
-const OUTAGE_PAUSE: Duration = Duration::from_millis(200);
 const KEPT_MS: u64 = 30 * 24 * 3_600_000;
 
 /// The name of the conversation in the request path.
@@ -176,19 +175,7 @@ pub(super) async fn append(
     turn: &Turn,
     is_stored: impl Fn(&Turn) -> bool,
 ) -> Result<(), Problem> {
-    let began = Instant::now();
-    loop {
-        match try_append(app, viewpoint, grant, name, turn, &is_stored).await {
-            Err(problem) if is_outage(&problem) && began.elapsed() < OUTAGE_MAX => {
-                tokio::time::sleep(OUTAGE_PAUSE).await;
-            }
-            result => return result,
-        }
-    }
-}
-
-fn is_outage(problem: &Problem) -> bool {
-    matches!(problem.code(), Code::NoLeader | Code::NoQuorum | Code::Deadline | Code::Overloaded)
+    outage::outlast(OUTAGE_MAX, || try_append(app, viewpoint, grant, name, turn, &is_stored)).await
 }
 
 async fn try_append(

@@ -1,6 +1,8 @@
 //! The ratings that a tenant gives to its answers.
 //!
-//! An answer is not stored. Its id has its time and a keyed digest, which proves that the cluster gave it to this tenant.
+//! An answer is not stored, and its question may not be. Its id has its time and a keyed digest, which proves that the cluster gave it to this tenant.
+
+use std::collections::BTreeMap;
 
 use api::List;
 use api::feedback::Rating;
@@ -25,6 +27,7 @@ use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::portable::{Kind, is_short, is_within, require};
 use web::query::{FromQuery, NoQuery, Page, Parameters, Query, Read, Segments, key};
+use web::reads;
 use web::records::internal;
 use web::sweep::Sweep;
 
@@ -43,8 +46,8 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 }
 
 /// The id of an answer that is given now: 32 bits of Unix seconds, 32 random bits, and 64 bits of their digest.
-pub(super) fn new_id(app: &App, tenant: TenantId) -> Result<AnswerId, Problem> {
-    let seconds = actors::clock::wall().0 / 1_000;
+pub(super) fn new_id(app: &App, tenant: TenantId, now: Time) -> Result<AnswerId, Problem> {
+    let seconds = now.0 / 1_000;
     // The last bits of a version 7 UUID are random.
     let random = uuid::Uuid::now_v7().as_u128() as u32;
     signed(app, tenant, (seconds << 32) | u64::from(random))
@@ -129,6 +132,28 @@ async fn check_reach(app: &App, viewpoint: &Viewpoint, id: AnswerId) -> Result<(
 /// The write that deletes the feedback on an answer, if there is any.
 pub(super) fn deletion(answer: &str) -> Option<Write> {
     Some(Write::Delete(RecordId::of::<Feedback>(RecordKey::parse(answer).ok()?)))
+}
+
+/// The ratings and comments of the answers after one key, at least up to another.
+pub(super) async fn between(
+    app: &App,
+    tenant: TenantId,
+    mut after: RecordKey,
+    last: &RecordKey,
+) -> Result<BTreeMap<RecordKey, (Rating, Option<String>)>, Problem> {
+    let mut found = BTreeMap::new();
+    loop {
+        let page =
+            app.fetch(reads::records(tenant, super::log::query::<Feedback>(&after))).await?.value;
+        for (id, record) in page.records {
+            let Feedback { rating, comment, .. } = record.value().map_err(internal)?;
+            found.insert(id.key.clone(), (rating, comment));
+            after = id.key;
+        }
+        if !page.has_more || after >= *last {
+            return Ok(found);
+        }
+    }
 }
 
 /// Deletes the feedback of an erased user.

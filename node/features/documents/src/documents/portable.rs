@@ -25,7 +25,7 @@ const NAME_CHARS_MAX: usize = 255;
 pub(crate) fn kinds() -> Vec<Kind> {
     let documents = Kind::new(check_document)
         .owned(|document: &Document, user| document.access.granted(user) == Some(Owner));
-    vec![documents, Kind::new(check_version), Kind::new(check_source)]
+    vec![documents, Kind::new(check_version), Kind::new(check_source), super::lineage::portable()]
 }
 
 fn check_document(document: &mut Document, arrival: &mut Arrival<'_>) -> Result<(), Problem> {

@@ -4,8 +4,10 @@ use actors::documents::Changed;
 use actors::indexes::unless_lost;
 use axum::http::StatusCode;
 use protocol::TenantId;
-use protocol::documents::{Change, Document, KeptResult, Payload};
+use protocol::admission::{Demand, Payer};
+use protocol::documents::{Change, Document, KeptResult, NewDocument, Payload};
 use protocol::id::DocumentId;
+use protocol::limits::BillingContext;
 use protocol::peer::ChangeRequest;
 use protocol::records::{self, Collection, RecordId, RecordKey};
 use protocol::versions::ProtocolRange;
@@ -158,6 +160,26 @@ pub async fn change_documents(
     };
     written.quoted.0.extend(changed.quoted());
     Ok((written, changed))
+}
+
+/// Stores documents as one request of an API key, for work that goes on without its client. A repeated write changes
+/// nothing.
+pub async fn store_batch(
+    app: &App,
+    tenant: TenantId,
+    billing: BillingContext,
+    documents: Vec<NewDocument>,
+    write: &IdempotentWrite,
+) -> Result<(), Problem> {
+    let change = Change::Batch(documents);
+    let idempotency = app.idempotency_record(write, None)?;
+    let payer = Payer::Request(billing);
+    let demand = Demand { payer, idempotency: idempotency.clone(), ..storing(change.bytes()) };
+    let Admitted::Work(grant) = app.admit(tenant, demand).await? else { return Ok(()) };
+    let change = Payload::Stored(app.system.blobs.put_json(grant, &change).await?);
+    let request_info = write.request_info().clone();
+    let request = Box::new(ChangeRequest { change, billing, idempotency, request_info });
+    Box::pin(app.propose_change(tenant, request, write)).await?.proposed.written().map(drop)
 }
 
 /// The result of the first request with the Idempotency-Key of a repeated one.

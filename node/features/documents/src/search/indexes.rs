@@ -8,6 +8,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::Name;
 use protocol::documents::search::{self as owner, DEFAULT_ENCODER, Encoder, Generations};
+use protocol::tenants::Tenant;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
@@ -69,23 +70,31 @@ async fn rebuild(
     idempotency: Idempotency,
     body: Json<Rebuild>,
 ) -> Result<Response, Problem> {
+    let chosen = encoder(&app, caller.key().map(|key| &key.tenant), body.value.0).await?;
+    start(&app, &caller, Some(chosen), &caller.idempotent_write(&idempotency, body.digests)).await
+}
+
+/// The encoder of a name, or the default one, if the tenant may use it.
+pub async fn encoder(
+    app: &App,
+    tenant: Option<&Tenant>,
+    name: Option<Name>,
+) -> Result<(String, Encoder), Problem> {
     app.sync_map().await?;
-    let chosen = match body.value.0.filter(|name| name.as_str() != DEFAULT_ENCODER) {
+    Ok(match name.filter(|name| name.as_str() != DEFAULT_ENCODER) {
         None => (
             DEFAULT_ENCODER.to_owned(),
             app.map()?.models.encoder(DEFAULT_ENCODER).ok_or_else(super::no_encoder)?,
         ),
         Some(name) => {
-            model_choice::usable(&app, caller.key().map(|key| &key.tenant), &name, "/model")
-                .await?;
+            model_choice::usable(app, tenant, &name, "/model").await?;
             let encoder = app.map()?.models.encoder(name.as_str());
             (
                 name.to_string(),
                 encoder.ok_or_else(|| Problem::invalid("/model", "must name an encoder"))?,
             )
         }
-    };
-    start(&app, &caller, Some(chosen), &caller.idempotent_write(&idempotency, body.digests)).await
+    })
 }
 
 /// Go back to the previous vector index, after it has caught up

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use actors::admission::Grant;
 use actors::parsers;
-use actors::task_lines::{self, Document};
+use actors::task_lines::{self, Carried, Document};
 use api::anonymize::AnonymizeOptions;
 use formats::{Item, Options, ReadError};
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -37,6 +37,8 @@ pub struct Inputs {
     pub(super) anonymize: Option<AnonymizeOptions>,
     /// One of the files must belong to the upload with this `job_id`.
     pub upload: Option<JobId>,
+    /// A run may store the documents, so they have all columns and the name of their file.
+    pub(crate) is_of_run: bool,
 }
 
 /// The files of a job after they were read.
@@ -69,7 +71,7 @@ impl Inputs {
     }
 
     /// Reads the files into tasks, which are not stored yet.
-    pub(super) async fn read_all<'a>(
+    pub(crate) async fn read_all<'a>(
         self,
         viewpoint: &Viewpoint,
         mut tasks: Tasks<'a>,
@@ -85,12 +87,14 @@ impl Inputs {
             with_hidden,
             is_anonymizing: kind == JobType::Anonymize,
             keeps_html,
+            all_columns: self.is_of_run,
             ..Options::default()
         };
         let all = async {
             let mut read = ReadFiles::default();
             for (id, (file, version)) in self.files(tasks.app, viewpoint).await? {
-                tasks.add_file(&file, options.clone()).await?;
+                let carried = Carried { file: file.name.clone(), ..Carried::default() };
+                tasks.add_file(&file, options.clone(), self.is_of_run.then_some(carried)).await?;
                 read.ends.push(tasks.total);
                 if !file.is_complete {
                     read.completed.push(id);
@@ -130,7 +134,7 @@ impl Inputs {
 }
 
 /// The tasks of a job while its files are read. A long text counts as several documents.
-pub(super) struct Tasks<'a> {
+pub struct Tasks<'a> {
     app: &'a App,
     /// For reading the files.
     grant: Grant,
@@ -161,8 +165,15 @@ struct Batch {
     bytes: usize,
 }
 
+impl std::fmt::Debug for Tasks<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "tasks with {} documents", self.total)
+    }
+}
+
 impl<'a> Tasks<'a> {
-    pub(super) fn new(
+    /// `of_plan` is the tenant's `max_documents`.
+    pub fn new(
         app: &'a App,
         grant: Grant,
         of_plan: Option<u64>,
@@ -183,7 +194,12 @@ impl<'a> Tasks<'a> {
         }
     }
 
-    async fn add_file(&mut self, file: &File, options: Options) -> Result<(), Problem> {
+    async fn add_file(
+        &mut self,
+        file: &File,
+        options: Options,
+        carried: Option<Carried>,
+    ) -> Result<(), Problem> {
         let mut items = read_file(self.app, self.grant, file, options).await?;
         let mut notes = Vec::new();
         while let Some(item) = items.recv().await {
@@ -209,13 +225,15 @@ impl<'a> Tasks<'a> {
                 unread: parsers::unread(unread),
                 origins,
                 anonymize: self.anonymize.clone(),
+                carried: carried.clone().map(Box::new),
             };
             self.add(document).await?;
         }
         Ok(())
     }
 
-    async fn add(&mut self, document: Document) -> Result<(), Problem> {
+    /// Adds a document to the next task.
+    pub async fn add(&mut self, document: Document) -> Result<(), Problem> {
         let units = windows::units(&document.content);
         let bytes = document.content.len();
         self.total += units;
@@ -236,7 +254,8 @@ impl<'a> Tasks<'a> {
         Ok(())
     }
 
-    async fn flush(&mut self) -> Result<(), Problem> {
+    /// Ends the task that is being filled.
+    pub async fn flush(&mut self) -> Result<(), Problem> {
         let Batch { documents, units, .. } = std::mem::take(&mut self.next);
         if units > 0 {
             let lines = task_lines::lines(documents);
@@ -246,16 +265,16 @@ impl<'a> Tasks<'a> {
         Ok(())
     }
 
-    pub(super) fn units(&self) -> u64 {
+    pub fn units(&self) -> u64 {
         self.total.into()
     }
 
-    pub(super) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         self.spooled.iter().map(|task| task.bytes as u64).sum()
     }
 
     /// Stores each task as a blob. The grant is for the true size of the job.
-    pub(super) async fn store(mut self, grant: Grant) -> Result<Vec<TaskSpec>, Problem> {
+    pub async fn store(mut self, grant: Grant) -> Result<Vec<TaskSpec>, Problem> {
         let content = self.spool.content().await?;
         let mut offset = 0;
         let blobs = &self.app.system.blobs;

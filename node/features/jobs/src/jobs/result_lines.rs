@@ -117,7 +117,7 @@ impl Reader {
 }
 
 /// The lines of a blob.
-pub(super) fn lines(content: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub fn lines(content: &[u8]) -> impl Iterator<Item = &[u8]> {
     content.split(|&byte| byte == b'\n').filter(|line| !line.is_empty())
 }
 

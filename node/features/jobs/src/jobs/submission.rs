@@ -319,7 +319,7 @@ async fn store(
 }
 
 /// Documents of one task in a job with so many documents.
-fn task_size(app: &App, spec: &JobSpec, documents: usize) -> usize {
+pub fn task_size(app: &App, spec: &JobSpec, documents: usize) -> usize {
     let pace =
         spec.model.map_or_else(|| app.system.workers.pace(), |model| app.system.models.pace(model));
     task_documents(documents, spec.priority, pace)

@@ -6,6 +6,7 @@ use protocol::Name;
 use protocol::id::ScheduleId;
 use protocol::jobs::{JOB_DOCUMENTS_MAX, JobType, TASK_ATTEMPTS_MAX, TaskSpec};
 use protocol::models::Task;
+use protocol::versions::ProtocolRange;
 use web::error::Problem;
 use web::portable::{Arrival, Kind, invalid, require};
 
@@ -19,10 +20,26 @@ pub(crate) fn kind() -> Kind {
 fn check(stored: &mut Stored, arrival: &mut Arrival<'_>) -> Result<(), Problem> {
     require(ScheduleId::parse(stored.id.as_str()).is_ok(), "id")?;
     stored.arrive();
-    let Schedule { timetable, profile, spec, tasks, submitted, missed, last_refusal } =
-        &mut stored.routine;
+    let Schedule {
+        timetable,
+        profile,
+        spec,
+        tasks,
+        submitted,
+        missed,
+        last_refusal,
+        pipeline,
+        backfill,
+    } = &mut stored.routine;
     (*submitted, *missed, *last_refusal) = (0, 0, None);
+    backfill.clear();
     require(is_valid(timetable), "timetable")?;
+    if pipeline.is_some() {
+        arrival.app.check_protocol(ProtocolRange::FEED)?;
+        // The jobs of a run are charged by their own documents.
+        arrival.content(|_, content| require(task_lines::read(content).is_ok(), "tasks"));
+        return Ok(());
+    }
     let name = profile.name.as_ref();
     require(name.is_none_or(|name| Name::parse(name.as_str()).is_ok()), "name")?;
     profile.price_percent = workload::of(profile.kind).price_percent();

@@ -101,6 +101,19 @@ impl Timetable {
         Box::new(iter::successors(Some(time), next).skip(1))
     }
 
+    /// The ticks from one time on and before another. An interval counts from the first time.
+    pub(super) fn within(&self, from: Time, to: Time) -> impl Iterator<Item = Time> {
+        let lead_ms = if let Rhythm::EveryS(s) = self.rhythm { s * 1000 } else { 1 };
+        self.after(Time(from.0.saturating_sub(lead_ms))).take_while(move |&tick| tick < to)
+    }
+
+    /// The day of a tick in the time zone of the schedule.
+    pub(super) fn date(&self, tick: Time) -> String {
+        let local =
+            Timestamp::from_millisecond(tick.0 as i64).and_then(|at| at.in_tz(&self.time_zone));
+        local.map_or_else(|_| protocol::time::date(tick.day()), |local| local.date().to_string())
+    }
+
     /// The number of ticks from `due` on that get no job.
     pub(super) fn missed(&self, due: Time, now: Time) -> usize {
         if now.ms_since(due) <= GRACE_MS {

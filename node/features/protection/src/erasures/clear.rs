@@ -1,7 +1,7 @@
 //! Removes the rest of an erasure's subject from the replicated state. Every step may be repeated.
 
 use jobs::uploads::File;
-use protocol::documents::{Document, DocumentRole, SourceUpload, Version};
+use protocol::documents::{Document, DocumentRole, Happening, SourceUpload, Version};
 use protocol::records::{Check, Collection, Page, Record, RecordId, RecordKey, Transaction, Write};
 use web::error::Problem;
 use web::optimistic::contended;
@@ -64,6 +64,7 @@ impl Running {
     pub(super) async fn delete_owned(&mut self) -> Result<bool, Problem> {
         let Some(user) = self.erasure.erased.user.clone() else { return Ok(false) };
         let first_version = self.version;
+        let protocol = self.sweep.app.map()?.protocol_version;
         let mut after = None;
         loop {
             let Page { records, has_more } = self.sweep.page::<Document>(None, after.take());
@@ -73,6 +74,7 @@ impl Running {
                 if is_owner(&user, &document) {
                     transaction.checks.push((id.clone(), Check::Unchanged(record.version)));
                     transaction.writes.extend(document.records().map(Write::Delete));
+                    transaction.writes.extend(document.event(Happening::Deleted, protocol));
                     transaction.writes.extend(upload_deletions(&self.sweep, id.key.as_str())?);
                     self.note(&document);
                 }

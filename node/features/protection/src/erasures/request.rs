@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use people::erasure::UserErasure;
-use protocol::documents::{Access, Action, Document, Policy};
+use protocol::documents::{Access, Action, Document, Happening, Policy};
 use protocol::id::{DocumentId, base62_of_u128};
 use protocol::keys::Scope;
 use protocol::records::{Check, Collection, Query, RecordId, RecordKey, Transaction, Write};
@@ -98,7 +98,8 @@ async fn delete_document(
     };
     document.access.check(viewpoint.user(), Action::Delete).map_err(denied)?;
     let checks = vec![(record, Check::Unchanged(version))];
-    let writes = document.current_records().map(Write::Delete).collect();
+    let event = document.event(Happening::Deleted, app.map()?.protocol_version);
+    let writes = document.current_records().map(Write::Delete).chain(event).collect();
     Ok(Transaction { checks, writes, ..Transaction::default() })
 }
 

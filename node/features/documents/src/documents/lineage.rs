@@ -1,0 +1,110 @@
+//! `GET /v1/documents/{id}/lineage`: the source of a document, and the steps that have made its text.
+
+use api::files::Unread;
+use api::pipelines::{DocumentLineage, LineageStep};
+use axum::extract::State;
+use axum::response::{IntoResponse as _, Response};
+use axum::{Extension, Json};
+use protocol::TenantId;
+use protocol::documents::search::{Generations, Vectors};
+use protocol::documents::{Document, Lineage, Stage, Trail};
+use protocol::records::RecordKey;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::JOBS_READ;
+use web::error::Problem;
+use web::openapi::ProblemResponse;
+use web::portable::Kind;
+use web::query::{Consistency, NoQuery, key};
+
+use super::{Granted, Named, stored_document};
+
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(lineage))
+}
+
+pub(super) fn portable() -> Kind {
+    Kind::new(|lineage: &mut Lineage, arrival| {
+        // Only the deletion of its document deletes it.
+        arrival.needs(RecordKey::of_id(lineage.document), |_: &Document| true);
+        Ok(())
+    })
+}
+
+/// The source of a document, and the steps that have made its text
+#[utoipa::path(get, path = "/v1/documents/{id}/lineage", tag = "documents", operation_id = "documents_lineage",
+    params(("id" = String, Path, description = "The document")),
+    responses((status = 200, description = "The lineage", body = DocumentLineage),
+        (status = 404, response = ProblemResponse)))]
+async fn lineage(
+    State(app): State<App>,
+    Granted(caller): Granted<JOBS_READ>,
+    path: Named,
+    _: NoQuery,
+) -> Result<Response, Problem> {
+    let id = key(path)?;
+    let viewpoint = caller.viewpoint(&app).await?;
+    let (document, served) =
+        stored_document(&app, &viewpoint, id, Consistency::Linearizable).await?;
+    let mut shown = match app.find::<Lineage>(caller.tenant, Lineage::record(id).key).await? {
+        Some((lineage, _)) => of_run(lineage.trail),
+        None => of_client(&document),
+    };
+    let now = &document.text.sha256;
+    let stored = shown.steps.last().map(|step| step.output_sha256.clone());
+    let step = |kind: &str, model, input_sha256| LineageStep {
+        kind: kind.to_owned(),
+        job_id: None,
+        model,
+        input_sha256,
+        output_sha256: now.clone(),
+    };
+    shown
+        .steps
+        .extend(stored.filter(|stored| stored != now).map(|stored| step("edit", None, stored)));
+    let encoder = encoder_of(&app, caller.tenant, &document).await?;
+    shown.steps.extend(encoder.map(|encoder| step("embed", Some(encoder), now.clone())));
+    Ok((Extension(served), Json(shown)).into_response())
+}
+
+fn of_run(Trail { source, pipeline, run, stages, unread }: Trail) -> DocumentLineage {
+    let step = |Stage { kind, job, model, input_sha256, output_sha256 }| LineageStep {
+        kind,
+        job_id: job,
+        model,
+        input_sha256,
+        output_sha256,
+    };
+    DocumentLineage {
+        source: Some(source),
+        pipeline: Some(pipeline.to_string()),
+        run_id: Some(run.to_string()),
+        steps: stages.into_iter().map(step).collect(),
+        unread: unread.into_iter().map(|(part, reason)| Unread { part, reason }).collect(),
+    }
+}
+
+fn of_client(document: &Document) -> DocumentLineage {
+    let file = document.files.first().and_then(|kept| kept.file.name.clone());
+    let source = document.external_id.clone().or(file);
+    DocumentLineage { source, pipeline: None, run_id: None, steps: Vec::new(), unread: Vec::new() }
+}
+
+/// The encoder and its version, if the active index has vectors of the current text.
+async fn encoder_of(
+    app: &App,
+    tenant: TenantId,
+    document: &Document,
+) -> Result<Option<String>, Problem> {
+    let generations = app.find::<Generations>(tenant, Generations::record().key).await?;
+    let Some((Generations { active, .. }, _)) = generations else { return Ok(None) };
+    let vectors =
+        app.find::<Vectors>(tenant, Vectors::record(document.id, active.number).key).await?;
+    let is_current = vectors.is_some_and(|(vectors, _)| {
+        vectors.is_complete
+            && vectors.encoder == active.encoder
+            && vectors.text == document.text.blob.digest
+    });
+    Ok(is_current.then(|| format!("{}@{}", active.model, active.encoder.1)))
+}

@@ -1,0 +1,101 @@
+//! Reads a page of a feed, and leaves out the events that its caller may not see.
+
+use std::collections::BTreeMap;
+
+use api::feed::FeedEvent;
+use protocol::Time;
+use protocol::documents::{Document, DocumentEvent};
+use protocol::feed::{Page, Query};
+use protocol::id::DocumentId;
+use protocol::keys::Scope;
+use protocol::outbox::Event;
+use protocol::versions::ProtocolRange;
+use protocol::webhooks::{INVOICE_CREATED, INVOICE_PAID, PAYMENT_CONFIRMED, USAGE_THRESHOLD};
+use web::app::App;
+use web::auth::{Caller, JOBS_READ};
+use web::error::{Code, Problem};
+use web::grants::Viewpoint;
+use web::reads::{self, Fetched};
+
+/// Events that need the scope `usage:read`.
+const OF_MONEY: [&str; 4] = [USAGE_THRESHOLD, INVOICE_CREATED, INVOICE_PAID, PAYMENT_CONFIRMED];
+
+/// The events that a client asks for.
+#[derive(Clone, Debug, Default)]
+pub struct Selection {
+    /// An empty list selects all types.
+    pub types: Vec<String>,
+    pub since: Option<Time>,
+}
+
+/// The events of a page that the caller sees, and the page without its entries.
+#[derive(Debug)]
+pub(crate) struct Visible {
+    pub(crate) events: Vec<FeedEvent>,
+    pub(crate) page: Page,
+}
+
+impl Selection {
+    /// The query for the events after a number.
+    pub(crate) fn query(&self, after: u64, limit: usize, bytes_max: u32) -> Query {
+        let Self { types, since } = self.clone();
+        Query { after, since, types, limit: limit as u32, bytes_max, ascending: true }
+    }
+}
+
+/// Reads a page. 410 if events that follow the position of the client are no longer kept.
+pub(crate) async fn read(
+    app: &App,
+    caller: &Caller<JOBS_READ>,
+    query: Query,
+) -> Result<Fetched<Visible>, Problem> {
+    app.check_protocol(ProtocolRange::FEED)?;
+    let position = Some(query.after).filter(|&after| query.ascending && after > 0);
+    let mut fetched = app.fetch(reads::feed(caller.tenant, query)).await?;
+    let dropped = fetched.value.dropped;
+    if position.is_some_and(|after| after < dropped) {
+        let detail = format!(
+            "the events up to {dropped} are no longer kept; after=0 begins at the oldest one"
+        );
+        return Err(Problem::new(Code::Gone).detail(detail));
+    }
+    let viewpoint = caller.viewpoint(app).await?;
+    let mut documents = Documents { app, viewpoint: &viewpoint, seen: BTreeMap::new() };
+    let mut events = Vec::new();
+    for (seq, entry) in std::mem::take(&mut fetched.value.entries) {
+        let is_seen = if let Event::Document(event) = &entry.event {
+            documents.shows(event).await?
+        } else {
+            caller.scopes().has(Scope::UsageRead)
+                || !OF_MONEY.contains(&entry.event.kind().as_str())
+        };
+        events.extend(is_seen.then(|| FeedEvent::of(seq, &entry, fetched.group)));
+    }
+    Ok(fetched.map(|page| Visible { events, page }))
+}
+
+/// Looks up the documents of a page for a user, each once.
+struct Documents<'a> {
+    app: &'a App,
+    viewpoint: &'a Viewpoint,
+    /// `None` for a deleted document.
+    seen: BTreeMap<DocumentId, Option<bool>>,
+}
+
+impl Documents<'_> {
+    /// The present grants of a document decide. After its deletion, those at the time of the event do.
+    async fn shows(&mut self, event: &DocumentEvent) -> Result<bool, Problem> {
+        let Some(user) = self.viewpoint.limited_to() else { return Ok(true) };
+        let is_seen = match self.seen.get(&event.id) {
+            Some(&known) => known,
+            None => {
+                let found = self
+                    .app
+                    .find::<Document>(self.viewpoint.tenant, Document::record(event.id).key);
+                found.await?.map(|(document, _)| self.viewpoint.sees(&document))
+            }
+        };
+        self.seen.insert(event.id, is_seen);
+        Ok(is_seen.unwrap_or_else(|| event.was_seen_by(user)))
+    }
+}

@@ -1,0 +1,222 @@
+//! Pipelines and their runs as they are stored. They are in this crate because a schedule starts runs; the feature
+//! `pipelines` has their routes and carries them out.
+
+use api::pipelines::{PipelineRun, PipelineStep, RunStatus, RunStep, StepCounts};
+use api::records::{Resource, Versioned};
+use protocol::id::RunId;
+use protocol::jobs::Blob;
+use protocol::limits::BillingContext;
+use protocol::records::timers::{Action, Queue, Timer};
+use protocol::records::{Collection, IndexEntry, RecordId, RecordKey};
+use protocol::{JobId, KeyId, Time, runs};
+use serde::{Deserialize, Serialize};
+
+mod input;
+
+pub use input::{Input, InputKind, NewInput, dated, url};
+
+/// A run is deleted so long after its end.
+const KEPT_MS: u64 = 30 * 86_400_000;
+
+/// A pipeline as it is stored.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Pipeline {
+    pub name: RecordKey,
+    pub steps: Vec<PipelineStep>,
+}
+
+impl Collection for Pipeline {
+    const NAME: &'static str = "pipelines";
+    const IS_PERSONAL: bool = false;
+    const RECORDS_MAX: u64 = 200;
+
+    fn key(&self) -> RecordKey {
+        self.name.clone()
+    }
+}
+
+impl Resource for Pipeline {
+    type Shown = api::pipelines::Pipeline;
+
+    fn show(self, versioned: Versioned) -> Self::Shown {
+        api::pipelines::Pipeline { name: self.name.to_string(), steps: self.steps, versioned }
+    }
+}
+
+/// A run as it is stored. It has a copy of the steps, so a change of its pipeline does not affect it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Run {
+    pub id: RecordKey,
+    pub pipeline: RecordKey,
+    pub schedule: Option<RecordKey>,
+    /// The API key whose limits and usage count the work; `None` for an operator.
+    pub key: Option<KeyId>,
+    pub date: String,
+    /// `None` once it is erased, with the documents of all jobs of the run.
+    pub input: Option<Input>,
+    /// The size of the input, for the estimates of later runs.
+    pub units: u32,
+    pub status: RunStatus,
+    pub steps: Vec<Step>,
+    /// The time of its next work; `None` if only the end of a job brings some.
+    pub due: Option<Time>,
+    pub created_at: Time,
+    pub ended_at: Option<Time>,
+}
+
+/// The state of one step of a run.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Step {
+    pub definition: PipelineStep,
+    pub status: RunStatus,
+    /// Each job after the first has the documents that failed in the one before.
+    pub jobs: Vec<RecordKey>,
+    /// Attempts that have ended.
+    pub attempts: u32,
+    pub counts: StepCounts,
+    /// Lines of [`api::pipelines::RejectedDocument`].
+    pub rejected: Option<Blob>,
+    pub error: Option<String>,
+    /// It has failed because it rejected too many documents, and for no other reason.
+    pub is_stopped_by_gate: bool,
+    pub not_before: Time,
+    /// Refusals in a row, which lengthen the pause.
+    pub waits: u32,
+    /// The generation of the vector index that it builds, and its recall.
+    pub generation: Option<u64>,
+    pub recall: Option<f32>,
+    pub started_at: Option<Time>,
+    pub ended_at: Option<Time>,
+}
+
+impl Run {
+    /// A run that is due at once. `date` replaces `{date}` in its URLs.
+    #[must_use]
+    pub fn new(pipeline: Pipeline, input: Input, key: Option<KeyId>, date: String) -> Self {
+        let now = actors::clock::median_wall_clock();
+        Self {
+            id: RecordKey::of_id(RunId(uuid::Uuid::now_v7().as_u128())),
+            pipeline: pipeline.name,
+            schedule: None,
+            key,
+            date,
+            units: input.parts.iter().map(|part| part.documents).sum(),
+            input: Some(input),
+            status: RunStatus::Running,
+            steps: pipeline.steps.into_iter().map(Step::new).collect(),
+            due: Some(now),
+            created_at: now,
+            ended_at: None,
+        }
+    }
+
+    /// The index entry of the runs of a pipeline.
+    #[must_use]
+    pub fn of_pipeline(value: RecordKey) -> IndexEntry {
+        IndexEntry { index: RecordKey::constant("pipeline"), value }
+    }
+
+    #[must_use]
+    pub fn billing(&self) -> BillingContext {
+        BillingContext { key: self.key, slot: None }
+    }
+
+    /// The run as the API shows it, without the progress of its open jobs.
+    #[must_use]
+    pub fn shown(&self) -> PipelineRun {
+        PipelineRun {
+            id: self.id.to_string(),
+            pipeline: self.pipeline.to_string(),
+            status: self.status,
+            steps: self.steps.iter().map(Step::shown).collect(),
+            schedule_id: self.schedule.as_ref().map(ToString::to_string),
+            date: self.date.clone(),
+            created_at: self.created_at.to_string(),
+            ended_at: self.ended_at.map(|at| at.to_string()),
+            estimated_end_at: None,
+        }
+    }
+}
+
+impl Step {
+    fn new(definition: PipelineStep) -> Self {
+        Self {
+            definition,
+            status: RunStatus::Pending,
+            jobs: Vec::new(),
+            attempts: 0,
+            counts: StepCounts::default(),
+            rejected: None,
+            error: None,
+            is_stopped_by_gate: false,
+            not_before: Time(0),
+            waits: 0,
+            generation: None,
+            recall: None,
+            started_at: None,
+            ended_at: None,
+        }
+    }
+
+    /// The jobs of all attempts.
+    pub fn job_ids(&self) -> impl DoubleEndedIterator<Item = JobId> {
+        self.jobs.iter().filter_map(|id| JobId::parse(id.as_str()).ok())
+    }
+
+    /// The job for which it waits.
+    #[must_use]
+    pub fn open_job(&self) -> Option<JobId> {
+        self.job_ids().next_back().filter(|_| self.status == RunStatus::Running)
+    }
+
+    fn shown(&self) -> RunStep {
+        RunStep {
+            name: self.definition.name.clone(),
+            kind: self.definition.kind,
+            needs: self.definition.needs.clone(),
+            status: self.status,
+            job_id: self.jobs.last().map(ToString::to_string),
+            attempts: self.attempts + u32::from(self.status == RunStatus::Running),
+            counts: self.counts,
+            error: self.error.clone(),
+            recall: self.recall,
+            started_at: self.started_at.map(|at| at.to_string()),
+            ended_at: self.ended_at.map(|at| at.to_string()),
+        }
+    }
+}
+
+impl Collection for Run {
+    const NAME: &'static str = runs::COLLECTION;
+    const IS_PERSONAL: bool = true;
+    const RECORDS_MAX: u64 = 50_000;
+
+    fn key(&self) -> RecordKey {
+        self.id.clone()
+    }
+
+    fn indexes(&self) -> Vec<IndexEntry> {
+        let awaited = self.steps.iter().filter_map(Step::open_job).map(runs::awaiting);
+        awaited.chain([Self::of_pipeline(self.pipeline.clone())]).collect()
+    }
+
+    fn blobs(&self) -> Vec<Blob> {
+        let parts = self.input.iter().flat_map(|input| &input.parts).map(|part| part.input);
+        parts.chain(self.steps.iter().filter_map(|step| step.rejected)).collect()
+    }
+
+    fn timer(&self) -> Option<Timer> {
+        if self.input.is_none() {
+            return Some(RecordId::of::<Self>(self.key()).expiry(self.ended_at?.plus_ms(KEPT_MS)));
+        }
+        self.due.map(|due| Timer { due, action: Action::Wake(Queue::Runs) })
+    }
+}
+
+impl Resource for Run {
+    type Shown = PipelineRun;
+
+    fn show(self, _: Versioned) -> PipelineRun {
+        self.shown()
+    }
+}

@@ -1,0 +1,165 @@
+//! `/v1/pipelines`: the steps of each pipeline.
+
+use api::List;
+use api::pipelines::{PipelineStep, StepType};
+use api::records::DeletedRecord;
+use axum::extract::State;
+use axum::response::Response;
+use jobs::runs::Pipeline;
+use protocol::records::{RecordId, RecordKey};
+use protocol::versions::ProtocolRange;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::conditions::Conditions;
+use web::error::Problem;
+use web::idempotency::Idempotency;
+use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
+use web::openapi::ProblemResponse;
+use web::portable::{Kind, require};
+use web::query::{Keyed, NoQuery, Page, Query, Read, key};
+use web::records::internal;
+
+use crate::graph::Graph;
+use crate::options;
+
+const ONE: &str = "/v1/pipelines/{name}";
+const STEPS_MAX: usize = 12;
+const NAME_BYTES_MAX: usize = 64;
+/// Each run has a copy of the steps in its record.
+const STEPS_BYTES_MAX: usize = 8 << 10;
+
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(list)).routes(routes!(get, put, delete))
+}
+
+pub(crate) fn portable() -> Kind {
+    Kind::new(|pipeline: &mut Pipeline, arrival| {
+        arrival.app.check_protocol(ProtocolRange::FEED)?;
+        require((1..=STEPS_MAX).contains(&pipeline.steps.len()), "steps")?;
+        check(&pipeline.steps)
+    })
+}
+
+/// 403 for a user who is no admin, because a run writes documents whatever their grants are.
+pub(crate) async fn check_caller(app: &App, caller: &Caller<JOBS_WRITE>) -> Result<(), Problem> {
+    app.check_protocol(ProtocolRange::FEED)?;
+    caller.viewpoint(app).await?.check_unlimited()
+}
+
+fn check(steps: &[PipelineStep]) -> Result<(), Problem> {
+    let bytes = serde_json::to_vec(steps).map_err(internal)?.len();
+    if bytes > STEPS_BYTES_MAX {
+        return Err(Problem::too_large(STEPS_BYTES_MAX as u64, bytes as u64));
+    }
+    for (at, PipelineStep { kind, options, .. }) in steps.iter().enumerate() {
+        if let Some(name) = options::unfit(*kind, options) {
+            let detail = format!("is no option of the type {}", kind.name());
+            return Err(Problem::invalid(format!("/steps/{at}/options/{name}"), detail));
+        }
+    }
+    Graph::check(steps)
+}
+
+/// Body of `PUT`.
+#[derive(Debug)]
+struct Put(Vec<PipelineStep>);
+
+request_schemas!(Put = "PutPipeline");
+
+impl FromShape for Put {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let mut previous = None;
+        let steps = object.required("steps", |all| {
+            all.list(1..=STEPS_MAX, |one| one.named("NewStep").object(|it| step(it, &mut previous)))
+        });
+        steps.map(Self)
+    }
+}
+
+fn step(object: &mut Object<'_, '_>, previous: &mut Option<String>) -> Option<PipelineStep> {
+    let name = object.required("name", step_name);
+    let kind = object.required("type", |kind| kind.one_of(&StepType::NAMES));
+    let needs = object.optional("needs", |all| {
+        let about = "The steps that must complete first: none for a first step, and the one before if absent";
+        all.about(about).list(0..=STEPS_MAX, step_name)
+    });
+    let options = object.optional("options", |it| it.named("NewStepOptions").object(options::read));
+    let before = std::mem::replace(previous, name.clone());
+    let needs = needs.unwrap_or_else(|| Vec::from_iter(before));
+    Some(PipelineStep { name: name?, kind: kind?, needs, options: options.unwrap_or_default() })
+}
+
+fn step_name(item: Item<'_, '_>) -> Option<String> {
+    item.example("scan").parsed(|text| match RecordKey::parse(text) {
+        Ok(_) if text.len() <= NAME_BYTES_MAX => Ok(text.to_owned()),
+        _ => Err(format!("must be a line of 1 to {NAME_BYTES_MAX} bytes without outer spaces")),
+    })
+}
+
+/// Create or replace a pipeline; runs that have begun keep their steps
+#[utoipa::path(put, path = ONE, tag = "pipelines", operation_id = "pipelines_put",
+    params(("name" = String, Path, description = "The pipeline"), Conditions),
+    responses((status = 200, description = "The pipeline", body = api::pipelines::Pipeline)))]
+async fn put(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Keyed,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+    body: Json<Put>,
+) -> Result<Response, Problem> {
+    check_caller(&app, &caller).await?;
+    let write = caller.idempotent_write(&idempotency, body.digests);
+    let pipeline = Pipeline { name: key(path)?, steps: body.value.0 };
+    check(&pipeline.steps)?;
+    app.put_record(&caller, pipeline, &conditions, &write).await
+}
+
+/// Pipelines of the tenant, by name
+#[utoipa::path(get, path = "/v1/pipelines", tag = "pipelines", operation_id = "pipelines_list",
+    params(Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<api::pipelines::Pipeline>)))]
+async fn list(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    Query(page): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    app.list_records::<Pipeline>(caller.tenant, None, page).await
+}
+
+/// One pipeline
+#[utoipa::path(get, path = ONE, tag = "pipelines", operation_id = "pipelines_get",
+    params(("name" = String, Path, description = "The pipeline"), Query<Read<()>>, Conditions),
+    responses((status = 200, description = "The pipeline", body = api::pipelines::Pipeline),
+        (status = 304, description = "It has an entity tag of `If-None-Match`"),
+        (status = 404, response = ProblemResponse)))]
+async fn get(
+    State(app): State<App>,
+    caller: Caller<JOBS_READ>,
+    path: Keyed,
+    Query(read): Query<Read<()>>,
+    conditions: Conditions,
+) -> Result<Response, Problem> {
+    app.get_record::<Pipeline>(caller.tenant, key(path)?, read.consistency, &conditions).await
+}
+
+/// Delete a pipeline; its runs stay
+#[utoipa::path(delete, path = ONE, tag = "pipelines", operation_id = "pipelines_delete",
+    params(("name" = String, Path, description = "The pipeline"), Conditions),
+    responses((status = 200, description = "It is deleted", body = DeletedRecord),
+        (status = 404, response = ProblemResponse)))]
+async fn delete(
+    State(app): State<App>,
+    caller: Caller<JOBS_WRITE>,
+    path: Keyed,
+    _: NoQuery,
+    conditions: Conditions,
+    idempotency: Idempotency,
+) -> Result<Response, Problem> {
+    check_caller(&app, &caller).await?;
+    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    app.delete_record(&caller, RecordId::of::<Pipeline>(key(path)?), &conditions, &write).await
+}

@@ -1,0 +1,279 @@
+//! Moves a run on: begins the steps that may begin, ends those whose work is done, and at last ends the run.
+//!
+//! Invariant: each change is one transaction that also checks the version of the run, so it takes effect once even if
+//! an earlier owner still works on it.
+
+use actors::admission::Grant;
+use actors::clock::median_wall_clock;
+use actors::task_lines::{self, Document};
+use api::pipelines::{RejectedDocument, RunStatus, StepType};
+use jobs::recurring::tenant_rests;
+use jobs::runs::{Run, Step};
+use protocol::admission::Demand;
+use protocol::features::{Feature, Features};
+use protocol::records::timers::Queue;
+use protocol::records::{RecordId, Transaction};
+use protocol::tenants::Tenant;
+use protocol::{TenantId, Time};
+use web::app::App;
+use web::error::{Code, Problem};
+use web::optimistic::contended;
+use web::query::Consistency;
+use web::records::internal;
+use web::{closed, reads};
+
+use crate::graph::Graph;
+
+mod ending;
+mod indexes;
+mod job_steps;
+mod store;
+
+const RETRY_DELAY_S: u64 = 60;
+/// The pause of a step that has met a limit or an outage begins with a second and doubles up to this.
+const WAIT_MS_MAX: u64 = 60_000;
+/// Longest error of a step, and longest reason of a document.
+const REASON_CHARS_MAX: usize = 200;
+
+/// One run while its owner works on it.
+struct Driver {
+    app: App,
+    tenant: TenantId,
+    graph: Graph,
+    /// As it is stored, with this version.
+    run: Run,
+    version: u64,
+}
+
+/// Does all work of a run that can be done now, and sets its timer for the rest.
+pub(crate) async fn advance(app: App, tenant: TenantId, id: RecordId) -> Result<(), Problem> {
+    let (run, version) = load(&app, tenant, id).await?;
+    let mut driver = Driver { app, tenant, graph: Graph::of(&run), run, version };
+    // A step that rests with its tenant asks again whenever the run is woken.
+    for step in driver.run.steps.iter_mut().filter(|step| step.not_before == Queue::RESTING) {
+        step.not_before = Time(0);
+    }
+    while driver.run.status == RunStatus::Running {
+        let Some(at) = driver.next_step().await? else { break };
+        if let Err(problem) = Box::pin(driver.work(at)).await {
+            driver.set_back(at, &problem).await?;
+        }
+    }
+    let open = Vec::from_iter((0..driver.run.steps.len()).filter(|&at| driver.is_open(at)));
+    if open.is_empty() || driver.run.status != RunStatus::Running {
+        return Box::pin(driver.end()).await;
+    }
+    let steps = open.into_iter().map(|at| &driver.run.steps[at]);
+    let timed = steps.filter(|step| step.open_job().is_none() || step.waits > 0);
+    let run = Run { due: timed.map(|step| step.not_before).min(), ..driver.run.clone() };
+    driver.commit(&run, Transaction::default()).await
+}
+
+async fn load(app: &App, tenant: TenantId, id: RecordId) -> Result<(Run, u64), Problem> {
+    // Each transaction checks the version, so a stale read does no harm.
+    let (record, _) = app.record(tenant, id, Consistency::Stale).await?;
+    Ok((record.value().map_err(internal)?, record.version))
+}
+
+impl Driver {
+    /// Whether a step runs, or waits for nothing but its time.
+    fn is_open(&self, at: usize) -> bool {
+        let is_completed = |&need: &usize| self.run.steps[need].status == RunStatus::Completed;
+        matches!(self.run.steps[at].status, RunStatus::Pending | RunStatus::Running)
+            && self.graph.needs(at).iter().all(is_completed)
+    }
+
+    /// A step that has work now.
+    async fn next_step(&self) -> Result<Option<usize>, Problem> {
+        let now = median_wall_clock();
+        for (at, step) in self.run.steps.iter().enumerate() {
+            if !self.is_open(at) || step.not_before > now {
+                continue;
+            }
+            let Some(id) = step.open_job() else { return Ok(Some(at)) };
+            let job = crate::flow::job_if_kept(&self.app, self.tenant, id).await?;
+            if job.is_none_or(|job| job.status.is_terminal()) {
+                return Ok(Some(at));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Does some work of a step, and commits it.
+    async fn work(&mut self, at: usize) -> Result<(), Problem> {
+        let step = &self.run.steps[at];
+        match (self.graph.job_type(at), step.open_job(), step.definition.kind) {
+            (Some(_), Some(job), _) => Box::pin(self.take_results(at, job)).await,
+            (Some(kind), None, _) => Box::pin(self.submit(at, kind)).await,
+            (None, _, StepType::Store) => Box::pin(self.store(at)).await,
+            (None, _, StepType::Embed) => Box::pin(self.await_vectors(at)).await,
+            (None, _, _) => Box::pin(self.rebuild_index(at)).await,
+        }
+    }
+
+    /// Lets a step wait if its problem may pass, and else fails its attempt.
+    async fn set_back(&mut self, at: usize, problem: &Problem) -> Result<(), Problem> {
+        let mut step = self.run.steps[at].clone();
+        let meaning = problem.code().meaning();
+        let is_of_limit = matches!(meaning.status.as_u16(), 402 | 403 | 429);
+        step.error = Some(shortened(match problem.code() == Code::NotFound {
+            true => "the API key is revoked; retry with another key",
+            false => problem.message(),
+        }));
+        if is_of_limit && tenant_rests(&self.app, self.tenant) {
+            step.not_before = Queue::RESTING;
+        } else if meaning.retryable && !problem.is_used_up() {
+            step.not_before =
+                median_wall_clock().plus_ms((1_000 << step.waits.min(6)).min(WAIT_MS_MAX));
+            step.waits += 1;
+        } else {
+            fail(&mut step, false);
+        }
+        self.commit_step(at, step, Transaction::default()).await
+    }
+
+    /// A copy of a step that is running from now on.
+    fn begun(&self, at: usize) -> Step {
+        let step = self.run.steps[at].clone();
+        let started_at = Some(step.started_at.unwrap_or_else(median_wall_clock));
+        Step { status: RunStatus::Running, error: None, waits: 0, started_at, ..step }
+    }
+
+    /// Ends an attempt that has decided about each document, with the gates of the step.
+    async fn settle(
+        &mut self,
+        at: usize,
+        mut step: Step,
+        rejected: &[RejectedDocument],
+    ) -> Result<(), Problem> {
+        let quarantined = rejected.iter().filter(|it| it.status == QUARANTINED).count();
+        step.counts.quarantined = quarantined as u32;
+        step.counts.failed = (rejected.len() - quarantined) as u32;
+        step.counts.total = step.counts.done + step.counts.failed;
+        step.rejected = None;
+        if !rejected.is_empty() {
+            // Like the results of a job, this is never refused.
+            let grant = Grant::of_erasure(self.tenant);
+            step.rejected =
+                Some(self.app.system.blobs.put(grant, task_lines::lines(rejected)).await?);
+        }
+        step.error = gate(&step, rejected);
+        if step.error.is_some() {
+            fail(&mut step, true);
+        } else {
+            complete(&mut step);
+        }
+        self.commit_step(at, step, Transaction::default()).await
+    }
+
+    async fn commit_step(
+        &mut self,
+        at: usize,
+        step: Step,
+        transaction: Transaction,
+    ) -> Result<(), Problem> {
+        let mut run = self.run.clone();
+        run.steps[at] = step;
+        // If this node fails now, the next owner goes on.
+        run.due = Some(median_wall_clock());
+        self.commit(&run, transaction).await
+    }
+
+    /// Stores the run with a transaction, and reads it again.
+    async fn commit(&mut self, run: &Run, mut transaction: Transaction) -> Result<(), Problem> {
+        transaction.replace(run, self.version).map_err(internal)?;
+        let proposed = Box::pin(self.app.propose_transaction(self.tenant, transaction)).await?;
+        if proposed.is_changed() {
+            return Err(contended());
+        }
+        proposed.written()?;
+        (self.run, self.version) =
+            load(&self.app, self.tenant, RecordId::of::<Run>(run.id.clone())).await?;
+        Ok(())
+    }
+
+    /// Admits the work of a step that needs some features. Returns the tenant, unless an operator has started the run.
+    async fn admit(&self, needed: Features) -> Result<(Grant, Option<Tenant>), Problem> {
+        let grant = self.app.grant(self.tenant, Demand::default()).await?;
+        if self.run.key.is_none() {
+            return Ok((grant, None));
+        }
+        let needed = needed.iter().chain([Feature::Pipelines]).collect();
+        if let Some(closed) =
+            Box::pin(closed::refusal_of_work(&self.app, self.tenant, needed)).await?
+        {
+            return Err(closed);
+        }
+        let (tenant, _) = self.app.fetch(reads::tenant(self.tenant)).await?.value;
+        Ok((grant, Some(tenant)))
+    }
+}
+
+const QUARANTINED: &str = "quarantined";
+const FAILED: &str = "failed";
+
+fn rejection(step: &Step, document: Document, status: &str, reason: &str) -> RejectedDocument {
+    RejectedDocument {
+        step: step.definition.name.clone(),
+        id: document.id,
+        file: document.carried.and_then(|carried| carried.file),
+        status: status.to_owned(),
+        reason: shortened(reason),
+    }
+}
+
+fn shortened(text: &str) -> String {
+    text.chars().filter(|character| !character.is_control()).take(REASON_CHARS_MAX).collect()
+}
+
+/// The reason why a step stops its run, if it has rejected too many documents.
+fn gate(step: &Step, rejected: &[RejectedDocument]) -> Option<String> {
+    let options = &step.definition.options;
+    let counts = step.counts;
+    let total = counts.total;
+    let exceeds =
+        |count: u32, percent: u32| u64::from(count) * 100 > u64::from(percent) * u64::from(total);
+    // Most sites have a dead link.
+    let is_crawl_with_pages = step.definition.kind == StepType::Crawl && counts.done > 0;
+    let tolerated = options.max_failed_percent.unwrap_or(if is_crawl_with_pages { 100 } else { 0 });
+    if exceeds(counts.failed, tolerated) {
+        let first = rejected.iter().find(|it| it.status == FAILED)?;
+        return Some(shortened(&format!(
+            "{} of {total} documents failed, the first with: {}",
+            counts.failed, first.reason
+        )));
+    }
+    let percent =
+        options.max_quarantined_percent.filter(|&percent| exceeds(counts.quarantined, percent))?;
+    Some(format!(
+        "{} of {total} documents are quarantined, which is more than {percent} %",
+        counts.quarantined
+    ))
+}
+
+fn complete(step: &mut Step) {
+    step.attempts += 1;
+    step.status = RunStatus::Completed;
+    step.ended_at = Some(median_wall_clock());
+}
+
+/// Ends an attempt with the error of the step. The step fails unless it has a retry left.
+fn fail(step: &mut Step, is_by_gate: bool) {
+    let options = &step.definition.options;
+    let now = median_wall_clock();
+    step.attempts += 1;
+    step.waits = 0;
+    step.is_stopped_by_gate = is_by_gate;
+    step.generation = None;
+    // Another scan of the same texts would quarantine as many.
+    let may_help = !is_by_gate || step.counts.failed > 0;
+    if may_help && step.attempts <= options.retries.unwrap_or(0).min(crate::options::ATTEMPTS_MAX) {
+        step.status = RunStatus::Pending;
+        step.not_before =
+            now.plus_ms(options.retry_delay_s.unwrap_or(RETRY_DELAY_S).saturating_mul(1_000));
+    } else {
+        step.status = RunStatus::Failed;
+        step.not_before = Time(0);
+        step.ended_at = Some(now);
+    }
+}

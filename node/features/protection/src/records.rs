@@ -1,0 +1,47 @@
+//! `GET /v1/tenants/{id}/records`: all records of a tenant as they are stored, for operators.
+
+use api::List;
+use api::records::ExportedRecord;
+use axum::extract::State;
+use axum::response::Response;
+use protocol::TenantId;
+use protocol::records::{Record, RecordId};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use web::app::App;
+use web::auth::Operator;
+use web::error::Problem;
+use web::json::WithStored;
+use web::openapi::ProblemResponse;
+use web::query::{Page, Query, Read, Segments};
+
+pub(crate) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(export))
+}
+
+/// All records of a tenant, by collection and key
+#[utoipa::path(get, path = "/v1/tenants/{id}/records", tag = "tenants",
+    operation_id = "tenants_records",
+    params(("id" = String, Path, description = "The tenant"), Query<Read<Page>>),
+    responses((status = 200, description = "A page", body = List<ExportedRecord>),
+        (status = 404, response = ProblemResponse)))]
+async fn export(
+    State(app): State<App>,
+    _: Operator,
+    path: Result<Segments<(TenantId,)>, Problem>,
+    Query(page): Query<Read<Page>>,
+) -> Result<Response, Problem> {
+    let Segments((tenant,)) = path?;
+    let show = |id: RecordId, record: Record| {
+        let stored: Box<serde_json::value::RawValue> = record.value().ok()?;
+        let exported = ExportedRecord {
+            collection: id.collection.to_string(),
+            key: id.key.to_string(),
+            personal: record.content.is_personal,
+            value: serde_json::Value::Null,
+            versioned: record.version().into(),
+        };
+        Some(WithStored::new(exported, "value", stored))
+    };
+    app.record_page(tenant, (None, None), page, show).await
+}
