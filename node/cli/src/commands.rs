@@ -5,10 +5,10 @@ use futures::future::LocalBoxFuture;
 
 use crate::failure::Failure;
 use crate::{
-    Context, analysis, anonymize, audit, billing, collection, dataset, documents, erasure, extract,
-    feedback, file, init, job, key, limits, mbom, mcp, model, operator_key, outbox, password, plan,
-    proxy, quarantine, role, scan, schedule, search, session, sso, tenant, usage, user, watch,
-    webhook,
+    Context, analysis, anonymize, audit, billing, collection, dataset, documents, erasure, events,
+    export, extract, feedback, file, init, job, key, limits, mbom, mcp, model, operator_key,
+    outbox, password, pipeline, plan, proxy, quarantine, role, scan, schedule, search, session,
+    sso, tenant, usage, user, watch, webhook,
 };
 
 // A doc comment here would replace the description of the binary.
@@ -39,6 +39,17 @@ pub enum Command {
     /// Find anomalies in numbers and threats in events
     #[command(subcommand)]
     Analysis(analysis::Command),
+    /// Define pipelines, and start their runs
+    #[command(subcommand)]
+    Pipeline(pipeline::Command),
+    /// Follow, retry and cancel the runs of pipelines
+    #[command(subcommand)]
+    Run(pipeline::RunCommand),
+    /// Read the feed of events
+    #[command(subcommand)]
+    Events(events::Command),
+    /// Save a table as Parquet or NDJSON
+    Export(export::Args),
     /// Submit jobs by a cron expression or at an interval
     #[command(subcommand)]
     Schedule(schedule::Command),
@@ -148,6 +159,10 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Extract(args) => extract::extract(args, context).await,
         Command::Crawl(args) => extract::crawl(args, context).await,
         Command::Analysis(command) => analysis::run(command, context).await,
+        Command::Pipeline(command) => pipeline::define(command, context).await,
+        Command::Run(command) => pipeline::run(command, context).await,
+        Command::Events(command) => events::run(command, context).await,
+        Command::Export(args) => export::run(args, context).await,
         Command::Schedule(command) => schedule::run(command, context).await,
         Command::Watch(command) => watch::run(command, context).await,
         Command::Webhook(command) => webhook::run(command, context).await,

@@ -48,6 +48,11 @@ pub enum Command {
         /// The document
         id: String,
     },
+    /// The source of a document, and the steps that made its text
+    Lineage {
+        /// The document
+        id: String,
+    },
     /// The changes between two versions [default: the last change]
     Diff {
         /// The document
@@ -133,6 +138,13 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Versions { id } => {
             let all = all_pages(async |cursor| client.document_versions(&id, cursor).await).await?;
             output.items(&all, &["version", "author", "created_at", "author_name", "comment"])?;
+        }
+        Command::Lineage { id } => {
+            let lineage = client.document_lineage(&id).await?.body;
+            output.items(&[&lineage], &["source", "pipeline", "run_id"])?;
+            if !output.is_json() {
+                output.items(&lineage.steps, &["type", "job_id", "model", "output_sha256"])?;
+            }
         }
         Command::Diff { id, from, to } => {
             Box::pin(diff::run(&client, &id, from, to, output)).await?

@@ -50,6 +50,11 @@ pub enum Command {
     },
     /// List jobs, oldest first
     List(List),
+    /// Estimate the end of a job
+    Estimate {
+        /// The job
+        job: String,
+    },
     /// Cancel a job; documents without a result are not billed
     Cancel(Named),
     /// Delete a job that has ended, with its documents and results
@@ -211,6 +216,12 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
                 return Ok(context.output.json(&deleted)?);
             }
             Ok(context.output.line(&format!("{} is deleted", deleted.id))?)
+        }
+        Command::Estimate { job } => {
+            let estimate = context.client()?.job_estimate(&job).await?.body;
+            Ok(context
+                .output
+                .items(&[estimate], &["estimated_end_at", "documents_left", "documents_per_s"])?)
         }
         Command::Cancel(named) => {
             let client = context.client()?;

@@ -215,6 +215,8 @@ fn fields(details: &PlanDetails) -> Vec<Vec<String>> {
         ("weight", limits.weight.map_or_else(|| "as shipped".to_owned(), |n| n.to_string())),
         ("retention_days", shown(*retention_days)),
         ("max_stored_bytes", shown(*max_stored_bytes)),
+        ("events_retention_days", details.events_retention_days.unwrap_or(7).to_string()),
+        ("questions_retention_days", details.questions_retention_days.unwrap_or(30).to_string()),
         ("shadow", listed(&limits.shadow)),
         ("unit price", dollars(plan.unit_price_micros)),
         ("cached price", dollars(plan.cached_price_micros)),

@@ -6,11 +6,11 @@ use client::all_pages;
 use client::schedules::NewSchedule;
 
 use crate::failure::Failure;
-use crate::{Context, input};
+use crate::{Context, input, pipeline};
 
 const SCHEDULE: &[&str] =
     &["id", "status", "cron", "every_s", "next_run_at", "submitted", "missed"];
-const RUN: &[&str] = &["due_at", "status", "ticks", "job_id", "error"];
+const RUN: &[&str] = &["due_at", "status", "ticks", "job_id", "run_id", "error"];
 const JOB_BYTES_MAX: u64 = 1 << 20;
 
 #[derive(Debug, clap::Subcommand)]
@@ -18,7 +18,13 @@ pub enum Command {
     /// Create a schedule
     Create {
         /// A file with the JSON of the job, as `POST /v1/jobs` takes it; `-` for stdin
-        file: PathBuf,
+        #[arg(required_unless_present = "pipeline", conflicts_with_all = ["pipeline", "inputs", "pages"])]
+        file: Option<PathBuf>,
+        /// Run this pipeline in place of a job
+        #[arg(long, env = "SKEP_PIPELINE", value_name = "NAME")]
+        pipeline: Option<String>,
+        #[command(flatten)]
+        input: pipeline::Input,
         /// Five fields, or six with seconds first, such as "30 2 * * MON-FRI"
         #[arg(
             long,
@@ -64,6 +70,15 @@ pub enum Command {
         /// The schedule
         id: String,
     },
+    /// Start the work of each tick in a past time
+    Backfill {
+        /// The schedule
+        id: String,
+        /// The earliest tick, such as 2027-01-01T00:00:00Z
+        from: String,
+        /// Only ticks before this time
+        to: String,
+    },
     /// Submit the job of a schedule now
     Trigger {
         /// The schedule
@@ -75,12 +90,20 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     let output = context.output;
     match command {
-        Command::Create { file, cron, every_s, time_zone, catch_up } => {
-            let job = input::text(&file, JOB_BYTES_MAX, output)
-                .map_err(|why| input::failure(&file, why))?;
-            let job = serde_json::from_str(&job).map_err(|why| input::failure(&file, why))?;
-            let new = NewSchedule { cron, every_s, time_zone, catch_up, job };
-            let created = client.create_schedule(&new).await?.body;
+        Command::Create { file, pipeline, input, cron, every_s, time_zone, catch_up } => {
+            let mut new =
+                NewSchedule { cron, every_s, time_zone, catch_up, ..NewSchedule::default() };
+            if let Some(file) = file {
+                let job = input::text(&file, JOB_BYTES_MAX, output)
+                    .map_err(|why| input::failure(&file, why))?;
+                new.job = serde_json::from_str(&job).map_err(|why| input::failure(&file, why))?;
+            }
+            let created = match pipeline {
+                Some(name) => {
+                    client.create_pipeline_schedule(&new, &name, &input.into()).await?.body
+                }
+                None => client.create_schedule(&new).await?.body,
+            };
             output.items(&[created], &["id", "time_zone", "next_run_at", "callback_secret"])?;
         }
         Command::List => output
@@ -99,6 +122,10 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Delete { id } => {
             client.delete_schedule(&id).await?;
             output.note("the schedule is deleted");
+        }
+        Command::Backfill { id, from, to } => {
+            let schedule = client.backfill_schedule(&id, &from, &to).await?.body;
+            output.items(&[schedule], &["id", "backfill_pending"])?;
         }
         Command::Trigger { id } => {
             output.items(&[client.trigger_schedule(&id).await?.body], RUN)?

@@ -89,6 +89,12 @@ pub(super) struct LimitFlags {
     /// Bytes of texts, versions, metadata, uploads, jobs and vectors
     #[arg(long, env = "SKEP_MAX_STORED_BYTES", value_name = "N")]
     max_stored_bytes: Option<LimitValue>,
+    /// Days for which the feed keeps an event; `unlimited` gives the default of 7
+    #[arg(long, env = "SKEP_EVENTS_RETENTION_DAYS", value_name = "N")]
+    events_retention_days: Option<LimitValue>,
+    /// Days for which the log keeps a question, 0 for no log; `unlimited` gives the default of 30
+    #[arg(long, env = "SKEP_QUESTIONS_RETENTION_DAYS", value_name = "N")]
+    questions_retention_days: Option<LimitValue>,
     /// Policies that count and never refuse, separated by commas; `none` for none
     #[arg(long, env = "SKEP_SHADOW", value_name = "POLICY", value_delimiter = ',')]
     shadow: Option<Vec<String>>,
@@ -116,6 +122,8 @@ impl LimitFlags {
             ("weight", self.weight),
             ("retention_days", self.retention_days),
             ("max_stored_bytes", self.max_stored_bytes),
+            ("events_retention_days", self.events_retention_days),
+            ("questions_retention_days", self.questions_retention_days),
         ];
         let limits = limits.into_iter().filter_map(|(name, most)| Some((name, most?.into())));
         let shadow = self.shadow.map(|shadow| ("shadow", words(&shadow)));

@@ -20,6 +20,8 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
+    /// Show the availability and the latency that the tenant has had
+    ServiceLevel,
     /// Show the usage of each day
     Days {
         /// A month such as 2027-01 [default: the current one]
@@ -35,6 +37,17 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     match args.command {
         None => print(&client.usage_of(&args.period).await?.body, context.output),
+        Some(Command::ServiceLevel) => {
+            let level = client.service_level(&args.period).await?.body;
+            context.output.items(&[&level], &["period", "requests", "errors", "availability"])?;
+            if !context.output.is_json() {
+                context.output.note("latency in milliseconds:");
+                context
+                    .output
+                    .items(&[level.figures.latency_ms], &["mean", "p50", "p95", "p99"])?;
+            }
+            Ok(())
+        }
         Some(Command::Days { month, by }) => {
             let days = client.usage_days(month.as_deref(), by.as_deref()).await?.body;
             print_days(&days, context.output)

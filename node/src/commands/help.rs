@@ -14,9 +14,9 @@ const GROUPS: [(&str, &[&str]); 10] = [
         &["scan", "anonymize", "file", "quarantine", "dataset", "mbom", "analysis"],
     ),
     ("Data protection", &["erasure", "collection"]),
-    ("Background work", &["job", "schedule", "webhook", "outbox"]),
+    ("Background work", &["job", "pipeline", "run", "schedule", "events", "webhook", "outbox"]),
     ("Other programs", &["mcp", "proxy"]),
-    ("Accounts", &["tenant", "plan", "key", "limits", "usage", "audit"]),
+    ("Accounts", &["tenant", "plan", "key", "limits", "usage", "audit", "export"]),
     ("Money", &["invoice", "credit", "payment", "billing"]),
     ("People", &["user", "role", "sso", "signup", "login", "logout", "session", "password"]),
     (
