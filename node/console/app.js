@@ -27,7 +27,7 @@ import { render, signal, useEffect, useRef, useState } from './vendor.js';
 
 /**
  * Pages by name. `scope` is the right that a tenant's key or user needs, and `credential` the field that the session
- * must have. Only operators see those of `operator`.
+ * must have. Only operators see those of `operator`. Their rail has no room for `minor` pages, which they open from Jobs.
  */
 const PAGES = {
   cluster: { title: 'Cluster', group: 'operator' },
@@ -46,8 +46,10 @@ const PAGES = {
   search: { title: 'Search', group: 'tenant', scope: 'jobs:read' },
   extraction: { title: 'Extraction', group: 'tenant', scope: 'scan' },
   analyses: { title: 'Analyses', group: 'tenant', scope: 'jobs:read' },
+  pipelines: { title: 'Pipelines', group: 'tenant', scope: 'jobs:read', minor: true },
   schedules: { title: 'Schedules', group: 'tenant', scope: 'jobs:read' },
   watches: { title: 'Watches', group: 'tenant', scope: 'jobs:read' },
+  events: { title: 'Events', group: 'tenant', scope: 'jobs:read', minor: true },
   webhooks: { title: 'Webhooks', group: 'tenant', scope: 'jobs:read' },
   usage: { title: 'Usage and limits', group: 'tenant', scope: 'usage:read' },
   billing: { title: 'Billing', group: 'tenant', scope: 'usage:read' },
@@ -229,7 +231,7 @@ function Page({ name, rest }) {
 function Rail({ name }) {
   const { operator, tenant, user } = session.value;
   const links = (group) =>
-    pagesOf(group).map(
+    pagesOf(group).filter(([, { minor }]) => !(operator && minor)).map(
       ([key, { title }]) => html`<a href=${`#/${key}`} class=${BLOCKS.includes(key) ? 'apart' : undefined} aria-current=${key === name ? 'page' : undefined}>${title}</a>`,
     );
   useEffect(() => void document.querySelector('.rail [aria-current]')?.scrollIntoView({ block: 'nearest' }), [name]);

@@ -5,7 +5,7 @@ import { signal, useEffect, useRef, useState } from './vendor.js';
 
 /** @typedef {ReturnType<JSON['parse']>} Row An object of the API, as `/openapi.json` describes it. */
 /** @typedef {[name: string, cell: (row: Row) => unknown, kind?: string]} Column Only the kind `wrap` breaks words. */
-/** @typedef {{ route: string, columns: Column[], blank: unknown, path?: object, query?: object }} Listing */
+/** @typedef {{ route: string, columns: Column[], blank: unknown, path?: object, query?: object, ms?: number }} Listing */
 /**
  * @typedef {object} Kind
  * @property {string} noun Its command, and the name of its route. Other routes are `pauseNoun` and the like.
@@ -20,7 +20,7 @@ import { signal, useEffect, useRef, useState } from './vendor.js';
  */
 
 /** @type {Record<string, string>} */
-const LOOKS = { active: 'on', delivered: 'on', submitted: 'on', ready: 'on', released: 'on', completed: 'on', running: 'busy', pending: 'busy', learning: 'busy', failed: 'off', refused: 'off', missed: 'off', confirmed: 'off' };
+const LOOKS = { active: 'on', delivered: 'on', submitted: 'on', ready: 'on', released: 'on', completed: 'on', running: 'busy', pending: 'busy', learning: 'busy', failed: 'off', refused: 'off', quarantined: 'off', missed: 'off', confirmed: 'off' };
 /** @param {string} status */
 export const state = (status) => html`<${State} is=${LOOKS[status] ?? 'wait'}>${status}<//>`;
 /** @param {string} text */
@@ -44,9 +44,9 @@ export async function write(route, options, told) {
   return answer;
 }
 
-/** The answer of a route, kept up to date. @type {(route: string, options: object) => Row} */
-export function useRoute(route, options) {
-  const data = useData((/** @type {AbortSignal} */ abort) => call(route, { ...options, abort }), [route, JSON.stringify(options)], 5_000);
+/** The answer of a route, kept up to date. @type {(route: string, options: object, ms?: number) => Row} */
+export function useRoute(route, options, ms = 5_000) {
+  const data = useData((/** @type {AbortSignal} */ abort) => call(route, { ...options, abort }), [route, JSON.stringify(options)], ms);
   const first = useRef(writes.value);
   useEffect(() => void (writes.value !== first.current && data.reload()), [writes.value]);
   return data;
@@ -64,9 +64,9 @@ export const Table = ({ columns, rows }) => html`<table class="list steady">
   )}</tr>`)}</tbody></table>`;
 
 /** The pages of a route, newest first. @param {Listing} props */
-export function List({ route, path, query, columns, blank }) {
+export function List({ route, path, query, columns, blank, ms }) {
   const [cursors, setCursors] = useState([]);
-  const page = useRoute(route, { path, query: { order: 'desc', limit: 25, ...query, cursor: cursors.at(-1) } });
+  const page = useRoute(route, { path, query: { order: 'desc', limit: 25, ...query, cursor: cursors.at(-1) } }, ms);
   return html`<${Loaded} data=${page}>${(/** @type {Row} */ { data, next_cursor: next }) => html`
     ${data.length > 0 ? html`<${Table} columns=${columns} rows=${data} />` : blank}
     <${Pager} back=${cursors.length > 0 && (() => setCursors(cursors.slice(0, -1)))} next=${next && (() => setCursors([...cursors, next]))} />`}<//>`;

@@ -76,6 +76,21 @@ inTab('a new schedule runs on request', 'schedules', async (tab) => {
   await tab.getByText('1 of 1 documents').waitFor();
 });
 
+inTab('a new pipeline runs as a graph, and its end is in the feed', 'pipelines', async (tab) => {
+  site.answers.set('/attack', { html: `<html><body><article><p>${ATTACK}</p></article></body></html>` });
+  await press(tab, 'New pipeline');
+  await tab.getByRole('textbox', { name: 'Name', exact: true }).fill('pages');
+  await press(tab, 'Save');
+  await press(tab.getByRole('row', { name: 'read, scan, store' }), 'Run');
+  await tab.getByLabel('URLs').fill(`${site.url}/attack`);
+  await press(tab, 'Start');
+  await tab.getByRole('group', { name: 'Step scan' }).getByText('1 of 1 done, 1 quarantined').waitFor();
+  await tab.getByRole('row', { name: `${site.url}/attack` }).getByText('quarantined').waitFor();
+  await goTo(tab, 'Events');
+  await tab.getByLabel('Type').selectOption('pipeline.completed');
+  await tab.getByRole('row', { name: 'pipeline.completed' }).first().getByRole('link').waitFor();
+});
+
 inTab('a new watch is paused and deleted', 'watches', async (tab) => {
   const url = `${site.url}/prices`;
   await press(tab, 'New watch');

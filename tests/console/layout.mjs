@@ -45,6 +45,9 @@ async function fill() {
   const job = await post('jobs', { type: 'scan', name: LONG, documents });
   const schedule = await post('schedules', { cron: '30 2 1 JAN *', job: { type: 'scan', name: NASTY, documents } });
   await post(`schedules/${schedule.id}/trigger`);
+  const steps = [{ name: NASTY.slice(0, 60).trim(), type: 'scan' }, { name: 'store', type: 'store' }];
+  await cluster.call('PUT', '/v1/pipelines/intake', { steps });
+  const run = await post('pipelines/intake/runs', { documents: documents.slice(0, 1) });
   const stored = await post('documents', { title: NASTY, text: `Wasps nest here. ${NASTY}` });
   // A source has learnt after three days.
   for (let i = 0; i < 48; i += 1) {
@@ -65,6 +68,9 @@ async function fill() {
     `quarantine/${job.id}`,
     `tenants/${cluster.tenant.id}`,
     'analyses/web-1',
+    'events',
+    'pipelines',
+    `pipelines/${run.id}`,
     `schedules/${schedule.id}`,
     `watches/${watch.id}`,
     `webhooks/${webhook.id}`,

@@ -23,7 +23,11 @@ export const LIMITS = {
   weight: 'Weight beside other tenants',
   max_stored_bytes: 'Bytes that a tenant stores',
   retention_days: 'Days for which finished jobs are kept',
+  events_retention_days: 'Days for which events are kept',
+  questions_retention_days: 'Days for which questions are kept',
 };
+/** Limits that have a value even if none is set. */
+export const DEFAULTS = { events_retention_days: 7, questions_retention_days: 30 };
 export const POLICIES = ['rate', 'key_rate', 'per_minute', 'per_day', 'per_month', 'concurrency', 'budget', 'user_rate'];
 /** Parts of the API that a plan can close. */
 export const FEATURES = ['jobs', 'documents', 'answers', 'extract', 'analyses', 'webhooks', 'pipelines'];
@@ -60,7 +64,7 @@ export default function Plans() {
       <tr><th>Limit</th>${all.map((plan) => html`<th class="num"><b>${plan.name}</b></th>`)}</tr></thead>
       <tbody><tr><th scope="row">Tenants</th>${all.map((plan) => html`<td class="num">${tenants.value ? n(on(plan)) : '…'}</td>`)}</tr>
         ${Object.entries(LIMITS).map(([name, label]) => html`<tr>
-          <th scope="row">${label}</th>${all.map((plan) => html`<td class="num">${name.endsWith('_bytes') && plan[name] ? html`<span title=${n(plan[name])}>${bytes(plan[name])}</span>` : shown(plan[name])}</td>`)}</tr>`)}
+          <th scope="row">${label}</th>${all.map((plan) => html`<td class="num">${name.endsWith('_bytes') && plan[name] ? html`<span title=${n(plan[name])}>${bytes(plan[name])}</span>` : shown(plan[name] ?? DEFAULTS[name])}</td>`)}</tr>`)}
         ${Object.entries(OTHERS).map(([name, label]) => html`<tr>
           <th scope="row">${label}</th>${all.map((plan) => html`<td class="num">${other(name, plan[name])}</td>`)}</tr>`)}
         ${Object.entries(METERS).filter(([meter]) => all.some((plan) => plan.prices?.[meter])).map(([meter, label]) => html`<tr>
@@ -73,7 +77,7 @@ export default function Plans() {
 export const LimitFields = ({ limits, base }) =>
   html`<div class="fields">${Object.entries(LIMITS).map(
     ([name, label]) => html`
-  <${Field} label=${label} name=${name} inputmode="numeric" pattern="[0-9]+|unlimited" defaultValue=${limits[name] ?? ''} placeholder=${base ? `${base[name] ?? 'unlimited'}, as the plan` : 'unlimited'} />`,
+  <${Field} label=${label} name=${name} inputmode="numeric" pattern="[0-9]+|unlimited" defaultValue=${limits[name] ?? ''} placeholder=${base ? `${base[name] ?? DEFAULTS[name] ?? 'unlimited'}, as the plan` : DEFAULTS[name] ?? 'unlimited'} />`,
   )}</div>`;
 
 /** The limits of a form: what is empty is left out. */

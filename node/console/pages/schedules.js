@@ -9,7 +9,7 @@ export default pageOf({
   noun: 'schedule',
   title: 'Schedules',
   text: 'A schedule submits the same job at fixed times. No failover repeats or loses a tick.',
-  name: (one) => one.job_name ?? one.id,
+  name: (one) => one.job_name ?? one.pipeline ?? one.id,
   columns: [
     ['When', (one) => (one.cron ? html`<code>${one.cron}</code> ${quiet(one.time_zone)}` : every(one.every_s)), 'words'],
     ['Next run', (one) => (one.next_run_at ? when(one.next_run_at) : quiet('none'))],
@@ -40,7 +40,7 @@ export default pageOf({
       ['Due', (one) => when(one.due_at)],
       ['Status', (one) => state(one.status)],
       ['Cause', (one) => (one.ticks ? some(one.ticks, 'tick') : 'on request')],
-      ['Job', (one) => (one.job_id ? html`<a class="id" href=${`#/jobs/${one.job_id}`}>${one.job_id}</a>` : bad(one.error)), 'wrap'],
+      ['Job', ({ job_id: job, run_id: run, error }) => (job || run ? html`<a class="id" href=${run ? `#/pipelines/${run}` : `#/jobs/${job}`}>${run ?? job}</a>` : bad(error)), 'wrap'],
     ],
   }),
 });

@@ -32,7 +32,7 @@ import { Costs } from '../tenants/costs.js';
 import { Config, Flags } from '../tenants/settings.js';
 import { useState } from '../vendor.js';
 import { AddressField, KeyTable, create as createKey } from './keys.js';
-import { LIMITS, LimitFields, limitsOf, shown } from './plans.js';
+import { DEFAULTS, LIMITS, LimitFields, limitsOf, shown } from './plans.js';
 
 /** Choices that are statuses. */
 const STATUSES = ['trial', 'suspended'];
@@ -264,7 +264,7 @@ function One({ id }) {
         <section><div class="row"><h2>Limits</h2>
           <button type="button" data-needs="tenants" class="button push" disabled=${!plan} onClick=${() => setPlan(one, plans.value, own, tenant.reload)}>Change plan or limits</button></div>
           <p class="quiet">Plan ${one.plan}. ${Object.keys(own).length ? 'Bold limits are overrides. The others come from the plan.' : 'All limits come from the plan.'}</p>
-          <${Facts} rows=${Object.entries(LIMITS).map(([name, label]) => [label, name in own ? html`<b>${shown(one.limits[name])}</b>` : shown(one.limits[name])])} /></section></div>
+          <${Facts} rows=${Object.entries(LIMITS).map(([name, label]) => [label, name in own ? html`<b>${shown(one.limits[name] ?? DEFAULTS[name])}</b>` : shown(one.limits[name] ?? DEFAULTS[name])])} /></section></div>
       <${Costs} tenant=${one} />
       <section class="part"><div class="row"><h2>Keys</h2>
         <button type="button" data-needs="tenants" class="button push" onClick=${() => createKey(keys.reload, id)}>New key</button></div>

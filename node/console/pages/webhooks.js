@@ -3,9 +3,10 @@ import { act, bad, pageOf, quiet, showSecret, state, write } from '../lists.js';
 import { Field, Select, Ticks, ask, html, n, when } from '../parts.js';
 
 /** @import { Row } from '../lists.js' */
-const EVENTS = [
+export const EVENTS = [
   'job.completed', 'job.failed', 'job.cancelled', 'analysis.finding', 'schedule.missed', 'watch.changed', 'watch.failed',
-  'usage.threshold', 'invoice.created', 'invoice.paid', 'payment.confirmed',
+  'usage.threshold', 'invoice.created', 'invoice.paid', 'payment.confirmed', 'document.created', 'document.changed',
+  'document.deleted', 'redline.refused', 'pipeline.completed', 'pipeline.failed', 'audit.recorded',
 ];
 const TEST = { type: 'scan', name: 'Test of a webhook', documents: [{ id: 'test', content: 'Hello.' }] };
 
