@@ -15,6 +15,7 @@ mod earlier;
 mod elastic;
 mod etcd;
 mod extract;
+mod feed;
 mod figures;
 mod growth;
 mod guardrail;
@@ -99,6 +100,8 @@ enum Command {
     History(history::Plan),
     /// Precision and recall of analyses on labelled series, beside a z-score and a random cut forest
     Anomalies(anomalies::Plan),
+    /// The feed of events: delay, idle and stalled streams; memory of an export of a million rows
+    Feed(feed::Plan),
     /// Cost of idle nodes, and the time until a node is ready
     Idle(idle::Plan),
     /// Speedup by more nodes: jobs on one, two, three and five
@@ -174,6 +177,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Anomalies(plan) => {
             tokio::task::spawn_blocking(move || anomalies::run(&plan)).await?
         }
+        Command::Feed(plan) => feed::run(&plan).await,
         Command::Idle(plan) => idle::run(&plan).await,
         Command::Growth(plan) => growth::run(&plan).await,
         Command::Models(plan) => models::run(&plan).await,
