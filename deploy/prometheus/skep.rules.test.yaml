@@ -438,3 +438,20 @@ tests:
         eval_time: 15m
         exp_samples:
           - {labels: '{alertname="SkepAuditRecordsDropped"}', value: 1}
+
+  - name: redlines are refused and runs fail
+    interval: 1m
+    input_series:
+      - {series: 'skep_build_info{job="skep", instance="a"}', values: '1x100'}
+      - {series: 'skep_redlines_total{job="skep", instance="a", outcome="changed"}', values: '0+10x60'}
+      - {series: 'skep_redlines_total{job="skep", instance="a", outcome="version_mismatch"}', values: '0+2x20 50+10x39'}
+      - {series: 'skep_pipeline_runs_total{job="skep", instance="a", status="failed"}', values: '0x20 1+1x39'}
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{alertname="SkepRedlinesRefused"}', value: 1}
+          - {labels: '{alertname="SkepPipelinesFail"}', value: 1}

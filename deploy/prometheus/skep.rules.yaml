@@ -283,3 +283,23 @@ groups:
           summary: "Refused calls are missing in audits of {{ $labels.job }}"
           description: Records of refusals and reads could not be written. Records of changes are complete.
           runbook_url: node/docs/operate/failures.md#tasks-audits-and-actors
+  - name: skep-business
+    rules:
+      - alert: SkepRedlinesRefused
+        expr: |
+          sum by (job) (increase(skep_redlines_total{outcome!~"changed|unchanged"}[15m])) > 20
+            and sum by (job) (rate(skep_redlines_total{outcome!~"changed|unchanged"}[15m]))
+              / sum by (job) (rate(skep_redlines_total[15m])) > 0.25
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} refuses more than a quarter of all redlines"
+          description: A client may be working on outdated versions. The label `outcome` of the metric has the reasons.
+          runbook_url: node/docs/exports.md#business-metrics
+      - alert: SkepPipelinesFail
+        expr: sum by (job) (increase(skep_pipeline_runs_total{status="failed"}[1h])) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "Several runs of pipelines in {{ $labels.job }} have failed within an hour"
+          description: Each failed run names its step and the cause, and can be retried for seven days.
+          runbook_url: node/docs/pipelines.md#runs
