@@ -129,7 +129,7 @@ async fn verify(cluster: &Cluster, home: &Account, export: &str, trust: &str) ->
 #[tokio::test(flavor = "multi_thread")]
 async fn no_text_parameter_reaches_the_audit_or_the_log() {
     /// Parameters that are texts and name no content.
-    const SHOWN: [&str; 10] = [
+    const SHOWN: [&str; 13] = [
         "user",
         "plan",
         "kind",
@@ -140,6 +140,9 @@ async fn no_text_parameter_reaches_the_audit_or_the_log() {
         "status",
         "date_from",
         "date_to",
+        "from",
+        "to",
+        "period",
     ];
     let options = Options::default().set("audit.reads_per_mille=1000");
     on_nodes(1, options, async |cluster| {
