@@ -66,7 +66,7 @@ function List() {
       },
     });
   return html`<${Head} title="Jobs" text=${queue.value && html`<${Backlog} queue=${queue.value} />`}>
-      <a class="button" href="#/pipelines">Pipelines</a><a class="button" href="#/events">Events</a>
+      <a href="#/pipelines">Pipelines</a><a href="#/events">Events</a>
       ${may('jobs:write') && html`<button type="button" class="button main" onClick=${submit}>Submit documents</button>`}<//>
     <div class="row filters"><${Choice} label="Which jobs" options=${FILTERS} value=${status} pick=${setStatus} />
       <div class="find">
