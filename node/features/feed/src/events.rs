@@ -19,7 +19,7 @@ use web::error::{InvalidField, Problem};
 use web::event_stream::{self, EVENT_STREAM, LAST_EVENT_ID};
 use web::headers::prefers;
 use web::openapi::ProblemResponse;
-use web::query::{FromQuery, Order, Page, Parameters, Query, time};
+use web::query::{Consistency, FromQuery, Order, Page, Parameters, Query, time};
 
 use crate::consumers::position_of;
 use crate::reader::Reader;
@@ -120,7 +120,7 @@ async fn page(
     let position = cursor.map_or(if ascending { after } else { u64::MAX }, u64::from_be_bytes);
     let query =
         protocol::feed::Query { ascending, ..selection.query(position, page.limit, PAGE_BYTES) };
-    let fetched = selection::read(app, caller, query).await?;
+    let fetched = selection::read(app, caller, query, Consistency::Linearizable).await?;
     if after > fetched.value.page.last {
         return Err(mistake("?after", "is the number of an event that has not happened"));
     }

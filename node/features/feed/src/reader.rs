@@ -55,7 +55,8 @@ impl Reader {
         let _place = listeners.enter(caller.tenant)?;
         let end = listeners.listen(caller.tenant);
         let query = selection.query(after.unwrap_or(u64::MAX), PAGE_EVENTS, PAGE_BYTES);
-        let Visible { events, page } = selection::read(&app, caller, query).await?.value;
+        let Visible { events, page } =
+            selection::read_from(&app, caller, query, after.unwrap_or(u64::MAX)).await?;
         let Page { position, has_more, last, .. } = page;
         if after.is_some_and(|after| after > last) {
             return Err(Problem::malformed(format!(
@@ -113,9 +114,9 @@ impl Reader {
     async fn read(&mut self) -> Result<(), Problem> {
         let read = || async {
             let query = self.selection.query(self.position, PAGE_EVENTS, PAGE_BYTES);
-            selection::read(&self.app, &self.caller().await?, query).await
+            selection::read_from(&self.app, &self.caller().await?, query, self.position + 1).await
         };
-        let Visible { events, page } = patiently(read).await?.value;
+        let Visible { events, page } = patiently(read).await?;
         self.ready = events.into();
         self.position = page.position;
         self.has_more = page.has_more;

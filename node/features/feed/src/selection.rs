@@ -15,6 +15,7 @@ use web::app::App;
 use web::auth::{Caller, JOBS_READ};
 use web::error::{Code, Problem};
 use web::grants::Viewpoint;
+use web::query::Consistency;
 use web::reads::{self, Fetched};
 
 /// Events that need the scope `usage:read`.
@@ -48,10 +49,11 @@ pub(crate) async fn read(
     app: &App,
     caller: &Caller<JOBS_READ>,
     query: Query,
+    consistency: Consistency,
 ) -> Result<Fetched<Visible>, Problem> {
     app.check_protocol(ProtocolRange::FEED)?;
     let position = Some(query.after).filter(|&after| query.ascending && after > 0);
-    let mut fetched = app.fetch(reads::feed(caller.tenant, query)).await?;
+    let mut fetched = app.fetch_with(reads::feed(caller.tenant, query), consistency).await?;
     let dropped = fetched.value.dropped;
     if position.is_some_and(|after| after < dropped) {
         let detail = format!(
@@ -72,6 +74,21 @@ pub(crate) async fn read(
         events.extend(is_seen.then(|| FeedEvent::of(seq, &entry, fetched.group)));
     }
     Ok(fetched.map(|page| Visible { events, page }))
+}
+
+/// Reads a page for a stream. A feed only grows, so the replica on this node will do if it has reached the event
+/// `needed`. Then a stream goes on while the shard has no owner.
+pub(crate) async fn read_from(
+    app: &App,
+    caller: &Caller<JOBS_READ>,
+    query: Query,
+    needed: u64,
+) -> Result<Visible, Problem> {
+    let near = read(app, caller, query.clone(), Consistency::Stale).await?;
+    if near.value.page.last >= needed {
+        return Ok(near.value);
+    }
+    Ok(read(app, caller, query, Consistency::Linearizable).await?.value)
 }
 
 /// Looks up the documents of a page for a user, each once.
