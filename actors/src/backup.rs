@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::{BackupId, ClusterId, GroupId, NodeId, TenantId, codec};
+use protocol::{BackupId, ClusterId, GroupId, Name, NodeId, TenantId, codec};
 use raft::NodeHost;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, MissedTickBehavior};
@@ -24,6 +24,7 @@ mod manifest;
 mod names;
 mod prune;
 mod reader;
+mod regions;
 mod run;
 mod store;
 mod uploads;
@@ -32,8 +33,9 @@ pub use crate::credentials::CredentialsError;
 pub use check::{Gaps, ModelFiles};
 pub use https::{S3ClientError, S3RequestError};
 pub use location::{BackupLocation, BackupLocationError, Bucket, S3};
-pub use manifest::{Group, Manifest};
+pub use manifest::{Group, Manifest, Part};
 pub use reader::{BackupReadError, BackupReader, BlobSet};
+pub(crate) use regions::KIND_BACKUP_PART;
 pub use store::StoreError;
 pub use uploads::UploadBucket;
 
@@ -42,9 +44,10 @@ use crate::clock;
 use crate::metrics::metrics;
 use crate::remote::{Envelope, PeerTransport, ReplyFrame};
 use crate::root_key::RootKeys;
+use crate::router::Router;
 use keys::KeyFile;
 use reader::Stage;
-use run::RunError;
+use run::{RunError, Scope};
 use store::Store;
 
 /// Envelope kind: a request to the leader of the meta group about backups.
@@ -68,6 +71,8 @@ const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
 pub struct Settings {
     /// `None` disables backups.
     pub to: Option<BackupLocation>,
+    /// The location for the shards of regions, if it is another one.
+    pub region_to: Option<BackupLocation>,
     /// `None`: backups are made only on request.
     pub every: Option<Duration>,
     /// Number of complete backups that are kept; 0 keeps all.
@@ -86,6 +91,8 @@ pub enum BackupError {
     Busy(BackupId),
     #[error("no node leads the cluster map, or it does not answer")]
     NoLeader,
+    #[error("region {region}: {why}")]
+    Region { region: Name, why: String },
     #[error(transparent)]
     Source(#[from] BackupReadError),
 }
@@ -116,7 +123,9 @@ pub struct Backups {
 
 pub(crate) struct Inner {
     host: Arc<NodeHost>,
+    router: Router,
     blobs: Blobs,
+    parts: regions::Parts,
     settings: Settings,
     transport: OnceLock<Arc<dyn PeerTransport>>,
     running: Mutex<Option<BackupId>>,
@@ -147,9 +156,10 @@ enum LeaderResponse {
 impl Backups {
     /// Creates the component. Backups are made only after [`Self::schedule`] or [`Self::start`].
     #[must_use]
-    pub fn new(host: Arc<NodeHost>, blobs: Blobs, settings: Settings) -> Self {
+    pub fn new(host: Arc<NodeHost>, router: Router, blobs: Blobs, settings: Settings) -> Self {
         let (transport, running) = (OnceLock::new(), Mutex::default());
-        Self { inner: Arc::new(Inner { host, blobs, settings, transport, running }) }
+        let parts = regions::Parts::default();
+        Self { inner: Arc::new(Inner { host, router, blobs, parts, settings, transport, running }) }
     }
 
     /// Whether the settings name a place.
@@ -210,13 +220,9 @@ impl Backups {
         if !self.has_place() {
             return Ok(());
         }
-        let root = &self.inner.settings.root;
-        let mut file = KeyFile::read(&self.store().await?, self.cluster()?, root).await?;
-        if file.exists() {
-            tenant.into_iter().for_each(|tenant| file.keys.rotate(tenant));
-            file.write().await?;
-        }
-        Ok(())
+        KeyFile::rotate(&self.store().await?, self.cluster()?, &self.inner.settings.root, tenant)
+            .await?;
+        regions::rotate_all(&self.inner, tenant).await
     }
 
     /// Fails if the location is a directory that this node lacks. A backup could not even record its failure there.
@@ -315,7 +321,7 @@ impl Backups {
         let made = tokio::select! {
             biased;
             () = self.until_not_leader() => Err(RunError::NotLeader),
-            made = Box::pin(run::run(&self.inner, &store, backup)) => made,
+            made = Box::pin(self.write_all(&store, backup)) => made,
         };
         match made {
             Ok(manifest) => {
@@ -332,6 +338,17 @@ impl Backups {
                 self.write_failure(&store, backup, &why).await;
             }
         }
+    }
+
+    /// The regions come first, because the cluster map must be the newest state of a backup.
+    async fn write_all(&self, store: &Store, backup: BackupId) -> Result<Manifest, RunError> {
+        let map = self.inner.router.map().ok_or(RunError::NoMap)?;
+        let mut retained = Vec::new();
+        if map.has_regions() {
+            retained = prune::complete(store, map.cluster).await?;
+        }
+        let parts = regions::make_all(&self.inner, &map, backup, &retained).await?;
+        run::run(&self.inner, store, &map, backup, Scope::Cluster { parts }).await
     }
 
     /// Returns as soon as this node does not lead the meta group. The next leader may then make a backup, and the

@@ -34,6 +34,7 @@ mod repair;
 mod run;
 mod scrub;
 mod share;
+mod standby;
 mod tenant;
 #[cfg(test)]
 mod tests;
@@ -176,7 +177,7 @@ impl Blobs {
             if !is_replica && matches!(lookup, PeerLookup::Unknown) {
                 break;
             }
-            if node == self.host.node() {
+            if node == self.host.node() || !is_replica && !map.may_store(group, node) {
                 continue;
             }
             let message = message.clone();
@@ -243,7 +244,8 @@ impl Blobs {
     fn nodes(&self, group: GroupId) -> Result<Vec<NodeId>, BlobError> {
         let map = self.map()?;
         let placement = map.groups.get(&group).ok_or(BlobError::NoMap)?;
-        Ok(placement.replicas.values().copied().collect())
+        // The standby copy is asked last, because it is far away.
+        Ok(placement.serving().chain(placement.copy()).map(|(_, node)| node).collect())
     }
 }
 

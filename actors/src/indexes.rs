@@ -143,6 +143,7 @@ impl Indexes {
     async fn follow(self: Arc<Self>) {
         let (mut ticks, mut seen) = (raft::ticks::ticks(INTERVAL), BTreeMap::<GroupId, u64>::new());
         let mut map = self.host.map();
+        let mut replicas = BTreeMap::new();
         for round in 0_u64.. {
             ticks.tick().await;
             // A new map may have a new encoder.
@@ -154,6 +155,12 @@ impl Indexes {
                 }
             }
             for group in self.host.groups() {
+                if replicas
+                    .insert(group.id(), group.replica())
+                    .is_some_and(|old| old != group.replica())
+                {
+                    self.forget_positions(group.id()).await;
+                }
                 for tenant in changed_tenants(&group, seen.entry(group.id()).or_default(), is_sweep)
                 {
                     self.index_soon(&group, tenant);
@@ -170,6 +177,15 @@ impl Indexes {
             if let Err(error) = done.await {
                 warn!(%error, "search index not written");
             }
+        }
+    }
+
+    /// Makes the indexes of a shard compare all documents. After a promotion, a new replica may have another history.
+    async fn forget_positions(&self, group: GroupId) {
+        for corpus in
+            self.all().into_iter().filter(|it| self.router.group_of(it.tenant) == Some(group))
+        {
+            *corpus.texts_read.lock().await = None;
         }
     }
 

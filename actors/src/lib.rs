@@ -50,6 +50,7 @@ pub mod scans;
 mod shard;
 pub mod shares;
 pub mod slots;
+pub mod standby;
 mod state_query;
 pub mod system;
 pub mod tallies;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use opentelemetry::KeyValue;
 use protocol::nodes::ClusterMap;
-use protocol::peer::{OwnerRequest, OwnerResponse};
+use protocol::peer::{OwnerRequest, OwnerResponse, ShardBacklog};
 use protocol::{CommandTime, GroupId, NodeId, TenantId, codec};
 use raft::{Group, NodeHost};
 use tokio::time::Instant;
@@ -220,6 +220,12 @@ impl Router {
 
     /// Passes a request to the owner on this node, or returns which node may own the group.
     pub async fn request_local(&self, group: GroupId, request: &OwnerRequest) -> OwnerResult {
+        // The map of the worker may be older than the region of the shard.
+        if let OwnerRequest::PollTasks { worker, .. } = request
+            && self.map().is_some_and(|map| !map.may_serve(group, worker.node))
+        {
+            return Ok(OwnerResponse::Tasks(Vec::new(), ShardBacklog::default()));
+        }
         let owner = {
             let owned = self.inner.owned.read().unwrap_or_else(|_| std::process::abort());
             owned.get(&group).cloned()

@@ -228,7 +228,7 @@ impl ScanRouter {
             // No other node can be clearly sooner.
             return (here.1, None);
         }
-        let loads = workers.loads().into_iter();
+        let loads = workers.near_loads().into_iter();
         let others = loads.filter(|(node, load)| node != me && load.works());
         let sent = self.sent().clone();
         let others: Vec<Candidate> = others

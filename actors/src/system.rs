@@ -47,6 +47,7 @@ use crate::router::Router;
 use crate::scans::ScanRouter;
 use crate::shard::ShardDeps;
 use crate::slots::Slots;
+use crate::standby::Standbys;
 use crate::work::{Worker, WorkerDeps};
 
 mod inbound;
@@ -100,6 +101,7 @@ pub struct System {
     pub key_cache: KeyCache,
     pub operators: OperatorKeys,
     pub cluster_stats: ClusterStats,
+    pub standbys: Standbys,
     pub backups: Backups,
     pub erasure: Erasure,
     pub outbound: Outbound,
@@ -122,6 +124,7 @@ impl System {
     pub async fn start(deps: SystemDeps) -> Result<Self, ActorProcessingErr> {
         let identity = deps.host.peers().identity();
         let me = NodeInstance { node: identity.node, incarnation: identity.start.incarnation };
+        deps.workers.follow(deps.host.map());
         let extractor = Extractor::new(deps.outbox.outbound.clone());
         let local_worker = deps.start_worker(me, extractor.clone());
         let scans = ScanRouter::new(
@@ -163,6 +166,7 @@ impl System {
             key_cache,
             operators,
             cluster_stats,
+            standbys: Standbys::default(),
             backups: deps.backups,
             erasure,
             outbound: deps.outbox.outbound,
@@ -210,6 +214,11 @@ impl System {
             Arc::clone(transport),
         ));
         tokio::spawn(self.cluster_stats.clone().broadcast(Arc::clone(transport)));
+        tokio::spawn(self.standbys.clone().run(
+            Arc::clone(&self.host),
+            self.blobs.clone(),
+            Arc::clone(transport),
+        ));
         let backlog = self.workers.backlog().clone();
         tokio::spawn(backlog.broadcast(self.workers.clone(), Arc::clone(transport)));
     }

@@ -117,6 +117,7 @@ impl Skep {
             ports: free_ports(nodes)?,
             settings: settings.to_vec(),
             arguments,
+            hosts: Vec::new(),
             flag_variables: BTreeSet::new(),
             own_groups: false,
             outlive: false,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use launch::{Cluster, Ports, Spec, free_ports};
+use launch::{Cluster, Host, Ports, Spec, free_ports};
 use tests::binary;
 
 use crate::fake_clocks::FakeClocks;
@@ -72,6 +72,19 @@ impl Live {
         let clocks = FakeClocks::hang(library, &directory, n)?;
         (0..n).for_each(|i| cluster.set_variables(i, clocks.variables(i)));
         let mut live = Live { cluster, directory, proxies: None, clocks: Some(clocks) };
+        live.form().await?;
+        Ok(live)
+    }
+
+    /// Starts nodes in network namespaces, with additional arguments for each of them.
+    pub(crate) async fn start_on(hosts: Vec<Host>, arguments: Vec<Vec<String>>) -> Result<Live> {
+        // The first operator key is handed out on loopback only.
+        let Live { cluster, directory, .. } = Live::start_with(1, &[], arguments.clone()).await?;
+        cluster.stop_all().await?;
+        drop(cluster);
+        let ports = free_ports(hosts.len())?;
+        let cluster = Cluster::open(Spec { hosts, ..spec(&directory, ports, &[], arguments)? })?;
+        let mut live = Live { cluster, directory, proxies: None, clocks: None };
         live.form().await?;
         Ok(live)
     }
@@ -152,6 +165,7 @@ fn spec(
         ports,
         settings: settings.to_vec(),
         arguments,
+        hosts: Vec::new(),
         flag_variables: BTreeSet::new(),
         own_groups: false,
         outlive: false,

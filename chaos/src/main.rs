@@ -9,6 +9,7 @@ mod live;
 mod proxies;
 mod report;
 mod scenarios;
+mod sites;
 mod trace;
 mod workloads;
 
@@ -21,7 +22,8 @@ use launch::signals::stop_requested;
 use report::Report;
 use scenarios::{
     Run, concurrency, crash_all, crash_one, damage, events, fair, fsync_order, greedy, grow,
-    job_owner, month, move_kills, once, partition, rate, restart_all, revoke, rolling, uneven,
+    job_owner, month, move_kills, once, partition, rate, regions, restart_all, revoke, rolling,
+    uneven,
 };
 
 /// Number of rounds for CI, which has only minutes.
@@ -49,6 +51,8 @@ const GROW_S: u64 = 60;
 const FAIR: Fair = Fair { tasks: 100_000, secs: 60 };
 /// Number of replica moves in which nodes are killed.
 const MOVE_KILLS: u32 = move_kills::ROUNDS;
+/// Number of promotions after a region was cut off.
+const REGION_ROUNDS: u32 = 20;
 /// Number of rounds that a release must pass.
 const FULL: Rounds = Rounds {
     crash_one: 100,
@@ -191,11 +195,20 @@ enum Command {
         #[arg(long, default_value_t = 0)]
         from: u32,
     },
+    /// Cut off or kill a region, 80 ms from the others, and promote its standby; each round has the next seed
+    Regions {
+        #[arg(long, default_value = "cut")]
+        fault: regions::Fault,
+        #[arg(long, default_value_t = REGION_ROUNDS)]
+        rounds: u32,
+    },
+    /// Write 500 times a second with and without a standby, 80 ms away; check that other regions keep nothing
+    Standby,
     /// Check with strace that a write is acknowledged only after its log records are synced
     FsyncOrder,
-    /// Run all scenarios briefly
+    /// Run the scenarios on loopback briefly
     Short,
-    /// Run all scenarios with the number of rounds that a release must pass
+    /// Run the scenarios on loopback with the number of rounds that a release must pass
     Full,
 }
 
@@ -277,6 +290,8 @@ async fn run_scenario(run: &Run, command: Command) -> Result<()> {
         Command::Grow { secs } => grow::run(run, secs).await,
         Command::Rolling => rolling::run(run).await,
         Command::MoveKills { rounds, from } => move_kills::run(run, from..from + rounds).await,
+        Command::Regions { fault, rounds } => regions::run(run, fault, rounds).await,
+        Command::Standby => regions::standby::run(run).await,
         Command::FsyncOrder => fsync_order::run(run).await,
         Command::Short => all(run, SHORT).await,
         Command::Full => all(run, FULL).await,

@@ -14,6 +14,10 @@ impl Report {
         Report { quiet }
     }
 
+    pub(crate) fn is_quiet(self) -> bool {
+        self.quiet
+    }
+
     /// Prints a line about one round, unless `quiet` is set.
     pub(crate) fn line(&self, text: &str) {
         if !self.quiet {

@@ -15,6 +15,7 @@ pub(crate) mod move_kills;
 pub(crate) mod once;
 pub(crate) mod partition;
 pub(crate) mod rate;
+pub(crate) mod regions;
 pub(crate) mod restart_all;
 pub(crate) mod revoke;
 pub(crate) mod rolling;

@@ -138,6 +138,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkepFollowerBehind"}', value: 1}
 
+  - name: the standby of one region is behind
+    interval: 1m
+    input_series:
+      - {series: 'skep_build_info{job="skep", instance="a"}', values: '1x100'}
+      - {series: 'skep_standby_lag_seconds{job="skep", instance="a", region="eu"}', values: '0+60x30'}
+      - {series: 'skep_standby_lag_seconds{job="skep", instance="a", region="us"}', values: '0.3x30'}
+    promql_expr_test:
+      - expr: group by (alertname, region) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="SkepStandbyBehind", region="eu"}', value: 1}
+
   - name: a replica does not apply entries
     interval: 1m
     input_series:

@@ -79,6 +79,15 @@ groups:
           summary: "A follower of group {{ $labels.group }} is {{ $value }} entries behind {{ $labels.instance }}"
           description: Its disk or its network does not keep up. `skep cluster status` shows which node it is.
           runbook_url: node/docs/operate/doctor.md#status
+      - alert: SkepStandbyBehind
+        # The lag is infinite while a copy is missing.
+        expr: min by (job, region) (skep_standby_lag_seconds) > 10
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The copies of region {{ $labels.region }} are {{ $value }} s behind"
+          description: A promotion would lose the writes of that time. `skep cluster regions` shows the state of the region.
+          runbook_url: node/docs/operate/regions.md#the-standby
       - alert: SkepReplicaStopped
         # A replica has not reached the entry at which the first one was five minutes ago.
         expr: |

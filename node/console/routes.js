@@ -33,6 +33,7 @@ export const ROUTES = {
   operatorKeys: 'GET /admin/v1/keys',
   createOperatorKey: 'POST /admin/v1/keys',
   revokeOperatorKey: 'DELETE /admin/v1/keys/{id}',
+  regions: 'GET /admin/v1/regions',
   backups: 'GET /admin/v1/backups',
   backUp: 'POST /admin/v1/backups',
   clusterAudit: 'GET /admin/v1/audit',

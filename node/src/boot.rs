@@ -114,6 +114,8 @@ pub struct Node {
     pub system: System,
     pub transport: ClusterTransport,
     pub http: TcpListener,
+    /// Connections over which nodes of other regions relay requests.
+    pub relayed: regions::Inbox,
     /// What the node registers in the cluster map: addresses, version, labels and keys.
     pub registration: Registration,
     was_member: Arc<AtomicBool>,
@@ -224,8 +226,19 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let replace_after = Some(config.cluster.replace_after_s).filter(|&seconds| seconds > 0);
     let replace_after = replace_after.map(|seconds| Duration::from_secs(u64::from(seconds)));
     raft.handle().spawn(raft::members::run(Arc::clone(&host), system.peer_health(), replace_after));
+    let relayed = peer_services.relayed;
     info!(node = %identity.node, incarnation = me.incarnation, "node started");
-    Ok(Node { config, host, system, transport, http, registration, was_member, _raft: raft })
+    Ok(Node {
+        config,
+        host,
+        system,
+        transport,
+        http,
+        relayed,
+        registration,
+        was_member,
+        _raft: raft,
+    })
 }
 
 async fn start_actors(
@@ -242,7 +255,8 @@ async fn start_actors(
     let models = Models::open(Arc::clone(host), blobs.clone(), settings);
     let models = models.map_err(|cause| BootError::Io { what: "models".to_owned(), cause })?;
     let router = Router::new(Arc::clone(host));
-    let backups = Backups::new(Arc::clone(host), blobs.clone(), backup_settings(config));
+    let backups =
+        Backups::new(Arc::clone(host), router.clone(), blobs.clone(), backup_settings(config));
     tokio::spawn(backups.clone().schedule(cluster::backups::backup_id));
     let workers = Workers::new(me);
     let cache = ResultCache::start(me.node, cache_settings(config, data, host), workers.clone());

@@ -16,6 +16,7 @@ mod doctor;
 mod help;
 mod launched;
 mod recover;
+mod regions;
 mod restore;
 mod serve;
 mod settings;

@@ -3,11 +3,12 @@
 //! Invariant: only temporary files are written before the whole backup was found intact. `node.json` is written last,
 //! so that only a complete directory counts as a node's.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use actors::audit::Signer;
-use actors::backup::{BackupLocation, BackupReadError, BackupReader, Gaps, ModelFiles};
+use actors::backup::{BackupLocation, BackupReadError, BackupReader, Gaps, Manifest, ModelFiles};
 use actors::blobs;
 use actors::node_keys::{NodeKeys, NodeKeysError};
 use actors::root_key::RootKeys;
@@ -23,6 +24,10 @@ use tracing::warn;
 
 use crate::identity::{self, IdentityError, NodeFile};
 
+mod sources;
+
+use sources::Sources;
+
 /// The backup to restore.
 #[derive(Debug)]
 pub(crate) struct Wanted {
@@ -32,6 +37,8 @@ pub(crate) struct Wanted {
     pub cluster: Option<ClusterId>,
     pub models: ModelFiles,
     pub root: RootKeys,
+    /// The location of each region's part; `None` leaves the region out.
+    pub regions: BTreeMap<String, Option<BackupLocation>>,
 }
 
 /// Why a restore failed; it leaves nothing behind.
@@ -116,20 +123,19 @@ pub(crate) struct VerifiedBackup {
 
 /// Reads and checks a backup like the first step of a restore, blobs of earlier backups included.
 pub(crate) async fn check(wanted: &Wanted) -> Result<VerifiedBackup, RestoreError> {
-    let source =
-        BackupReader::find(&wanted.from, wanted.backup, wanted.cluster, &wanted.root).await?;
+    let sources = Sources::find(wanted).await?;
     // A container with a read-only root still has `/dev/shm`.
     let staging = tempfile::tempdir()
         .or_else(|cause| tempfile::tempdir_in("/dev/shm").or(Err(cause)))
         .map_err(|cause| RestoreError::Io { path: std::env::temp_dir(), cause })?;
-    let gaps = source.verify(staging.path(), wanted.models).await?;
-    let manifest = source.manifest();
+    let gaps = sources.verify(staging.path(), wanted.models).await?;
+    let manifest = sources.main.manifest();
     Ok(VerifiedBackup {
         backup: manifest.backup.to_string(),
         from: manifest.cluster.to_string(),
-        groups: manifest.groups.len(),
-        blobs: manifest.blobs(),
-        bytes: manifest.bytes(),
+        groups: sources.groups().count(),
+        blobs: sources.sum(Manifest::blobs),
+        bytes: sources.sum(Manifest::bytes),
         lost: gaps.lost.into_iter().collect(),
     })
 }
@@ -137,33 +143,35 @@ pub(crate) async fn check(wanted: &Wanted) -> Result<VerifiedBackup, RestoreErro
 /// Restores a backup into a directory that is empty or does not exist.
 pub(crate) async fn restore(wanted: &Wanted, data: &Path) -> Result<Restored, RestoreError> {
     must_be_empty(data)?;
-    let source =
-        BackupReader::find(&wanted.from, wanted.backup, wanted.cluster, &wanted.root).await?;
+    let sources = Sources::find(wanted).await?;
     let claim = TargetDirectory::take(data)?;
     let staging = tempfile::tempdir_in(data);
     let staging = staging.map_err(|cause| RestoreError::Io { path: data.to_owned(), cause })?;
-    let gaps = source.verify(staging.path(), wanted.models).await?;
+    let gaps = sources.verify(staging.path(), wanted.models).await?;
     let keys = NodeKeys::create(data, &wanted.root).await?;
     keys.begin_empty().await?;
-    let restored = Box::pin(make(&source, gaps, keys.keyring(), data, staging.path())).await?;
+    let restored = Box::pin(make(&sources, gaps, keys.keyring(), data, staging.path())).await?;
     claim.keep();
     Ok(restored)
 }
 
 async fn make(
-    source: &BackupReader,
+    sources: &Sources,
     gaps: Gaps,
     keys: &Keyring,
     data: &Path,
     staging: &Path,
 ) -> Result<Restored, RestoreError> {
-    let manifest = source.manifest();
+    let manifest = sources.main.manifest();
     // This comes first: no node starts from a directory with a log and without `node.json`.
     let target = RestoreTarget::create(data, keys.clone())?;
-    let (mut plan, file) = create_identity(&map_of(source, staging).await?, data)?;
+    let (mut plan, file) = create_identity(&map_of(&sources.main, staging).await?, data)?;
     plan.missing_parts = gaps.model_parts;
     let mut groups = Vec::new();
-    for group in &manifest.groups {
+    for &shard in &sources.left_out {
+        target.restore_empty(GroupId(shard), &plan).await?;
+    }
+    for (source, group) in sources.groups() {
         let state = source.state(group, staging).await?;
         let read = state.summary().digest;
         let digest = target.restore_group(state, &plan).await?;
@@ -176,6 +184,7 @@ async fn make(
         let rows = group.rows;
         groups.push(RestoredGroup { shard, index, rows, digest: digest.to_string() });
     }
+    groups.sort_by_key(|group| group.shard);
     // Waits until the log is on disk.
     drop(target);
     file.write(data)?;
@@ -185,8 +194,8 @@ async fn make(
         cluster: plan.cluster.to_string(),
         node: plan.node.to_string(),
         groups,
-        blobs: manifest.blobs(),
-        bytes: manifest.bytes(),
+        blobs: sources.sum(Manifest::blobs),
+        bytes: sources.sum(Manifest::bytes),
         lost: gaps.lost.into_iter().collect(),
     })
 }
@@ -206,7 +215,7 @@ fn create_identity(map: &ClusterMap, data: &Path) -> Result<(RestorePlan, NodeFi
         http: String::new(),
         peer: String::new(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        labels: std::collections::BTreeMap::new(),
+        labels: BTreeMap::new(),
         weight: 1,
         key: Signer::public(&identity::signing_secret(data)?),
         protocol: protocol::versions::ProtocolRange::SUPPORTED,

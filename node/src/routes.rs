@@ -73,6 +73,7 @@ fn table() -> OpenApiRouter<App> {
         .merge(billing::routes())
         .merge(people::routes())
         .merge(cluster::routes())
+        .merge(regions::routes())
         .merge(jobs::routes())
         .merge(documents::routes())
         .merge(pages::routes())

@@ -7,6 +7,7 @@ use crate::{Digest, KeyId, Outcome, Refusal, TenantId, Time};
 
 pub mod hash;
 pub mod retention;
+pub mod secrets;
 
 /// Most calls that one command appends.
 pub const CALLS_MAX: usize = 64;

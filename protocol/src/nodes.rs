@@ -15,6 +15,12 @@ use crate::plans::Plan;
 use crate::versions::ProtocolRange;
 use crate::{ClusterId, Digest, GroupId, Name, NodeId, ReplicaId, TenantId, Time};
 
+mod placement;
+mod regions;
+
+pub use placement::{Placement, Residence};
+pub use regions::{REGION, RegionCommand};
+
 /// Replicas of a shard, if there are enough nodes.
 pub const REPLICAS: usize = 3;
 /// The default and least number of shards of a cluster, and the largest.
@@ -94,7 +100,7 @@ pub struct Registration {
     pub version: String,
     /// Protocol versions that its build supports.
     pub protocol: ProtocolRange,
-    /// Labels set by operators. Placement uses only [`ZONE`].
+    /// Labels set by operators. Placement uses [`ZONE`] and [`REGION`].
     pub labels: BTreeMap<Name, String>,
     /// Relative capacity: a node with twice the weight gets twice as much. At least 1.
     pub weight: u32,
@@ -162,41 +168,12 @@ impl Node {
     /// Value of the label [`ZONE`], if there is one.
     #[must_use]
     pub fn zone(&self) -> Option<&str> {
+        self.label(ZONE)
+    }
+
+    fn label(&self, label: &str) -> Option<&str> {
         let labels = &self.registration.labels;
-        labels.iter().find(|(name, _)| name.as_str() == ZONE).map(|(_, zone)| zone.as_str())
-    }
-}
-
-/// The nodes that should have the replicas of a group. The leader changes the Raft membership to match.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Placement {
-    pub replicas: BTreeMap<ReplicaId, NodeId>,
-    /// Replicas that were voters in the membership that the leader reported last.
-    pub voting: BTreeSet<ReplicaId>,
-    /// Replicas to be removed. One is dropped when the leader has reported a membership without it; only then
-    /// may its node delete its data.
-    pub leaving: BTreeSet<ReplicaId>,
-    /// Log index of the membership that was reported last.
-    pub confirmed_index: u64,
-    /// The node that should lead, if it is up and has the whole log.
-    pub preferred: NodeId,
-    /// An operator chose the preferred node; balancing does not change it.
-    pub pinned: bool,
-    /// Number of changes of this placement.
-    pub epoch: u64,
-}
-
-impl Placement {
-    /// Voters that are not to be removed.
-    pub fn stable_replicas(&self) -> impl Iterator<Item = (ReplicaId, NodeId)> {
-        let stays = |id: &ReplicaId| self.voting.contains(id) && !self.leaving.contains(id);
-        self.replicas.iter().filter(move |(id, _)| stays(id)).map(|(&id, &node)| (id, node))
-    }
-
-    /// Whether a replica is being added or removed.
-    #[must_use]
-    pub fn is_moving(&self) -> bool {
-        !self.leaving.is_empty() || self.replicas.keys().any(|id| !self.voting.contains(id))
+        labels.iter().find(|(name, _)| name.as_str() == label).map(|(_, value)| value.as_str())
     }
 }
 
@@ -481,6 +458,7 @@ pub enum Command {
         registration: Registration,
         shards: u32,
     },
+    Region(RegionCommand),
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ pub struct ProtocolRange {
 
 impl ProtocolRange {
     /// Versions that this build supports.
-    pub const SUPPORTED: Self = Self { min: 1, max: 15 };
+    pub const SUPPORTED: Self = Self { min: 1, max: 16 };
     /// First version in which jobs have more options than a priority, and plans a weight.
     pub const JOB_LIFECYCLE: u16 = 2;
     /// First version in which an operator's idempotency key is valid for the whole cluster.
@@ -88,6 +88,8 @@ impl ProtocolRange {
     pub const RARE_REPORTS: u16 = 14;
     /// First version with the feed of events, pipelines, the log of questions, and measures.
     pub const FEED: u16 = 15;
+    /// First version with regions.
+    pub const REGIONS: u16 = 16;
 
     /// Whether this version is supported.
     #[must_use]

@@ -22,8 +22,12 @@ use crate::leader_contact::LeaderContact;
 use crate::proposer::Proposer;
 use crate::types::Raft;
 
+pub(crate) mod fence;
 mod leadership;
 mod reads;
+pub(crate) mod succession;
+
+use fence::Fence;
 
 /// A replica that has not answered its leader for two election timeouts counts as silent.
 const ANSWER_AGE_MAX: Duration = crate::node::ELECTION_MAX.saturating_mul(2);
@@ -97,6 +101,7 @@ pub(crate) struct Inner {
     pub(crate) raft: Raft,
     pub(crate) shared: SharedState,
     proposer: Proposer,
+    fence: Fence,
     leadership: watch::Receiver<Leadership>,
     checkpointer: Arc<Checkpointer>,
     leader_contact: Arc<LeaderContact>,
@@ -134,7 +139,15 @@ impl Group {
         let (raft, shared) = (checkpointer.raft.clone(), checkpointer.shared.clone());
         let (published, leadership) = watch::channel(Leadership::default());
         let proposer = Proposer::new(id, raft.clone());
-        let watched = leadership::watch(id, local_node, raft.clone(), shared.clone(), published);
+        let fence = Fence::new();
+        let watched = leadership::watch(
+            id,
+            local_node,
+            raft.clone(),
+            shared.clone(),
+            fence.clone(),
+            published,
+        );
         let stopped = Arc::new(AtomicBool::new(false));
         let on_purpose = Arc::clone(&stopped);
         tokio::spawn(async move {
@@ -150,6 +163,7 @@ impl Group {
             raft,
             shared,
             proposer,
+            fence,
             leadership,
             checkpointer,
             leader_contact,
@@ -166,6 +180,10 @@ impl Group {
         if let Err(error) = self.inner.raft.shutdown().await {
             debug!(group = %self.inner.id, %error, "the Raft core failed");
         }
+    }
+
+    pub(crate) fn fence(&self) -> &Fence {
+        &self.inner.fence
     }
 
     pub(crate) fn leader_contact(&self) -> &LeaderContact {
@@ -288,7 +306,12 @@ impl Group {
     /// Replicates a command under an owner epoch and waits until it is applied. Callers encode the command, so that
     /// this runs in parallel and a batch only joins the bytes.
     pub async fn propose(&self, epoch: Epoch, proposal: Encoded) -> Result<Applied, ProposeError> {
-        self.inner.proposer.propose(epoch, proposal).await
+        let group = self.inner.id;
+        if !self.inner.fence.is_open() {
+            return Err(ProposeError::NotLeader { group, leader: None });
+        }
+        let applied = self.inner.proposer.propose(epoch, proposal).await?;
+        if self.inner.fence.is_open() { Ok(applied) } else { Err(ProposeError::Unknown { group }) }
     }
 
     /// The local state, which may be stale.
@@ -325,7 +348,7 @@ impl Group {
     pub fn age(&self) -> Option<Duration> {
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
-        if metrics.state != ServerState::Leader {
+        if metrics.state != ServerState::Leader || !self.inner.fence.is_open() {
             return self
                 .inner
                 .leader_contact

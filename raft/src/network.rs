@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::nodes::NodeStart;
+use protocol::nodes::{Node, NodeStart};
 use protocol::{Digest, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
@@ -63,6 +63,8 @@ pub enum Class {
     Join,
     /// For a starting process that asks whether it may be the node that its directory names.
     Claim,
+    /// Passed on after the handshake, for the requests of clients that a node of another region relays.
+    Relay,
 }
 
 /// Kind of a request. The numbers are sent between nodes, so they are never reused.
@@ -219,6 +221,13 @@ impl Peers {
     #[must_use]
     pub fn known(&self) -> Vec<NodeId> {
         self.trust.directory().nodes.keys().copied().collect()
+    }
+
+    /// Whether a node is in another region than this one.
+    fn is_far(&self, node: NodeId) -> bool {
+        let directory = self.trust.directory();
+        let region = |node| directory.nodes.get(&node).and_then(Node::region);
+        region(node) != region(self.identity().node)
     }
 
     fn address(&self, node: NodeId) -> Option<String> {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, RwLock};
 use std::time::Duration;
 
@@ -40,6 +40,7 @@ mod directory;
 pub mod group_snapshot;
 mod heartbeats;
 mod meta;
+mod promotion;
 pub(crate) mod replica_lifecycle;
 mod rewrite;
 mod service;
@@ -61,9 +62,10 @@ pub const HEARTBEAT: Duration = Duration::from_millis(200);
 pub const ELECTION_MIN: Duration = Duration::from_millis(600);
 /// Leader lease, and the time for which a restarted node refuses to vote.
 pub const ELECTION_MAX: Duration = Duration::from_millis(900);
-/// Most entries in one append request. An entry has at most 256 KiB, so the request stays below the size limit
-/// of a frame.
+/// Most entries in one write to the log.
 const APPEND_ENTRIES_MAX: u64 = 24;
+/// Most entries in one append request; the log limits their bytes. A far replica gets one request per round trip.
+const REQUEST_ENTRIES_MAX: u64 = 512;
 /// Most groups that are started at the same time.
 const STARTS_MAX: usize = 4;
 /// Entries that are purged at a time.
@@ -125,6 +127,8 @@ pub struct NodeHost {
     moves: MembershipCounters,
     /// Wakes the task that sends heartbeats.
     beat: Notify,
+    /// End of the lease of the shards with a standby, on the boot clock.
+    lease_ends_ms: AtomicU64,
 }
 
 impl std::fmt::Debug for NodeHost {
@@ -170,6 +174,7 @@ impl NodeHost {
             is_shutting_down: AtomicBool::new(false),
             moves: MembershipCounters::default(),
             beat: Notify::new(),
+            lease_ends_ms: AtomicU64::new(0),
             peers,
         });
         host.host_known(hosted).await?;
@@ -293,6 +298,7 @@ impl NodeHost {
         let started =
             started.await.map_err(|error| HostError::Start { group, why: error.to_string() })?;
         let started = started?;
+        self.set_fence(&started);
         let mut groups = self.groups.write().unwrap_or_else(|_| std::process::abort());
         groups.insert(group, started.clone());
         Ok(started)
@@ -346,6 +352,8 @@ impl NodeHost {
             tokio::spawn(Arc::clone(self).refresh_directory());
             tokio::spawn(Arc::clone(self).report_lost_replicas());
             tokio::spawn(Arc::clone(self).follow_votes());
+            tokio::spawn(Arc::clone(self).renew_lease());
+            tokio::spawn(Arc::clone(self).succeed());
         }
         let checkpointer = Arc::new(Checkpointer {
             checkpoint,
@@ -450,7 +458,7 @@ fn config(keep_entries: u64) -> Result<Config, openraft::ConfigError> {
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: keep_entries,
         purge_batch_size: PURGE_BATCH,
-        max_payload_entries: APPEND_ENTRIES_MAX,
+        max_payload_entries: REQUEST_ENTRIES_MAX,
         max_append_entries: Some(APPEND_ENTRIES_MAX),
         allow_log_reversion: Some(false),
         // A follower gets a snapshot only when the log does not reach back to its last entry.

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use protocol::nodes::{ClusterMap, Command, Node, REPLICAS, State};
+use protocol::nodes::{ClusterMap, Command, Node, State};
 use protocol::{GroupId, NodeId, Refusal, ReplicaId};
 
 use crate::state_machine::nodes::Tables;
@@ -14,6 +14,7 @@ use crate::state_machine::nodes::Tables;
 mod leaders;
 mod loads;
 mod replicas;
+mod standby;
 #[cfg(test)]
 mod tests;
 
@@ -33,22 +34,25 @@ pub fn meta_voters(nodes: usize) -> usize {
 /// Number of voters that a group should have with the current number of nodes.
 #[must_use]
 pub fn voters_wanted(map: &ClusterMap, group: GroupId) -> usize {
-    let staying = map.nodes.values().filter(|node| node.state != State::Removing).count();
-    let most = if group.is_meta() { meta_voters(staying) } else { REPLICAS };
-    staying.clamp(1, most.max(1))
+    if !group.is_meta() {
+        return map.replicas_wanted(group);
+    }
+    if map.has_regions() {
+        return voters(map, group).len().max(1);
+    }
+    meta_voters(map.nodes.values().filter(|node| node.state != State::Removing).count()).max(1)
 }
 
-/// The replicas that should vote: in a shard all that stay, in the meta group a few.
+/// The replicas that should vote: in a shard all that stay but its standby copy, in the meta group a few.
 #[must_use]
 pub fn voters(map: &ClusterMap, group: GroupId) -> Vec<(ReplicaId, NodeId)> {
     let Some(placement) = map.groups.get(&group) else { return Vec::new() };
-    let staying = placement.replicas.iter().filter(|(id, _)| !placement.leaving.contains(id));
-    let staying = staying.map(|(&id, &node)| (id, node));
+    let staying = placement.serving().filter(|(id, _)| !placement.leaving.contains(id));
     if group.is_meta() { meta_electorate(map, staying.collect()) } else { staying.collect() }
 }
 
 /// Selects the voters of the meta group. Active nodes are preferred to drained and lost ones, then new zones,
-/// then replicas that vote already.
+/// then replicas that vote already. With regions, those with few voters come before all but lost nodes.
 fn meta_electorate(
     map: &ClusterMap,
     replicas: Vec<(ReplicaId, NodeId)>,
@@ -59,16 +63,27 @@ fn meta_electorate(
         replicas.into_iter().filter_map(|(id, node)| Some((id, of(&node)?))).collect();
     let mut chosen: Vec<(ReplicaId, NodeId)> = Vec::new();
     let mut zones = BTreeSet::new();
+    let mut regions = Vec::new();
+    let has_regions = map.has_regions();
     for _ in 0..meta_voters(open.len()) {
         let rank = |(_, (id, node)): &(usize, &(ReplicaId, &Node))| {
             let tired = if node.lost { 2 } else { u8::from(node.state != State::Active) };
             let crowded = zones.contains(&loads::zone_of(node));
-            (tired, crowded, !voting.contains(id), *id)
+            let neighbours =
+                regions.iter().filter(|&&it| has_regions && it == node.region()).count();
+            (node.lost, neighbours, tired, crowded, !voting.contains(id), *id)
         };
         let Some((at, _)) = open.iter().enumerate().min_by_key(rank) else { break };
         let (id, node) = open.remove(at);
         zones.insert(loads::zone_of(node));
+        regions.push(node.region());
         chosen.push((id, node.id));
+    }
+    // Three voters in three regions survive the loss of one region; five do not if it has three of them.
+    let has_majority =
+        |region| regions.iter().filter(|&it| it == region).count() > regions.len() / 2;
+    if has_regions && BTreeSet::from_iter(&regions).len() >= 3 && regions.iter().any(has_majority) {
+        chosen.truncate(3);
     }
     chosen
 }
@@ -78,6 +93,7 @@ fn meta_electorate(
 #[must_use]
 pub fn plan(map: &ClusterMap, up: &BTreeSet<NodeId>) -> Vec<Command> {
     let mut changes = replicas::changes(map, up);
+    changes.extend(standby::changes(map, up, &changes));
     changes.extend(leaders::needed(map, up));
     let moving = map.shards().any(|(_, placement)| placement.is_moving());
     if changes.is_empty() && !moving {
@@ -182,7 +198,8 @@ pub fn removable(map: &ClusterMap, up: &BTreeSet<NodeId>, node: NodeId) -> Resul
         };
         enough(live(&voters), voters.len())?;
         let spare = map.nodes.values().any(|other| {
-            other.takes_more() && up.contains(&other.id) && !voters.contains(&other.id)
+            let is_free = !voters.contains(&other.id) && map.may_vote(group, other.id);
+            other.takes_more() && up.contains(&other.id) && is_free
         });
         let rest: Vec<NodeId> = voters.into_iter().filter(|at| *at != node).collect();
         enough(live(&rest) + usize::from(spare), rest.len() + usize::from(spare))?;

@@ -1,7 +1,7 @@
 //! Recovers groups that have permanently lost the majority of their voters. One stopped node makes its copy the
 //! only voter of a group, and the other nodes give up their copies.
 //!
-//! This is the only place where a membership changes without a majority. Acknowledged entries may be lost, so
+//! Like the promotion of a standby, this changes a membership without a majority. Acknowledged entries may be lost, so
 //! an operator must decide on it.
 
 use std::path::{Path, PathBuf};
@@ -22,9 +22,9 @@ use crate::wal::{Directory, OpenError, Record, SubmitError, Wal};
 
 /// Indexes between the last entry of the copy and the first new one. Owner epochs are log indexes, so new
 /// epochs must be higher than those of owners whose entries are lost.
-const GAP: u64 = 10_000;
+pub(crate) const GAP: u64 = 10_000;
 /// Records that are written at a time.
-const BATCH: usize = 1_000;
+pub(crate) const BATCH: usize = 1_000;
 /// Entries that are searched for a membership at a time.
 const SEARCHED: u64 = 4_096;
 

@@ -30,6 +30,7 @@ pub mod keys;
 pub mod limits;
 pub mod measures;
 mod models;
+mod new_blobs;
 pub mod nodes;
 pub mod operators;
 pub mod outbox;
@@ -51,6 +52,7 @@ mod tests;
 
 use base::Base;
 pub use base::Direction;
+pub use new_blobs::JournalPosition;
 pub use stored::{BlobCursor, RowChange, Scalars};
 pub use table::Change;
 

@@ -26,7 +26,11 @@ const ROUND: u64 = 20;
 const EVENTS: u64 = 4 * ROUND;
 
 /// Opens a socket as a browser does.
-async fn socket(node: &str, target: &str, key: &str) -> Result<WebSocketStream<TcpStream>> {
+pub(crate) async fn socket(
+    node: &str,
+    target: &str,
+    key: &str,
+) -> Result<WebSocketStream<TcpStream>> {
     let address = node.trim_start_matches("http://");
     let request = ClientRequestBuilder::new(format!("ws://{address}{target}").parse()?);
     let request = request.with_sub_protocol("skep").with_sub_protocol(format!("bearer.{key}"));

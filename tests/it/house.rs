@@ -13,7 +13,7 @@ mod imports;
 mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 34] = [
+const CRATES: [&str; 35] = [
     "protocol",
     "protocol/api",
     "protocol/client",
@@ -42,6 +42,7 @@ const CRATES: [&str; 34] = [
     "node/features/pages",
     "node/features/people",
     "node/features/pipelines",
+    "node/features/regions",
     "node/features/protection",
     "node/compat",
     "tests",

@@ -61,6 +61,7 @@ mod proxies;
 mod python_client;
 mod reads;
 mod recover;
+mod regions;
 mod released;
 mod rights;
 mod root_keys;

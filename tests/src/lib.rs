@@ -18,6 +18,7 @@ pub mod disks;
 pub mod events;
 pub mod host;
 pub mod raw;
+pub mod residency;
 pub mod turn;
 
 pub use launch::corpus;
@@ -76,6 +77,7 @@ impl Cluster {
             ports,
             settings: options.settings,
             arguments: options.arguments,
+            hosts: Vec::new(),
             flag_variables: BTreeSet::new(),
             // The nodes stay in the process group of the test, so that a kill by the test runner ends them too.
             own_groups: false,
@@ -108,6 +110,7 @@ impl Cluster {
             ports,
             settings: options.settings,
             arguments: options.arguments,
+            hosts: Vec::new(),
             flag_variables: BTreeSet::new(),
             own_groups: false,
             outlive: false,

@@ -64,8 +64,10 @@ impl BackupReader {
             let parts = lacking.iter().filter(|(tenant, ..)| *tenant == TenantId::CLUSTER);
             gaps.model_parts.extend(parts.map(|&(_, digest, _)| digest));
         }
-        let groups: BTreeSet<u32> = manifest.groups.iter().map(|group| group.group).collect();
-        if groups != placed {
+        let of_parts = manifest.parts.iter().flat_map(|part| part.shards.iter().copied());
+        let groups: BTreeSet<u32> =
+            manifest.groups.iter().map(|group| group.group).chain(of_parts).collect();
+        if manifest.region.is_none() && groups != placed {
             let name = names::manifest(manifest.cluster, manifest.backup);
             let what = format!("it has groups {groups:?}, the cluster map {placed:?}");
             return Err(BackupReadError::Other { name, what });

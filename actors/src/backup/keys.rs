@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use encryption::Key;
-use protocol::{ClusterId, Digest};
+use protocol::{ClusterId, Digest, TenantId};
 use raft::backup::{BackupKeys, FileError};
 
 use super::names;
@@ -51,6 +51,21 @@ impl KeyFile {
                 read => return read.map(|()| file),
             }
         }
+    }
+
+    /// Wraps the keys again, if there are any. A tenant also gets a new key.
+    pub(super) async fn rotate(
+        store: &Store,
+        cluster: ClusterId,
+        root: &RootKeys,
+        tenant: Option<TenantId>,
+    ) -> Result<(), BackupReadError> {
+        let mut file = Self::read(store, cluster, root).await?;
+        if file.exists() {
+            tenant.into_iter().for_each(|tenant| file.keys.rotate(tenant));
+            file.write().await?;
+        }
+        Ok(())
     }
 
     pub(super) fn exists(&self) -> bool {

@@ -47,6 +47,29 @@ pub struct Manifest {
     /// The first owners of lost blobs. Without any, the manifest has the bytes that earlier releases read and write.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<BackupLoss>,
+    /// The parts that regions have in their own locations.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parts: Vec<Part>,
+    /// Set in the manifest of such a part.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
+}
+
+/// The shards of a region in a backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Part {
+    pub region: String,
+    /// The node that made the part.
+    #[serde(with = "text")]
+    pub node: NodeId,
+    pub shards: Vec<u32>,
+    pub bytes: u64,
+    pub blobs: u64,
+    pub lost_blobs: u64,
+    /// Hash of the manifest of the part.
+    #[serde(with = "text")]
+    pub sha256: Digest,
 }
 
 /// A Raft group in a backup: the file `group-N` has its state, and `blobs-N` the names of its blobs.
@@ -141,10 +164,11 @@ impl Manifest {
         self.groups.iter().map(|group| group.blobs.count).sum()
     }
 
-    /// Number of blobs that were lost on every replica.
+    /// Number of blobs that were lost on every replica, also in the parts of regions.
     #[must_use]
     pub fn lost_blobs(&self) -> u64 {
-        self.groups.iter().map(|group| group.blobs.lost).sum()
+        let of_parts = self.parts.iter().map(|part| part.lost_blobs);
+        self.groups.iter().map(|group| group.blobs.lost).chain(of_parts).sum()
     }
 }
 
@@ -237,6 +261,8 @@ mod tests {
                 blobs,
             }],
             lost: Vec::new(),
+            parts: Vec::new(),
+            region: None,
         }
     }
 

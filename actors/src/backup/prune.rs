@@ -12,32 +12,57 @@ use super::names;
 use super::reader::{self, BackupReadError, BackupReader, Stage};
 use super::store::Store;
 
-/// Keeps `new`, which was written and read back, and the newest complete backups: `keep` in all, or all if it is 0.
-/// One complete backup stays in any case, because `new` may yet fail its check. No other backup may be in progress.
+/// The complete backups that stay beside a new one.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Keep<'a> {
+    /// The newest ones: so many with the new one, or all if it is 0.
+    Newest(usize),
+    Listed(&'a [BackupId]),
+}
+
+/// The complete backups in a location.
+pub(super) async fn complete(
+    store: &Store,
+    cluster: ClusterId,
+) -> Result<Vec<BackupId>, BackupReadError> {
+    let mut complete = Vec::new();
+    for backup in reader::backups(store, cluster).await? {
+        complete.extend(
+            (reader::stage(store, cluster, backup).await? == Stage::Complete).then_some(backup),
+        );
+    }
+    Ok(complete)
+}
+
+/// Deletes all backups but those to keep and `new`, which was written and read back. One complete backup stays in any
+/// case, because `new` may yet fail its check. No other backup may be in progress.
 pub(super) async fn prune(
     store: &Store,
     keys: &BackupKeys,
     map: &ClusterMap,
     new: BackupId,
-    keep: usize,
+    keep: Keep<'_>,
 ) -> Result<(), BackupReadError> {
-    let keep = if keep == 1 { 2 } else { keep };
+    let keep = if matches!(keep, Keep::Newest(1)) { Keep::Newest(2) } else { keep };
     let kept = retire(store, map.cluster, new, keep).await?;
     sweep(store, keys, map, &kept).await
 }
 
-/// Deletes all backups but `new` and the newest complete ones, and no blobs. Returns those that remain.
+/// Deletes all backups but `new` and those to keep, and no blobs. Returns those that remain.
 pub(super) async fn retire(
     store: &Store,
     cluster: ClusterId,
     new: BackupId,
-    keep: usize,
+    keep: Keep<'_>,
 ) -> Result<Vec<BackupId>, BackupReadError> {
     let mut kept = vec![new];
     let others = reader::backups(store, cluster).await?.into_iter().filter(|&backup| backup != new);
     for backup in others.rev() {
-        let has_room = keep == 0 || kept.len() < keep;
-        if has_room && reader::stage(store, cluster, backup).await? == Stage::Complete {
+        let is_wanted = match keep {
+            Keep::Newest(most) => most == 0 || kept.len() < most,
+            Keep::Listed(listed) => listed.contains(&backup),
+        };
+        if is_wanted && reader::stage(store, cluster, backup).await? == Stage::Complete {
             kept.push(backup);
             continue;
         }

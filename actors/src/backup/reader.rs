@@ -143,6 +143,30 @@ impl BackupReader {
         Ok(Self { store, manifest, keys: file.keys })
     }
 
+    /// Opens the part of a region in this backup, from the location of that region.
+    pub async fn part(
+        &self,
+        part: &manifest::Part,
+        location: &BackupLocation,
+        root: &RootKeys,
+    ) -> Result<Self, BackupReadError> {
+        let Manifest { cluster, backup, .. } = self.manifest;
+        let store = Store::open(location).await?.of_region(&part.region);
+        if stage(&store, cluster, backup).await? == Stage::Begun {
+            let region = &part.region;
+            return Err(BackupReadError::None(format!(
+                "{location} lacks the part of region {region} in {backup}"
+            )));
+        }
+        let manifest = manifest(&store, cluster, backup).await?;
+        if manifest.seal().ok().map(Digest::of) != Some(part.sha256) {
+            let name = format!("the part of region {}", part.region);
+            return Err(BackupReadError::Other { name, what: "its SHA-256 differs".to_owned() });
+        }
+        let keys = KeyFile::read(&store, cluster, root).await?.keys;
+        Ok(Self { store, manifest, keys })
+    }
+
     pub(super) fn new(store: Store, manifest: Manifest, keys: BackupKeys) -> Self {
         Self { store, manifest, keys }
     }

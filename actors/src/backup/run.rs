@@ -1,4 +1,4 @@
-//! Makes one backup: each group in turn, the manifest, pruning, and last the check that a restore begins with.
+//! Makes one backup, or its part in a region: each group in turn, the manifest, pruning, and last the check that a restore begins with.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,8 +10,9 @@ use futures::{StreamExt as _, TryStreamExt as _, future, stream};
 use protocol::erasure::TenantDeletion;
 use protocol::jobs::Blob;
 use protocol::nodes::ClusterMap;
+use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
-use protocol::{BackupId, Digest, GroupId, TenantId};
+use protocol::{BackupId, Digest, GroupId, Name, TenantId};
 use raft::backup::{BackupFileId, BackupKeys, FileSummary, StateWriter, WriteError};
 use raft::node::group_snapshot::GroupSnapshotError;
 use raft::state_machine::StateMachine;
@@ -21,7 +22,9 @@ use tracing::{debug, info, warn};
 use super::check::{self, ModelFiles};
 use super::keys::KeyFile;
 use super::manifest::{self, Manifest};
+use super::prune::Keep;
 use super::reader::{self, BackupReadError, BackupReader, BlobSet};
+use super::regions::SavedPart;
 use super::store::{Store, StoreError};
 use super::{Inner, names, prune};
 use crate::blobs::BlobError;
@@ -62,6 +65,8 @@ pub(super) enum RunError {
         "{0} was deleted and erased from the backups, and a recovery has brought it back: delete it again"
     )]
     Returned(TenantId),
+    #[error("region {region}: {why}")]
+    Region { region: Name, why: String },
     #[error("{0} changed while the backup was made")]
     Changed(String),
     #[error("cannot encode the manifest: {0}")]
@@ -78,6 +83,24 @@ impl RunError {
                 | Self::Blob { .. }
                 | Self::Vanished { .. }
         )
+    }
+}
+
+/// The groups that a run writes.
+pub(super) enum Scope {
+    /// The meta group and the shards without a region. The parts of the regions are complete.
+    Cluster {
+        parts: Vec<SavedPart>,
+    },
+    Region {
+        region: Name,
+        retained: Vec<BackupId>,
+    },
+}
+
+impl Scope {
+    fn region(&self) -> Option<&Name> {
+        if let Self::Region { region, .. } = self { Some(region) } else { None }
     }
 }
 
@@ -98,6 +121,8 @@ struct RunKeys {
     missing: BTreeSet<TenantId>,
     /// Those of them that have a [`TenantDeletion`].
     announced: BTreeSet<TenantId>,
+    /// The shards that had a region at the start. The snapshot of any other must not have got one.
+    resident: BTreeSet<GroupId>,
     /// See [`BackupKeys::owners`], when the file was last written.
     owners_written: usize,
 }
@@ -110,7 +135,9 @@ impl RunKeys {
         let is_encrypting = map.protocol_version >= ProtocolRange::PROTECTION;
         // With 0, each backup wraps the keys with the current root key.
         let (missing, announced) = Default::default();
-        Ok(Self { file, is_encrypting, earlier, missing, announced, owners_written: 0 })
+        let resident =
+            map.shards().filter(|(_, at)| at.residence.is_some()).map(|(group, _)| group).collect();
+        Ok(Self { file, is_encrypting, earlier, missing, announced, resident, owners_written: 0 })
     }
 
     fn for_writing(&self) -> Option<&BackupKeys> {
@@ -142,6 +169,24 @@ impl RunKeys {
         Ok(())
     }
 
+    /// Notes the deletions that this run cannot see, because the shard of the tenant or that of its announcement belongs
+    /// to another part.
+    async fn inspect_other_parts(&mut self, inner: &Inner, map: &ClusterMap, scope: &Scope) {
+        let is_elsewhere = |shard| map.residence(shard).map(|it| &it.region) != scope.region();
+        for &(tenant, shard) in self.earlier.iter().filter(|(tenant, _)| !tenant.is_directory()) {
+            // The shard had no tenant when a region got it.
+            self.missing.extend(is_elsewhere(shard).then_some(tenant));
+            let (part, id) = TenantDeletion::place(tenant);
+            if self.missing.contains(&tenant) && is_elsewhere(map.shard_of(part)) {
+                // Without an answer, the next backup asks again.
+                let found =
+                    inner.router.request(map.shard_of(part), OwnerRequest::Record(part, id)).await;
+                self.announced
+                    .extend(matches!(found.result, Ok(OwnerResponse::Record(_))).then_some(tenant));
+            }
+        }
+    }
+
     /// Makes deleted tenants unreadable in all backups.
     async fn erase(&mut self, map: &ClusterMap) -> Result<(), RunError> {
         let deleted = Vec::from_iter(self.missing.intersection(&self.announced).copied());
@@ -158,19 +203,24 @@ impl RunKeys {
     }
 }
 
-/// Makes a backup, prunes the location, and checks the backup. The caller must lead the meta group.
+/// Makes a backup, prunes the location, and checks the backup. For the cluster, the caller must lead the meta group.
 pub(super) async fn run(
     inner: &Inner,
     store: &Store,
+    map: &ClusterMap,
     backup: BackupId,
+    scope: Scope,
 ) -> Result<Manifest, RunError> {
-    let map = inner.host.map().borrow().clone().ok_or(RunError::NoMap)?;
     let cluster = map.cluster;
-    let keep = inner.settings.keep;
-    let mut keys = RunKeys::read(inner, store, &map).await?;
-    let manifest = write(inner, store, &mut keys, &map, backup).await?;
-    keys.erase(&map).await?;
-    if let Err(why) = prune::prune(store, &keys.file.keys, &map, backup, keep).await {
+    let keep = match &scope {
+        Scope::Cluster { .. } => Keep::Newest(inner.settings.keep),
+        Scope::Region { retained, .. } => Keep::Listed(retained),
+    };
+    let mut keys = RunKeys::read(inner, store, map).await?;
+    let manifest = write(inner, store, &mut keys, map, backup, &scope).await?;
+    keys.inspect_other_parts(inner, map, &scope).await;
+    keys.erase(map).await?;
+    if let Err(why) = prune::prune(store, &keys.file.keys, map, backup, keep).await {
         warn!(%backup, %why, "old backups not removed");
     }
     raft::failpoint::hit("backup-check");
@@ -179,7 +229,7 @@ pub(super) async fn run(
     }
     store.put(&names::check(cluster, backup), Bytes::from_static(reader::PASSED)).await?;
     // Pruning has spared one more backup. Its blobs stay until the next time, because no sweep may follow the check.
-    if keep == 1
+    if matches!(keep, Keep::Newest(1))
         && let Err(why) = prune::retire(store, cluster, backup, keep).await
     {
         warn!(%backup, %why, "old backups not removed");
@@ -207,14 +257,17 @@ async fn write(
     keys: &mut RunKeys,
     map: &ClusterMap,
     backup: BackupId,
+    scope: &Scope,
 ) -> Result<Manifest, RunError> {
     let started_at = clock::wall();
     let mut groups = Vec::new();
-    let mut lost = Vec::new();
+    let parts = if let Scope::Cluster { parts } = scope { parts.as_slice() } else { &[] };
+    let lost_in_parts = parts.iter().flat_map(|saved| saved.lost.iter().cloned());
+    let mut lost: Vec<_> = lost_in_parts.take(manifest::LOSSES_MAX).collect();
     // The meta group comes last. Otherwise a shard's state could name a node that is newer than the saved cluster
     // map, which would assign the id of this node again.
-    let shards = map.groups.keys().filter(|group| !group.is_meta());
-    for &group in shards.chain([&GroupId::META]) {
+    let shards: Vec<_> = map.shards_in(scope.region()).map(|(group, _)| group).collect();
+    for group in shards.into_iter().chain(scope.region().is_none().then_some(GroupId::META)) {
         let label = BackupFileId { cluster: map.cluster, backup, group };
         let saved = back_up_with_retries(inner, store, keys, label).await?;
         groups.push(saved.group);
@@ -232,9 +285,13 @@ async fn write(
         finished_at: clock::wall().to_string(),
         groups,
         lost,
+        parts: parts.iter().map(|saved| saved.part.clone()).collect(),
+        region: scope.region().map(Name::to_string),
     };
-    let meta = inner.host.group(GroupId::META).ok_or(RunError::NotLeader)?;
-    meta.wait_read_index().await.map_err(|_| RunError::NotLeader)?;
+    if scope.region().is_none() {
+        let meta = inner.host.group(GroupId::META).ok_or(RunError::NotLeader)?;
+        meta.wait_read_index().await.map_err(|_| RunError::NotLeader)?;
+    }
     raft::failpoint::hit("backup-manifest");
     // Before the manifest, which alone would count as a complete backup of an earlier release.
     store.put(&names::check(map.cluster, backup), Bytes::from_static(reader::PENDING)).await?;
@@ -309,6 +366,10 @@ async fn write_state(
     label: BackupFileId,
 ) -> Result<(u64, FileSummary), RunError> {
     let cut = inner.host.snapshot_group(label.group).await?;
+    let now = inner.router.map().ok_or(RunError::NoMap)?;
+    if now.residence(label.group).is_some() && !keys.resident.contains(&label.group) {
+        return Err(RunError::Changed(format!("the region of shard {}", label.group)));
+    }
     let index = cut.index();
     let name = names::group(label);
     let mut writing = StateWriter::new(label, cut, keys.for_writing().cloned());

@@ -67,6 +67,8 @@ pub(super) struct Store {
     /// Signs URLs of a bucket. It knows nothing of the prefix.
     pub(super) service: Option<AmazonS3>,
     pub(super) location: BackupLocation,
+    /// The folder of the location that this store is limited to, with a slash at its end; or empty.
+    folder: String,
 }
 
 impl Store {
@@ -89,7 +91,13 @@ impl Store {
                 })??
             }
         };
-        Ok(Self { objects, service, location: location.clone() })
+        Ok(Self { objects, service, location: location.clone(), folder: String::new() })
+    }
+
+    /// The folder with the parts of a region.
+    pub(super) fn of_region(self, region: &str) -> Self {
+        let folder = format!("regions/{region}/");
+        Self { objects: Arc::new(PrefixStore::new(self.objects, folder.as_str())), folder, ..self }
     }
 
     pub(super) async fn put(&self, name: &str, content: Bytes) -> Result<(), StoreError> {
@@ -179,7 +187,7 @@ impl Store {
             return StoreError::Gone(name);
         }
         let location = self.location.to_string();
-        let object = format!("{}/{name}", location.trim_end_matches('/'));
+        let object = format!("{}/{}{name}", location.trim_end_matches('/'), self.folder);
         // An error of the location itself has no object name.
         let object = object.trim_end_matches('/').to_owned();
         match fault_in(&cause) {

@@ -133,17 +133,19 @@ impl Batches {
         tickets: Arc<[Arc<Ticket>]>,
     ) -> Option<Synced> {
         let map = self.host.map().borrow().clone()?;
-        let nodes = &map.groups.get(&group)?.replicas;
-        let (report, mut reports) = mpsc::channel(nodes.len().max(1));
+        let placement = map.groups.get(&group)?;
+        let nodes = placement.serving().count();
+        let (report, mut reports) = mpsc::channel(nodes.max(1));
         let mut message = None;
-        for &node in nodes.values() {
+        for (replica, node) in placement.serving().chain(placement.copy()) {
             let host = Arc::clone(&self.host);
             let disk = self.disk.clone();
             let message = (node != host.node())
                 .then(|| message.get_or_insert_with(|| messages::put(&blobs)).clone());
             let blobs = Arc::clone(&blobs);
             let tickets = Arc::clone(&tickets);
-            let report = report.clone();
+            // The standby copy gets the blobs before their entry, and no write waits for it.
+            let report = (placement.copy() != Some((replica, node))).then(|| report.clone());
             tokio::spawn(async move {
                 let stored = if let Some((kind, body)) = message {
                     let call =
@@ -156,12 +158,13 @@ impl Batches {
                 if let Err(error) = &stored {
                     debug!(%node, error, "blobs not stored");
                 }
+                let Some(report) = report else { return };
                 // The write may have succeeded already; the additional copy is useful all the same.
                 let _ = report.send((node, stored)).await;
             });
         }
         drop(report);
-        let mut synced = Synced { count: 0, wanted: nodes.len() / 2 + 1, full: Vec::new() };
+        let mut synced = Synced { count: 0, wanted: nodes / 2 + 1, full: Vec::new() };
         while synced.count < synced.wanted
             && let Some((node, stored)) = reports.recv().await
         {

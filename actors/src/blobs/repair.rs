@@ -41,6 +41,13 @@ const BLOBS_MAX: usize = 4;
 /// For each group, the log index up to which all blobs are on this node.
 pub(crate) type BlobWatermarks = Arc<Mutex<BTreeMap<GroupId, u64>>>;
 
+/// How fast a pass works.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pace {
+    Routine,
+    Urgent { parallel: usize },
+}
+
 /// The repair task of one replica.
 struct Watcher {
     replica: ReplicaId,
@@ -102,7 +109,7 @@ impl Blobs {
                 continue;
             }
             soonest = began + INTERVAL;
-            let (pass, paused) = self.run_pass(&group).await;
+            let (pass, paused) = self.run_pass(&group, Pace::Routine).await;
             let RepairPass { nowhere, undecided, .. } = pass;
             let is_whole = match schedule.record(pass, applied, began + paused..Instant::now()) {
                 PassOutcome::Complete => true,
@@ -126,8 +133,14 @@ impl Blobs {
         }
     }
 
+    /// Fetches all missing blobs without pauses, and returns whether every one that exists is here now.
+    pub(super) async fn fetch_all(&self, group: &Group, parallel: usize) -> bool {
+        self.run_pass(group, Pace::Urgent { parallel }).await.0.undecided == 0
+    }
+
     /// Checks every blob that the state references, and fetches the missing ones. Also returns the time of its pauses.
-    async fn run_pass(&self, group: &Group) -> (RepairPass, Duration) {
+    async fn run_pass(&self, group: &Group, pace: Pace) -> (RepairPass, Duration) {
+        let parallel = if let Pace::Urgent { parallel } = pace { parallel } else { BLOBS_MAX };
         let (mut cursor, mut pass) = (BlobCursor::default(), RepairPass::default());
         let mut paused = Duration::ZERO;
         for page in 1.. {
@@ -135,7 +148,7 @@ impl Blobs {
             let looked = stream::iter(named).map(|(tenant, blob)| async move {
                 self.ensure_local(group.id(), tenant, blob).await
             });
-            let mut looked = std::pin::pin!(looked.buffer_unordered(BLOBS_MAX));
+            let mut looked = std::pin::pin!(looked.buffer_unordered(parallel));
             while let Some(brought) = looked.next().await {
                 match brought {
                     FetchOutcome::Before => {}
@@ -147,7 +160,7 @@ impl Blobs {
             let Some(next) = next else { break };
             cursor = next;
             let is_awaited = self.map().is_ok_and(|map| is_changing(&map, group.id()));
-            if page < QUICK_PAGES || is_awaited || pass.fetched > 0 {
+            if page < QUICK_PAGES || is_awaited || pass.fetched > 0 || pace != Pace::Routine {
                 tokio::task::yield_now().await;
             } else {
                 tokio::time::sleep(PAGE_PAUSE).await;

@@ -5,8 +5,10 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use protocol::jobs::NodeInstance;
+use protocol::nodes::ClusterMap;
 use protocol::{GroupId, NodeId, Time};
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::backlog::BacklogTable;
@@ -91,6 +93,7 @@ struct Inner {
     me: NodeInstance,
     loads: Mutex<BTreeMap<NodeId, (u64, WorkerLoad, Instant)>>,
     transport: OnceLock<Arc<dyn PeerTransport>>,
+    map: OnceLock<watch::Receiver<Option<Arc<ClusterMap>>>>,
     backlog: BacklogTable,
     /// When each node last said that its disk is full.
     full: Mutex<BTreeMap<NodeId, Instant>>,
@@ -107,13 +110,39 @@ impl Workers {
     #[must_use]
     pub fn new(me: NodeInstance) -> Self {
         let (transport, backlog) = (OnceLock::new(), BacklogTable::new(me));
-        let (loads, full) = Default::default();
-        Self { inner: Arc::new(Inner { me, loads, transport, backlog, full }) }
+        let (loads, full, map) = Default::default();
+        Self { inner: Arc::new(Inner { me, loads, transport, map, backlog, full }) }
     }
 
     pub(crate) fn set_transport(&self, transport: Arc<dyn PeerTransport>) {
         // Set once, at boot.
         let _ = self.inner.transport.set(transport);
+    }
+
+    /// Sets the cluster map, which has the regions of the nodes.
+    pub(crate) fn follow(&self, map: watch::Receiver<Option<Arc<ClusterMap>>>) {
+        // Set once, at boot.
+        let _ = self.inner.map.set(map);
+    }
+
+    /// Selects the nodes that may work for this one: those of its region.
+    fn is_near(&self) -> impl Fn(NodeId) -> bool {
+        let map = self
+            .inner
+            .map
+            .get()
+            .and_then(|map| map.borrow().clone())
+            .filter(|map| map.has_regions());
+        move |node| map.as_ref().is_none_or(|map| map.are_near(self.inner.me.node, node))
+    }
+
+    /// Like [`Self::loads`], for the nodes of this region.
+    #[must_use]
+    pub fn near_loads(&self) -> BTreeMap<NodeId, WorkerLoad> {
+        let is_near = self.is_near();
+        let mut loads = self.loads();
+        loads.retain(|&node, _| is_near(node));
+        loads
     }
 
     /// The backlog of all shards.
@@ -147,17 +176,21 @@ impl Workers {
         fresh.map(|(&node, (_, load, _))| (node, load.clone())).collect()
     }
 
-    /// Nodes that take new tasks.
+    /// Nodes of this region that take new tasks.
     pub(crate) fn working(&self) -> Vec<NodeId> {
+        let is_near = self.is_near();
         let loads = self.inner.loads.lock().unwrap_or_else(|_| std::process::abort());
         let fresh = loads.iter().filter(|(node, (_, _, at))| self.is_fresh(**node, *at));
-        fresh.filter(|(_, (_, load, _))| load.works()).map(|(&node, _)| node).collect()
+        fresh
+            .filter(|(node, (_, load, _))| load.works() && is_near(**node))
+            .map(|(&node, _)| node)
+            .collect()
     }
 
     /// Average time for which a document holds a slot, over the nodes that take tasks; zero if unknown.
     #[must_use]
     pub fn pace(&self) -> Duration {
-        let loads = self.loads();
+        let loads = self.near_loads();
         let working = || loads.values().filter(|load| load.works());
         let rate: f64 = working().map(WorkerLoad::documents_per_s).sum();
         let slots: f64 = working().map(|load| f64::from(load.slots.max(1))).sum();
@@ -216,10 +249,10 @@ impl Workers {
         }
     }
 
-    /// Nodes that take new tasks and their slots, the one with the lowest queue pressure first. Among equals this
-    /// node is first, because it needs no message.
+    /// Nodes of this region that take new tasks and their slots, the one with the lowest queue pressure first. Among
+    /// equals this node is first, because it needs no message.
     pub(super) fn by_pressure(&self) -> Vec<(NodeId, u32)> {
-        let working = self.loads().into_iter().filter(|(_, load)| load.works());
+        let working = self.near_loads().into_iter().filter(|(_, load)| load.works());
         let mut nodes: Vec<_> = working.collect();
         nodes.sort_by(|(a, x), (b, y)| {
             let other = |node: NodeId| node != self.inner.me.node;

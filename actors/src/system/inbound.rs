@@ -14,7 +14,7 @@ use tracing::{debug, error};
 
 use super::System;
 use crate::audit::{KIND_SIGN, KIND_SIGN_FROM, Signer};
-use crate::backup::{Backups, KIND_BACKUP};
+use crate::backup::{Backups, KIND_BACKUP, KIND_BACKUP_PART};
 use crate::cache::{KIND_CACHE, ResultCache};
 use crate::erasure::{Erasure, KIND_ERASURE};
 use crate::jobs::backlog::KIND_BACKLOG;
@@ -27,6 +27,7 @@ use crate::owner_request::OwnerError;
 use crate::remote::{Envelope, Inbound, PeerId, ReplyFrame};
 use crate::router::{KIND_OWNER_REQUEST, Router};
 use crate::scans::{self, KIND_SCAN, KIND_SOURCED_SCAN, ScanRouter, SourcedScan};
+use crate::standby::{KIND_STANDBY, Standbys};
 use crate::trace;
 
 /// Handles the requests and reports of other nodes.
@@ -39,6 +40,7 @@ pub struct PeerRequestHandler {
     models: Models,
     key_cache: KeyCache,
     cluster_stats: ClusterStats,
+    standbys: Standbys,
     backups: Backups,
     erasure: Erasure,
     signer: Signer,
@@ -57,6 +59,7 @@ impl PeerRequestHandler {
             models: system.models.clone(),
             key_cache: system.key_cache.clone(),
             cluster_stats: system.cluster_stats.clone(),
+            standbys: system.standbys.clone(),
             backups: system.backups.clone(),
             erasure: system.erasure.clone(),
             signer: system.signer.clone(),
@@ -138,6 +141,10 @@ impl Inbound for PeerRequestHandler {
                     Some(answer) => ReplyFrame::Ok(Bytes::from(answer)),
                     None => ReplyFrame::Internal,
                 },
+                KIND_BACKUP_PART => match handler.backups.serve_part(&envelope.payload).await {
+                    Some(answer) => ReplyFrame::Ok(Bytes::from(answer)),
+                    None => ReplyFrame::Internal,
+                },
                 KIND_ERASURE => match handler.erasure.serve(&envelope.payload).await {
                     Some(answer) => ReplyFrame::Ok(Bytes::from(answer)),
                     None => ReplyFrame::Internal,
@@ -159,6 +166,9 @@ impl Inbound for PeerRequestHandler {
                 Err(error) => debug!(%error, "node stats of a peer not decoded"),
             }
             return;
+        }
+        if envelope.kind == KIND_STANDBY {
+            return self.standbys.receive(&envelope.payload);
         }
         if envelope.kind == KIND_CACHE {
             return self.cache.receive(&envelope.payload);

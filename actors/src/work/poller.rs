@@ -69,7 +69,10 @@ impl TaskPoller {
 
     fn poll(&mut self) {
         let board = self.local_worker.inner.workers.backlog();
-        let waiting = board.waiting();
+        let me = self.local_worker.inner.me;
+        let Some(map) = self.local_worker.inner.router.map() else { return };
+        let mut waiting = board.waiting();
+        waiting.retain(|&group, _| map.may_serve(group, me.node));
         if waiting.is_empty() {
             return;
         }
@@ -78,7 +81,6 @@ impl TaskPoller {
         if room == 0 || !self.helps(&waiting) {
             return;
         }
-        let me = self.local_worker.inner.me;
         // Nodes start with different shards, so that they do not all poll the same one.
         let distance = |group: GroupId| u64::from(group.0).wrapping_sub(me.node.0) % 1024;
         let near = |group| if board.is_owned(group) { 0 } else { 1 + distance(group) };
@@ -98,7 +100,7 @@ impl TaskPoller {
     /// Whether this node takes new tasks, and would not finish them later than the other nodes.
     fn helps(&self, waiting: &BTreeMap<GroupId, ShardBacklog>) -> bool {
         let inner = &self.local_worker.inner;
-        let mut loads: BTreeMap<NodeId, WorkerLoad> = inner.workers.loads();
+        let mut loads: BTreeMap<NodeId, WorkerLoad> = inner.workers.near_loads();
         if !loads.remove(&inner.me.node).is_some_and(|load| load.works()) {
             return false;
         }

@@ -46,6 +46,9 @@ pub enum Command {
         /// Addresses or ranges from which its keys and sessions work, separated by commas [default: all]
         #[arg(long, env = "SKEP_TENANT_IP_ALLOW", value_name = "RANGE", value_delimiter = ',')]
         ip_allow: Vec<String>,
+        /// One of `skep cluster regions`; it cannot be changed later
+        #[arg(long, env = "SKEP_REGION")]
+        region: Option<String>,
     },
     /// List tenants, by default all and the oldest first
     List(List),
@@ -180,13 +183,14 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     match command {
         Command::Export(_) => unreachable!("it has run with the key of the tenant"),
         Command::Import(args) => portability::import(args, context).await,
-        Command::Create { name, plan, unlimited, domain, ip_allow } => {
+        Command::Create { name, plan, unlimited, domain, ip_allow, region } => {
             let overrides =
                 if unlimited { Some(lifted(&client, plan.as_deref()).await) } else { None };
             let mut new = NewTenantDetails::default();
             new.tenant = NewTenant { name, plan, overrides };
             new.domain = domain;
             new.ip_allow = ip_allow;
+            new.region = region;
             let idempotency = client::new_idempotency_key();
             let created = client.create_tenant_with_details(&new, &idempotency).await?.body;
             print_new(&created, context.output)

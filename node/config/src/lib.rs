@@ -188,6 +188,9 @@ pub struct Backup {
     /// The parsed form of `location`.
     #[serde(skip)]
     pub parsed_location: Option<BackupLocation>,
+    pub region_location: String,
+    #[serde(skip)]
+    pub parsed_region_location: Option<BackupLocation>,
     pub interval_s: u32,
     pub retained_backups: u32,
 }
@@ -305,11 +308,16 @@ pub fn load(sources: &Sources<'_>) -> Result<Config, ConfigError> {
         }
     };
     if config.backup.location.is_empty() {
-        if config.backup.interval_s > 0 {
-            return Err(ConfigError::Value("backup.interval_s needs backup.location".to_owned()));
-        }
-        return Ok(config);
+        let key = match &config.backup {
+            Backup { interval_s: 1.., .. } => "interval_s",
+            Backup { region_location, .. } if !region_location.is_empty() => "region_location",
+            Backup { .. } => return Ok(config),
+        };
+        return Err(ConfigError::Value(format!("backup.{key} needs backup.location")));
     }
+    let parse = |text| parse_location("backup.region_location", text, &config.s3, &secrets);
+    let of_region = Some(config.backup.region_location.as_str()).filter(|text| !text.is_empty());
+    config.backup.parsed_region_location = of_region.map(parse).transpose()?;
     config.backup.parsed_location =
         Some(parse_location("backup.location", &config.backup.location, &config.s3, &secrets)?);
     Ok(config)

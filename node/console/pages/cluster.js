@@ -81,6 +81,7 @@ export default function Cluster() {
       <button type="button" data-needs="cluster" class="button" onClick=${addNode}>Add a node</button>
         <button type="button" data-needs="cluster" class="button" onClick=${rebalance}>Rebalance</button><//>
     <${NodeMap} ...${{ view, seen, shard, setShard, isNow: at === null }} />
+    ${view.nodes.some(({ labels }) => labels?.region) && html`<${Regions} />`}
     <section class="part"><div class="row"><h2>Leadership over time</h2>
         <${Choice} label="Time shown" options=${[['all', 'Ten minutes'], ...(last ? [['one', 'Last failover']] : [])]} value=${zoom ? 'one' : 'all'} pick=${look} />
         ${at !== null && html`<button type="button" class="button" onClick=${back}>Back to now</button>`}
@@ -98,6 +99,22 @@ export default function Cluster() {
       }} /></section>
     <div class="part columns"><section><h2>Events</h2><${Events} past=${past} lost=${lost} /></section>
       <section><h2>Problems</h2><${Problems} view=${view} /></section></div>`;
+}
+
+/** A lag above this is shown as a problem. */
+const LAG_MS_MAX = 5_000;
+
+function Regions() {
+  /** @type {{ name: string, state: string, serving: string, standby: string | null, shards: number[], lag_ms: number | null }[]} */
+  const regions = useData((abort) => call('regions', { abort }), [], 2_000).value?.data ?? [];
+  /** @type {(ms: number | null) => unknown} */
+  const lag = (ms) => (ms !== null && ms <= LAG_MS_MAX ? span(ms) : html`<b class="bad">${ms === null ? 'unknown' : span(ms)}</b>`);
+  return regions.length > 0 && html`<section class="part"><h2>Regions</h2><table class="list steady">
+    <thead><tr><th>Region</th><th>State</th><th>Served in</th><th>Standby</th><th class="num">Shards</th><th class="num">Lag</th></tr></thead>
+    <tbody>${regions.map((region) => html`<tr key=${region.name}><td><b>${region.name}</b></td>
+      <td><${State} is=${{ ready: 'on', unreachable: 'off' }[region.state] ?? 'wait'}>${region.state}<//></td>
+      <td>${region.serving}</td><td>${region.standby ?? '–'}</td><td class="num">${n(region.shards.length)}</td>
+      <td class="num">${region.standby ? lag(region.lag_ms) : '–'}</td></tr>`)}</tbody></table></section>`;
 }
 
 function Summary({ at, seen, view, last }) {

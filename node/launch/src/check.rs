@@ -100,8 +100,12 @@ fn whole(view: &ClusterView, nodes: usize, voters: usize) -> Probe<()> {
     if view.nodes.len() < nodes {
         return Probe::NotYet(format!("{} of {nodes} nodes are known", view.nodes.len()));
     }
-    if view.voters_min() < voters {
-        let lacking = view.shards.iter().filter(|shard| shard.voters() < voters).count();
+    // The shards of a small region want fewer voters. An earlier release does not say how many.
+    let is_known = view.shards.iter().any(|shard| shard.voters_wanted >= voters);
+    let wanted =
+        |shard: &ShardView| if is_known { shard.voters_wanted.clamp(1, voters) } else { voters };
+    let lacking = view.shards.iter().filter(|shard| shard.voters() < wanted(shard)).count();
+    if lacking > 0 {
         return Probe::NotYet(format!("{lacking} groups have fewer than {voters} voters"));
     }
     Probe::Done(())

@@ -134,7 +134,7 @@ impl Cluster {
             let token_file = self.write_token(i).await?;
             let mut command = self.state.nodes[i].command.clone();
             let peer = self.state.nodes[through].ports.peer;
-            command.extend(["--join".to_owned(), format!("127.0.0.1:{peer}")]);
+            command.extend(["--join".to_owned(), format!("{}:{peer}", self.spec.address(through))]);
             command.extend(["--token-file".to_owned(), token_file.display().to_string()]);
             self.spawn(i, &command)?;
         }

@@ -10,12 +10,14 @@ mod form;
 mod poll;
 mod ports;
 mod process;
+pub mod regions;
 mod settings;
 pub mod signals;
 mod state;
 
 use std::collections::BTreeSet;
 use std::fs::File;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -50,12 +52,22 @@ pub struct Spec {
     pub settings: Vec<String>,
     /// Further arguments of node `i`, such as `--peer-dial`.
     pub arguments: Vec<Vec<String>>,
+    /// The place of node `i`. A node without one runs on loopback.
+    pub hosts: Vec<Host>,
     /// Variables of the launcher's own flags, which nodes do not inherit.
     pub flag_variables: BTreeSet<String>,
     /// Puts each node into its own process group, out of reach of the terminal's ^C.
     pub own_groups: bool,
     /// Leaves the nodes running when the handle is dropped.
     pub outlive: bool,
+}
+
+/// A network namespace of this machine in which a node runs.
+#[derive(Debug, Clone)]
+pub struct Host {
+    pub address: Ipv4Addr,
+    /// The command that runs its further arguments there, in the same process.
+    pub enter: Vec<String>,
 }
 
 /// A cluster whose nodes run on this machine.
@@ -133,7 +145,7 @@ impl Cluster {
     /// The base URL of node `i`.
     pub fn url(&self, i: usize) -> String {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
-        format!("{scheme}://127.0.0.1:{}", self.state.nodes[i].ports.http)
+        format!("{scheme}://{}:{}", self.spec.address(i), self.state.nodes[i].ports.http)
     }
 
     /// Name of node `i`: its id in the cluster, as soon as that is known.
@@ -271,7 +283,9 @@ impl Cluster {
         state::create_directory(&home)?;
         let stderr = home.join("stderr.log");
         let variables = &self.variables[i];
-        let process = Process::spawn(command, variables, &data, &stderr, &self.spec)?;
+        let enter = self.spec.hosts.get(i).map(|host| host.enter.as_slice()).unwrap_or_default();
+        let process =
+            Process::spawn(&[enter, command].concat(), variables, &data, &stderr, &self.spec)?;
         self.processes[i] = Some(process);
         Ok(())
     }
@@ -310,6 +324,10 @@ impl Spec {
         Ok(Some(Tls::default().with_authorities(pem)))
     }
 
+    fn address(&self, i: usize) -> Ipv4Addr {
+        self.hosts.get(i).map_or(Ipv4Addr::LOCALHOST, |host| host.address)
+    }
+
     fn home(&self, i: usize) -> PathBuf {
         self.directory.join(format!("node-{i}"))
     }
@@ -327,9 +345,9 @@ impl Spec {
             "--data".to_owned(),
             self.data(i).display().to_string(),
             "--http".to_owned(),
-            format!("127.0.0.1:{}", ports.http),
+            format!("{}:{}", self.address(i), ports.http),
             "--peer".to_owned(),
-            format!("127.0.0.1:{}", ports.peer),
+            format!("{}:{}", self.address(i), ports.peer),
         ];
         if let Some(cluster) = cluster {
             command.extend(["--cluster".to_owned(), cluster.to_owned()]);

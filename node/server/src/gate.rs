@@ -43,7 +43,7 @@ pub(super) fn instead(
 }
 
 /// A router that refuses every request.
-pub(super) fn refuse(problem: Problem, http_state: &HttpState) -> Router {
+pub fn refuse(problem: Problem, http_state: &HttpState) -> Router {
     let problem = problem.closing();
     let router = Router::new().fallback(move || ready(problem.clone().into_response()));
     context::layered(router, http_state.clone())

@@ -48,6 +48,7 @@ use web::headers::Trace;
 
 use self::fast_path::FastPath;
 use self::framing::HEAD_BYTES_MAX;
+pub use self::gate::refuse;
 use self::socket::{Refuse, Shared, Socket};
 use self::stream::{Stream, Tcp};
 use self::tls::{Opened, Security, Tls};

@@ -29,7 +29,8 @@ impl Upgrade {
         Self(Arc::new(Mutex::new(Some(Box::new(serve)))))
     }
 
-    pub(crate) async fn serve(&self, connection: Box<dyn Connection>) {
+    /// Serves a connection, unless a clone has done so.
+    pub async fn serve(&self, connection: Box<dyn Connection>) {
         let serve = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(serve) = serve {
             serve(connection).await;

@@ -8,7 +8,7 @@ use actors::remote::{ClusterTransport, PeerId, PeerState, PeerStream, PeerTransp
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use protocol::{GroupId, NodeId};
-use raft::network::{Kind, Peer, Service, Stream};
+use raft::network::{Class, Kind, Peer, Service, Stream};
 use raft::node::RaftService;
 use tokio::sync::SetOnce;
 
@@ -21,6 +21,7 @@ const OPENS_WITHIN: Duration = Duration::from_secs(2);
 pub(super) struct PeerServices {
     pub(super) raft: RaftService,
     pub(super) bulk: DeferredService,
+    pub(super) relayed: regions::Inbox,
     transport: Arc<SetOnce<ClusterTransport>>,
 }
 
@@ -33,7 +34,11 @@ impl PeerServices {
 
     pub(super) fn actors(&self) -> Arc<dyn Fn(Stream, Peer) + Send + Sync> {
         let transport = Arc::clone(&self.transport);
+        let relayed = self.relayed.clone();
         Arc::new(move |stream, peer| {
+            if peer.class == Class::Relay {
+                return relayed.accept(stream, peer.node);
+            }
             let transport = Arc::clone(&transport);
             tokio::spawn(async move {
                 // The session is dropped if the node is not ready in time.

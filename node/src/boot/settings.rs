@@ -77,6 +77,7 @@ pub(super) fn backup_settings(config: &Config) -> backup::Settings {
     }
     backup::Settings {
         to: parsed_location.clone(),
+        region_to: config.backup.parsed_region_location.clone(),
         every: Some(Duration::from_secs(u64::from(*interval_s))).filter(|every| !every.is_zero()),
         keep: *retained_backups as usize,
         root: config.encryption.root_keys.clone(),

@@ -1,14 +1,16 @@
-//! `skep cluster`: the commands of the crate `cli`, and those that work on the files of stopped nodes.
+//! `skep cluster`: the commands of the crate `cli`, those for regions, and those that work on the files of stopped nodes.
 
 use cli::Context;
 use cli::failure::Failure;
 
-use super::{recover, restore};
+use super::{recover, regions, restore};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
     #[command(flatten)]
     Online(cli::cluster::Command),
+    #[command(flatten)]
+    Regions(regions::Command),
     /// Restore a backup into the data directory of the first node of a new cluster. Offline.
     Restore(restore::Args),
     /// Recover shards that have lost most of their replicas for good, on stopped nodes. Offline.
@@ -18,6 +20,7 @@ pub(super) enum Command {
 pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     match command {
         Command::Online(command) => cli::cluster::run(command, context).await,
+        Command::Regions(command) => regions::run(command, context).await,
         Command::Restore(args) => restore::run(args, context.output).await,
         Command::Recover(args) => recover::run(args, context.output).await,
     }

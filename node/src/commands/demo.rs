@@ -1,9 +1,10 @@
-//! `skep demo`: scripted demonstrations on a temporary cluster of three real processes. Each step checks its
+//! `skep demo`: scripted demonstrations on a temporary cluster of real processes. Each step checks its
 //! result and prints a figure; the first failure ends the run.
 
 mod failover;
 mod final_steps;
 mod progress;
+mod regions;
 mod steps;
 mod tour;
 
@@ -31,6 +32,8 @@ pub(super) enum Command {
     Tour(Args),
     /// Only the failover: kill the owner of a job and check that nothing is lost or billed twice
     Failover(Args),
+    /// A tenant in a region with a standby: kill the region, promote the standby, and return
+    Regions(Args),
 }
 
 #[derive(Debug, Clone, Copy, clap::Args)]
@@ -42,8 +45,12 @@ pub(super) struct Args {
 
 pub(super) async fn run(command: Command, output: Output) -> Result<(), Failure> {
     let directory = directory();
-    let (Command::Tour(args) | Command::Failover(args)) = command;
+    let (Command::Tour(args) | Command::Failover(args) | Command::Regions(args)) = command;
     let mut spec = spec(directory.clone())?;
+    if matches!(command, Command::Regions(_)) {
+        spec.ports = free_ports(regions::LAYOUT.len()).map_err(not_launched)?;
+        spec.arguments = regions::LAYOUT.map(launch::regions::arguments).to_vec();
+    }
     if args.tls {
         spec.settings.push(
             LocalCertificate::in_directory(&directory.join("tls")).map_err(not_launched)?.setting(),
@@ -76,6 +83,7 @@ async fn run_story(
     match command {
         Command::Tour(_) => tour::run(steps, stage).await,
         Command::Failover(_) => failover::run(steps, stage).await,
+        Command::Regions(_) => regions::run(steps, stage).await,
     }
 }
 
@@ -100,6 +108,7 @@ fn spec(directory: PathBuf) -> Result<Spec, Failure> {
             format!("inference.delay_ms={DELAY_MS}"),
         ],
         arguments: Vec::new(),
+        hosts: Vec::new(),
         flag_variables: super::variables::of_flags(),
         own_groups: true,
         outlive: false,

@@ -129,6 +129,7 @@ fn spec(args: Args, certificate: Option<&LocalCertificate>) -> Result<Spec, Fail
         ports: ports.ok_or_else(|| usage("the ports go beyond 65535"))?,
         settings,
         arguments: Vec::new(),
+        hosts: Vec::new(),
         flag_variables: super::variables::of_flags(),
         own_groups: true,
         outlive: true,

@@ -96,13 +96,14 @@ async fn open(data: &Path, settings: &Settings) -> Result<Recovery, Failure> {
     opened.map_err(|error| Failure::failed(error.to_string()))?.map_err(failure)
 }
 
-fn confirm(warning: &str, yes: bool, output: Output) -> Result<(), Failure> {
+pub(super) fn confirm(warning: &str, yes: bool, output: Output) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
     let stdin = std::io::stdin();
     if !stdin.is_terminal() {
-        let what = "nobody can be asked: read what may be lost in --help, then use --yes";
+        let what =
+            "there is no terminal to ask at: read what may be lost in --help, then use --yes";
         return Err(Failure::new(Exit::Usage, what));
     }
     output.line(&format!("{warning}\nGo on? Type yes:"))?;

@@ -1,5 +1,6 @@
 //! `skep cluster restore`: turns a backup into the data directory of the first node of a new cluster.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use actors::backup::{BackupReadError, ModelFiles};
@@ -35,6 +36,12 @@ pub(crate) struct Args {
     /// Accept a backup that lacks files of models, and leave these versions out
     #[arg(long, env = "SKEP_WITHOUT_MODELS")]
     without_models: bool,
+    /// Also read the part of this region, from its own location if it has one; several are separated by commas
+    #[arg(long, env = "SKEP_REGION", value_name = "NAME[=LOCATION]", value_delimiter = ',')]
+    region: Vec<String>,
+    /// Leave the tenants of this region out; several are separated by commas
+    #[arg(long, env = "SKEP_WITHOUT_REGION", value_name = "NAME", value_delimiter = ',')]
+    without_region: Vec<String>,
 }
 
 fn backup(text: &str) -> Result<BackupId, String> {
@@ -46,12 +53,32 @@ fn cluster(text: &str) -> Result<ClusterId, String> {
 }
 
 pub(super) async fn run(args: Args, output: Output) -> Result<(), Failure> {
-    let Args { from, settings, backup, cluster, data, check, without_models } = args;
-    let from = config::backup_location("--from", &from, &settings.sources(&[]));
-    let from = from.map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
+    let Args {
+        from,
+        settings,
+        backup,
+        cluster,
+        data,
+        check,
+        without_models,
+        region,
+        without_region,
+    } = args;
+    let location = |flag: &str, text: &str| {
+        let parsed = config::backup_location(flag, text, &settings.sources(&[]));
+        parsed.map_err(|error| Failure::new(Exit::Usage, error.to_string()))
+    };
+    let mut regions: BTreeMap<_, _> = without_region.into_iter().map(|name| (name, None)).collect();
+    for given in &region {
+        let (name, place) = given.split_once('=').unwrap_or((given, &from));
+        if regions.insert(name.to_owned(), Some(location("--region", place)?)).is_some() {
+            return Err(Failure::new(Exit::Usage, format!("the region {name} is named twice")));
+        }
+    }
+    let from = location("--from", &from)?;
     let models = if without_models { ModelFiles::Optional } else { ModelFiles::Required };
     let root = settings.root_keys()?;
-    let wanted = Wanted { from, backup, cluster, models, root };
+    let wanted = Wanted { from, backup, cluster, models, root, regions };
     let Some(data) = data.filter(|_| !check) else {
         let sound = restore::check(&wanted).await.map_err(failure)?;
         if output.is_json() {

@@ -302,8 +302,9 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
         pipelines::start(&app),
         feed::start(&app),
     ];
-    let router = routes::routes(app, config.http.console)
+    let router = routes::routes(app.clone(), config.http.console)
         .map_err(|error| Failure::failed(error.to_string()))?;
+    let router = regions::relaying(router, app, &node.relayed);
     let limits = server::Limits {
         connections: config.http.connections_max as usize,
         drain_time: Duration::from_secs(u64::from(config.http.shutdown_timeout_s)),

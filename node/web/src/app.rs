@@ -25,6 +25,7 @@ use crate::restart::RestartSignal;
 use crate::served::Served;
 
 mod claims;
+mod residence;
 mod writes;
 
 pub use writes::{CommittedWrite, Proposed, ProposedChange, denied};

@@ -10,6 +10,7 @@ use axum::extract::{FromRequestParts, MatchedPath};
 use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use protocol::addresses::Addresses;
+use protocol::audit::secrets::{JWT_PREFIX, TOKEN_PREFIX};
 use protocol::keys::{self, Scope, is_admin_key};
 use protocol::limits::BillingContext;
 use protocol::operators::{FIRST_KEY, OperatorKey, Right};
@@ -20,7 +21,6 @@ use protocol::{TenantId, peer};
 use crate::app::App;
 use crate::context::{CallerIdentity, Context};
 use crate::error::{Code, Problem};
-use crate::front_door::secrets::{JWT_PREFIX, TOKEN_PREFIX};
 use crate::headers::{self, Credential, X_TENANT_ID};
 use crate::idempotency::{Idempotency, IdempotencyScope, IdempotentWrite, OPERATOR};
 use crate::json::BodyDigests;
@@ -83,6 +83,15 @@ impl Principal {
         }
     }
 
+    /// The tenant that a credential names. It is not checked, and no other node is asked.
+    pub fn claimed_tenant(app: &App, credential: &str) -> Option<TenantId> {
+        if credential.starts_with(JWT_PREFIX) {
+            return tokens::claimed_tenant(credential);
+        }
+        let issuer = users::Token::open(app, credential).ok().map(|token| token.api_key);
+        keys::ApiKey::parse(issuer.as_deref().unwrap_or(credential)).ok().map(|key| key.tenant())
+    }
+
     /// The name in audits.
     fn name(&self) -> String {
         match self {
@@ -136,6 +145,7 @@ impl Principal {
         let key = principal.metered_key();
         let tenant = key.map_or_else(tenant, |key| key.tenant.id);
         let key = key.and_then(|key| key.key.of_api_key());
+        app.check_residence(tenant)?;
         record_caller(parts, CallerIdentity { tenant, actor: principal.name(), key });
         principal.check_address(client_address(parts))?;
         if let Self::Operator(key) = &principal {

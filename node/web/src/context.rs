@@ -24,7 +24,7 @@ use futures::FutureExt as _;
 use futures::future::ready;
 use futures::stream::once;
 use opentelemetry::KeyValue;
-use protocol::audit::{Call, CallWithResponse, RequestInfo};
+use protocol::audit::{Call, CallWithResponse, RequestInfo, secrets};
 use protocol::id::base62_of_u128;
 use protocol::versions::ProtocolRange;
 use protocol::{Digest, KeyId};
@@ -34,7 +34,7 @@ use tracing::{Level, enabled, error, info};
 
 use crate::error::{Code, InLog, Problem};
 use crate::foreign::{Ignored, Interface, ProtocolError};
-use crate::front_door::{Client, FrontDoor, secrets};
+use crate::front_door::{Client, FrontDoor};
 use crate::headers::{self, IDEMPOTENCY_KEY, SKEP_NODE, TRACEPARENT, Trace, X_REQUEST_ID};
 use crate::metrics::Metrics;
 use crate::served::{IDEMPOTENT_REPLAYED, NotInLog, PlacementReasons, Served};

@@ -5,9 +5,8 @@ mod client;
 mod cors;
 mod limiter;
 mod proxies;
-pub(crate) mod secrets;
 
-pub use client::Client;
+pub use client::{Client, RelayedFor};
 pub use cors::Cors;
 pub(crate) use limiter::{History, Source};
 pub use limiter::{Limiter, LimiterSettings};

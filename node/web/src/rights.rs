@@ -4,13 +4,14 @@ use axum::http::Method;
 use protocol::operators::Right;
 
 /// The reads that the right `monitor` allows. None of them shows content of a tenant.
-const MONITORED: [&str; 25] = [
+const MONITORED: [&str; 26] = [
     "/admin/v1/backups",
     "/admin/v1/backups/{id}",
     "/admin/v1/cluster",
     "/admin/v1/encryption",
     "/admin/v1/events",
     "/admin/v1/plan",
+    "/admin/v1/regions",
     "/admin/v1/shards/{id}/digest",
     "/admin/v1/trust",
     "/admin/v1/trust/rotation",

@@ -43,6 +43,20 @@ pub struct Backup {
     /// The owners of these blobs, at most 1,000.
     #[serde(default)]
     pub lost: Vec<BackupLoss>,
+    /// The parts that stay in their regions. `bytes`, `blobs` and `groups` do not include them.
+    #[serde(default)]
+    pub regions: Vec<BackupRegion>,
+}
+
+/// The part of a backup with the shards of a region.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct BackupRegion {
+    pub region: String,
+    /// The node that wrote the part to its location.
+    pub node: String,
+    pub shards: Vec<u32>,
+    pub bytes: u64,
+    pub blobs: u64,
 }
 
 /// Something whose content a backup lacks.

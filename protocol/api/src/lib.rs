@@ -35,6 +35,7 @@ pub mod plans;
 pub mod portability;
 pub mod quarantine;
 pub mod records;
+pub mod regions;
 pub mod scan;
 pub mod schedules;
 pub mod search;

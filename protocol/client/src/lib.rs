@@ -43,6 +43,7 @@ pub mod pipelines;
 pub mod plans;
 pub mod portability;
 pub mod quarantine;
+pub mod regions;
 pub mod relay;
 pub mod scan;
 pub mod schedules;

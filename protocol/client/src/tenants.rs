@@ -132,6 +132,9 @@ pub struct NewTenantDetails {
     pub domain: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ip_allow: Vec<String>,
+    /// The region that stores and serves it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
 }
 
 /// The new plan of a tenant.

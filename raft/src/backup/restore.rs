@@ -16,7 +16,9 @@ use protocol::{ClusterId, Digest, GroupId, NodeId, ReplicaId, Time};
 
 use super::State;
 use crate::checkpoint::{Checkpoint, CheckpointError, CheckpointHeader, FileOptions};
-use crate::types::{Member, StoredMembership, Vote};
+use crate::log::log_id;
+use crate::state_machine::StateMachine;
+use crate::types::{LogId, Member, StoredMembership, Vote};
 use crate::wal::{OpenError, Record, SubmitError, Wal};
 
 /// Rows that are written at a time.
@@ -111,7 +113,25 @@ impl RestoreTarget {
         state: State,
         plan: &RestorePlan,
     ) -> Result<Digest, GroupRestoreError> {
-        let (group, applied) = (state.label.group, state.applied);
+        Box::pin(self.restore(state.label.group, state.applied, state.machine, plan)).await
+    }
+
+    /// Writes a shard without any data, in place of one that is left out.
+    pub async fn restore_empty(
+        &self,
+        group: GroupId,
+        plan: &RestorePlan,
+    ) -> Result<(), GroupRestoreError> {
+        Box::pin(self.restore(group, log_id(1, 1), StateMachine::new(group), plan)).await.map(drop)
+    }
+
+    async fn restore(
+        &self,
+        group: GroupId,
+        applied: LogId,
+        machine: StateMachine,
+        plan: &RestorePlan,
+    ) -> Result<Digest, GroupRestoreError> {
         let replica = plan.replica(group)?;
         let term = applied.committed_leader_id().term;
         // Nobody has voted in the new cluster yet. The next election must use a higher term than the old cluster.
@@ -120,7 +140,7 @@ impl RestoreTarget {
         let (checkpoints, plan) = (self.checkpoints.clone(), plan.clone());
         let options = FileOptions::with_keys(&self.keys);
         let written = tokio::task::spawn_blocking(move || {
-            write(&checkpoints, options, state, replica, &plan)
+            write(&checkpoints, options, group, applied, machine, &plan)
         });
         let digest = match written.await {
             Ok(written) => written?,
@@ -139,12 +159,12 @@ impl RestoreTarget {
 fn write(
     dir: &Path,
     options: FileOptions,
-    state: State,
-    replica: ReplicaId,
+    group: GroupId,
+    applied: LogId,
+    mut machine: StateMachine,
     plan: &RestorePlan,
 ) -> Result<Digest, GroupRestoreError> {
-    let State { label, applied, mut machine, .. } = state;
-    let group = label.group;
+    let replica = plan.replica(group)?;
     if group.is_meta() {
         machine.nodes.reset_for_restore(plan);
         machine.events.reset_for_restore();

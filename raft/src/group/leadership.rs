@@ -11,27 +11,29 @@ use protocol::{Command, CommandTime, Entry, GroupId, Proposal, Reply, codec};
 use tokio::sync::watch;
 use tracing::{debug, info};
 
-use super::{Leadership, LocalNode};
+use super::{Fence, Leadership, LocalNode};
 use crate::apply::SharedState;
 use crate::types::{Payload, Raft};
 
 /// Publishes the leader and the owner of the group, and commits an owner epoch when this node has won an
-/// election.
+/// election and its fence is open.
 pub(super) async fn watch(
     group: GroupId,
     local_node: LocalNode,
     raft: Raft,
     shared: SharedState,
+    fence: Fence,
     published: watch::Sender<Leadership>,
 ) {
     let mut metrics = raft.server_metrics();
+    let mut is_open = fence.changes();
     loop {
         let (leads, term, leader) = {
             let metrics = metrics.borrow_and_update();
             let leader = metrics.current_leader.and_then(|replica| {
                 metrics.membership_config.membership().get_node(&replica).map(|at| at.node)
             });
-            let leads = metrics.state == ServerState::Leader;
+            let leads = *is_open.borrow_and_update() && metrics.state == ServerState::Leader;
             (leads, metrics.vote.leader_id.term, leader)
         };
         let open = published.borrow().owned.filter(|owner| leads && owner.term == term);
@@ -54,7 +56,11 @@ pub(super) async fn watch(
                 continue;
             }
         }
-        if metrics.changed().await.is_err() {
+        let has_ended = tokio::select! {
+            changed = metrics.changed() => changed.is_err(),
+            _ = is_open.changed() => false,
+        };
+        if has_ended {
             publish(&published, Leadership::default());
             return;
         }

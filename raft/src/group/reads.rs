@@ -43,6 +43,7 @@ impl Group {
         loop {
             let read = self.inner.raft.ensure_linearizable(ReadPolicy::ReadIndex);
             match tokio::time::timeout_at(began + READ_TIMEOUT, read).await {
+                Ok(Ok(_)) if !self.fence().is_open() => return Err(ReadError::NoQuorum { group }),
                 Ok(Ok(read)) => {
                     self.inner.leader_contact.record();
                     return Ok(read.index());
@@ -78,6 +79,14 @@ impl Group {
             Some(self.wait_applied(index, CATCH_UP_TIMEOUT).await)
         };
         tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await == Ok(Some(true))
+    }
+
+    /// Waits until this follower has applied every write that was acknowledged before the call, however far it is behind.
+    /// Returns whether it has.
+    pub async fn follow(&self, peers: &Peers, timeout: Duration) -> bool {
+        let Some(leader) = self.leader() else { return false };
+        let Some(index) = self.index_from(peers, leader, READ_TIMEOUT).await else { return false };
+        self.wait_applied(index, timeout).await
     }
 
     /// Asks the leader on another node for its [`Self::read_index`].

@@ -89,6 +89,11 @@ impl<S: PeerHealth> Step<S> {
     /// The action that is due now; `None` while a change is in progress.
     pub(super) fn next(&self) -> Option<NextAction> {
         let placement = self.map.groups.get(&self.group.id())?;
+        if placement.residence.is_some() && !placement.replicas.contains_key(&self.group.replica())
+        {
+            // A promotion has replaced this replica, or the map does not know it yet.
+            return None;
+        }
         let Some(committed) = self.group.committed_membership() else {
             return self.group.has_unfinished_change().then_some(NextAction::Finish);
         };

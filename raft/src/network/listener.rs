@@ -56,10 +56,10 @@ pub trait Service: Send + Sync + 'static {
 /// The services for the classes of connections.
 #[derive(Clone)]
 pub struct Services {
-    /// Serves all classes except [`Class::Bulk`] and [`Class::Actor`].
+    /// Serves all classes except [`Class::Bulk`] and those of `actors`.
     pub raft: Arc<dyn Service>,
     pub bulk: Arc<dyn Service>,
-    /// Takes over the streams of [`Class::Actor`].
+    /// Takes over the streams of [`Class::Actor`] and [`Class::Relay`].
     pub actors: Arc<dyn Fn(Stream, Peer) + Send + Sync>,
     /// The incarnation of a node that currently answers; `None` if it does not.
     pub running_incarnation: Arc<dyn Fn(NodeId) -> Option<u64> + Send + Sync>,
@@ -167,8 +167,8 @@ impl HandshakeHandler {
                 Arc::clone(&self.services.raft)
             }
             Class::Bulk => Arc::clone(&self.services.bulk),
-            // The transport of the actors follows the same cluster map itself.
-            Class::Actor => return (self.services.actors)(stream, peer),
+            // Their users follow the same cluster map themselves.
+            Class::Actor | Class::Relay => return (self.services.actors)(stream, peer),
             Class::Join => return self.serve_join_request(stream, peer).await,
         };
         let Ok((_, pin)) = self.trust.node_of(stream.get_ref().1.peer_certificates()) else {

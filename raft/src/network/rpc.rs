@@ -20,6 +20,9 @@ use crate::types::{
     VoteRequest, VoteResponse,
 };
 
+/// Time limit of entries for another region. A large request needs several round trips on a connection that was idle.
+const FAR_APPEND_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Creates clients for the other replicas of one group.
 #[derive(Debug, Clone)]
 pub(crate) struct Network {
@@ -107,7 +110,9 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: AppendRequest,
         option: RPCOption,
     ) -> Result<AppendResponse, RpcError> {
-        self.call(self.class, Kind::Append, &request, option.hard_ttl()).await
+        let is_far = self.class == Class::Log && self.network.peers.is_far(self.node);
+        let timeout = if is_far { FAR_APPEND_TIMEOUT } else { option.hard_ttl() };
+        self.call(self.class, Kind::Append, &request, timeout).await
     }
 
     async fn vote(

@@ -368,7 +368,12 @@ pub(super) fn joining(authority: Digest) -> Result<Arc<ClientConfig>, KeyError> 
 /// Whether the negotiated protocol matches the class of the connection.
 pub(super) fn supports_class(alpn: Option<&[u8]>, class: Class) -> bool {
     let wanted = match class {
-        Class::Control | Class::Log | Class::Bulk | Class::Snapshot | Class::Claim => ALPN_RAFT,
+        Class::Control
+        | Class::Log
+        | Class::Bulk
+        | Class::Snapshot
+        | Class::Claim
+        | Class::Relay => ALPN_RAFT,
         Class::Actor => ALPN_ACTOR,
         Class::Join => ALPN_JOIN,
     };

@@ -48,6 +48,7 @@ impl NodeHost {
             let greets = greetings > 0;
             greetings = greetings.saturating_sub(1);
             for group in self.groups() {
+                self.set_fence(&group);
                 let leads = beats(&group);
                 group.tick(!leads && group.since_leader_contact() >= LEADER_SILENCE_MAX);
                 let last = group.last_index();

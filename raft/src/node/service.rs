@@ -20,11 +20,12 @@ use super::{ELECTION_MAX, NodeHost, joined};
 use crate::background;
 use crate::checkpoint::staging::{IncomingSnapshots, StagingError};
 use crate::checkpoint::stream::{Begin, Install, Part};
+use crate::group::succession::check_generation;
 use crate::group::{Group, ProposeError};
 use crate::network::rpc::VoteReply;
 use crate::network::trust::CertificateAuthority;
 use crate::network::{Kind, Peer, Service};
-use crate::types::{AppendRequest, Snapshot, SnapshotData, VoteRequest};
+use crate::types::{AppendRequest, AppendResponse, Snapshot, SnapshotData, VoteRequest};
 
 /// Request of a new node to join the cluster.
 #[derive(Clone, Serialize, Deserialize)]
@@ -142,7 +143,11 @@ async fn serve(
         Kind::Append => {
             let (group, request): (_, AppendRequest) = addressed(host, group, body)?;
             let committed = request.leader_commit.map_or(0, |id| id.index);
+            let term = request.vote.leader_id.term;
             let answer = group.raft().append_entries(request).await.map_err(text)?;
+            if let AppendResponse::HigherVote(own) = &answer {
+                check_generation(own.leader_id.term, term)?;
+            }
             if answer.is_success() {
                 group.leader_contact().record();
                 group.leader_contact().news.record_commit(committed, group.applied());
@@ -151,13 +156,19 @@ async fn serve(
         }
         Kind::Vote => {
             votes(host)?;
-            let (group, request) = addressed(host, group, body)?;
-            write(&vote(&group, request).await?)
+            let (group, request) = ballot(host, group, body)?;
+            let term = request.vote.leader_id.term;
+            let reply = vote(&group, request).await?;
+            check_generation(reply.vote.vote.leader_id.term, term)?;
+            write(&reply)
         }
         Kind::PreVote => {
             votes(host)?;
-            let (group, request) = addressed(host, group, body)?;
-            write(&group.raft().pre_vote(request).await.map_err(text)?)
+            let (group, request) = ballot(host, group, body)?;
+            let term = request.vote.leader_id.term;
+            let answer = group.raft().pre_vote(request).await.map_err(text)?;
+            check_generation(answer.vote.leader_id.term, term)?;
+            write(&answer)
         }
         Kind::TransferLeader => {
             if host.is_shutting_down() {
@@ -205,8 +216,10 @@ async fn serve(
             let meta = arrived.loaded.head.meta();
             let snapshot = Snapshot { meta, snapshot: SnapshotData::Received(Box::new(arrived)) };
             let installed = own.raft().install_full_snapshot(vote, snapshot).await;
+            let installed = installed.map_err(text)?;
+            check_generation(installed.vote.leader_id.term, vote.leader_id.term)?;
             own.leader_contact().record();
-            write(&installed.map_err(text)?)
+            write(&installed)
         }
         Kind::TakeSnapshot => write(&host.snapshot_for_peer(group).await?),
         Kind::SnapshotRows => {
@@ -231,6 +244,13 @@ fn votes(host: &NodeHost) -> Result<(), String> {
         return Err(format!("just started, votes in {} ms", wait.as_millis()));
     }
     Ok(())
+}
+
+/// Decodes a request for a vote. A replica enters a later generation only through the entries of a leader.
+fn ballot(host: &NodeHost, group: GroupId, body: &[u8]) -> Result<(Group, VoteRequest), String> {
+    let (group, request): (_, VoteRequest) = addressed(host, group, body)?;
+    check_generation(group.term(), request.vote.leader_id.term)?;
+    Ok((group, request))
 }
 
 async fn vote(group: &Group, request: VoteRequest) -> Result<VoteReply, String> {

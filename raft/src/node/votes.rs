@@ -58,7 +58,8 @@ impl NodeHost {
             };
             let voters: Vec<_> = map.groups[group].stable_replicas().filter(votes).collect();
             let votes_here = voters.iter().any(|(_, node)| *node == self.node());
-            !votes_here && voters.len() < voters_wanted(map, *group).min(REPLICAS)
+            let could_vote = map.may_vote(*group, self.node());
+            could_vote && !votes_here && voters.len() < voters_wanted(map, *group).min(REPLICAS)
         };
         map.groups.keys().copied().filter(waits).collect()
     }

@@ -85,10 +85,17 @@ fn leader_loads<'a>(map: &'a ClusterMap, up: &'a BTreeSet<NodeId>) -> NodeLoads<
     loads
 }
 
-/// Nodes with a voting replica of the group that may lead it.
+/// Nodes with a voting replica of the group that may lead it. While it moves to a region, those there come first.
 fn able(map: &ClusterMap, placement: &Placement) -> BTreeSet<NodeId> {
     let takes = |node: &NodeId| map.nodes.get(node).is_some_and(|node| node.takes_more());
-    placement.stable_replicas().map(|(_, node)| node).filter(takes).collect()
+    let mut able: BTreeSet<_> =
+        placement.stable_replicas().map(|(_, node)| node).filter(takes).collect();
+    let serving = placement.residence.as_ref().map(|it| it.serving().as_str());
+    let serves = |node: &NodeId| serving.is_some() && map.region_of(*node) == serving;
+    if able.iter().any(serves) {
+        able.retain(serves);
+    }
+    able
 }
 
 /// Leadership transfers that together improve the balance: each is a group and its new leader.

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::NodeId;
-use protocol::nodes::{ClusterMap, Node, State};
+use protocol::nodes::{ClusterMap, Node, REPLICAS, State};
+use protocol::{GroupId, NodeId};
 
 /// Factor that lets loads divided by weights be compared as integers.
 const SCALE: u64 = 1_000_000;
@@ -23,6 +23,7 @@ pub(super) fn zone_of(node: &Node) -> Zone<'_> {
 pub(super) struct NodeLoads<'a> {
     pub(super) map: &'a ClusterMap,
     up: &'a BTreeSet<NodeId>,
+    has_regions: bool,
     load: BTreeMap<NodeId, u64>,
     /// The leader of the meta group, if leaderships are counted. That group weighs half as much as a shard.
     pub(super) lighter: Option<NodeId>,
@@ -30,7 +31,7 @@ pub(super) struct NodeLoads<'a> {
 
 impl<'a> NodeLoads<'a> {
     pub(super) fn new(map: &'a ClusterMap, up: &'a BTreeSet<NodeId>) -> Self {
-        Self { map, up, load: BTreeMap::new(), lighter: None }
+        Self { map, up, has_regions: map.has_regions(), load: BTreeMap::new(), lighter: None }
     }
 
     pub(super) fn take(&mut self, node: NodeId) {
@@ -76,19 +77,22 @@ impl<'a> NodeLoads<'a> {
         self.map.nodes.values().filter(takes).map(|node| node.id)
     }
 
-    /// How urgently replicas should leave a node; from 2 on they must.
-    pub(super) fn eviction_priority(&self, node: NodeId) -> u8 {
+    /// How urgently the replica of a shard should leave a node; from 2 on it must.
+    pub(super) fn eviction_priority(&self, group: GroupId, node: NodeId) -> u8 {
         match self.map.nodes.get(&node) {
             None => 3,
-            Some(node) if node.state == State::Removing => 3,
+            Some(node) if node.state == State::Removing || !self.map.may_vote(group, node.id) => 3,
             Some(node) if node.lost => 2,
             Some(node) => u8::from(!self.is_up(node.id)),
         }
     }
 
-    /// Number of different zones of these nodes.
+    /// Number of different zones of these nodes. If regions are defined, one more region outweighs all zones.
     pub(super) fn zones(&self, nodes: impl IntoIterator<Item = NodeId>) -> usize {
         let zone = |node| self.map.nodes.get(&node).map_or(Zone::Own(node), zone_of);
-        nodes.into_iter().map(zone).collect::<BTreeSet<_>>().len()
+        let region = |node| self.map.region_of(node).filter(|_| self.has_regions);
+        let zones: BTreeSet<_> = nodes.into_iter().map(|node| (region(node), zone(node))).collect();
+        let regions: BTreeSet<_> = zones.iter().map(|(region, _)| region).collect();
+        regions.len() * (REPLICAS + 1) + zones.len()
     }
 }

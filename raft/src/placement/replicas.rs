@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::nodes::{ClusterMap, Command, Placement, REPLICAS, State};
-use protocol::{GroupId, NodeId, ReplicaId};
+use protocol::nodes::{ClusterMap, Command, Placement, State};
+use protocol::{GroupId, NodeId};
 
 use super::loads::NodeLoads;
 
@@ -30,16 +30,16 @@ fn vain(map: &ClusterMap, group: GroupId, placement: &Placement) -> Vec<Command>
     let gone = |node: &NodeId| {
         map.nodes.get(node).is_none_or(|node| node.lost || node.state == State::Removing)
     };
-    let joining = placement.replicas.iter().filter(|(id, node)| {
-        !placement.voting.contains(id) && !placement.leaving.contains(id) && gone(node)
+    let joining = placement.serving().filter(|(id, node)| {
+        let is_new = !placement.voting.contains(id) && placement.successor().is_none();
+        is_new && !placement.leaving.contains(id) && gone(node)
     });
-    joining.map(|(&replica, _)| Command::RemoveReplica { group, replica }).collect()
+    joining.map(|(replica, _)| Command::RemoveReplica { group, replica }).collect()
 }
 
 /// Locations of the replicas and loads of the nodes after all running moves have ended.
 struct ReplicaPlan<'a> {
     loads: NodeLoads<'a>,
-    target_voters: usize,
     /// The nodes of each shard after the running moves.
     hosts: BTreeMap<GroupId, BTreeSet<NodeId>>,
     /// Surplus replicas that will be removed.
@@ -48,17 +48,14 @@ struct ReplicaPlan<'a> {
 
 impl<'a> ReplicaPlan<'a> {
     fn new(map: &'a ClusterMap, up: &'a BTreeSet<NodeId>) -> Self {
-        let staying = map.nodes.values().filter(|node| node.state != State::Removing).count();
         let mut look = Self {
             loads: NodeLoads::new(map, up),
-            target_voters: REPLICAS.min(staying),
             hosts: BTreeMap::new(),
             victims: BTreeMap::new(),
         };
         for (group, placement) in map.shards() {
-            let stays = |id: &ReplicaId| !placement.leaving.contains(id);
-            let hosts = placement.replicas.iter().filter(|(id, _)| stays(id));
-            let hosts: BTreeSet<NodeId> = hosts.map(|(_, &node)| node).collect();
+            let hosts = placement.serving().filter(|(id, _)| !placement.leaving.contains(id));
+            let hosts: BTreeSet<NodeId> = hosts.map(|(_, node)| node).collect();
             hosts.iter().for_each(|&node| look.loads.take(node));
             look.hosts.insert(group, hosts);
         }
@@ -70,17 +67,21 @@ impl<'a> ReplicaPlan<'a> {
     /// Selects the replica to remove from a shard that has too many.
     fn choose_victim(&mut self, group: GroupId) {
         let hosts = &self.hosts[&group];
-        if hosts.len() <= self.target_voters {
+        if hosts.len() <= self.target_voters(group) {
             return;
         }
         let worth = |&&node: &&NodeId| {
             let zones = self.loads.zones(hosts.iter().copied().filter(|at| *at != node));
-            (self.loads.eviction_priority(node), zones, self.loads.cost_decrease(node), node)
+            (self.loads.eviction_priority(group, node), zones, self.loads.cost_decrease(node), node)
         };
         let Some(&victim) = hosts.iter().max_by_key(worth) else { return };
         self.loads.give(victim);
         self.victims.insert(group, victim);
         self.hosts.entry(group).or_default().remove(&victim);
+    }
+
+    fn target_voters(&self, group: GroupId) -> usize {
+        self.loads.map.replicas_wanted(group)
     }
 
     fn is_moving(&self, group: GroupId) -> bool {
@@ -99,8 +100,8 @@ impl<'a> ReplicaPlan<'a> {
     fn repairs(&mut self, most: usize) -> Vec<Command> {
         let mut changes = Vec::new();
         for (group, hosts) in self.hosts.clone() {
-            let doomed = |node: &NodeId| self.loads.eviction_priority(*node) >= 2;
-            let lacks = hosts.len() < self.target_voters || hosts.iter().any(doomed);
+            let doomed = |node: &NodeId| self.loads.eviction_priority(group, *node) >= 2;
+            let lacks = hosts.len() < self.target_voters(group) || hosts.iter().any(doomed);
             if changes.len() >= most || !lacks || self.victims.contains_key(&group) {
                 continue;
             }
@@ -121,7 +122,7 @@ impl<'a> ReplicaPlan<'a> {
     }
 
     fn is_free(&self, group: GroupId, node: NodeId) -> bool {
-        self.loads.map.replica_on(group, node).is_none()
+        self.loads.map.replica_on(group, node).is_none() && self.loads.map.may_vote(group, node)
     }
 
     /// The moves that improve the balance most; each is evaluated after the previous ones.
@@ -142,8 +143,8 @@ impl<'a> ReplicaPlan<'a> {
         let mut best: Option<Step> = None;
         let takers: Vec<NodeId> = self.loads.candidates().collect();
         for (&group, hosts) in &self.hosts {
-            let whole =
-                hosts.len() == self.target_voters && hosts.iter().all(|&at| self.loads.is_up(at));
+            let whole = hosts.len() == self.target_voters(group)
+                && hosts.iter().all(|&at| self.loads.is_up(at));
             if !whole || moved.contains(&group) || self.is_moving(group) {
                 continue;
             }

@@ -15,6 +15,8 @@ use protocol::{
 use super::*;
 use crate::state_machine::StateMachine;
 
+mod regions;
+
 /// Rounds of changes after which clusters of these sizes must be stable.
 const ROUNDS_MAX: usize = 400;
 

@@ -3,8 +3,8 @@
 use protocol::command::LimitedItem;
 use protocol::models::Registry;
 use protocol::nodes::{
-    ClusterMap, Command, Hold, NODES_MAX, Node, NodeStart, Placement, Registration, SHARDS,
-    Secrets, StartId, StartStatus, State, TOKENS_MAX, Token,
+    ClusterMap, Command, Hold, NODES_MAX, Node, NodeStart, Placement, Registration, Residence,
+    SHARDS, Secrets, StartId, StartStatus, State, TOKENS_MAX, Token,
 };
 use protocol::plans::{BuiltInPlan, PLANS_MAX, Plan};
 use protocol::trust::{Progress, Rotation};
@@ -18,6 +18,7 @@ use crate::backup::RestorePlan;
 mod tests;
 
 mod changes;
+mod regions;
 mod trust;
 
 pub(super) use protocol::nodes::Command as MetaCommand;
@@ -93,7 +94,9 @@ impl Tables {
         for (group, &replica) in plan.replicas() {
             map.next_replica = map.next_replica.max(replica.0 + 1);
             let placement = map.groups.entry(*group).or_default();
+            let at_home = |earlier| Residence { is_promoted: false, copy: None, ..earlier };
             *placement = Placement {
+                residence: placement.residence.take().map(at_home),
                 replicas: [(replica, id)].into(),
                 voting: [replica].into(),
                 preferred: id,
@@ -180,6 +183,7 @@ fn change(map: &mut ClusterMap, now: Time, command: Command) -> Outcome {
         | Command::Operator(_) => {
             unreachable!("handled by the machine")
         }
+        Command::Region(command) => regions::change(map, command),
         Command::Model(command) => models::change(&mut map.models, now, command),
     }
 }

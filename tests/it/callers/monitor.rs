@@ -10,12 +10,13 @@ use crate::stage::call;
 
 const SECRET: &str = "confidential";
 /// The beginnings of all paths that such a key may read.
-const ALLOWED: [&str; 16] = [
+const ALLOWED: [&str; 17] = [
     "/admin/v1/backups",
     "/admin/v1/cluster",
     "/admin/v1/encryption",
     "/admin/v1/events",
     "/admin/v1/plan",
+    "/admin/v1/regions",
     "/admin/v1/shards",
     "/admin/v1/trust",
     "/v1/exports/models",
@@ -28,8 +29,8 @@ const ALLOWED: [&str; 16] = [
     "/v1/usage",
     "/v1/whoami",
 ];
-/// Parts of the paths below a tenant that show its content.
-const CONTENT: [&str; 4] = ["/meter-export", "/records", "/config", "/features"];
+/// Parts of the paths below a tenant that show its content, and the preview of a promotion.
+const CONTENT: [&str; 5] = ["/promotion", "/meter-export", "/records", "/config", "/features"];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_for_monitoring_reads_the_cluster_and_no_content() -> Result<()> {

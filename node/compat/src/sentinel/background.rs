@@ -168,7 +168,8 @@ fn accepted(
     written: CommittedWrite,
 ) -> Result<Response, Problem> {
     let Reply::Job(job) = &written.reply else { return Err(Code::Internal.into()) };
-    let per_s: f64 = app.system.workers.loads().values().map(WorkerLoad::documents_per_s).sum();
+    let per_s: f64 =
+        app.system.workers.near_loads().values().map(WorkerLoad::documents_per_s).sum();
     let body = api::uploads::AsyncScan {
         status: status_name(job.status).to_owned(),
         estimated_time_seconds: (f64::from(job.counts.total) / per_s.max(1.0)).ceil() as u64,

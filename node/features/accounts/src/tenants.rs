@@ -65,7 +65,7 @@ async fn create(
     body: Json<Create>,
 ) -> Result<Response, Problem> {
     let write = operator.idempotent_write(&idempotency, body.digests);
-    let tenant = new_tenant_id(&app, &write)?;
+    let tenant = app.place_tenant(new_tenant_id(&app, &write)?, body.value.region.as_ref()).await?;
     let FirstKey { api_key, key } = FirstKey::new(&app, tenant)?;
     let Create { name, plan, mut overrides, domain, time_zone, region, ip_allow } = body.value;
     check_overrides(&app, &mut overrides)?;
@@ -198,6 +198,9 @@ async fn update(
     }
     let if_version = conditions.bind(version(&app, &path)).await?;
     let Segments((tenant,)) = path?;
+    if let Change::Set(region) = &region {
+        Box::pin(check_region(&app, tenant, region.as_ref())).await?;
+    }
     let new_domain = if let Change::Set(domain) = &domain { domain.clone() } else { None };
     let command = Command::Update { name, domain, time_zone, region, model, if_version };
     let command = protocol::Command::Tenant(tenant, with_addresses(&app, ip_allow, command)?);
@@ -210,6 +213,26 @@ async fn update(
         }
         written => changed(written?),
     }
+}
+
+/// Refuses a change to or from a defined region, because a tenant keeps its shard.
+async fn check_region(app: &App, tenant: TenantId, new: Option<&Name>) -> Result<(), Problem> {
+    let map = app.map()?;
+    if !map.has_regions() {
+        return Ok(());
+    }
+    let (stored, _) = app.fetch(reads::tenant(tenant)).await?.value;
+    let old = stored.region.as_ref();
+    if old == new {
+        return Ok(());
+    }
+    let regions = map.regions();
+    if old.into_iter().chain(new).any(|name| regions.contains_key(name)) {
+        let detail =
+            "a tenant cannot move to or from a region: export it, and import it into a new tenant";
+        return Err(Problem::new(Code::Conflict).detail(detail));
+    }
+    new.map_or(Ok(()), |_| Err(Problem::invalid("/region", "is not a defined region")))
 }
 
 /// Change the plan of a tenant

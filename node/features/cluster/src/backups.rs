@@ -1,6 +1,6 @@
 //! `/admin/v1/backups`: backups of the whole cluster, and the end of the hold after a restore, for operators.
 
-use actors::backup::{BackupError, BackupStatus, Manifest, began_ms};
+use actors::backup::{BackupError, BackupStatus, Manifest, Part, began_ms};
 use api::List;
 use api::cluster::Resumed;
 use axum::extract::State;
@@ -127,7 +127,7 @@ fn not_now(error: BackupError) -> Problem {
         }
         BackupError::NoLeader => Code::NoLeader,
         // The location does not answer; that is no conflict with the state of the cluster.
-        BackupError::Source(_) => Code::NotReady,
+        BackupError::Source(_) | BackupError::Region { .. } => Code::NotReady,
     };
     let problem = Problem::new(code).detail(error.to_string());
     if code == Code::Conflict { problem } else { problem.outcome(Outcome::Unknown) }
@@ -155,8 +155,14 @@ fn show(id: BackupId, status: BackupStatus) -> api::backups::Backup {
         blobs: manifest.as_ref().map(|manifest| manifest.blobs()),
         lost_blobs: manifest.as_ref().map_or(0, |manifest| manifest.lost_blobs()),
         lost: manifest.as_ref().map(|manifest| manifest.lost.clone()).unwrap_or_default(),
+        regions: manifest.iter().flat_map(|manifest| &manifest.parts).map(region).collect(),
         groups: manifest.map(|manifest| groups(&manifest)).unwrap_or_default(),
     }
+}
+
+fn region(part: &Part) -> api::backups::BackupRegion {
+    let Part { region, node, shards, bytes, blobs, .. } = part.clone();
+    api::backups::BackupRegion { region, node: node.to_string(), shards, bytes, blobs }
 }
 
 fn groups(manifest: &Manifest) -> Vec<api::backups::BackupGroup> {

@@ -8,7 +8,7 @@ use actors::System;
 use actors::remote::{ClusterTransport, PeerState, PeerTransport as _};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Opts};
+use prometheus::{GaugeVec, IntCounterVec, IntGauge, IntGaugeVec, Opts};
 use protocol::jobs::{Priority, TaskState};
 
 use crate::autoscale::{Gauges, Monitor};
@@ -33,6 +33,7 @@ struct Figures {
     leads: IntGaugeVec,
     lag: IntGaugeVec,
     log: IntGaugeVec,
+    standby: GaugeVec,
     storage: Storage,
     members: Members,
     load: Gauges,
@@ -70,6 +71,13 @@ impl Figures {
                 "group",
             )?,
             log: by("raft_log_entries", "Entries in the log, by group", "group")?,
+            standby: GaugeVec::new(
+                Opts::new(
+                    "standby_lag_seconds",
+                    "Age of the oldest write that the copies of a region may lack",
+                ),
+                &["region"],
+            )?,
             storage: Storage::new()?,
             members: Members::new()?,
             load: Gauges::new()?,
@@ -100,6 +108,7 @@ impl Figures {
         all.extend([
             &self.lag as &dyn Collector,
             &self.log,
+            &self.standby,
             &self.queue,
             &self.applied,
             &self.leads,
@@ -143,6 +152,16 @@ impl Figures {
         self.peers_up.set(up as i64);
         self.active.set(system.slots.depth() as i64);
         self.fill_trust(system);
+        self.fill_standbys(system);
+    }
+
+    fn fill_standbys(&self, system: &System) {
+        let Some(map) = system.host.map().borrow().clone() else { return };
+        for (region, _) in map.regions().into_iter().filter(|(_, it)| it.standby.is_some()) {
+            let lag_s =
+                system.standbys.lag_of(&map, region).map_or(f64::INFINITY, |lag| lag.as_secs_f64());
+            self.standby.with_label_values(&[region.as_str()]).set(lag_s);
+        }
     }
 
     fn fill_trust(&self, system: &System) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use protocol::nodes::{self, ClusterMap, Command};
+use protocol::nodes::{self, ClusterMap, Command, RegionCommand};
 use protocol::{GroupId, NodeId};
 use raft::members::PeerHealth as _;
 use raft::placement;
@@ -242,7 +242,9 @@ fn planned(map: &ClusterMap, change: &Command) -> Option<api::cluster::PlannedCh
             change: change.to_owned(),
             node: node.to_string(),
         };
-    if let Command::AddReplica { group, node } = change {
+    if let Command::AddReplica { group, node }
+    | Command::Region(RegionCommand::AddCopy { group, node }) = change
+    {
         return Some(planned_change(Some(*group), "add_replica", *node));
     }
     if let Command::RemoveReplica { group, replica } = change {

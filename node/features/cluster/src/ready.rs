@@ -73,7 +73,7 @@ impl NodeStatus {
         let without: Vec<String> = map
             .groups
             .keys()
-            .filter(|&&group| !self.is_led(group, &reported))
+            .filter(|&&group| self.depends_on(&map, group) && !self.is_led(group, &reported))
             .map(GroupId::to_string)
             .collect();
         let detail = match without.len() {
@@ -81,6 +81,14 @@ impl NodeStatus {
             _ => format!("no leader of group {}", without.join(", ")),
         };
         check("leaders", without.is_empty(), detail)
+    }
+
+    /// Whether this node is unready without a group. The loss of a region must not take the others out of service.
+    fn depends_on(&self, map: &ClusterMap, group: GroupId) -> bool {
+        let votes_here = || {
+            map.groups[&group].stable_replicas().any(|(_, node)| node == self.system.host.node())
+        };
+        map.residence(group).is_none() || votes_here()
     }
 
     /// Whether the group has a leader with a quorum, as far as this node can tell. A recent contact with a leader

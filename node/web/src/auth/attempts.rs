@@ -6,6 +6,7 @@ use std::task::Poll;
 
 use futures::poll;
 use protocol::Digest;
+use protocol::audit::secrets::{JWT_PREFIX, TOKEN_PREFIX};
 use protocol::keys::{ApiKey, is_admin_key};
 
 use super::users::Token;
@@ -13,7 +14,6 @@ use super::{Principal, tokens};
 use crate::app::App;
 use crate::context::Context;
 use crate::error::{Code, Problem};
-use crate::front_door::secrets::{JWT_PREFIX, TOKEN_PREFIX};
 use crate::front_door::{History, Source};
 use crate::headers::Credential;
 

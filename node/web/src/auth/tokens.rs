@@ -94,6 +94,12 @@ pub(super) fn is_genuine(app: &App, token: &str) -> bool {
     SigningKey::of(app).is_ok_and(|key| signed_claims(&key, token).is_some())
 }
 
+/// The tenant in a token, whose signature is not checked.
+pub(super) fn claimed_tenant(token: &str) -> Option<TenantId> {
+    let claims = BASE64.decode(token.split('.').nth(1)?).ok()?;
+    TenantId::parse(&serde_json::from_slice::<Claims>(&claims).ok()?.tenant).ok()
+}
+
 fn signed_claims(key: &SigningKey, token: &str) -> Option<SessionClaims> {
     let public = DecodingKey::from_ed_der(&key.public);
     let mut validation = Validation::new(Algorithm::EdDSA);

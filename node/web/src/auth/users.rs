@@ -11,6 +11,7 @@ use aes_gcm_siv::aead::{Aead as _, KeyInit as _};
 use aes_gcm_siv::{Aes256GcmSiv, Nonce};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use protocol::audit::secrets::TOKEN_PREFIX;
 use protocol::keys::Scopes;
 use protocol::people::{FixedRole, Member, Role, User, UserId};
 use protocol::records::{RecordId, RecordKey};
@@ -20,7 +21,6 @@ use serde::{Deserialize, Serialize};
 use super::tokens;
 use crate::app::App;
 use crate::error::{Code, Problem};
-use crate::front_door::secrets::TOKEN_PREFIX;
 use crate::query::Consistency;
 
 /// A user with a valid token.

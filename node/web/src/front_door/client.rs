@@ -5,8 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use axum::extract::{ConnectInfo, Request};
 use axum::http::HeaderValue;
 use axum::http::header::USER_AGENT;
+use protocol::audit::secrets;
 
-use super::{Proxies, secrets};
+use super::Proxies;
 
 const USER_AGENT_CHARS_MAX: usize = 128;
 
@@ -19,12 +20,19 @@ pub struct Client {
     pub user_agent: String,
 }
 
+/// The address of a client as the node knows it that has relayed the request. It is an extension of the request.
+#[derive(Debug, Clone, Copy)]
+pub struct RelayedFor(pub Option<IpAddr>);
+
 impl Client {
-    pub(crate) fn of(request: &Request, proxies: &Proxies) -> Self {
+    pub fn of(request: &Request, proxies: &Proxies) -> Self {
         let peer = request.extensions().get::<ConnectInfo<SocketAddr>>();
         let headers = request.headers();
         Self {
-            address: peer.and_then(|peer| proxies.client(peer.0.ip(), headers)),
+            address: match request.extensions().get() {
+                Some(&RelayedFor(address)) => address,
+                None => peer.and_then(|peer| proxies.client(peer.0.ip(), headers)),
+            },
             user_agent: headers.get(USER_AGENT).map(shown_agent).unwrap_or_default(),
         }
     }

@@ -157,6 +157,8 @@ from .types import (
     PipelineRun,
     PlacementPlan,
     Plan,
+    PromoteRegion,
+    Promotion,
     PublishedKey,
     PutAuditRetention,
     PutConsumer,
@@ -168,6 +170,7 @@ from .types import (
     PutMeterExport,
     PutPipeline,
     PutPlan,
+    PutRegion,
     PutRole,
     PutTenantConfig,
     PutUser,
@@ -182,6 +185,8 @@ from .types import (
     Redline,
     RedlineResults,
     RefreshSession,
+    Region,
+    RegionsPreviewPromotionQuery,
     RejectedDocument,
     RequestPasswordReset,
     ResetAccepted,
@@ -584,6 +589,55 @@ class AsyncClusterApi(AsyncResource):
         """Balance replicas and leaders over the nodes, and forget manual transfers."""
         call = Call("POST", "/admin/v1/rebalance", key=idempotency_key or new_key())
         return await self._client.json(PlacementPlan, call)
+
+    def regions_list(self) -> AsyncPages[Region]:
+        """The regions, with the lags of their standbys."""
+        call = Call("GET", "/admin/v1/regions")
+        return AsyncPages(self._client, Region, call)
+
+    async def regions_put(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[PutRegion],
+    ) -> Region:
+        """Define a region, give it more shards or change its standby."""
+        call = Call(
+            "PUT",
+            f"/admin/v1/regions/{segment(name)}",
+            body=given(body, "standby"),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(Region, call)
+
+    async def regions_preview_promotion(
+        self,
+        name: str,
+        /,
+        **query: Unpack[RegionsPreviewPromotionQuery],
+    ) -> Promotion:
+        """The effects that a promotion of a region would have now."""
+        call = Call("GET", f"/admin/v1/regions/{segment(name)}/promotion", query=query)
+        return await self._client.json(Promotion, call)
+
+    async def regions_promote(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[PromoteRegion],
+    ) -> Promotion:
+        """Promote a region: its copies serve."""
+        call = Call(
+            "POST",
+            f"/admin/v1/regions/{segment(name)}/promotion",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(Promotion, call)
 
     async def shards_get_digest(
         self,

@@ -73,6 +73,8 @@ Policy = Literal[
 Priority = Literal["low", "normal", "high", "urgent"]
 #: Whether an answer has helped.
 Rating = Literal["up", "down"]
+#: The state of a region, as the node that answers sees it.
+RegionState = Literal["ready", "moving", "promoting", "unreachable"]
 Right = Literal["monitor", "read", "tenants", "cluster", "all"]
 #: The state of a run, or of one of its steps.
 RunStatus = Literal["pending", "running", "completed", "failed", "cancelled"]
@@ -359,6 +361,8 @@ class Backup:
     """The node that made the backup."""
     reason: str | None = None
     """Why the backup is not complete."""
+    regions: list[BackupRegion] | None = None
+    """The parts that stay in their regions. `bytes`, `blobs` and `groups` do not include them."""
     release: str | None = None
     started_at: str
     """Start time in RFC 3339, from the clock of the node that made the backup."""
@@ -395,6 +399,18 @@ class BackupLoss:
     """`document doc_…`, `job job_…`, `model NAME@VERSION` or `record COLLECTION/KEY`."""
     tenant_id: str | None = None
     """`null` for a model."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class BackupRegion:
+    """The part of a backup with the shards of a region."""
+
+    blobs: int
+    bytes: int
+    node: str
+    """The node that wrote the part to its location."""
+    region: str
+    shards: list[int]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2721,6 +2737,39 @@ class Problem:
     """`/problems/{code}`: a page that every node serves, also offline."""
 
 
+class PromoteRegion(TypedDict, total=False):
+    accept_loss: bool | None
+    """Without it, a promotion that may lose writes is 409"""
+    region: str | None
+    """The region whose tenants move. By default: those that are unreachable, else the promoted
+    region itself, else all that it follows
+    """
+
+
+@dataclass(frozen=True, kw_only=True)
+class PromotedRegion:
+    """A region whose tenants a promotion moves."""
+
+    complete_until: str | None = None
+    """The same as a time: writes that were acknowledged before it are kept."""
+    forced_shards: list[int]
+    """The shards that continue from a copy, and may lose writes. The others move without loss."""
+    lag_ms: int | None = None
+    """The lag of these copies; `null` if there are none, or if it is unknown."""
+    name: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Promotion:
+    """The effects of a promotion."""
+
+    regions: list[PromotedRegion]
+    to: str
+    """The region that serves afterwards."""
+    warnings: list[str]
+    """The possible losses in words; empty if nothing can be lost."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Provenance:
     """The model and engine that produced a result. Together with the text, they determine it."""
@@ -2917,6 +2966,13 @@ class PutPlan(TypedDict, total=False):
     """Requests of all sessions of one user per second"""
     weight: int | None
     """Share of inference time, relative to other tenants"""
+
+
+class PutRegion(TypedDict):
+    shards: int
+    """The number of its shards, which can only grow"""
+    standby: NotRequired[str | None]
+    """The region that keeps a copy of each shard"""
 
 
 class PutRole(TypedDict):
@@ -3137,6 +3193,33 @@ class RedlineTarget(TypedDict):
 
 class RefreshSession(TypedDict):
     refresh_token: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Region:
+    """A region and its standby."""
+
+    lag_ms: int | None = None
+    """The copies have every write that was acknowledged longer ago than this. `null` without a
+    standby, and while a copy is missing or has not been complete since the start of its node.
+    """
+    name: str
+    nodes: list[str]
+    """The nodes of the serving region."""
+    serving: str
+    """The region whose nodes serve the tenants: `name`, or `standby` after a promotion. The other
+    one has the copies.
+    """
+    shards: list[int]
+    standby: str | None = None
+    state: RegionState
+
+
+class RegionsPreviewPromotionQuery(TypedDict, total=False):
+    region: str | None
+    """The region whose tenants move. By default: those that are unreachable, else the promoted
+    region itself, else all that it follows
+    """
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -149,6 +149,8 @@ import type {
   PipelineRun,
   PlacementPlan,
   Plan,
+  PromoteRegion,
+  Promotion,
   PublishedKey,
   PutAuditRetention,
   PutConsumer,
@@ -160,6 +162,7 @@ import type {
   PutMeterExport,
   PutPipeline,
   PutPlan,
+  PutRegion,
   PutRole,
   PutTenantConfig,
   PutUser,
@@ -174,6 +177,8 @@ import type {
   Redline,
   RedlineResults,
   RefreshSession,
+  Region,
+  RegionsPreviewPromotionQuery,
   RejectedDocument,
   RequestPasswordReset,
   ResetAccepted,
@@ -484,6 +489,49 @@ export class ClusterApi extends Resource {
   /** Balance replicas and leaders over the nodes, and forget manual transfers. */
   rebalance(options?: CallOptions): Promise<PlacementPlan> {
     return this.client.json({ method: 'POST', path: '/admin/v1/rebalance', options });
+  }
+
+  /** The regions, with the lags of their standbys. */
+  regionsList(options?: CallOptions): List<Region> {
+    return new List(this.client, { method: 'GET', path: '/admin/v1/regions', options });
+  }
+
+  /** Define a region, give it more shards or change its standby. */
+  regionsPut(name: string, body: PutRegion, options?: CallOptions): Promise<Region> {
+    return this.client.json({
+      method: 'PUT',
+      path: path`/admin/v1/regions/${name}`,
+      body,
+      options,
+    });
+  }
+
+  /** The effects that a promotion of a region would have now. */
+  regionsPreviewPromotion(
+    name: string,
+    query: RegionsPreviewPromotionQuery = {},
+    options?: CallOptions,
+  ): Promise<Promotion> {
+    return this.client.json({
+      method: 'GET',
+      path: path`/admin/v1/regions/${name}/promotion`,
+      query,
+      options,
+    });
+  }
+
+  /** Promote a region: its copies serve. */
+  regionsPromote(
+    name: string,
+    body: PromoteRegion = {},
+    options?: CallOptions,
+  ): Promise<Promotion> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/admin/v1/regions/${name}/promotion`,
+      body,
+      options,
+    });
   }
 
   /** Digest of this node's replica of a shard. */

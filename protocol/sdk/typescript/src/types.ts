@@ -257,6 +257,8 @@ export interface Backup {
   node?: string | null;
   /** Why the backup is not complete. */
   reason?: string | null;
+  /** The parts that stay in their regions. `bytes`, `blobs` and `groups` do not include them. */
+  regions?: BackupRegion[];
   release?: string | null;
   /** Start time in RFC 3339, from the clock of the node that made the backup. */
   started_at: string;
@@ -290,6 +292,16 @@ export interface BackupLoss {
   owner: string;
   /** `null` for a model. */
   tenant_id?: string | null;
+}
+
+/** The part of a backup with the shards of a region. */
+export interface BackupRegion {
+  blobs: number;
+  bytes: number;
+  /** The node that wrote the part to its location. */
+  node: string;
+  region: string;
+  shards: number[];
 }
 
 export type BackupState = 'running' | 'complete' | 'failed' | 'cut_off' | 'damaged';
@@ -2605,6 +2617,36 @@ export interface Problem {
   type: string;
 }
 
+export interface PromoteRegion {
+  /** Without it, a promotion that may lose writes is 409 */
+  accept_loss?: boolean;
+  /**
+   * The region whose tenants move. By default: those that are unreachable, else the promoted region
+   * itself, else all that it follows
+   */
+  region?: string;
+}
+
+/** A region whose tenants a promotion moves. */
+export interface PromotedRegion {
+  /** The same as a time: writes that were acknowledged before it are kept. */
+  complete_until?: string | null;
+  /** The shards that continue from a copy, and may lose writes. The others move without loss. */
+  forced_shards: number[];
+  /** The lag of these copies; `null` if there are none, or if it is unknown. */
+  lag_ms?: number | null;
+  name: string;
+}
+
+/** The effects of a promotion. */
+export interface Promotion {
+  regions: PromotedRegion[];
+  /** The region that serves afterwards. */
+  to: string;
+  /** The possible losses in words; empty if nothing can be lost. */
+  warnings: string[];
+}
+
 /** The model and engine that produced a result. Together with the text, they determine it. */
 export interface Provenance {
   /** Whether an earlier result of the same text was used. */
@@ -2758,6 +2800,13 @@ export interface PutPlan {
   user_rate?: number | null;
   /** Share of inference time, relative to other tenants */
   weight?: number | null;
+}
+
+export interface PutRegion {
+  /** The number of its shards, which can only grow */
+  shards: number;
+  /** The region that keeps a copy of each shard */
+  standby?: string | null;
 }
 
 export interface PutRole {
@@ -2981,6 +3030,37 @@ export interface RedlineTarget {
 
 export interface RefreshSession {
   refresh_token: string;
+}
+
+/** A region and its standby. */
+export interface Region {
+  /**
+   * The copies have every write that was acknowledged longer ago than this. `null` without a
+   * standby, and while a copy is missing or has not been complete since the start of its node.
+   */
+  lag_ms?: number | null;
+  name: string;
+  /** The nodes of the serving region. */
+  nodes: string[];
+  /**
+   * The region whose nodes serve the tenants: `name`, or `standby` after a promotion. The other one
+   * has the copies.
+   */
+  serving: string;
+  shards: number[];
+  standby?: string | null;
+  state: RegionState;
+}
+
+/** The state of a region, as the node that answers sees it. */
+export type RegionState = 'ready' | 'moving' | 'promoting' | 'unreachable';
+
+export interface RegionsPreviewPromotionQuery {
+  /**
+   * The region whose tenants move. By default: those that are unreachable, else the promoted region
+   * itself, else all that it follows
+   */
+  region?: string | null | undefined;
 }
 
 /** A document that a step has not passed on. */

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use protocol::nodes::{ClusterMap, Placement, REPLICAS, State};
+use protocol::nodes::{ClusterMap, Placement, State};
 use protocol::{GroupId, NodeId, Outcome, Refusal, ReplicaId, Reply};
 
 use super::host;
@@ -25,7 +25,7 @@ pub(super) fn add_replica(map: &mut ClusterMap, group: GroupId, node: NodeId) ->
 
 /// Marks a replica of a shard for removal. Replicas of the meta group are only removed together with their node.
 pub(super) fn remove_replica(map: &mut ClusterMap, group: GroupId, replica: ReplicaId) -> Outcome {
-    let needed = needed(map);
+    let needed = map.replicas_wanted(group);
     let placement = map.groups.get_mut(&group).filter(|_| !group.is_meta());
     let placement = placement.ok_or(Refusal::NotFound)?;
     if !placement.replicas.contains_key(&replica) {
@@ -34,7 +34,7 @@ pub(super) fn remove_replica(map: &mut ClusterMap, group: GroupId, replica: Repl
     if placement.leaving.contains(&replica) {
         return Ok(Reply::Done);
     }
-    if placement.voting.contains(&replica) {
+    if placement.voting.contains(&replica) || placement.successor().is_some() {
         if placement.is_moving() {
             return Err(Refusal::Moving { group });
         }
@@ -66,12 +66,6 @@ pub(super) fn lose_replica(map: &mut ClusterMap, group: GroupId, replica: Replic
     Ok(Reply::Done)
 }
 
-/// The fewest voters that a removal may leave in a shard.
-fn needed(map: &ClusterMap) -> usize {
-    let staying = map.nodes.values().filter(|node| node.state != State::Removing).count();
-    staying.clamp(1, REPLICAS)
-}
-
 pub(super) fn confirm(
     map: &mut ClusterMap,
     group: GroupId,
@@ -80,13 +74,19 @@ pub(super) fn confirm(
     members: &BTreeSet<ReplicaId>,
 ) -> Outcome {
     let placement = map.groups.get_mut(&group).ok_or(Refusal::NotFound)?;
-    if index < placement.confirmed_index {
+    // The voters from before a promotion are no longer in the map, and their log may be longer.
+    let is_superseded = placement.residence.is_some()
+        && voting.iter().any(|id| !placement.replicas.contains_key(id));
+    if index < placement.confirmed_index || is_superseded {
         return Err(Refusal::Exists);
     }
     let gone: Vec<ReplicaId> = placement.leaving.difference(members).copied().collect();
     for replica in gone {
         placement.leaving.remove(&replica);
         placement.replicas.remove(&replica);
+    }
+    if let Some(residence) = &mut placement.residence {
+        residence.copy.take_if(|copy| !placement.replicas.contains_key(copy));
     }
     let known = |id: &&ReplicaId| placement.replicas.contains_key(id);
     placement.voting = voting.iter().filter(known).copied().collect();

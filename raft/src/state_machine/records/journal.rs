@@ -56,6 +56,11 @@ impl Tables {
         self.journal.entries.iter().take(new as usize)
     }
 
+    /// Whether [`Self::recent`] has all changes since this count.
+    pub(in crate::state_machine) fn has_recent(&self, seen: u64) -> bool {
+        self.journal.written.wrapping_sub(seen) <= self.journal.entries.len() as u64
+    }
+
     /// The next tenant that has ever had a record.
     #[must_use]
     pub fn tenant_after(&self, tenant: TenantId) -> Option<TenantId> {

@@ -232,7 +232,8 @@ impl<'a> ClusterSnapshot<'a> {
         let mut moves = Vec::new();
         for (&replica, &node) in &placement.replicas {
             let leaving = placement.leaving.contains(&replica);
-            if leaving || !placement.voting.contains(&replica) {
+            let is_copy = placement.copy() == Some((replica, node));
+            if leaving || !placement.voting.contains(&replica) && !is_copy {
                 let lag = self.lag(group, replica);
                 moves.push(api::cluster::Move {
                     shard: group.0,

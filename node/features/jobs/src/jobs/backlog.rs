@@ -11,7 +11,8 @@ pub(super) fn estimate_retry_after(app: &App, limited: &mut Limited, documents: 
     if limited.policy != "max_backlog" {
         return;
     }
-    let per_s: f64 = app.system.workers.loads().values().map(WorkerLoad::documents_per_s).sum();
+    let per_s: f64 =
+        app.system.workers.near_loads().values().map(WorkerLoad::documents_per_s).sum();
     let waiting = limited.limit.saturating_sub(limited.remaining);
     let over = (waiting + documents).saturating_sub(limited.limit);
     let wait_ms = |documents: u64| {

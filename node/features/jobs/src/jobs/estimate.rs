@@ -64,7 +64,7 @@ fn measured(events: &[Event], now: Time) -> Option<f64> {
 
 /// The documents per second that all nodes have reached with the model of a job.
 fn of_workers(app: &App, job: &Job) -> Option<f64> {
-    let loads = app.system.workers.loads();
+    let loads = app.system.workers.near_loads();
     let per_s = match (job.lifecycle.profile().kind, job.lifecycle.spec.model) {
         (JobType::Scan, None) => loads
             .values()

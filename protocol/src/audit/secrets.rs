@@ -2,12 +2,12 @@
 
 use std::ops::Range;
 
-use protocol::audit::{PATH_MAX, shown_path};
+use super::{PATH_MAX, shown_path};
 
 /// Begins an access token that an API key has issued.
-pub(crate) const TOKEN_PREFIX: &str = "sk_user_";
+pub const TOKEN_PREFIX: &str = "sk_user_";
 /// Every JWT begins with the encoded `{"`.
-pub(crate) const JWT_PREFIX: &str = "eyJ";
+pub const JWT_PREFIX: &str = "eyJ";
 /// Parameters of a query whose values are secret.
 const PARAMETERS: [&str; 7] =
     ["token", "access_token", "refresh_token", "id_token", "code", "state", "password"];
@@ -63,7 +63,8 @@ const WITHOUT_CONTENT: &[&str] = &[
 const NAME_BYTES_MAX: usize = 24;
 
 /// A path with its query as [`masked`] gives it, and with `…` in place of each value that may be content.
-pub(crate) fn masked_target(target: &str) -> String {
+#[must_use]
+pub fn masked_target(target: &str) -> String {
     let Some((path, query)) = target.split_once('?') else { return masked(target) };
     let pairs: Vec<String> = query.split('&').take(PATH_MAX).map(without_content).collect();
     masked(&format!("{path}?{}", pairs.join("&")))
@@ -84,7 +85,8 @@ fn without_content(pair: &str) -> String {
 }
 
 /// A path or a header, shortened and with `…` in place of each secret.
-pub(crate) fn masked(text: &str) -> String {
+#[must_use]
+pub fn masked(text: &str) -> String {
     if !text.contains('=') && !text.contains(TOKEN_PREFIX) && !text.contains(JWT_PREFIX) {
         return shown_path(text);
     }

@@ -1,0 +1,42 @@
+//! Keeps the blobs of a standby copy as new as its log.
+
+use futures::{StreamExt as _, stream};
+use raft::Group;
+use raft::state_machine::JournalPosition;
+
+use super::{Blobs, FetchOutcome};
+
+/// Blobs that are fetched in parallel. Each takes a round trip to another region.
+const BLOBS_MAX: usize = 32;
+
+/// How far the blobs of a replica are known to be on this node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Checked {
+    position: JournalPosition,
+    /// The snapshots that the replica had installed.
+    snapshots: u64,
+}
+
+impl Blobs {
+    /// Fetches the missing blobs of all entries that a replica has applied. `None` if some are still missing.
+    pub(crate) async fn fetch_since(
+        &self,
+        group: &Group,
+        earlier: Option<Checked>,
+    ) -> Option<Checked> {
+        let snapshots = || group.snapshot_counts().1;
+        let mut now = Checked {
+            position: earlier.map(|it| it.position).unwrap_or_default(),
+            snapshots: snapshots(),
+        };
+        let new = group.view().new_blobs(&mut now.position);
+        let Some(new) = new.filter(|_| earlier.is_some_and(|it| it.snapshots == snapshots()))
+        else {
+            return self.fetch_all(group, BLOBS_MAX).await.then_some(now);
+        };
+        let fetched =
+            stream::iter(new).map(|(tenant, blob)| self.ensure_local(group.id(), tenant, blob));
+        let is_settled = |outcome| std::future::ready(!matches!(outcome, FetchOutcome::NotYet));
+        fetched.buffer_unordered(BLOBS_MAX).all(is_settled).await.then_some(now)
+    }
+}

@@ -1,0 +1,33 @@
+//! Finds the tenant that a request is for, from its head alone. The node that serves it checks the claim.
+
+use axum::extract::Request;
+use axum::http::header::SEC_WEBSOCKET_PROTOCOL;
+use protocol::TenantId;
+use protocol::keys::is_admin_key;
+use web::app::App;
+use web::auth::Principal;
+use web::headers::{Credential, X_TENANT_ID};
+
+/// The tenant in the credential, the one that an operator names, or that of a signed URL.
+pub(super) fn of(app: &App, request: &Request) -> Option<TenantId> {
+    let header =
+        |name| request.headers().get_all(name).into_iter().filter_map(|value| value.to_str().ok());
+    let parameter = |name: &str| {
+        let mut pairs = request.uri().query()?.split('&');
+        pairs.find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+    };
+    let sent = Credential::read(request.headers()).ok();
+    // A WebSocket of a browser cannot have a header of its own.
+    let mut offered = header(SEC_WEBSOCKET_PROTOCOL).flat_map(|words| words.split(','));
+    let offered = offered.find_map(|word| word.trim().strip_prefix("bearer."));
+    let credential =
+        sent.as_ref().map(Credential::expose).or(offered).or_else(|| parameter("token"));
+    let signed = parameter("signature").and_then(|_| TenantId::parse(parameter("tenant")?).ok());
+    signed.or_else(|| match credential? {
+        key if is_admin_key(key) => {
+            let in_path = request.uri().path().split('/');
+            in_path.chain(header(X_TENANT_ID)).find_map(|text| TenantId::parse(text).ok())
+        }
+        credential => Principal::claimed_tenant(app, credential),
+    })
+}

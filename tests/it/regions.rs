@@ -1,0 +1,268 @@
+//! Regions on loopback: tenants stay in theirs, also in backups, and survive its loss. `chaos regions` and `chaos standby`
+//! add the distance.
+
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use client::documents::NewDocument;
+use client::regions::RegionState;
+use futures::StreamExt as _;
+use launch::regions::{arguments, create_tenant, lost, served, settled};
+use serde_json::{Value, json};
+use tests::raw::Request;
+use tests::residency::Outsider;
+use tests::{Cluster, Options, TenantKey};
+use tokio::process::Command;
+
+use crate::stage::{call, eventually, on_nodes, operator, same, text};
+
+const WITHIN: Duration = Duration::from_secs(90);
+
+fn layout(regions: &[&str]) -> Options {
+    Options {
+        arguments: regions.iter().map(|region| arguments(region)).collect(),
+        ..Options::default()
+    }
+}
+
+/// Runs a command, and returns its exit code and all its output.
+async fn skep(cluster: &Cluster, node: usize, command: &str) -> Result<(i32, String)> {
+    let mut skep = Command::new(tests::binary()?);
+    skep.args(command.split(' ')).args(["--output", "table", "--node", &cluster.url(node)]);
+    let ended = skep.env("SKEP_KEY", cluster.admin_key()?).stdin(Stdio::null()).output().await?;
+    let said = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
+    Ok((ended.status.code().context("a signal")?, said))
+}
+
+async fn says(cluster: &Cluster, node: usize, command: &str, code: i32, words: &str) -> Result<()> {
+    let ended = skep(cluster, node, command).await?;
+    ensure!(ended.0 == code && ended.1.contains(words), "{command}: {ended:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tenant_stays_in_its_region_also_in_a_backup() {
+    let places = tempfile::tempdir().unwrap();
+    let [shared, of_eu] = ["shared", "eu"].map(|name| places.path().join(name));
+    [&shared, &of_eu].into_iter().try_for_each(std::fs::create_dir).unwrap();
+    let mut options =
+        layout(&["eu", "us", "ap"]).set(&format!("backup.location={}", shared.display()));
+    options.arguments[0]
+        .extend(["--set".to_owned(), format!("backup.region_location={}", of_eu.display())]);
+    on_nodes(3, options, async |cluster| {
+        let tenant = definitions_are_checked(cluster).await?;
+        let serving = [cluster.launcher().name(0)];
+        let outsider = Outsider {
+            url: &cluster.url(2),
+            data: &cluster.data(2),
+            key: &tenant.api_key,
+            serving: &serving,
+        };
+        ensure!(outsider.check().await? > 200);
+        every_credential_is_relayed(cluster, &tenant, &serving[0]).await?;
+        Box::pin(backups_stay_there(cluster, &tenant, &shared, &of_eu)).await
+    })
+    .await;
+}
+
+async fn definitions_are_checked(cluster: &Cluster) -> Result<TenantKey> {
+    let send = async |method, target: &str, body: Value| {
+        operator(cluster, 2, method, target, Some(&body)).await
+    };
+    let earlier =
+        send("POST", "/v1/tenants", json!({"name": "earlier", "region": "mars"})).await?.ok(201)?;
+    for (name, body, status, code) in [
+        ("mars", json!({"shards": 1}), 409, "conflict"),
+        ("eu", json!({"shards": 1, "standby": "mars"}), 409, "conflict"),
+        ("eu", json!({"shards": 16}), 409, "conflict"),
+        ("eu", json!({"shards": 1, "standby": "eu"}), 422, "validation"),
+    ] {
+        send("PUT", &format!("/admin/v1/regions/{name}"), body).await?.problem(status, code)?;
+    }
+    says(cluster, 2, "cluster region eu --shards 2 --standby us", 0, "ready").await?;
+    send("PUT", "/admin/v1/regions/eu", json!({"shards": 1})).await?.problem(409, "conflict")?;
+    send("POST", "/v1/tenants", json!({"name": "lost", "region": "mars"}))
+        .await?
+        .problem(422, "validation")?;
+    let region = settled(&cluster.admin(2)?, "eu", "eu").await?;
+    let tenant = create_tenant(&cluster.admin(2)?, "acme", "eu").await?;
+    for (id, region) in [(tenant.id.clone(), Value::Null), (text(&earlier, "id")?, json!("eu"))] {
+        send("PATCH", &format!("/v1/tenants/{id}"), json!({"region": region}))
+            .await?
+            .problem(409, "conflict")?;
+    }
+    for _ in 0..20 {
+        let plain = send("POST", "/v1/tenants", json!({"name": "plain"})).await?.ok(201)?;
+        ensure!(!region.shards.iter().any(|&shard| plain["shard"] == shard), "{plain}");
+    }
+    let metrics = cluster.admin(2)?.metrics().await?.body;
+    ensure!(metrics.contains("skep_standby_lag_seconds{region=\"eu\"} "), "{metrics}");
+    Ok(tenant)
+}
+
+async fn every_credential_is_relayed(
+    cluster: &Cluster,
+    tenant: &TenantKey,
+    serving: &str,
+) -> Result<()> {
+    let url = cluster.url(2);
+    let key = &tenant.api_key;
+    let user = json!({"name": "ada", "role": "admin", "email": "ada@example.com", "password": "a hive of forty frames"});
+    call(cluster, 2, key, "POST", "/v1/users", Some(&user)).await?.ok(201)?;
+    let issued =
+        call(cluster, 2, key, "POST", "/v1/users/ada/tokens", Some(&json!({}))).await?.json()?;
+    let sign_in = json!({"email": user["email"], "password": user["password"]});
+    let session =
+        Request::post("/v1/sessions").json(sign_in.to_string()).send(&url).await?.json()?;
+    let listing = || Request::get("/v1/documents");
+    for request in [
+        listing().header("X-API-Key", key),
+        listing().bearer(&text(&issued, "access_token")?),
+        listing().bearer(&text(&session, "access_token")?),
+        listing().bearer(cluster.admin_key()?).header("X-Tenant-Id", &tenant.id),
+        Request::new("HEAD", "/v1/documents").bearer(key),
+    ] {
+        let response = request.send(&url).await?;
+        same(
+            "status and node",
+            (response.status, response.header("skep-node")),
+            (200, Some(serving)),
+        )?;
+    }
+    let mut socket = crate::feed::socket(&url, "/v1/events?after=0", key).await?;
+    ensure!(socket.next().await.context("no event")??.to_text()?.contains("document"));
+
+    // The region sees the address of the client, and no header of the client can replace it.
+    let allow = async |range: &str| {
+        let target = format!("/v1/tenants/{}", tenant.id);
+        operator(cluster, 2, "PATCH", &target, Some(&json!({"ip_allow": [range]}))).await?.ok(200)
+    };
+    allow("192.0.2.7").await?;
+    let refused = listing().bearer(key).header("skep-relayed-for", "192.0.2.7").send(&url).await?;
+    ensure!(refused.status == 403 && refused.text().contains("127.0.0.1"), "{}", refused.text());
+    allow("127.0.0.1").await?;
+    listing().bearer(key).send(&url).await?.ok(200).map(drop)
+}
+
+async fn backups_stay_there(
+    cluster: &mut Cluster,
+    tenant: &TenantKey,
+    shared: &Path,
+    of_eu: &Path,
+) -> Result<()> {
+    let admin = cluster.admin(2)?;
+    let deleted = create_tenant(&admin, "deleted", "eu").await?;
+    let document = cluster
+        .client_of(2, &tenant.api_key)?
+        .create_document(&NewDocument::of("Kept."))
+        .await?
+        .body
+        .id;
+    says(cluster, 2, "cluster backup --wait", 0, "complete").await?;
+    let listed = operator(cluster, 2, "GET", "/admin/v1/backups", None).await?.ok(200)?;
+    let first = &listed["data"][0];
+    same("part", text(&first["regions"][0], "region")?.as_str(), "eu")?;
+    let folder = format!("{}/blobs/{}", admin.cluster().await?.cluster_id, tenant.id);
+    ensure!(of_eu.join("regions/eu").join(&folder).is_dir());
+    ensure!(!shared.join(&folder).exists() && !shared.join("regions").exists());
+    operator(cluster, 2, "DELETE", &format!("/v1/tenants/{}", deleted.id), None).await?.ok(200)?;
+    says(cluster, 2, "cluster backup --wait", 0, "complete").await?;
+    cluster.kill_all().await?;
+
+    let restore =
+        format!("cluster restore --from {} --backup {}", shared.display(), text(first, "id")?);
+    says(cluster, 2, &format!("{restore} --check"), 5, "--without-region eu").await?;
+    says(cluster, 2, &format!("{restore} --check --region eu"), 5, "lacks the part of region eu")
+        .await?;
+    for (choice, status) in
+        [(format!("--region eu={}", of_eu.display()), 200), ("--without-region eu".to_owned(), 401)]
+    {
+        let home = tempfile::tempdir()?;
+        let data = home.path().join("node-0/data");
+        says(
+            cluster,
+            2,
+            &format!("{restore} {choice} --data {}", data.display()),
+            0,
+            "new cluster",
+        )
+        .await?;
+        let restored =
+            Cluster::revive(home, cluster.admin_key()?, cluster.tenant()?, layout(&["eu"])).await?;
+        let target = format!("/v1/documents/{document}?text=true");
+        same(
+            "the tenant",
+            call(&restored, 0, &tenant.api_key, "GET", &target, None).await?.status,
+            status,
+        )?;
+        same(
+            "the deleted one",
+            call(&restored, 0, &deleted.api_key, "GET", "/v1/usage", None).await?.status,
+            401,
+        )?;
+        let new = create_tenant(&restored.admin(0)?, "new", "eu").await?;
+        restored.client_of(0, &new.api_key)?.create_document(&NewDocument::of("New.")).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_takes_over_from_a_lost_region_which_returns_and_serves_again() {
+    const ENTRY: usize = 4;
+    on_nodes(5, layout(&["eu", "eu", "eu", "us", "ap"]), async |cluster| {
+        let admin = cluster.admin(ENTRY)?;
+        admin.put_region("eu", 1, Some("us")).await?;
+        settled(&admin, "eu", "eu").await?;
+        let client =
+            cluster.client_of(ENTRY, &create_tenant(&admin, "acme", "eu").await?.api_key)?;
+        eventually("the end of all moves", WITHIN, async || {
+            same("plan", admin.plan_of_placement().await?.changes.len(), 0)
+        })
+        .await?;
+        let mut stored = Vec::new();
+        let mut store = async |text: &'static str| {
+            stored.push((client.create_document(&NewDocument::of(text)).await?.body.id, text));
+            anyhow::Ok(std::time::Instant::now())
+        };
+        let written = store("Before the loss.").await?;
+        eventually("a copy with the write", WITHIN, async || {
+            let passed = written.elapsed().as_millis() as u64;
+            ensure!(admin.regions().await?.data[0].lag_ms.is_some_and(|lag| lag < passed));
+            Ok(())
+        })
+        .await?;
+
+        for node in 0..3 {
+            cluster.kill(node).await?;
+        }
+        lost(&admin, "us").await?;
+        same("state", admin.regions().await?.data[0].state, RegionState::Unreachable)?;
+        cluster.wait_ready(ENTRY).await?;
+        operator(cluster, ENTRY, "POST", "/admin/v1/regions/us/promotion", Some(&json!({})))
+            .await?
+            .problem(409, "conflict")?;
+        says(cluster, ENTRY, "cluster promote us", 2, "may be lost").await?;
+        says(cluster, ENTRY, "cluster promote us --yes", 0, "ready").await?;
+        store("After the promotion.").await?;
+        cluster.kill(3).await?;
+        cluster.launcher().start(3)?;
+        cluster.restart_all().await?;
+        served(&admin, "eu", "us").await?;
+        store("After the restart of the successor.").await?;
+
+        settled(&admin, "eu", "us").await?;
+        says(cluster, ENTRY, "cluster promote eu", 0, "Nothing is lost").await?;
+        settled(&admin, "eu", "eu").await?;
+        for (id, text) in stored {
+            same("text", client.document(&id, None).await?.body.text.as_deref(), Some(text))?;
+        }
+        eventually("the end of all moves", WITHIN, async || {
+            same("plan", admin.plan_of_placement().await?.changes.len(), 0)
+        })
+        .await?;
+        cluster.digests().await.map(drop)
+    })
+    .await;
+}
