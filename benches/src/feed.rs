@@ -19,6 +19,9 @@ use crate::skep::{Limits, Skep};
 use crate::table::{line, preamble};
 
 const DELAYS: usize = 200;
+const KILLS: u64 = 8;
+const EVENTS_OF_KILL: u64 = 50;
+const WRITE_PAUSE: Duration = Duration::from_millis(50);
 const CONNECTIONS: usize = 64;
 
 /// Options of this benchmark.
@@ -37,12 +40,60 @@ pub(crate) struct Plan {
 
 pub(crate) async fn run(plan: &Plan) -> Result<()> {
     preamble("feed: readers at a follower of three nodes, then exports on one node");
+    failover().await?;
     streams(plan).await?;
     exports(plan).await
 }
 
 fn client(skep: &Skep, node: usize, key: &str) -> Result<Client> {
     Ok(Client::new(vec![skep.urls().remove(node)], Credential::key(key))?)
+}
+
+/// The delay of events from their acknowledgement on, for a reader at a follower while the owner is killed.
+async fn failover() -> Result<()> {
+    let mut delays = Vec::new();
+    for kill in 0..KILLS {
+        let skep = Skep::start().await?;
+        let key = skep.tenant_led(Limits::None, |leader| leader == 0).await?.key;
+        let client = client(&skep, 1, &key)?;
+        let write = async {
+            let mut acknowledged = Vec::new();
+            for number in 0..EVENTS_OF_KILL {
+                client.create_document(&NewDocument::of("Bees dance.")).await?;
+                acknowledged.push(Instant::now());
+                sleep(WRITE_PAUSE).await;
+                // Each kill meets another phase of the heartbeats.
+                if number == EVENTS_OF_KILL / 2 + kill {
+                    skep.kill(0).await?;
+                }
+            }
+            anyhow::Ok(acknowledged)
+        };
+        let read = async {
+            let mut feed = client.follow_feed(FeedFilter::default(), 0);
+            let mut arrived = Vec::new();
+            for seq in 1..=EVENTS_OF_KILL {
+                ensure!(feed.next().await?.seq == seq, "event {seq} is missing");
+                arrived.push(Instant::now());
+            }
+            Ok(arrived)
+        };
+        let (acknowledged, arrived) = tokio::try_join!(write, read)?;
+        delays.extend(
+            arrived
+                .into_iter()
+                .zip(acknowledged)
+                .map(|(arrived, acknowledged)| arrived - acknowledged),
+        );
+        skep.stop().await?;
+    }
+    let late = delays.iter().filter(|delay| delay.as_secs() >= 1).count();
+    let longest = delays.iter().max().copied().unwrap_or_default();
+    line(&format!(
+        "{KILLS} kills of the owner: {late} of {} events later than 1 s, at most {longest:.1?}",
+        delays.len()
+    ));
+    Ok(())
 }
 
 async fn streams(plan: &Plan) -> Result<()> {

@@ -131,6 +131,12 @@ async fn every_credential_is_relayed(
             (200, Some(serving)),
         )?;
     }
+    let of_node = Request::get("/admin/v1/regions")
+        .bearer(cluster.admin_key()?)
+        .header("X-Tenant-Id", &tenant.id);
+    for request in [of_node, Request::get("/livez").bearer(key)] {
+        ensure!(request.send(&url).await?.header("skep-node").is_some_and(|node| node != serving));
+    }
     let mut socket = crate::feed::socket(&url, "/v1/events?after=0", key).await?;
     ensure!(socket.next().await.context("no event")??.to_text()?.contains("document"));
 

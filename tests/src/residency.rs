@@ -18,6 +18,8 @@ const JOB_WITHIN: Duration = Duration::from_secs(120);
 const UPLOAD_BYTES: usize = 4 << 20;
 /// The stores that hold nothing but the content of tenants, and of models.
 const STORES: [&str; 4] = ["blobs", "index", "cache", "uploads"];
+/// Routes about the node itself.
+const PROBES: [&str; 5] = ["/livez", "/readyz", "/health", "/version", "/metrics"];
 /// Metrics that grow when a node works for a tenant.
 const WORK: [&str; 3] = [
     "skep_inference_duration_seconds_count",
@@ -94,7 +96,8 @@ impl Outsider<'_> {
     async fn call_every_route(&self) -> Result<usize> {
         let document = Request::get("/openapi.json").send(self.url).await?.ok(200)?;
         let mut routes = 0;
-        for (path, item) in document["paths"].as_object().context("no paths")? {
+        let paths = document["paths"].as_object().context("no paths")?;
+        for (path, item) in paths.iter().filter(|(path, _)| !PROBES.contains(&path.as_str())) {
             let parts = path.split('/').map(|part| if part.contains('{') { "x" } else { part });
             let target = format!("{}?unknown=1", Vec::from_iter(parts).join("/"));
             for method in item.as_object().context("no methods")?.keys() {

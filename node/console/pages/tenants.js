@@ -191,18 +191,25 @@ async function create(reload) {
     ({ data }) => data.map(({ name }) => name),
     () => ['trial'],
   );
+  /** @type {string[]} */
+  const regions = await call('regions').then(
+    ({ data }) => data.map(({ name }) => name),
+    () => [],
+  );
   ask(
     'New tenant',
     html`<${Field} label="Name" name="name" required maxlength="200" autofocus />
       <${Select} name="plan" label="Plan" value=${plans.includes('starter') ? 'starter' : plans[0]} options=${plans} />
+      ${regions.length > 0 && html`<${Select} name="region" label="Region, which cannot be changed later" options=${[['', 'None'], ...regions.map((name) => [name, name])]} />`}
     <${Field} label="Time zone, in which its days and months begin (UTC, if empty)" name="zone" placeholder="Europe/Berlin" />`,
     {
       act: 'Create',
-      command: (form) => `skep tenant create NAME --plan ${form.get('plan')}`,
+      command: (form) => `skep tenant create NAME --plan ${form.get('plan')}${form.get('region') ? ` --region ${form.get('region')}` : ''}`,
       done: async (form) => {
+        const region = form.get('region');
         const zone = form.get('zone').trim();
         const made = await call('createTenant', {
-          body: { name: form.get('name').trim(), plan: form.get('plan'), ...(zone && { time_zone: zone }) },
+          body: { name: form.get('name').trim(), plan: form.get('plan'), ...(zone && { time_zone: zone }), ...(region && { region }) },
         });
         reload();
         if (!session.value.tenant) choose(made);
@@ -258,6 +265,7 @@ function One({ id }) {
         ['Time zone', one.time_zone ?? 'UTC'],
         ['Model', one.model ?? 'as the plan says'],
         ['Domain', one.domain ?? 'none'],
+        one.region && ['Region', one.region],
         ['Allowed addresses', one.ip_allow?.join(', ') || 'all'],
       ]} />
           <p><button type="button" data-needs="tenants" class="link" onClick=${() => rename(one, tenant.reload)}>Change name, time zone, domain or addresses</button></p></section>

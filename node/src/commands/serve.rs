@@ -338,7 +338,8 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
     }
     stop.cancel();
     drop(recurring);
-    match tokio::time::timeout_at(deadline - AUDIT_DRAIN, serving).await {
+    let drained = async { tokio::join!(serving, node.relayed.drained()).0 };
+    match tokio::time::timeout_at(deadline - AUDIT_DRAIN, drained).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => error!(%error, "the HTTP server failed"),
         Err(_) => warn!("shutdown timeout: requests in flight aborted"),

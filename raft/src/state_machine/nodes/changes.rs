@@ -86,7 +86,10 @@ pub(super) fn confirm(
         placement.replicas.remove(&replica);
     }
     if let Some(residence) = &mut placement.residence {
-        residence.copy.take_if(|copy| !placement.replicas.contains_key(copy));
+        // A copy votes after an offline recovery from it.
+        residence
+            .copy
+            .take_if(|copy| !placement.replicas.contains_key(copy) || voting.contains(copy));
     }
     let known = |id: &&ReplicaId| placement.replicas.contains_key(id);
     placement.voting = voting.iter().filter(known).copied().collect();

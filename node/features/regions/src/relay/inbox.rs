@@ -15,6 +15,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use protocol::NodeId;
 use raft::network::Stream;
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 use tower::ServiceExt as _;
 use tracing::debug;
 use web::app::App;
@@ -31,6 +32,8 @@ struct Served {
     app: App,
     /// The runtime of requests; connections arrive on that of Raft.
     runtime: Handle,
+    /// Has a receiver for each open connection.
+    open: watch::Sender<()>,
 }
 
 impl Inbox {
@@ -41,14 +44,27 @@ impl Inbox {
         }
     }
 
+    /// Returns when no connection is open. After the node has begun to stop, each ends with its last request.
+    pub async fn drained(&self) {
+        if let Some(served) = self.0.get() {
+            served.open.closed().await;
+        }
+    }
+
     pub(super) fn open(&self, router: Router, app: &App) {
         // Set once, at start.
-        let _ = self.0.set(Served { router, app: app.clone(), runtime: Handle::current() });
+        let _ = self.0.set(Served {
+            router,
+            app: app.clone(),
+            runtime: Handle::current(),
+            open: watch::Sender::new(()),
+        });
     }
 }
 
 impl Served {
     async fn serve(self, stream: Stream, from: NodeId) {
+        let _open = self.open.subscribe();
         let service = service_fn(|request| answer(self.router.clone(), request));
         let mut connection = pin!(
             Builder::new(TokioExecutor::new())

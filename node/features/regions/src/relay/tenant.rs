@@ -8,8 +8,12 @@ use web::app::App;
 use web::auth::Principal;
 use web::headers::{Credential, X_TENANT_ID};
 
+/// Routes about the node that is asked, whatever credential the client sends.
+const PROBES: [&str; 5] = ["/livez", "/readyz", "/health", "/version", "/metrics"];
+
 /// The tenant in the credential, the one that an operator names, or that of a signed URL.
 pub(super) fn of(app: &App, request: &Request) -> Option<TenantId> {
+    let path = Some(request.uri().path()).filter(|path| !PROBES.contains(path))?;
     let header =
         |name| request.headers().get_all(name).into_iter().filter_map(|value| value.to_str().ok());
     let parameter = |name: &str| {
@@ -25,8 +29,9 @@ pub(super) fn of(app: &App, request: &Request) -> Option<TenantId> {
     let signed = parameter("signature").and_then(|_| TenantId::parse(parameter("tenant")?).ok());
     signed.or_else(|| match credential? {
         key if is_admin_key(key) => {
-            let in_path = request.uri().path().split('/');
-            in_path.chain(header(X_TENANT_ID)).find_map(|text| TenantId::parse(text).ok())
+            // A client that sends the header with every request must still be able to promote a standby.
+            let named = header(X_TENANT_ID).filter(|_| !path.starts_with("/admin/"));
+            path.split('/').chain(named).find_map(|text| TenantId::parse(text).ok())
         }
         credential => Principal::claimed_tenant(app, credential),
     })
