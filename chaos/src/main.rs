@@ -202,7 +202,7 @@ enum Command {
         #[arg(long, default_value_t = REGION_ROUNDS)]
         rounds: u32,
     },
-    /// Write 500 times a second with and without a standby, 80 ms away; check that other regions keep nothing
+    /// Write with and without a standby, 80 ms away; check that other regions keep nothing
     Standby,
     /// Check with strace that a write is acknowledged only after its log records are synced
     FsyncOrder,

@@ -374,7 +374,7 @@ export function recall(past, events) {
   const known = {};
   for (const { at: time, kind, node, state, shard, gap_ms: gap } of events) {
     const at = Date.parse(time);
-    if (at >= past.from || kind === 'replica_moved' || !node) continue;
+    if (at >= past.from || ['replica_moved', 'copy_promoted'].includes(kind) || !node) continue;
     if (kind === 'shard_opened') {
       if (!(shard in known)) start.leaders[shard] = null;
       if (gap > TRANSFER_MS) changes.push({ at: at - gap, shard, leader: null });

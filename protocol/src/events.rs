@@ -12,7 +12,7 @@ pub const EVENTS_MAX: usize = 10_000;
 pub const REPORT_MAX: usize = 256;
 
 /// The kinds of events, as [`Change::kind`] names them.
-pub const KINDS: [&str; 7] = [
+pub const KINDS: [&str; 8] = [
     "node_joined",
     "node_up",
     "node_down",
@@ -20,6 +20,7 @@ pub const KINDS: [&str; 7] = [
     "shard_opened",
     "replica_moved",
     "protocol_raised",
+    "copy_promoted",
 ];
 
 /// An event in the life of a cluster.
@@ -69,6 +70,11 @@ pub enum Change {
     ProtocolRaised {
         version: u16,
     },
+    /// A promotion has replaced all voters of a shard by the replica on this node.
+    CopyPromoted {
+        group: GroupId,
+        node: NodeId,
+    },
 }
 
 impl Change {
@@ -83,6 +89,7 @@ impl Change {
             Self::ShardOpened { .. } => "shard_opened",
             Self::ReplicaMoved { .. } => "replica_moved",
             Self::ProtocolRaised { .. } => "protocol_raised",
+            Self::CopyPromoted { .. } => "copy_promoted",
         }
     }
 }

@@ -152,7 +152,8 @@ impl<S: PeerHealth> MembershipController<S> {
                 continue;
             }
             busy = true;
-            if self.is_in_progress(id) {
+            // Without a quorum every change fails at once, and openraft logs each failure as an error.
+            if self.is_in_progress(id) || !group.has_quorum() {
                 continue;
             }
             let step = step::Step {

@@ -224,7 +224,7 @@ impl Peers {
     }
 
     /// Whether a node is in another region than this one.
-    fn is_far(&self, node: NodeId) -> bool {
+    pub(crate) fn is_far(&self, node: NodeId) -> bool {
         let directory = self.trust.directory();
         let region = |node| directory.nodes.get(&node).and_then(Node::region);
         region(node) != region(self.identity().node)

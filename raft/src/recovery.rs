@@ -15,16 +15,12 @@ use protocol::codec::{self, CodecError};
 use protocol::{GroupId, NodeId, ReplicaId};
 
 use crate::checkpoint::{Checkpoint, CheckpointError, FileOptions};
+use crate::group::succession::{BATCH, GAP};
 use crate::log::{Log, log_id};
 use crate::node::create_damaged_dir;
 use crate::types::{LogEntry, Member, Vote};
 use crate::wal::{Directory, OpenError, Record, SubmitError, Wal};
 
-/// Indexes between the last entry of the copy and the first new one. Owner epochs are log indexes, so new
-/// epochs must be higher than those of owners whose entries are lost.
-pub(crate) const GAP: u64 = 10_000;
-/// Records that are written at a time.
-pub(crate) const BATCH: usize = 1_000;
 /// Entries that are searched for a membership at a time.
 const SEARCHED: u64 = 4_096;
 

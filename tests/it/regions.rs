@@ -51,6 +51,8 @@ async fn a_tenant_stays_in_its_region_also_in_a_backup() {
         layout(&["eu", "us", "ap"]).set(&format!("backup.location={}", shared.display()));
     options.arguments[0]
         .extend(["--set".to_owned(), format!("backup.region_location={}", of_eu.display())]);
+    // Clients reach this node through a proxy with TLS, and the others without.
+    options.arguments[0].extend(["--advertise-http".to_owned(), "https://eu.invalid".to_owned()]);
     on_nodes(3, options, async |cluster| {
         let tenant = definitions_are_checked(cluster).await?;
         let serving = [cluster.launcher().name(0)];
@@ -82,6 +84,10 @@ async fn definitions_are_checked(cluster: &Cluster) -> Result<TenantKey> {
         send("PUT", &format!("/admin/v1/regions/{name}"), body).await?.problem(status, code)?;
     }
     says(cluster, 2, "cluster region eu --shards 2 --standby us", 0, "ready").await?;
+    // The command keeps the standby, and a promotion leaves a healthy region alone.
+    says(cluster, 2, "cluster region eu --shards 2", 0, " us ").await?;
+    says(cluster, 2, "cluster promote us", 0, "Nothing moves").await?;
+    says(cluster, 2, "cluster promote us --region eu --dry-run", 0, "Nothing is lost").await?;
     send("PUT", "/admin/v1/regions/eu", json!({"shards": 1})).await?.problem(409, "conflict")?;
     send("POST", "/v1/tenants", json!({"name": "lost", "region": "mars"}))
         .await?
@@ -137,6 +143,9 @@ async fn every_credential_is_relayed(
     for request in [of_node, Request::get("/livez").bearer(key)] {
         ensure!(request.send(&url).await?.header("skep-node").is_some_and(|node| node != serving));
     }
+    let upload =
+        call(cluster, 2, key, "POST", "/v1/uploads", Some(&json!({"file_count": 1}))).await?.text();
+    ensure!(upload.contains("\"http://"), "{upload}");
     let mut socket = crate::feed::socket(&url, "/v1/events?after=0", key).await?;
     ensure!(socket.next().await.context("no event")??.to_text()?.contains("document"));
 
@@ -249,8 +258,10 @@ async fn a_standby_takes_over_from_a_lost_region_which_returns_and_serves_again(
         operator(cluster, ENTRY, "POST", "/admin/v1/regions/us/promotion", Some(&json!({})))
             .await?
             .problem(409, "conflict")?;
+        says(cluster, ENTRY, "cluster status", 0, "skep cluster promote us --dry-run").await?;
         says(cluster, ENTRY, "cluster promote us", 2, "may be lost").await?;
         says(cluster, ENTRY, "cluster promote us --yes", 0, "ready").await?;
+        says(cluster, ENTRY, "cluster events --kind copy_promoted", 0, "copy_promoted").await?;
         store("After the promotion.").await?;
         cluster.kill(3).await?;
         cluster.launcher().start(3)?;

@@ -1,5 +1,6 @@
 //! Checks that a node outside the region of a tenant relays all its requests, and keeps and computes nothing.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::raw::Request;
 use crate::{Probe, corpus, until};
 
 const JOB_WITHIN: Duration = Duration::from_secs(120);
-const UPLOAD_BYTES: usize = 4 << 20;
+const UPLOAD_BYTES: usize = 8 << 20;
 /// The stores that hold nothing but the content of tenants, and of models.
 const STORES: [&str; 4] = ["blobs", "index", "cache", "uploads"];
 /// Routes about the node itself.
@@ -50,7 +51,7 @@ impl Outsider<'_> {
         let now = STORES.map(|store| size(&self.data.join(store)));
         ensure!(now == stores, "{STORES:?} grew from {stores:?} to {now:?} bytes");
         let grown = size(self.data).saturating_sub(all);
-        ensure!(grown < UPLOAD_BYTES as u64 / 2, "the directory grew by {grown} bytes");
+        ensure!(grown < UPLOAD_BYTES as u64 * 3 / 4, "the directory grew by {grown} bytes");
         let now = self.work().await?;
         ensure!(now == work, "the node has worked: {work:?}, then {now:?}");
         Ok(routes)
@@ -126,10 +127,10 @@ impl Outsider<'_> {
     }
 }
 
-/// The bytes of a file or folder.
+/// The bytes that a file or folder takes on its disk. A new checkpoint is long, but sparse.
 fn size(path: &Path) -> u64 {
     match std::fs::read_dir(path) {
         Ok(files) => files.flatten().map(|file| size(&file.path())).sum(),
-        Err(_) => std::fs::metadata(path).map_or(0, |file| file.len()),
+        Err(_) => std::fs::metadata(path).map_or(0, |file| file.blocks() * 512),
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use clap::ValueEnum as _;
 use client::{Client, Credential, all_pages, new_idempotency_key};
-use launch::regions::{create_tenant, lost, served, settled};
+use launch::regions::{lost, settled};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::sleep;
@@ -83,11 +83,8 @@ pub(crate) async fn run(run: &Run, fault: Fault, rounds: u32) -> Result<()> {
 impl Stage {
     async fn start() -> Result<Self> {
         let layout = Layout::start().await?;
-        let key = layout.define(Some(REGIONS[1])).await?;
-        let admin = &layout.admin;
-        admin.put_region(REGIONS[2], 1, None).await?;
-        served(admin, REGIONS[2], REGIONS[2]).await?;
-        let third = create_tenant(admin, "third", REGIONS[2]).await?.api_key;
+        let key = layout.define().await?;
+        let third = layout.define_alone(REGIONS[2]).await?;
         let plain = layout.live.cluster.state().tenant.clone().context("no tenant")?.api_key;
         layout.balanced().await?;
         Ok(Self { layout, key, bystanders: [third, plain] })

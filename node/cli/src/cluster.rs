@@ -90,7 +90,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Status => {
             let view = client.json(client::Call::get("/admin/v1/cluster")).await?;
             output.detail(&format!("{:?}", view.meta));
-            status::show(&view.body, output)
+            status::show(&view.body, &client, output).await
         }
         Command::Events(args) => events::run(args, &client, output).await,
         Command::Token(args) => token::run(&args, context).await,

@@ -290,6 +290,9 @@ fn print_details(details: &TenantDetails, output: Output) -> Result<(), Failure>
         return Ok(output.json(details)?);
     }
     output.table(&HEADER, vec![row(&details.tenant)])?;
+    if let Some((region, shard)) = details.tenant.region.as_ref().zip(details.shard) {
+        output.note(&format!("its region is {region}, and its shard {shard}"));
+    }
     if !details.ip_allow.is_empty() {
         output.note(&format!("its keys and sessions work from {}", details.ip_allow.join(", ")));
     }

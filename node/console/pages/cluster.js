@@ -110,10 +110,10 @@ function Regions() {
   /** @type {(ms: number | null) => unknown} */
   const lag = (ms) => (ms !== null && ms <= LAG_MS_MAX ? span(ms) : html`<b class="bad">${ms === null ? 'unknown' : span(ms)}</b>`);
   return regions.length > 0 && html`<section class="part"><h2>Regions</h2><table class="list steady">
-    <thead><tr><th>Region</th><th>State</th><th>Served in</th><th>Standby</th><th class="num">Shards</th><th class="num">Lag</th></tr></thead>
+    <thead><tr><th>Region</th><th>State</th><th>Served in</th><th>Copies in</th><th class="num">Shards</th><th class="num">Lag</th></tr></thead>
     <tbody>${regions.map((region) => html`<tr key=${region.name}><td><b>${region.name}</b></td>
       <td><${State} is=${{ ready: 'on', unreachable: 'off' }[region.state] ?? 'wait'}>${region.state}<//></td>
-      <td>${region.serving}</td><td>${region.standby ?? '–'}</td><td class="num">${n(region.shards.length)}</td>
+      <td>${region.serving}</td><td>${(region.serving === region.name ? region.standby : region.name) ?? '–'}</td><td class="num">${n(region.shards.length)}</td>
       <td class="num">${region.standby ? lag(region.lag_ms) : '–'}</td></tr>`)}</tbody></table></section>`;
 }
 

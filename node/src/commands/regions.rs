@@ -31,9 +31,9 @@ pub(super) struct Definition {
     #[arg(id = "which", value_name = "NAME")]
     name: String,
     /// The number of its shards, which can only grow
-    #[arg(long, env = "SKEP_SHARDS", value_name = "N")]
+    #[arg(long, env = "SKEP_REGION_SHARDS", value_name = "N")]
     shards: u32,
-    /// The region that keeps a copy of each shard; without it there is none
+    /// The region that keeps a copy of each shard, or `none` [default: the present one]
     #[arg(long, env = "SKEP_STANDBY", value_name = "NAME")]
     standby: Option<String>,
     #[command(flatten)]
@@ -45,8 +45,8 @@ pub(super) struct Promote {
     /// The region that is to serve
     #[arg(id = "which", value_name = "STANDBY_REGION")]
     to: String,
-    /// Move only the tenants of this region
-    #[arg(long, env = "SKEP_REGION", value_name = "NAME")]
+    /// Move only the tenants of this region, even if it is healthy
+    #[arg(long, env = "SKEP_PROMOTE_REGION", value_name = "NAME")]
     region: Option<String>,
     /// Only say what would happen
     #[arg(long, env = "SKEP_DRY_RUN")]
@@ -71,6 +71,8 @@ pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failu
     match command {
         Command::Regions => show(&client.regions().await?.body.data, output),
         Command::Region(Definition { name, shards, standby, wait }) => {
+            let present = client.regions().await?.body.data.into_iter().find(|it| it.name == name);
+            let standby = standby.or_else(|| present?.standby).filter(|it| it != "none");
             client.put_region(&name, shards, standby.as_deref()).await?;
             show(&ready(&client, &[name], &wait, output).await?, output)
         }
@@ -84,8 +86,12 @@ async fn promote(args: &Promote, client: &Client, output: Output) -> Result<(), 
     let names: Vec<String> = planned.regions.iter().map(|region| region.name.clone()).collect();
     let may_lose = !planned.warnings.is_empty();
     let effects = match (names.join(", "), may_lose) {
-        (names, _) if names.is_empty() => format!("{to} serves already"),
-        (names, false) => format!("The tenants of {names} move to {to}. Nothing is lost."),
+        (names, _) if names.is_empty() => format!(
+            "Nothing moves: {to} follows no region that is unreachable. `--region NAME` moves a healthy one."
+        ),
+        (names, false) => {
+            format!("The tenants of {names} will be served in {to}. Nothing is lost.")
+        }
         (names, true) => format!(
             "The copies in {to} take over the tenants of {names}.\n{}",
             planned.warnings.join("\n")
@@ -126,8 +132,10 @@ async fn ready(
         };
         if late.state == RegionState::Unreachable || began.elapsed().as_secs() >= wait.wait_timeout
         {
-            let failure =
-                Failure::new(Exit::Unavailable, format!("{} is {}", late.name, late.state));
+            let failure = Failure::new(
+                Exit::Unavailable,
+                format!("the shards of {} are {}", late.name, late.state),
+            );
             return Err(failure.with_hint(
                 "`skep cluster status` shows its shards; if nodes are lost, promote again",
             ));
@@ -149,12 +157,12 @@ fn show(regions: &[Region], output: Output) -> Result<(), Failure> {
             region.name.clone(),
             region.state.to_string(),
             region.serving.clone(),
-            region.standby.clone().unwrap_or_default(),
+            region.following().unwrap_or_default().to_owned(),
             region.standby.as_ref().map(|_| lag).unwrap_or_default(),
-            region.shards.len().to_string(),
+            Vec::from_iter(region.shards.iter().map(u32::to_string)).join(" "),
             region.nodes.join(" "),
         ]
     };
-    let header = ["REGION", "STATE", "SERVED IN", "STANDBY", "LAG", "SHARDS", "NODES"];
+    let header = ["REGION", "STATE", "SERVED IN", "COPIES IN", "LAG", "SHARDS", "NODES"];
     Ok(output.table(&header, regions.iter().map(row).collect())?)
 }

@@ -37,7 +37,12 @@ pub(crate) struct Args {
     #[arg(long, env = "SKEP_WITHOUT_MODELS")]
     without_models: bool,
     /// Also read the part of this region, from its own location if it has one; several are separated by commas
-    #[arg(long, env = "SKEP_REGION", value_name = "NAME[=LOCATION]", value_delimiter = ',')]
+    #[arg(
+        long,
+        env = "SKEP_RESTORE_REGION",
+        value_name = "NAME[=LOCATION]",
+        value_delimiter = ','
+    )]
     region: Vec<String>,
     /// Leave the tenants of this region out; several are separated by commas
     #[arg(long, env = "SKEP_WITHOUT_REGION", value_name = "NAME", value_delimiter = ',')]

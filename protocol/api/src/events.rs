@@ -12,7 +12,8 @@ pub struct ClusterEvent {
     /// When it happened, on the clock of the node that noticed it.
     #[schema(format = DateTime)]
     pub at: String,
-    /// `node_joined`, `node_up`, `node_down`, `node_state`, `shard_opened`, `replica_moved` or `protocol_raised`.
+    /// `node_joined`, `node_up`, `node_down`, `node_state`, `shard_opened`, `replica_moved`, `protocol_raised` or
+    /// `copy_promoted`.
     pub kind: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
@@ -22,7 +23,7 @@ pub struct ClusterEvent {
     /// Of `node_state`: `active`, `draining`, `drained`, `removing`, `removed` or `lost`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
-    /// Of `shard_opened` and `replica_moved`; 0 is the meta group.
+    /// Of `shard_opened`, `replica_moved` and `copy_promoted`; 0 is the meta group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shard: Option<u32>,
     /// Of `shard_opened`: the epoch of the new owner.
@@ -66,6 +67,9 @@ impl ClusterEvent {
                 direction: Some(direction.name().to_owned()),
                 ..shown
             },
+            Change::CopyPromoted { group, node } => {
+                Self { node: Some(node.to_string()), shard: Some(group.0), ..shown }
+            }
             Change::ProtocolRaised { version } => Self { protocol_version: Some(version), ..shown },
         }
     }
@@ -100,6 +104,7 @@ mod tests {
                 r#""node":"n2","shard":7,"direction":"left""#,
             ),
             (Change::ProtocolRaised { version: 6 }, r#""protocol_version":6"#),
+            (Change::CopyPromoted { group, node }, r#""node":"n2","shard":7"#),
         ];
         for ((change, fields), kind) in changes.into_iter().zip(KINDS) {
             let event = ClusterEvent::of(9, &Event { at: Time(0), change });

@@ -19,6 +19,14 @@ pub struct Region {
     pub lag_ms: Option<u64>,
 }
 
+impl Region {
+    /// The region that has the copies.
+    #[must_use]
+    pub fn following(&self) -> Option<&str> {
+        if self.serving == self.name { self.standby.as_deref() } else { Some(&self.name) }
+    }
+}
+
 /// The state of a region, as the node that answers sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]

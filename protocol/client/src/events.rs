@@ -18,7 +18,8 @@ pub struct ClusterEvent {
     /// Number of the event, the same on every node.
     pub id: u64,
     pub at: String,
-    /// `node_joined`, `node_up`, `node_down`, `node_state`, `shard_opened`, `replica_moved` or `protocol_raised`.
+    /// `node_joined`, `node_up`, `node_down`, `node_state`, `shard_opened`, `replica_moved`, `protocol_raised` or
+    /// `copy_promoted`.
     pub kind: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,

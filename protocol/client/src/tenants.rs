@@ -81,6 +81,9 @@ pub struct TenantDetails {
     /// The features that its plan closes, unless a flag of the tenant opens them.
     #[serde(default)]
     pub disabled_features: Vec<String>,
+    /// The shard that stores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<u32>,
 }
 
 /// Filter and order of a tenant list. A missing field is no condition.

@@ -25,6 +25,8 @@ use crate::types::{LogId, Snapshot, TypeConfig, Vote};
 const STREAMS_MAX: usize = 2;
 /// Bytes of rows in one request, about a millisecond of work for either node.
 const PART_BYTES: usize = 128 * 1024;
+/// The same for a node in another region, where each request takes a round trip.
+const FAR_PART_BYTES: usize = 2 << 20;
 /// Bandwidth limits for all snapshots that a node sends together. The rate is as low as [`SENT_WITHIN_S`]
 /// allows, so that requests are not affected.
 const BYTES_PER_S_MIN: u64 = 4 << 20;
@@ -294,7 +296,8 @@ impl Sender {
         loop {
             let began = Instant::now();
             let (source, from) = (Arc::clone(reader), after.clone());
-            let rows = background::run(move || source.rows(&from, PART_BYTES)).await;
+            let most = if self.peers.is_far(self.node) { FAR_PART_BYTES } else { PART_BYTES };
+            let rows = background::run(move || source.rows(&from, most)).await;
             let rows = rows.map_err(|error| self.broken(&error.to_string()))?;
             let rows = rows.map_err(|error| self.broken(&error.to_string()))?;
             let Some(last) = rows.last().map(|(key, _)| key.clone()) else { return Ok(()) };

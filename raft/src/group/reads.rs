@@ -1,6 +1,7 @@
 //! Linearizable reads, on the leader and on other replicas. Invariant: a read uses only an index that the leader was
 //! asked for after the read began.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -41,6 +42,9 @@ impl Group {
         let group = self.inner.id;
         let began = Instant::now();
         loop {
+            if self.inner.stopped.load(Ordering::Acquire) {
+                return Err(ReadError::NotLeader { group, leader: None });
+            }
             let read = self.inner.raft.ensure_linearizable(ReadPolicy::ReadIndex);
             match tokio::time::timeout_at(began + READ_TIMEOUT, read).await {
                 Ok(Ok(_)) if !self.fence().is_open() => return Err(ReadError::NoQuorum { group }),

@@ -1,4 +1,4 @@
-//! Makes a running replica the only voter of its group, as [`crate::recovery`] does for a stopped one.
+//! Makes a running replica the only voter of its group, as an offline recovery does for a stopped one.
 //!
 //! The replica begins a new generation of terms. Invariant: a replica of an earlier generation never learns such a term,
 //! because its former voters could then elect a leader with a higher one and overwrite the log of the successor.
@@ -12,9 +12,13 @@ use protocol::NodeId;
 
 use super::Group;
 use crate::log::log_id;
-use crate::recovery::{BATCH, GAP};
 use crate::types::{AppendRequest, LogEntry, LogId, Member, Vote};
 
+/// Indexes between the last entry of the copy and the first new one. Owner epochs are log indexes, so new
+/// epochs must be higher than those of owners whose entries are lost.
+pub(crate) const GAP: u64 = 10_000;
+/// Records that are written at a time.
+pub(crate) const BATCH: usize = 1_000;
 /// The bits of a term that count elections; the others are its generation.
 const ELECTION_BITS: u32 = 32;
 /// The leader in whose name the successor appends to its own log. No replica has this id.

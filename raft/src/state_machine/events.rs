@@ -54,6 +54,7 @@ impl Tables {
             | Change::NodeState { .. }
             | Change::ShardOpened { .. }
             | Change::ReplicaMoved { .. }
+            | Change::CopyPromoted { .. }
             | Change::ProtocolRaised { .. } => None,
         };
         self.events.values().filter_map(presence).collect()
@@ -85,6 +86,7 @@ impl Tables {
             Change::NodeJoined { .. }
             | Change::NodeState { .. }
             | Change::ReplicaMoved { .. }
+            | Change::CopyPromoted { .. }
             | Change::ProtocolRaised { .. } => false,
         }
     }
@@ -117,6 +119,7 @@ pub(super) struct MapSummary {
     protocol_version: u16,
     nodes: BTreeMap<NodeId, NodeState>,
     voters: BTreeSet<(GroupId, NodeId)>,
+    successors: BTreeSet<(GroupId, NodeId)>,
 }
 
 impl MapSummary {
@@ -133,6 +136,10 @@ impl MapSummary {
             protocol_version: map.protocol_version,
             nodes: map.nodes.iter().map(state).collect(),
             voters: voters.collect(),
+            successors: map
+                .shards()
+                .filter_map(|(group, at)| Some((group, at.successor()?.1)))
+                .collect(),
         }
     }
 
@@ -156,6 +163,8 @@ impl MapSummary {
                 direction,
             }
         };
+        let promoted = after.successors.difference(&self.successors);
+        changes.extend(promoted.map(|&(group, node)| Change::CopyPromoted { group, node }));
         changes.extend(after.voters.difference(&self.voters).map(moved(Direction::Joined)));
         changes.extend(self.voters.difference(&after.voters).map(moved(Direction::Left)));
         let gone = self.nodes.keys().filter(|node| !after.nodes.contains_key(node));

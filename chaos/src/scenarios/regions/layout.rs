@@ -50,20 +50,19 @@ impl Layout {
         Ok(Self { admin: live.cluster.admin_of(THIRD)?, live, sites })
     }
 
-    /// Defines the first region, and returns the key of a new tenant in it.
-    pub(super) async fn define(&self, standby: Option<&str>) -> Result<String> {
-        self.set_standby(standby).await?;
-        Ok(create_tenant(&self.admin, "acme", REGIONS[0]).await?.api_key)
+    /// Defines the first region with the second as its standby, and returns the key of a new tenant in it.
+    pub(super) async fn define(&self) -> Result<String> {
+        let [region, standby, _] = REGIONS;
+        self.admin.put_region(region, SHARDS, Some(standby)).await?;
+        settled(&self.admin, region, region).await?;
+        Ok(create_tenant(&self.admin, "acme", region).await?.api_key)
     }
 
-    pub(super) async fn set_standby(&self, standby: Option<&str>) -> Result<()> {
-        let [region, ..] = REGIONS;
-        self.admin.put_region(region, SHARDS, standby).await?;
-        match standby {
-            Some(_) => settled(&self.admin, region, region).await?,
-            None => served(&self.admin, region, region).await?,
-        };
-        Ok(())
+    /// The same for a region without a standby.
+    pub(super) async fn define_alone(&self, region: &str) -> Result<String> {
+        self.admin.put_region(region, SHARDS, None).await?;
+        served(&self.admin, region, region).await?;
+        Ok(create_tenant(&self.admin, region, region).await?.api_key)
     }
 
     /// Waits until no replica and no leader is left to move.

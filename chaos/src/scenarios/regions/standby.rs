@@ -13,10 +13,15 @@ use super::layout::{self, Layout, REGIONS, THIRD};
 use crate::scenarios::Run;
 use crate::sites;
 
-const WRITES_PER_S: u32 = 500;
-const PHASE: Duration = Duration::from_secs(10);
-/// Pairs of phases with and without the standby. They alternate, because the tenant grows.
-const PAIRS: usize = 3;
+/// Writes a second. All nodes share the cores and the disk of this machine, so at the full rate the standby takes from
+/// the voters what it would not take on a machine of its own. The times are judged at the light rate.
+const LIGHT_RATE: u32 = 50;
+const FULL_RATE: u32 = 500;
+const PHASE: Duration = Duration::from_secs(8);
+/// Pairs of phases with and without the standby. They alternate, because the tenants grow.
+const PAIRS: usize = 4;
+/// Time for the indexes to catch up between two phases.
+const PAUSE: Duration = Duration::from_secs(2);
 const RATIO_MAX: f64 = 1.2;
 const LAG_MS_MAX: u64 = 1_000;
 const LAG_INTERVAL: Duration = Duration::from_millis(100);
@@ -31,7 +36,9 @@ pub(crate) async fn run(run: &Run) -> Result<()> {
 }
 
 async fn play(run: &Run, layout: &Layout) -> Result<()> {
-    let key = layout.define(Some(REGIONS[1])).await?;
+    let key = layout.define().await?;
+    // The second region is like the first, and has no standby.
+    let plain_key = layout.define_alone(REGIONS[1]).await?;
     layout.balanced().await?;
     let cluster = &layout.live.cluster;
     let serving = Vec::from_iter(layout::nodes_of(0).map(|node| cluster.name(node)));
@@ -46,18 +53,36 @@ async fn play(run: &Run, layout: &Layout) -> Result<()> {
         "residency: {routes} routes relayed; the node kept and computed nothing"
     ));
 
-    let client =
-        Client::new(vec![cluster.url(0)], Credential::key(&key))?.with_retry(Retry::NO_RETRY);
+    let client = |site, key: &str| {
+        let url = cluster.url(layout::nodes_of(site).start);
+        anyhow::Ok(Client::new(vec![url], Credential::key(key))?.with_retry(Retry::NO_RETRY))
+    };
+    let clients = [client(1, &plain_key)?, client(0, &key)?];
+    let (ratio, _) = compare(run, layout, &clients, LIGHT_RATE).await?;
+    let (_, lag_ms) = compare(run, layout, &clients, FULL_RATE).await?;
+    ensure!(
+        ratio <= RATIO_MAX && lag_ms < LAG_MS_MAX,
+        "at most {RATIO_MAX} times and {LAG_MS_MAX} ms are allowed"
+    );
+    Ok(())
+}
+
+/// Writes to the tenants without and with a standby in turn. Returns the ratio of the medians, and the largest lag.
+async fn compare(
+    run: &Run,
+    layout: &Layout,
+    clients: &[Client; 2],
+    rate: u32,
+) -> Result<(f64, u64)> {
     let mut times = [Vec::new(), Vec::new()];
     let mut lags = Vec::new();
     for phase in 0..2 * PAIRS {
         let has_standby = (phase + phase / 2) % 2 == 0;
-        layout.set_standby(has_standby.then_some(REGIONS[1])).await?;
-        layout.balanced().await?;
+        tokio::time::sleep(PAUSE).await;
         let before = epochs(layout).await?;
         let took = tokio::select! {
-            took = write(&client) => took?,
-            failed = watch_lag(layout, &mut lags), if has_standby => return failed,
+            took = write(&clients[usize::from(has_standby)], rate) => took?,
+            Err(error) = watch_lag(layout, &mut lags), if has_standby => return Err(error),
         };
         ensure!(epochs(layout).await? == before, "a group has had an election under the load");
         run.report.line(&format!("standby {has_standby}: {}", percentiles(took.clone()).1));
@@ -68,23 +93,19 @@ async fn play(run: &Run, layout: &Layout) -> Result<()> {
     lags.sort_unstable();
     let most = *lags.last().context("no lag was read")?;
     run.report.summary(&format!(
-        "standby: {WRITES_PER_S} writes a second take {followed}, and {plain} without it: {ratio:.2} times; no election; \
+        "standby: {rate} writes a second take {followed}, and {plain} without it: {ratio:.2} times; no election; \
          lag p50 {} ms, at most {most} ms of {}",
         lags[lags.len() / 2],
         lags.len(),
     ));
-    ensure!(
-        ratio <= RATIO_MAX && most < LAG_MS_MAX,
-        "at most {RATIO_MAX} times and {LAG_MS_MAX} ms are allowed"
-    );
-    Ok(())
+    Ok((ratio, most))
 }
 
 /// Sends writes at a fixed rate, whether earlier ones are answered or not, and returns their times.
-async fn write(client: &Client) -> Result<Vec<Duration>> {
-    let mut ticks = tokio::time::interval(Duration::from_secs(1) / WRITES_PER_S);
+async fn write(client: &Client, rate: u32) -> Result<Vec<Duration>> {
+    let mut ticks = tokio::time::interval(Duration::from_secs(1) / rate);
     let mut writes = JoinSet::new();
-    for _ in 0..PHASE.as_secs() * u64::from(WRITES_PER_S) {
+    for _ in 0..PHASE.as_secs() * u64::from(rate) {
         ticks.tick().await;
         let client = client.clone();
         writes.spawn(async move {
@@ -108,7 +129,7 @@ async fn watch_lag(layout: &Layout, lags: &mut Vec<u64>) -> Result<()> {
 }
 
 async fn epochs(layout: &Layout) -> Result<Vec<serde_json::Value>> {
-    let view = layout.live.cluster.admin_of(0)?.cluster().await?.body;
+    let view = layout.live.cluster.admin_of(THIRD)?.cluster().await?.body;
     Ok(view.shards.into_iter().map(|shard| shard.epoch).collect())
 }
 

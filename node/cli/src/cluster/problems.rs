@@ -6,6 +6,8 @@ use client::cluster::{ClusterView, NodeView, ShardView};
 use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
+pub mod regions;
+
 /// Largest acceptable lag of a replica; a log retains about as many entries for peers that are behind.
 const LAG_MAX: u64 = 1_000;
 /// Clocks that differ by more are not synchronized.
@@ -81,10 +83,11 @@ pub enum ProblemTopic {
     Hold,
     Disks,
     Content,
+    Regions,
 }
 
 impl ProblemTopic {
-    /// All topics, in the order in which they are shown.
+    /// The topics of every cluster, in the order in which they are shown.
     pub const ALL: [Self; 13] = [
         Self::Nodes,
         Self::Quorum,
@@ -117,6 +120,7 @@ impl ProblemTopic {
             Self::Hold => "hold",
             Self::Disks => "disks",
             Self::Content => "content",
+            Self::Regions => "regions",
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `skep cluster status`: problems first, then nodes, shards and moves.
 
-use client::ClientError;
 use client::cluster::{ClusterView, MoveView, NodeView, ReplicaView, ShardView};
+use client::{Client, ClientError};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
@@ -28,11 +28,12 @@ const SHARDS: [&str; 5] = ["SHARD", "LEADER", "REPLICAS (* votes, -n behind)", "
 const MOVES: [&str; 5] = ["SHARD", "NODE", "DIRECTION", "STAGE", "LAG"];
 
 /// Shows a response of `GET /admin/v1/cluster`, and the problems found in it.
-pub(super) fn show(response: &Value, output: Output) -> Result<(), Failure> {
+pub(super) async fn show(response: &Value, client: &Client, output: Output) -> Result<(), Failure> {
     let unreadable =
         |source| ClientError::Decode { what: "the cluster's state".to_owned(), source };
     let view = &ClusterView::deserialize(response).map_err(unreadable)?;
-    let problems = problems::problems(view);
+    let regions = problems::regions::read(client, view).await;
+    let problems = problems::regions::before(problems::problems(view), &regions);
     if output.is_json() {
         let mut status = json!({"problems": problems});
         add_fields(&mut status, &json!(view));
@@ -88,7 +89,10 @@ fn node(node: &NodeView) -> Vec<String> {
         number(node.shards_led),
         number(node.replicas),
         number(node.lag),
-        node.labels.get("zone").cloned().unwrap_or_default(),
+        Vec::from_iter(
+            ["region", "zone"].into_iter().filter_map(|it| node.labels.get(it).cloned()),
+        )
+        .join("/"),
         node.heard_ms.map_or_else(|| "never".to_owned(), last_seen),
     ]
 }

@@ -10,6 +10,7 @@ use axum::response::Response;
 use protocol::nodes::{ClusterMap, Command, Placement, RegionCommand, Residence};
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, Name, ReplicaId, Time};
+use tracing::warn;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
@@ -24,7 +25,7 @@ use crate::definitions::conflict;
 use crate::view;
 
 const ABOUT_REGION: &str = "The region whose tenants move. By default: those that are unreachable, else the promoted \
-                            region itself, else all that it follows";
+                            region itself. Tenants leave a healthy region only if it is named here";
 const CONSEQUENCES: [&str; 3] = [
     "Keys, sessions and users that were revoked since then work again, and deleted data is back: repeat these changes.",
     "Numbers of events and of audit records may be used again, and webhooks may be sent again.",
@@ -108,6 +109,13 @@ async fn promote(
     }
     let written =
         app.propose_meta(Command::Region(command), &write, None, StatusCode::ACCEPTED).await?;
+    for region in promotion.regions.iter().filter(|it| !it.forced_shards.is_empty()) {
+        warn!(
+            region = region.name,
+            complete_until = region.complete_until,
+            "standby promoted; later writes may be lost"
+        );
+    }
     Ok(written.respond(StatusCode::ACCEPTED, &promotion))
 }
 
@@ -167,7 +175,7 @@ fn moved_regions<'a>(
     });
     if all.is_empty() {
         let of = only.map_or_else(|| "any region".to_owned(), Name::to_string);
-        return Err(Problem::not_found().detail(format!("{to} is not the standby of {of}")));
+        return Err(conflict(format!("{to} is not the standby of {of}")));
     }
     let is_unreachable =
         |it: &Residence| view::region(app, map, it).state == RegionState::Unreachable;
@@ -179,7 +187,7 @@ fn moved_regions<'a>(
     all.retain(|it| it.serving() != to || is_stuck(it));
     if all.iter().any(|it| is_unreachable(it)) {
         all.retain(|it| is_unreachable(it));
-    } else if all.iter().any(|it| it.region == *to) {
+    } else if only.is_none() {
         all.retain(|it| it.region == *to);
     }
     Ok(all.into_iter().map(|it| &it.region).collect())

@@ -9,6 +9,7 @@ use actors::shares::Pool;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
+use axum::http::HeaderValue;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use protocol::nodes::ClusterMap;
@@ -76,7 +77,7 @@ impl Relay {
         &self,
         map: &ClusterMap,
         tenant: TenantId,
-        request: Request,
+        mut request: Request,
     ) -> Result<Response, Problem> {
         let place = self.places.try_take(tenant, 1)?;
         let shard = map.shard_of(tenant);
@@ -86,6 +87,14 @@ impl Relay {
             let detail = format!("no node of the region {region} can be reached");
             return Err(Problem::new(Code::NoLeader).detail(detail).outcome(Outcome::NotApplied));
         };
+        // Signed URLs and cookies need the scheme by which the client reaches this node.
+        let own = map.nodes.get(&self.app.system.host.node()).map(|node| &node.registration.http);
+        let scheme =
+            if own.is_some_and(|url| url.starts_with("https:")) { "https" } else { "http" };
+        request
+            .headers_mut()
+            .entry("x-forwarded-proto")
+            .or_insert(HeaderValue::from_static(scheme));
         let client = Client::of(&request, &self.app.http_state.front_door.proxies);
         let (request, tunnel) = wire::pack_request(request, client.address)?;
         let response = link.send_request(request).await.map_err(|error| {

@@ -7,6 +7,7 @@ use cli::Context;
 use cli::cluster::problems::{self, ProblemSeverity, ProblemTopic};
 use cli::failure::Failure;
 use client::cluster::{ClusterView, NodeView};
+use client::regions::Region;
 use client::{Client, Retry};
 use jiff::Timestamp;
 use serde_json::Value;
@@ -57,7 +58,11 @@ async fn view(context: &Context) -> Result<ClusterView, Finding> {
 }
 
 async fn findings(context: &Context, view: &ClusterView) -> Vec<Finding> {
-    let mut findings = seen(view);
+    let regions = match context.client() {
+        Ok(client) => problems::regions::read(&patient(client), view).await,
+        Err(_) => Vec::new(),
+    };
+    let mut findings = seen(view, &regions);
     let asked = view.nodes.iter().filter(|node| !is_away(node)).map(|node| ask(context, node));
     let asked = futures::future::join_all(asked).await;
     findings.extend(asked.iter().map(|asked| asked.ready.clone()));
@@ -75,11 +80,13 @@ fn is_away(node: &NodeView) -> bool {
 
 /// One finding per topic, with or without a problem. Clocks, disks and content are left out, because this command asks
 /// each node for them.
-fn seen(view: &ClusterView) -> Vec<Finding> {
-    let problems = problems::problems(view);
+fn seen(view: &ClusterView, regions: &[Region]) -> Vec<Finding> {
+    let problems = problems::regions::before(problems::problems(view), regions);
     let mut findings = Vec::new();
     let asked = [ProblemTopic::Clocks, ProblemTopic::Disks, ProblemTopic::Content];
-    for about in ProblemTopic::ALL.into_iter().filter(|about| !asked.contains(about)) {
+    let topics =
+        regions.first().map(|_| ProblemTopic::Regions).into_iter().chain(ProblemTopic::ALL);
+    for about in topics.filter(|about| !asked.contains(about)) {
         let mut wrong = problems.iter().filter(|problem| problem.about == about).peekable();
         if wrong.peek().is_none() {
             findings.push(Finding::ok(about.name(), well(view, about)));
@@ -112,6 +119,7 @@ fn well(view: &ClusterView, about: ProblemTopic) -> String {
             let ends = view.nodes.iter().filter_map(|node| node.certificate_expires_at.as_deref());
             format!("the first ends at {}", ends.min().unwrap_or("an unknown time"))
         }
+        ProblemTopic::Regions => "all are served, and their standbys follow".to_owned(),
         ProblemTopic::Hold => "webhooks, callbacks, schedules and watches run".to_owned(),
         ProblemTopic::Clocks | ProblemTopic::Disks | ProblemTopic::Content => String::new(),
         ProblemTopic::Versions => {

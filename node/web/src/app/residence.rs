@@ -26,10 +26,12 @@ impl App {
                     .detail("every shard has a region, so a tenant needs one too"),
             });
         };
-        if map.is_resident(map.shard_of(tenant)) {
+        let shard = map.shard_of(tenant);
+        let has_arrived = map.groups[&shard].serving().any(|(_, node)| map.may_vote(shard, node));
+        if has_arrived && map.is_resident(shard) {
             Ok(tenant)
         } else {
-            Err(not_yet("its shards are still moving there"))
+            Err(not_yet("its shards have not moved there yet"))
         }
     }
 

@@ -620,14 +620,14 @@ class ClusterEvent:
     incarnation: int | None = None
     """Of `node_up` and `node_down`: the start of the node that was up."""
     kind: str
-    """`node_joined`, `node_up`, `node_down`, `node_state`, `shard_opened`, `replica_moved` or
-    `protocol_raised`.
+    """`node_joined`, `node_up`, `node_down`, `node_state`, `shard_opened`, `replica_moved`,
+    `protocol_raised` or `copy_promoted`.
     """
     node: str | None = None
     protocol_version: int | None = None
     """Of `protocol_raised`."""
     shard: int | None = None
-    """Of `shard_opened` and `replica_moved`; 0 is the meta group."""
+    """Of `shard_opened`, `replica_moved` and `copy_promoted`; 0 is the meta group."""
     state: str | None = None
     """Of `node_state`: `active`, `draining`, `drained`, `removing`, `removed` or `lost`."""
 
@@ -2742,7 +2742,7 @@ class PromoteRegion(TypedDict, total=False):
     """Without it, a promotion that may lose writes is 409"""
     region: str | None
     """The region whose tenants move. By default: those that are unreachable, else the promoted
-    region itself, else all that it follows
+    region itself. Tenants leave a healthy region only if it is named here
     """
 
 
@@ -3218,7 +3218,7 @@ class Region:
 class RegionsPreviewPromotionQuery(TypedDict, total=False):
     region: str | None
     """The region whose tenants move. By default: those that are unreachable, else the promoted
-    region itself, else all that it follows
+    region itself. Tenants leave a healthy region only if it is named here
     """
 
 

@@ -494,14 +494,14 @@ export interface ClusterEvent {
   /** Of `node_up` and `node_down`: the start of the node that was up. */
   incarnation?: number | null;
   /**
-   * `node_joined`, `node_up`, `node_down`, `node_state`, `shard_opened`, `replica_moved` or
-   * `protocol_raised`.
+   * `node_joined`, `node_up`, `node_down`, `node_state`, `shard_opened`, `replica_moved`,
+   * `protocol_raised` or `copy_promoted`.
    */
   kind: string;
   node?: string | null;
   /** Of `protocol_raised`. */
   protocol_version?: number | null;
-  /** Of `shard_opened` and `replica_moved`; 0 is the meta group. */
+  /** Of `shard_opened`, `replica_moved` and `copy_promoted`; 0 is the meta group. */
   shard?: number | null;
   /** Of `node_state`: `active`, `draining`, `drained`, `removing`, `removed` or `lost`. */
   state?: string | null;
@@ -2622,7 +2622,7 @@ export interface PromoteRegion {
   accept_loss?: boolean;
   /**
    * The region whose tenants move. By default: those that are unreachable, else the promoted region
-   * itself, else all that it follows
+   * itself. Tenants leave a healthy region only if it is named here
    */
   region?: string;
 }
@@ -3058,7 +3058,7 @@ export type RegionState = 'ready' | 'moving' | 'promoting' | 'unreachable';
 export interface RegionsPreviewPromotionQuery {
   /**
    * The region whose tenants move. By default: those that are unreachable, else the promoted region
-   * itself, else all that it follows
+   * itself. Tenants leave a healthy region only if it is named here
    */
   region?: string | null | undefined;
 }

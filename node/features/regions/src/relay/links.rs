@@ -51,7 +51,8 @@ impl Links {
             .initial_connection_window_size(wire::WINDOW_BYTES * wire::REQUESTS_MAX)
             .max_header_list_size(wire::HEAD_BYTES_MAX)
             .keep_alive_interval(wire::PING_INTERVAL)
-            .keep_alive_timeout(wire::SILENCE_MAX);
+            .keep_alive_timeout(wire::SILENCE_MAX)
+            .keep_alive_while_idle(true);
         let (link, connection) =
             builder.handshake(TokioIo::new(stream)).await.map_err(std::io::Error::other)?;
         let removed = wire::removed(app.system.host.map(), node);
