@@ -22,6 +22,7 @@ const DELAYS: usize = 200;
 const KILLS: u64 = 8;
 const EVENTS_OF_KILL: u64 = 50;
 const WRITE_PAUSE: Duration = Duration::from_millis(50);
+const POLL_PAUSE: Duration = Duration::from_millis(200);
 const CONNECTIONS: usize = 64;
 
 /// Options of this benchmark.
@@ -49,9 +50,9 @@ fn client(skep: &Skep, node: usize, key: &str) -> Result<Client> {
     Ok(Client::new(vec![skep.urls().remove(node)], Credential::key(key))?)
 }
 
-/// The delay of events from their acknowledgement on, for a reader at a follower while the owner is killed.
+/// The delay of events from their acknowledgement on, for readers at a follower while the owner is killed.
 async fn failover() -> Result<()> {
-    let mut delays = Vec::new();
+    let mut delays = [Vec::new(), Vec::new()];
     for kill in 0..KILLS {
         let skep = Skep::start().await?;
         let key = skep.tenant_led(Limits::None, |leader| leader == 0).await?.key;
@@ -69,7 +70,7 @@ async fn failover() -> Result<()> {
             }
             anyhow::Ok(acknowledged)
         };
-        let read = async {
+        let stream = async {
             let mut feed = client.follow_feed(FeedFilter::default(), 0);
             let mut arrived = Vec::new();
             for seq in 1..=EVENTS_OF_KILL {
@@ -78,21 +79,31 @@ async fn failover() -> Result<()> {
             }
             Ok(arrived)
         };
-        let (acknowledged, arrived) = tokio::try_join!(write, read)?;
-        delays.extend(
-            arrived
-                .into_iter()
-                .zip(acknowledged)
-                .map(|(arrived, acknowledged)| arrived - acknowledged),
-        );
+        let poll = async {
+            let mut arrived = Vec::new();
+            while (arrived.len() as u64) < EVENTS_OF_KILL {
+                let page =
+                    client.feed_page(&FeedFilter::default(), arrived.len() as u64).await?.body;
+                arrived.extend(page.data.iter().map(|_| Instant::now()));
+                sleep(POLL_PAUSE).await;
+            }
+            Ok(arrived)
+        };
+        let (acknowledged, streamed, polled) = tokio::try_join!(write, stream, poll)?;
+        for (delays, arrived) in delays.iter_mut().zip([streamed, polled]) {
+            delays
+                .extend(arrived.into_iter().zip(&acknowledged).map(|(arrived, &at)| arrived - at));
+        }
         skep.stop().await?;
     }
-    let late = delays.iter().filter(|delay| delay.as_secs() >= 1).count();
-    let longest = delays.iter().max().copied().unwrap_or_default();
-    line(&format!(
-        "{KILLS} kills of the owner: {late} of {} events later than 1 s, at most {longest:.1?}",
-        delays.len()
-    ));
+    for (reader, delays) in ["stream", "list"].into_iter().zip(delays) {
+        let late = delays.iter().filter(|delay| delay.as_secs() >= 1).count();
+        let longest = delays.iter().max().copied().unwrap_or_default();
+        line(&format!(
+            "{reader}, {KILLS} kills of the owner: {late} of {} events later than 1 s, at most {longest:.1?}",
+            delays.len()
+        ));
+    }
     Ok(())
 }
 

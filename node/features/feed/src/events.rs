@@ -120,7 +120,13 @@ async fn page(
     let position = cursor.map_or(if ascending { after } else { u64::MAX }, u64::from_be_bytes);
     let query =
         protocol::feed::Query { ascending, ..selection.query(position, page.limit, PAGE_BYTES) };
-    let fetched = selection::read(app, caller, query, Consistency::Linearizable).await?;
+    let is_polling = ascending && (wanted.after.is_some() || wanted.consumer.is_some());
+    let current = selection::read(app, caller, query.clone(), Consistency::Linearizable);
+    let fetched = tokio::select! {
+        biased;
+        current = Box::pin(current) => current?,
+        Some(near) = Box::pin(selection::read_without_owner(app, caller, query)), if is_polling => near,
+    };
     if after > fetched.value.page.last {
         return Err(mistake("?after", "is the number of an event that has not happened"));
     }

@@ -1,6 +1,7 @@
 //! Reads a page of a feed, and leaves out the events that its caller may not see.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use api::feed::FeedEvent;
 use protocol::Time;
@@ -20,6 +21,9 @@ use web::reads::{self, Fetched};
 
 /// Events that need the scope `usage:read`.
 const OF_MONEY: [&str; 4] = [USAGE_THRESHOLD, INVOICE_CREATED, INVOICE_PAID, PAYMENT_CONFIRMED];
+
+/// Time after which a reader that polls gets the events of the local replica.
+const OWNER_WAIT: Duration = Duration::from_millis(500);
 
 /// The events that a client asks for.
 #[derive(Clone, Debug, Default)]
@@ -89,6 +93,19 @@ pub(crate) async fn read_from(
         return Ok(near.value);
     }
     Ok(read(app, caller, query, Consistency::Linearizable).await?.value)
+}
+
+/// The events that the replica on this node has, if the owner has not answered in time. The page says that more may
+/// follow, because only an owner knows the end of the feed.
+pub(crate) async fn read_without_owner(
+    app: &App,
+    caller: &Caller<JOBS_READ>,
+    query: Query,
+) -> Option<Fetched<Visible>> {
+    tokio::time::sleep(OWNER_WAIT).await;
+    let mut near = read(app, caller, query, Consistency::Stale).await.ok()?;
+    near.value.page.has_more = true;
+    (!near.value.events.is_empty()).then_some(near)
 }
 
 /// Looks up the documents of a page for a user, each once.
