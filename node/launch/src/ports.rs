@@ -1,7 +1,9 @@
 //! The ports of a node, and how to find free ones.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::Ipv4Addr;
+
+use tokio::net::TcpSocket;
 
 use crate::LaunchError;
 
@@ -37,7 +39,12 @@ pub fn free_ports(nodes: usize) -> Result<Vec<Ports>, LaunchError> {
     Ok(ports)
 }
 
-/// Whether `port` of loopback is free.
+/// Whether `port` of loopback is free. The probe does not listen: a process that another thread is starting holds a
+/// copy of the socket for a moment, and a listener would keep the port taken meanwhile.
 pub fn is_free(port: u16) -> bool {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
+    let probe = TcpSocket::new_v4().and_then(|socket| {
+        socket.set_reuseaddr(true)?;
+        socket.bind((Ipv4Addr::LOCALHOST, port).into())
+    });
+    probe.is_ok()
 }
