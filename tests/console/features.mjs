@@ -101,8 +101,10 @@ inTab('a new watch is paused and deleted', 'watches', async (tab) => {
   await press(tab, 'Delete');
   await press(tab, 'Delete the watch');
   await heading(tab, 'Watches');
-  const { data } = await cluster.call('GET', '/v1/watches');
-  assert.deepEqual(data.filter((watch) => watch.url === url), []);
+  await until('the watch is gone', async () => {
+    const { data } = await cluster.call('GET', '/v1/watches');
+    return data.every((watch) => watch.url !== url);
+  });
 });
 
 inTab('the server reads each file of a job, whatever its name', 'jobs', async (tab) => {
