@@ -54,7 +54,8 @@ impl TenantId {
     const DIRECTORY: u128 = 0xffff << 112;
 
     /// The part of the directory that has a key. The directory holds records that belong to no tenant, such as the
-    /// tenants of a mail address. Its 256 parts are spread over the shards like tenants.
+    /// tenants of a mail address. Its 256 parts fall into the first 256 buckets, and so into the first sixteenth of the
+    /// shards.
     #[must_use]
     pub fn directory_of(key: &Digest) -> Self {
         Self(Self::DIRECTORY | u128::from(key.0[0]))

@@ -81,7 +81,7 @@ fn event(content: impl Into<Value>, reason: Option<&str>) -> String {
     format!("data: {}\n\n", json!({"choices": [choice]}))
 }
 
-fn says(text: &str) -> String {
+pub(crate) fn says(text: &str) -> String {
     event(text, Some("stop"))
 }
 

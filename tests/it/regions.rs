@@ -6,8 +6,10 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use axum::extract::Path as Segment;
 use client::documents::NewDocument;
 use client::regions::RegionState;
+use client::search::Question;
 use futures::StreamExt as _;
 use launch::regions::{arguments, create_tenant, lost, served, settled};
 use serde_json::{Value, json};
@@ -223,10 +225,57 @@ async fn backups_stay_there(
     Ok(())
 }
 
+/// The URL of a server with a model under the name of each region. Its answer names that region.
+async fn language_models() -> Result<String> {
+    let complete = async |Segment(region): Segment<String>| {
+        crate::language_model::says(&format!("The hives are in {region}."))
+    };
+    let routes =
+        axum::Router::new().route("/{region}/chat/completions", axum::routing::post(complete));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let url = format!("http://{}", listener.local_addr()?);
+    tokio::spawn(axum::serve(listener, routes).into_future());
+    Ok(url)
+}
+
+/// A tenant without a region gets a domain and a user who signs in, and is deleted.
+async fn the_directory_serves(cluster: &Cluster, node: usize) -> Result<()> {
+    let admin = cluster.admin(node)?;
+    eventually("a leader for each shard without a region", WITHIN, async || {
+        let lost = admin.regions().await?.body.data.remove(0).shards;
+        let is_lost = |id: &String| lost.iter().any(|shard| shard.to_string() == *id);
+        let view = admin.cluster().await?.body;
+        // The view names a dead leader until it has a successor.
+        let is_alive =
+            |id: &String| cluster.index_of(id).is_some_and(|i| cluster.launcher().is_alive(i));
+        let mut shards = view.shards.iter().filter(|it| !is_lost(&it.id));
+        ensure!(shards.all(|it| it.leader.as_ref().is_some_and(is_alive)), "{view:?}");
+        Ok(())
+    })
+    .await?;
+    let new = json!({"name": "plain", "domain": "plain.example.com"});
+    let tenant = operator(cluster, node, "POST", "/v1/tenants", Some(&new)).await?.ok(201)?;
+    let mut user = json!({"email": "ada@example.com", "password": "a hive of forty frames"});
+    let sign_in = Request::post("/v1/sessions").json(user.to_string());
+    user["role"] = json!("admin");
+    call(cluster, node, &text(&tenant, "api_key")?, "POST", "/v1/users", Some(&user))
+        .await?
+        .ok(201)?;
+    text(&sign_in.send(&cluster.url(node)).await?.json()?, "access_token")?;
+    let target = format!("/v1/tenants/{}", text(&tenant, "id")?);
+    operator(cluster, node, "DELETE", &target, None).await?.ok(200).map(drop)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_takes_over_from_a_lost_region_which_returns_and_serves_again() {
     const ENTRY: usize = 4;
-    on_nodes(5, layout(&["eu", "eu", "eu", "us", "ap"]), async |cluster| {
+    const REGIONS: [&str; 5] = ["eu", "eu", "eu", "us", "ap"];
+    let models = language_models().await.unwrap();
+    let mut options = layout(&REGIONS);
+    for (arguments, region) in options.arguments.iter_mut().zip(REGIONS) {
+        arguments.extend(["--set".to_owned(), format!("answers.endpoint={models}/{region}")]);
+    }
+    on_nodes(5, options, async |cluster| {
         let admin = cluster.admin(ENTRY)?;
         admin.put_region("eu", 1, Some("us")).await?;
         settled(&admin, "eu", "eu").await?;
@@ -241,7 +290,13 @@ async fn a_standby_takes_over_from_a_lost_region_which_returns_and_serves_again(
             stored.push((client.create_document(&NewDocument::of(text)).await?.body.id, text));
             anyhow::Ok(std::time::Instant::now())
         };
-        let written = store("Before the loss.").await?;
+        let written = store("The hives are in eu, in us and in ap.").await?;
+        let answer = async || {
+            let question =
+                Question { question: "Where are the hives?".to_owned(), ..Question::default() };
+            anyhow::Ok(client.ask(&question).await?.body.answer)
+        };
+        same("answer", answer().await?.as_str(), "The hives are in eu.")?;
         eventually("a copy with the write", WITHIN, async || {
             let passed = written.elapsed().as_millis() as u64;
             ensure!(admin.regions().await?.data[0].lag_ms.is_some_and(|lag| lag < passed));
@@ -255,6 +310,7 @@ async fn a_standby_takes_over_from_a_lost_region_which_returns_and_serves_again(
         lost(&admin, "us").await?;
         same("state", admin.regions().await?.data[0].state, RegionState::Unreachable)?;
         cluster.wait_ready(ENTRY).await?;
+        the_directory_serves(cluster, ENTRY).await?;
         operator(cluster, ENTRY, "POST", "/admin/v1/regions/us/promotion", Some(&json!({})))
             .await?
             .problem(409, "conflict")?;
@@ -263,6 +319,7 @@ async fn a_standby_takes_over_from_a_lost_region_which_returns_and_serves_again(
         says(cluster, ENTRY, "cluster promote us --yes", 0, "ready").await?;
         says(cluster, ENTRY, "cluster events --kind copy_promoted", 0, "copy_promoted").await?;
         store("After the promotion.").await?;
+        same("answer", answer().await?.as_str(), "The hives are in us.")?;
         cluster.kill(3).await?;
         cluster.launcher().start(3)?;
         cluster.restart_all().await?;

@@ -77,7 +77,8 @@ impl Parts {
     }
 }
 
-/// Has the part of every region made.
+/// Has the part of every region made. Like the rest of a backup, a part has time limits for its steps and none in all;
+/// a node that stops answering fails it within [`ANSWER_TIMEOUT_MS`].
 pub(super) async fn make_all(
     inner: &Arc<Inner>,
     map: &ClusterMap,

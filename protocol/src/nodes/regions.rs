@@ -61,6 +61,13 @@ impl ClusterMap {
         self.nodes.get(&node)?.region()
     }
 
+    /// The shards with parts of the [directory](TenantId::directory_of), which the tenants of all regions need.
+    #[must_use]
+    pub fn directory_shards(&self) -> BTreeSet<GroupId> {
+        let parts = (0..=u8::MAX).map(|first| TenantId::directory_of(&Digest([first; 32])));
+        parts.map(|part| self.shard_of(part)).collect()
+    }
+
     /// Whether a node may have a voter of a group.
     #[must_use]
     pub fn may_vote(&self, group: GroupId, node: NodeId) -> bool {

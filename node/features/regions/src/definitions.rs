@@ -130,13 +130,19 @@ fn check_layout(map: &ClusterMap, region: &Name, standby: Option<&Name>) -> Resu
     Ok(())
 }
 
-/// So many shards that have neither a region nor a tenant.
+/// So many shards that have neither a region nor a tenant. Those of the directory come last, because the loss of their
+/// region would stop the sign-ins of all others.
 async fn empty_shards(
     app: &App,
     map: &ClusterMap,
     wanted: usize,
 ) -> Result<BTreeSet<GroupId>, Problem> {
-    let free: Vec<_> = map.shards_in(None).map(|(shard, _)| shard).filter(|_| wanted > 0).collect();
+    if wanted == 0 {
+        return Ok(BTreeSet::new());
+    }
+    let directory = map.directory_shards();
+    let mut free: Vec<_> = map.shards_in(None).map(|(shard, _)| shard).collect();
+    free.sort_by_key(|shard| directory.contains(shard));
     let firsts =
         try_join_all(free.iter().map(|&shard| app.fetch(reads::tenants(shard, None, 1, true))))
             .await?;
