@@ -201,6 +201,9 @@ enum Command {
         fault: regions::Fault,
         #[arg(long, default_value_t = REGION_ROUNDS)]
         rounds: u32,
+        /// Documents that the tenant has before the first round
+        #[arg(long, default_value_t = 0)]
+        documents: u32,
     },
     /// Write with and without a standby, 80 ms away; check that other regions keep nothing
     Standby,
@@ -290,7 +293,9 @@ async fn run_scenario(run: &Run, command: Command) -> Result<()> {
         Command::Grow { secs } => grow::run(run, secs).await,
         Command::Rolling => rolling::run(run).await,
         Command::MoveKills { rounds, from } => move_kills::run(run, from..from + rounds).await,
-        Command::Regions { fault, rounds } => regions::run(run, fault, rounds).await,
+        Command::Regions { fault, rounds, documents } => {
+            regions::run(run, fault, rounds, documents).await
+        }
         Command::Standby => regions::standby::run(run).await,
         Command::FsyncOrder => fsync_order::run(run).await,
         Command::Short => all(run, SHORT).await,

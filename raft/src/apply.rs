@@ -4,7 +4,7 @@ use std::io;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::{Stream, TryStreamExt};
 use openraft::EntryPayload;
@@ -31,6 +31,8 @@ const ROW_BYTES: u64 = 128;
 /// instead of filling the memory.
 const OVERDUE_MAX: u64 = 2;
 const DELAY_PER_BYTE: Duration = Duration::from_micros(2);
+/// A replica that catches up yields after this time, because the heartbeats and votes of all groups share its thread.
+const TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// The state machine of a group, shared between one writer, which applies entries, and many readers.
 #[derive(Debug, Clone)]
@@ -162,6 +164,11 @@ impl SharedState {
         state.has_checkpointer && state.backlog() / OVERDUE_MAX >= self.log_bytes
     }
 
+    /// The number of voters in the applied membership.
+    pub(crate) fn voters(&self) -> usize {
+        self.view().0.membership.voter_ids().count()
+    }
+
     pub(crate) fn counts(&self) -> &Arc<SnapshotCounters> {
         &self.counts
     }
@@ -290,7 +297,12 @@ impl RaftStateMachine<TypeConfig> for Applier {
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + Send,
     {
+        let mut yielded_at = Instant::now();
         while let Some((entry, responder)) = entries.try_next().await? {
+            if yielded_at.elapsed() >= TIME_SLICE {
+                tokio::task::yield_now().await;
+                yielded_at = Instant::now();
+            }
             if let EntryPayload::Normal(payload) = &entry.payload
                 && self.shared.is_overdue()
             {

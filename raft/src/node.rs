@@ -340,7 +340,8 @@ impl NodeHost {
         let config = Arc::new(config.map_err(|error| failed(error.to_string()))?);
         let leader_contact = Arc::new(LeaderContact::new());
         let (peers, streams) = (Arc::clone(&self.peers), Arc::clone(&self.streams));
-        let network = Network::new(peers, streams, group, Arc::clone(&leader_contact));
+        let network =
+            Network::new(peers, streams, group, shared.clone(), Arc::clone(&leader_contact));
         readable(&log, group)?;
         let applier = Applier::new(shared.clone(), checkpoint.clone());
         let raft = Raft::new(replica.0, config, network, log, applier)

@@ -13,8 +13,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures::{StreamExt as _, stream};
-use protocol::{GroupId, ReplicaId};
+use futures::{Stream, StreamExt as _, stream};
+use protocol::jobs::Blob;
+use protocol::nodes::REPLICAS;
+use protocol::{GroupId, ReplicaId, TenantId};
 use raft::Group;
 use raft::members::is_changing;
 use raft::state_machine::BlobCursor;
@@ -37,15 +39,32 @@ const PAGE_PAUSE: Duration = Duration::from_millis(400);
 /// Blobs of a group that are fetched in parallel. Groups do not wait for each other, because a peer that one of them
 /// needs may hang.
 const BLOBS_MAX: usize = 4;
+/// The same at an urgent pace, as far as their bytes allow. Each takes a round trip and a sync.
+const URGENT_BLOBS_MAX: usize = 64;
+const URGENT_BYTES_MAX: u64 = 32 << 20;
 
 /// For each group, the log index up to which all blobs are on this node.
 pub(crate) type BlobWatermarks = Arc<Mutex<BTreeMap<GroupId, u64>>>;
 
 /// How fast a pass works.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Pace {
+pub(super) enum Pace {
     Routine,
-    Urgent { parallel: usize },
+    /// For a standby copy, and for a group that has too few voters to survive the loss of one.
+    Urgent,
+}
+
+impl Pace {
+    /// How many of these blobs are fetched in parallel.
+    fn parallel(self, blobs: &[(TenantId, Blob)]) -> usize {
+        let largest = blobs.iter().map(|(_, blob)| blob.bytes).fold(1, u64::max);
+        match self {
+            Self::Routine => BLOBS_MAX,
+            Self::Urgent => {
+                ((URGENT_BYTES_MAX / largest) as usize).clamp(BLOBS_MAX, URGENT_BLOBS_MAX)
+            }
+        }
+    }
 }
 
 /// The repair task of one replica.
@@ -98,7 +117,10 @@ impl Blobs {
         let mut changes = self.host.map();
         loop {
             let map = changes.borrow_and_update().clone();
-            let is_awaited = map.is_some_and(|map| is_changing(&map, group.id()));
+            let is_awaited = map.as_ref().is_some_and(|map| is_changing(map, group.id()));
+            let is_fragile = map.is_some_and(|map| {
+                map.groups.get(&group.id()).is_some_and(|at| at.voting.len() < REPLICAS)
+            });
             tokio::select! {
                 _ = ticks.tick(), if is_awaited => {}
                 () = tokio::time::sleep_until(schedule.next().max(soonest)) => {}
@@ -109,7 +131,8 @@ impl Blobs {
                 continue;
             }
             soonest = began + INTERVAL;
-            let (pass, paused) = self.run_pass(&group, Pace::Routine).await;
+            let pace = if is_awaited && is_fragile { Pace::Urgent } else { Pace::Routine };
+            let (pass, paused) = self.run_pass(&group, pace).await;
             let RepairPass { nowhere, undecided, .. } = pass;
             let is_whole = match schedule.record(pass, applied, began + paused..Instant::now()) {
                 PassOutcome::Complete => true,
@@ -134,21 +157,30 @@ impl Blobs {
     }
 
     /// Fetches all missing blobs without pauses, and returns whether every one that exists is here now.
-    pub(super) async fn fetch_all(&self, group: &Group, parallel: usize) -> bool {
-        self.run_pass(group, Pace::Urgent { parallel }).await.0.undecided == 0
+    pub(super) async fn fetch_all(&self, group: &Group) -> bool {
+        self.run_pass(group, Pace::Urgent).await.0.undecided == 0
+    }
+
+    /// Fetches those of some blobs that are missing.
+    pub(super) fn fetch_missing(
+        &self,
+        group: GroupId,
+        blobs: Vec<(TenantId, Blob)>,
+        pace: Pace,
+    ) -> impl Stream<Item = FetchOutcome> {
+        let parallel = pace.parallel(&blobs);
+        let fetches =
+            stream::iter(blobs).map(move |(tenant, blob)| self.ensure_local(group, tenant, blob));
+        fetches.buffer_unordered(parallel)
     }
 
     /// Checks every blob that the state references, and fetches the missing ones. Also returns the time of its pauses.
     async fn run_pass(&self, group: &Group, pace: Pace) -> (RepairPass, Duration) {
-        let parallel = if let Pace::Urgent { parallel } = pace { parallel } else { BLOBS_MAX };
         let (mut cursor, mut pass) = (BlobCursor::default(), RepairPass::default());
         let mut paused = Duration::ZERO;
         for page in 1.. {
             let (named, next) = group.view().blobs(cursor);
-            let looked = stream::iter(named).map(|(tenant, blob)| async move {
-                self.ensure_local(group.id(), tenant, blob).await
-            });
-            let mut looked = std::pin::pin!(looked.buffer_unordered(parallel));
+            let mut looked = std::pin::pin!(self.fetch_missing(group.id(), named, pace));
             while let Some(brought) = looked.next().await {
                 match brought {
                     FetchOutcome::Before => {}
@@ -177,4 +209,20 @@ impl Blobs {
 
 fn locked<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(|_| std::process::abort())
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::Digest;
+
+    use super::*;
+
+    #[test]
+    fn the_largest_blob_limits_an_urgent_pace() {
+        let blob = |bytes| (TenantId::CLUSTER, Blob::plain(Digest([0; 32]), bytes));
+        for (largest, parallel) in [(0, 64), (1 << 20, 32), (30 << 20, 4)] {
+            let blobs = [blob(0), blob(largest)];
+            assert_eq!([Pace::Urgent, Pace::Routine].map(|it| it.parallel(&blobs)), [parallel, 4]);
+        }
+    }
 }

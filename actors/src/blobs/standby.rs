@@ -1,13 +1,11 @@
 //! Keeps the blobs of a standby copy as new as its log.
 
-use futures::{StreamExt as _, stream};
+use futures::StreamExt as _;
 use raft::Group;
 use raft::state_machine::JournalPosition;
 
+use super::repair::Pace;
 use super::{Blobs, FetchOutcome};
-
-/// Blobs that are fetched in parallel. Each takes a round trip to another region.
-const BLOBS_MAX: usize = 32;
 
 /// How far the blobs of a replica are known to be on this node.
 #[derive(Clone, Copy, Debug)]
@@ -32,11 +30,9 @@ impl Blobs {
         let new = group.view().new_blobs(&mut now.position);
         let Some(new) = new.filter(|_| earlier.is_some_and(|it| it.snapshots == snapshots()))
         else {
-            return self.fetch_all(group, BLOBS_MAX).await.then_some(now);
+            return self.fetch_all(group).await.then_some(now);
         };
-        let fetched =
-            stream::iter(new).map(|(tenant, blob)| self.ensure_local(group.id(), tenant, blob));
         let is_settled = |outcome| std::future::ready(!matches!(outcome, FetchOutcome::NotYet));
-        fetched.buffer_unordered(BLOBS_MAX).all(is_settled).await.then_some(now)
+        self.fetch_missing(group.id(), new, Pace::Urgent).all(is_settled).await.then_some(now)
     }
 }

@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use clap::ValueEnum as _;
-use client::{Client, Credential, all_pages, new_idempotency_key};
-use launch::regions::{lost, settled};
+use client::{Call, Client, Credential, all_pages, new_idempotency_key};
+use launch::regions::{lost, served, settled};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::Run;
@@ -31,6 +32,8 @@ const SERVED_WITHIN: Duration = Duration::from_secs(60);
 const FAILOVER_MAX: Duration = Duration::from_secs(13);
 /// Newest documents whose content is read after a promotion.
 const READ_MAX: usize = 40;
+/// Documents in one request while the tenant is filled.
+const BATCH: u32 = 500;
 
 /// How a region is lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -54,32 +57,47 @@ struct RunSummary {
     acked: usize,
     lost: usize,
     served: Times,
+    /// From the first write until all replicas vote.
+    replicated: Times,
     last_ack: Times,
     pauses: [Times; 2],
 }
 
-pub(crate) async fn run(run: &Run, fault: Fault, rounds: u32) -> Result<()> {
+pub(crate) async fn run(run: &Run, fault: Fault, rounds: u32, documents: u32) -> Result<()> {
     let name = fault.to_possible_value().context("a fault without a name")?.get_name().to_owned();
     if !sites::is_isolated() {
         for first in (0..rounds).step_by(ROUNDS_OF_CLUSTER as usize) {
             let run = Run { seed: run.seed.wrapping_add(first.into()), ..*run };
             let rounds = ROUNDS_OF_CLUSTER.min(rounds - first);
-            layout::run_isolated(&run, &format!("regions --fault {name} --rounds {rounds}"))
-                .await?;
+            layout::run_isolated(
+                &run,
+                &format!("regions --fault {name} --rounds {rounds} --documents {documents}"),
+            )
+            .await?;
         }
         return Ok(());
     }
     let began = Instant::now();
     let mut stage = Stage::start().await?;
+    stage.fill(documents).await?;
     let mut summary = RunSummary::default();
     let done = Box::pin(stage.play(run, fault, rounds, &mut summary)).await;
-    let RunSummary { rounds: held, acked, lost, served, last_ack, pauses: [third, plain] } =
-        &summary;
+    let RunSummary {
+        rounds: held,
+        acked,
+        lost,
+        served,
+        replicated,
+        last_ack,
+        pauses: [third, plain],
+    } = &summary;
     run.report.summary(&format!(
         "regions, {name}: {held} of {rounds} rounds held in {} s; {acked} acked, {lost} lost, all within the lag; served \
-         again after {}; last write of the lost region after {}; longest pause in the third region {}, without a region {}",
+         again after {}; three voters after another {}; last write of the lost region after {}; longest pause in the third \
+         region {}, without a region {}",
         began.elapsed().as_secs(),
         served.summary(),
+        replicated.summary(),
         last_ack.summary(),
         third.summary(),
         plain.summary(),
@@ -95,6 +113,19 @@ impl Stage {
         let plain = layout.live.cluster.state().tenant.clone().context("no tenant")?.api_key;
         layout.balanced().await?;
         Ok(Self { layout, key, bystanders: [third, plain] })
+    }
+
+    async fn fill(&self, documents: u32) -> Result<()> {
+        let client = self.client(&self.key)?;
+        for first in (0..documents).step_by(BATCH as usize) {
+            let texts = (first..documents.min(first + BATCH))
+                .map(|_| json!({"text": new_idempotency_key()}));
+            let body = json!({"documents": Vec::from_iter(texts)});
+            let call = Call::post("/v1/documents/batch").idempotency_key(new_idempotency_key());
+            client.json::<Value>(call.json(&body)?).await?;
+        }
+        settled(&self.layout.admin, REGIONS[0], REGIONS[0]).await?;
+        Ok(())
     }
 
     async fn play(
@@ -148,6 +179,8 @@ impl Stage {
         sleep(Duration::from_millis(dice.random_range(0..4_000))).await;
         self.layout.sites.cut(None).await?;
         self.layout.live.restart_all().await?;
+        served(&admin, REGIONS[0], REGIONS[to]).await?;
+        summary.replicated.push(served_at.elapsed());
         settled(&admin, REGIONS[0], REGIONS[to]).await?;
 
         let acks = load.end().await;
@@ -250,8 +283,7 @@ impl Stage {
 
 async fn stored(client: &Client) -> Result<BTreeSet<String>> {
     let page = async |cursor: Option<&str>| {
-        let call =
-            client::Call::get("/v1/documents").query("limit", Some(1_000)).query("cursor", cursor);
+        let call = Call::get("/v1/documents").query("limit", Some(1_000)).query("cursor", cursor);
         client.json::<client::List<client::documents::StoredDocument>>(call).await
     };
     Ok(all_pages(page).await?.into_iter().map(|document| document.id).collect())

@@ -25,8 +25,9 @@ use crate::types::{LogId, Snapshot, TypeConfig, Vote};
 const STREAMS_MAX: usize = 2;
 /// Bytes of rows in one request, about a millisecond of work for either node.
 const PART_BYTES: usize = 128 * 1024;
-/// The same for a node in another region, where each request takes a round trip.
-const FAR_PART_BYTES: usize = 2 << 20;
+/// The same for an urgent snapshot, which the pauses of a busy node must not hold up, and for a node in another region,
+/// where each request takes a round trip.
+const LARGE_PART_BYTES: usize = 2 << 20;
 /// Bandwidth limits for all snapshots that a node sends together. The rate is as low as [`SENT_WITHIN_S`]
 /// allows, so that requests are not affected.
 const BYTES_PER_S_MIN: u64 = 4 << 20;
@@ -206,6 +207,8 @@ pub(crate) struct Sender {
     pub(crate) node: NodeId,
     pub(crate) group: GroupId,
     pub(crate) replica: ReplicaId,
+    /// Whether the group has too few voters to survive the loss of one.
+    pub(crate) is_urgent: bool,
 }
 
 impl Sender {
@@ -290,13 +293,14 @@ impl Sender {
     ) -> Result<(), CallError> {
         let bytes_per_s = reader.bytes() / SENT_WITHIN_S;
         let bytes_per_s = bytes_per_s.clamp(BYTES_PER_S_MIN, BYTES_PER_S_MAX);
+        let is_large = self.is_urgent || self.peers.is_far(self.node);
+        let most = if is_large { LARGE_PART_BYTES } else { PART_BYTES };
         let begin = Begin { head: reader.head().clone() };
         let applied = begin.head.applied;
         let mut after: Bytes = self.ask(Kind::SnapshotBegin, &begin, PART_TIMEOUT).await?;
         loop {
             let began = Instant::now();
             let (source, from) = (Arc::clone(reader), after.clone());
-            let most = if self.peers.is_far(self.node) { FAR_PART_BYTES } else { PART_BYTES };
             let rows = background::run(move || source.rows(&from, most)).await;
             let rows = rows.map_err(|error| self.broken(&error.to_string()))?;
             let rows = rows.map_err(|error| self.broken(&error.to_string()))?;

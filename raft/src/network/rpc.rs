@@ -8,11 +8,13 @@ use bytes::Bytes;
 use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse};
+use protocol::nodes::REPLICAS;
 use protocol::{GroupId, NodeId, ReplicaId, codec};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{CallError, Class, Kind, Peers};
+use crate::apply::SharedState;
 use crate::checkpoint::stream::{SendLimiter, Sender};
 use crate::leader_contact::LeaderContact;
 use crate::types::{
@@ -29,6 +31,7 @@ pub(crate) struct Network {
     peers: Arc<Peers>,
     streams: Arc<SendLimiter>,
     group: GroupId,
+    state: SharedState,
     leader_contact: Arc<LeaderContact>,
 }
 
@@ -37,9 +40,10 @@ impl Network {
         peers: Arc<Peers>,
         streams: Arc<SendLimiter>,
         group: GroupId,
+        state: SharedState,
         leader_contact: Arc<LeaderContact>,
     ) -> Self {
-        Self { peers, streams, group, leader_contact }
+        Self { peers, streams, group, state, leader_contact }
     }
 
     fn client(&self, target: u64, node: NodeId, class: Class) -> Client {
@@ -152,8 +156,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
             return Err(StreamingError::Network(NetworkError::new(&error)));
         };
         let least = snapshot.meta.last_log_id;
-        let Network { peers, streams, group, .. } = self.network.clone();
-        let sender = Sender { peers, streams, node: self.node, group, replica: self.replica };
+        let Network { peers, streams, group, state, .. } = self.network.clone();
+        let is_urgent = state.voters() < REPLICAS;
+        let sender =
+            Sender { peers, streams, node: self.node, group, replica: self.replica, is_urgent };
         tokio::select! {
             sent = sender.send(vote, &outgoing, least) => sent.map_err(|error| {
                 match matches!(error, CallError::Unreachable { .. }) {
