@@ -197,9 +197,21 @@ export async function signIn(key, keep = false) {
   document.documentElement.dataset.can = ['tenants', 'cluster'].filter(can).join(' ');
 }
 
+/** The first tenants. Their list needs every shard, and an operator must get in without it when a shard has failed. */
+async function firstTenants(view, key) {
+  if (view.shards.some((shard) => spareVoters(view, shard) < 0)) return [];
+  try {
+    return (await call('tenants', { key, query: { limit: 100 } })).data;
+  } catch (error) {
+    if (error.status >= 503) return [];
+    throw error;
+  }
+}
+
 async function operatorOf(key) {
-  learn(await call('cluster', { key }), key);
-  const { data } = await call('tenants', { key, query: { limit: 100 } });
+  const view = await call('cluster', { key });
+  learn(view, key);
+  const data = await firstTenants(view, key);
   const chosen = stored(() => sessionStorage.getItem(TENANT));
   const tenant =
     data.find(({ id }) => id === chosen) ?? data.find(({ status }) => status === 'active') ?? data[0] ?? null;
@@ -311,6 +323,12 @@ const NAMES = { active: 'up', removed: 'gone' };
 /** The address of a node without its scheme. */
 export const addressOf = ({ http }) => http.replace(/^\w+:\/\//u, '');
 export const isDown = (state) => state === 'down' || state === 'lost';
+/** How many more voters a shard can lose; negative if it has no quorum. */
+export function spareVoters({ nodes }, { replicas }) {
+  const voters = replicas.filter(({ role }) => role === 'voter');
+  const alive = voters.filter(({ node }) => nodes.some(({ id, state }) => id === node && !isDown(state)));
+  return alive.length - Math.floor(voters.length / 2) - 1;
+}
 
 /** The map in short. The API names a dead node as leader until another takes over: such a shard has no owner. */
 function pictureOf({ nodes, shards }) {

@@ -1,5 +1,5 @@
 // What is wrong with a cluster, by the rules of `skep cluster status`. Pure: a cluster map in, problems out.
-import { isDown } from './api.js';
+import { isDown, spareVoters } from './api.js';
 import { n, span } from './parts.js';
 
 const LAG_MAX = 1_000;
@@ -28,9 +28,8 @@ export function problemsOf({ nodes, shards, reported_at: reported }) {
   }
   const votes = (shard) => shard.replicas.filter(({ role }) => role === 'voter');
   const alive = (shard) => votes(shard).filter(({ node }) => up.some(({ id }) => id === node)).length;
-  const half = (shard) => Math.floor(votes(shard).length / 2);
-  const stopped = shards.filter((shard) => alive(shard) <= half(shard));
-  const bare = shards.filter((shard) => alive(shard) < votes(shard).length && alive(shard) === half(shard) + 1);
+  const stopped = shards.filter((shard) => spareVoters({ nodes }, shard) < 0);
+  const bare = shards.filter((shard) => alive(shard) < votes(shard).length && spareVoters({ nodes }, shard) === 0);
   const few = shards.filter((shard) => votes(shard).length < shard.voters_wanted);
   if (stopped.length) add(true, `${name(stopped)}: no quorum.`, 'Start the missing nodes.');
   if (bare.length)

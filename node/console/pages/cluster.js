@@ -102,19 +102,22 @@ export default function Cluster() {
 }
 
 /** A lag above this is shown as a problem. */
-const LAG_MS_MAX = 5_000;
+const LAG_MS_MAX = 10_000;
 
 function Regions() {
   /** @type {{ name: string, state: string, serving: string, standby: string | null, shards: number[], lag_ms: number | null }[]} */
   const regions = useData((abort) => call('regions', { abort }), [], 2_000).value?.data ?? [];
   /** @type {(ms: number | null) => unknown} */
   const lag = (ms) => (ms !== null && ms <= LAG_MS_MAX ? span(ms) : html`<b class="bad">${ms === null ? 'unknown' : span(ms)}</b>`);
+  const following = ({ name, serving, standby }) => (serving === name ? standby : name);
+  const lost = regions.filter(({ state, standby }) => state === 'unreachable' && standby);
   return regions.length > 0 && html`<section class="part"><h2>Regions</h2><table class="list steady">
     <thead><tr><th>Region</th><th>State</th><th>Served in</th><th>Copies in</th><th class="num">Shards</th><th class="num">Lag</th></tr></thead>
     <tbody>${regions.map((region) => html`<tr key=${region.name}><td><b>${region.name}</b></td>
       <td><${State} is=${{ ready: 'on', unreachable: 'off' }[region.state] ?? 'wait'}>${region.state}<//></td>
-      <td>${region.serving}</td><td>${(region.serving === region.name ? region.standby : region.name) ?? '–'}</td><td class="num">${n(region.shards.length)}</td>
-      <td class="num">${region.standby ? lag(region.lag_ms) : '–'}</td></tr>`)}</tbody></table></section>`;
+      <td>${region.serving}</td><td>${following(region) ?? '–'}</td><td class="num">${n(region.shards.length)}</td>
+      <td class="num">${region.standby ? lag(region.lag_ms) : '–'}</td></tr>`)}</tbody></table>
+    ${lost.map((region) => html`<p key=${region.name}>If the nodes in ${region.serving} do not return, <code>skep cluster promote ${following(region)}</code> lets the copies serve. It first says what may be lost.</p>`)}</section>`;
 }
 
 function Summary({ at, seen, view, last }) {
