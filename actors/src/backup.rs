@@ -19,6 +19,7 @@ use tracing::{error, info, warn};
 mod check;
 mod https;
 mod keys;
+mod leftovers;
 mod location;
 mod manifest;
 mod names;
@@ -331,6 +332,7 @@ impl Backups {
                 if let lost @ 1.. = manifest.lost_blobs() {
                     error!(%backup, lost, "backup lacks blobs that are lost on every replica");
                 }
+                regions::prune_all(&self.inner, &store, backup).await;
             }
             Err(why) => {
                 failed.inc();

@@ -20,7 +20,10 @@ use tokio::process::Command;
 
 use crate::stage::{call, eventually, on_nodes, operator, same, text};
 
+mod locations;
+
 const WITHIN: Duration = Duration::from_secs(90);
+const PASSWORD: &str = "a hive of forty frames";
 
 fn layout(regions: &[&str]) -> Options {
     Options {
@@ -42,6 +45,14 @@ async fn says(cluster: &Cluster, node: usize, command: &str, code: i32, words: &
     let ended = skep(cluster, node, command).await?;
     ensure!(ended.0 == code && ended.1.contains(words), "{command}: {ended:?}");
     Ok(())
+}
+
+/// Runs a command that restores a backup, and starts the new cluster.
+async fn restore_in_eu(cluster: &Cluster, command: &str) -> Result<Cluster> {
+    let home = tempfile::tempdir()?;
+    let data = home.path().join("node-0/data");
+    says(cluster, 2, &format!("{command} --data {}", data.display()), 0, "new cluster").await?;
+    Cluster::revive(home, cluster.admin_key()?, cluster.tenant()?, layout(&["eu"])).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -117,7 +128,8 @@ async fn every_credential_is_relayed(
 ) -> Result<()> {
     let url = cluster.url(2);
     let key = &tenant.api_key;
-    let user = json!({"name": "ada", "role": "admin", "email": "ada@example.com", "password": "a hive of forty frames"});
+    let user =
+        json!({"name": "ada", "role": "admin", "email": "ada@example.com", "password": PASSWORD});
     call(cluster, 2, key, "POST", "/v1/users", Some(&user)).await?.ok(201)?;
     let issued =
         call(cluster, 2, key, "POST", "/v1/users/ada/tokens", Some(&json!({}))).await?.json()?;
@@ -196,18 +208,7 @@ async fn backups_stay_there(
     for (choice, status) in
         [(format!("--region eu={}", of_eu.display()), 200), ("--without-region eu".to_owned(), 401)]
     {
-        let home = tempfile::tempdir()?;
-        let data = home.path().join("node-0/data");
-        says(
-            cluster,
-            2,
-            &format!("{restore} {choice} --data {}", data.display()),
-            0,
-            "new cluster",
-        )
-        .await?;
-        let restored =
-            Cluster::revive(home, cluster.admin_key()?, cluster.tenant()?, layout(&["eu"])).await?;
+        let restored = restore_in_eu(cluster, &format!("{restore} {choice}")).await?;
         let target = format!("/v1/documents/{document}?text=true");
         same(
             "the tenant",
@@ -242,20 +243,23 @@ async fn language_models() -> Result<String> {
 async fn the_directory_serves(cluster: &Cluster, node: usize) -> Result<()> {
     let admin = cluster.admin(node)?;
     eventually("a leader for each shard without a region", WITHIN, async || {
-        let lost = admin.regions().await?.body.data.remove(0).shards;
-        let is_lost = |id: &String| lost.iter().any(|shard| shard.to_string() == *id);
+        let lost = admin.regions().await?.body.data.remove(0);
         let view = admin.cluster().await?.body;
+        let mut shards = view
+            .shards
+            .iter()
+            .filter(|it| lost.shards.iter().all(|shard| shard.to_string() != it.id));
         // The view names a dead leader until it has a successor.
-        let is_alive =
-            |id: &String| cluster.index_of(id).is_some_and(|i| cluster.launcher().is_alive(i));
-        let mut shards = view.shards.iter().filter(|it| !is_lost(&it.id));
-        ensure!(shards.all(|it| it.leader.as_ref().is_some_and(is_alive)), "{view:?}");
+        ensure!(
+            shards.all(|it| it.leader.as_ref().is_some_and(|id| !lost.nodes.contains(id))),
+            "{view:?}"
+        );
         Ok(())
     })
     .await?;
     let new = json!({"name": "plain", "domain": "plain.example.com"});
     let tenant = operator(cluster, node, "POST", "/v1/tenants", Some(&new)).await?.ok(201)?;
-    let mut user = json!({"email": "ada@example.com", "password": "a hive of forty frames"});
+    let mut user = json!({"email": "ada@example.com", "password": PASSWORD});
     let sign_in = Request::post("/v1/sessions").json(user.to_string());
     user["role"] = json!("admin");
     call(cluster, node, &text(&tenant, "api_key")?, "POST", "/v1/users", Some(&user))
@@ -279,8 +283,8 @@ async fn a_standby_takes_over_from_a_lost_region_which_returns_and_serves_again(
         let admin = cluster.admin(ENTRY)?;
         admin.put_region("eu", 1, Some("us")).await?;
         settled(&admin, "eu", "eu").await?;
-        let client =
-            cluster.client_of(ENTRY, &create_tenant(&admin, "acme", "eu").await?.api_key)?;
+        let key = create_tenant(&admin, "acme", "eu").await?.api_key;
+        let client = cluster.client_of(ENTRY, &key)?;
         eventually("the end of all moves", WITHIN, async || {
             same("plan", admin.plan_of_placement().await?.changes.len(), 0)
         })
@@ -304,6 +308,11 @@ async fn a_standby_takes_over_from_a_lost_region_which_returns_and_serves_again(
         })
         .await?;
 
+        let user = json!({"email": "both@example.com", "password": PASSWORD, "role": "admin"});
+        for key in [&key, &cluster.tenant()?.api_key] {
+            call(cluster, ENTRY, key, "POST", "/v1/users", Some(&user)).await?.ok(201)?;
+        }
+
         for node in 0..3 {
             cluster.kill(node).await?;
         }
@@ -311,6 +320,13 @@ async fn a_standby_takes_over_from_a_lost_region_which_returns_and_serves_again(
         same("state", admin.regions().await?.data[0].state, RegionState::Unreachable)?;
         cluster.wait_ready(ENTRY).await?;
         the_directory_serves(cluster, ENTRY).await?;
+        let unnamed = json!({"email": user["email"], "password": PASSWORD}).to_string();
+        let refused = Request::post("/v1/sessions").json(unnamed).send(&cluster.url(ENTRY)).await?;
+        ensure!(
+            refused.status == 503 && refused.text().contains("name yours"),
+            "{}",
+            refused.text()
+        );
         operator(cluster, ENTRY, "POST", "/admin/v1/regions/us/promotion", Some(&json!({})))
             .await?
             .problem(409, "conflict")?;

@@ -4,12 +4,14 @@
 //! Invariant: a writer uses a new name, and then deletes only the files that it has read. So no key is lost if two
 //! nodes write at the same time, such as a former leader and its successor.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use encryption::Key;
-use protocol::{ClusterId, Digest, TenantId};
+use protocol::nodes::ClusterMap;
+use protocol::{ClusterId, Digest, GroupId, TenantId};
 use raft::backup::{BackupKeys, FileError};
+use tracing::info;
 
 use super::names;
 use super::reader::BackupReadError;
@@ -65,6 +67,24 @@ impl KeyFile {
             tenant.into_iter().for_each(|tenant| file.keys.rotate(tenant));
             file.write().await?;
         }
+        Ok(())
+    }
+
+    /// Makes deleted tenants unreadable in all backups of this location.
+    pub(super) async fn erase(
+        &mut self,
+        map: &ClusterMap,
+        deleted: &[TenantId],
+    ) -> Result<(), BackupReadError> {
+        if deleted.is_empty() {
+            return Ok(());
+        }
+        let keys = &self.keys;
+        deleted.iter().for_each(|&tenant| keys.erase(tenant));
+        let groups: BTreeSet<GroupId> = deleted.iter().map(|&it| map.shard_of(it)).collect();
+        groups.into_iter().for_each(|group| keys.erase(keys.owner_of_outcomes(group)));
+        self.write().await?;
+        info!(tenants = deleted.len(), "deleted tenants erased from all backups");
         Ok(())
     }
 

@@ -74,7 +74,8 @@ pub(super) async fn retire(
     Ok(kept)
 }
 
-async fn sweep(
+/// Deletes the blobs that none of the `kept` backups refers to.
+pub(super) async fn sweep(
     store: &Store,
     keys: &BackupKeys,
     map: &ClusterMap,

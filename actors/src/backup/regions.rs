@@ -3,28 +3,30 @@
 //!
 //! Invariant: a part is made only while the leader keeps asking for it, so that two backups never share a location.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use api::backups::BackupLoss;
 use bytes::Bytes;
 use futures::future::try_join_all;
-use protocol::nodes::ClusterMap;
+use protocol::nodes::{ClusterMap, Node};
 use protocol::{BackupId, Digest, Name, NodeId, TenantId, codec};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
+use tracing::warn;
 
 use super::keys::KeyFile;
 use super::run::{self, RunError, Scope};
 use super::store::Store;
-use super::{BackupError, Backups, Inner, manifest};
+use super::{BackupError, Backups, Inner, leftovers, manifest, prune};
 use crate::remote::{Envelope, ReplyFrame};
 
 /// Envelope kind: a [`Request`], answered with a [`Reply`].
 pub(crate) const KIND_BACKUP_PART: u16 = 28;
 const ANSWER_TIMEOUT_MS: u32 = 10_000;
+const PRUNE_TIMEOUT_MS: u32 = 60_000;
 const POLL_PAUSE: Duration = Duration::from_millis(250);
 /// A part that the leader has not asked for during this time is given up.
 const ABANDONED_AFTER: Duration = Duration::from_secs(5);
@@ -41,9 +43,15 @@ enum Request {
         region: Name,
         tenant: Option<TenantId>,
     },
+    /// See [`leftovers::remove`]. The first release with regions does not answer it.
+    Prune {
+        region: Name,
+        newest: BackupId,
+        retained: Vec<BackupId>,
+    },
 }
 
-/// `None` while the work goes on, and for a rotation.
+/// `None` while the work goes on, and for all requests but [`Request::Make`].
 type Reply = Result<Option<SavedPart>, String>;
 
 /// A complete part, and the owners of its lost blobs.
@@ -99,44 +107,79 @@ pub(super) async fn make_all(
     try_join_all(made).await
 }
 
-/// Does in the location of every region what [`Backups::rotate_keys`] describes.
+/// Does in every location with parts what [`Backups::rotate_keys`] describes.
 pub(super) async fn rotate_all(
     inner: &Arc<Inner>,
     tenant: Option<TenantId>,
 ) -> Result<(), BackupError> {
     let map = inner.router.map().ok_or(BackupError::NoLeader)?;
-    for region in map.regions().into_keys() {
-        let failed = |why| BackupError::Region { region: region.clone(), why };
-        let node = node_in(inner, &map, region).map_err(failed)?;
-        ask(inner, node, Request::RotateKeys { region: region.clone(), tenant })
-            .await
-            .map_err(failed)?;
+    let failures =
+        ask_everywhere(inner, &map, |region| Request::RotateKeys { region, tenant }).await;
+    failures.into_iter().next().map_or(Ok(()), Err)
+}
+
+/// Has the parts of pruned backups deleted, when the `newest` one is complete. The next backup makes up for a failure.
+pub(super) async fn prune_all(inner: &Arc<Inner>, main: &Store, newest: BackupId) {
+    let Some(map) = inner.router.map().filter(|map| map.has_regions()) else { return };
+    let retained = match prune::complete(main, map.cluster).await {
+        Ok(retained) => retained,
+        Err(why) => return warn!(%why, "old parts of backups not removed"),
+    };
+    let request = |region| Request::Prune { region, newest, retained: retained.clone() };
+    for why in ask_everywhere(inner, &map, request).await {
+        warn!(%why, "old parts of backups not removed");
     }
-    Ok(())
+}
+
+/// Sends a request about each region to one node of each label, because any of them may have been its standby. The
+/// nodes are asked in turn, since they may share a location. Returns the failures.
+async fn ask_everywhere(
+    inner: &Arc<Inner>,
+    map: &ClusterMap,
+    request: impl Fn(Name) -> Request,
+) -> Vec<BackupError> {
+    let labels: BTreeSet<_> = map.nodes.values().map(Node::region).collect();
+    let mut failures = Vec::new();
+    for region in map.regions().into_keys() {
+        for &label in &labels {
+            let reply = match nodes_up(inner, map).find(|&node| map.region_of(node) == label) {
+                Some(node) => ask(inner, node, request(region.clone())).await,
+                None => Err(format!(
+                    "no node with the label region={} is up",
+                    label.unwrap_or_default()
+                )),
+            };
+            failures
+                .extend(reply.err().map(|why| BackupError::Region { region: region.clone(), why }));
+        }
+    }
+    failures
+}
+
+fn nodes_up(inner: &Inner, map: &ClusterMap) -> impl Iterator<Item = NodeId> {
+    let up = inner.transport.get().map(|transport| transport.peers_up()).unwrap_or_default();
+    map.nodes.keys().copied().filter(move |node| *node == inner.host.node() || up.contains(&node.0))
 }
 
 /// The first node that serves a region and is up.
 fn node_in(inner: &Inner, map: &ClusterMap, region: &Name) -> Result<NodeId, String> {
-    let up = inner.transport.get().map(|transport| transport.peers_up()).unwrap_or_default();
-    let is_up = |node: &NodeId| *node == inner.host.node() || up.contains(&node.0);
     let serves =
         |&node: &NodeId| map.shards_in(Some(region)).all(|(shard, _)| map.may_serve(shard, node));
-    map.nodes
-        .keys()
-        .copied()
-        .filter(is_up)
-        .find(serves)
-        .ok_or_else(|| "none of its nodes is up".to_owned())
+    nodes_up(inner, map).find(serves).ok_or_else(|| "none of its nodes is up".to_owned())
 }
 
 async fn ask(inner: &Arc<Inner>, node: NodeId, request: Request) -> Reply {
-    if node == inner.host.node() {
-        return answer(inner, request).await.map_err(|why| format!("{node}: {why}"));
-    }
+    let timeout_ms =
+        if matches!(request, Request::Prune { .. }) { PRUNE_TIMEOUT_MS } else { ANSWER_TIMEOUT_MS };
     let asked = async {
+        if node == inner.host.node() {
+            return timeout(Duration::from_millis(timeout_ms.into()), answer(inner, request))
+                .await
+                .ok();
+        }
         let mut envelope =
             Envelope::new(KIND_BACKUP_PART, 0, Bytes::from(codec::encode(&request).ok()?));
-        envelope.deadline_remaining_ms = ANSWER_TIMEOUT_MS;
+        envelope.deadline_remaining_ms = timeout_ms;
         let ReplyFrame::Ok(reply) = inner.transport.get()?.call(node.0, envelope).await.ok()?
         else {
             return None;
@@ -163,7 +206,13 @@ async fn answer(inner: &Arc<Inner>, request: Request) -> Reply {
             let cluster = inner.host.peers().identity().cluster;
             let store = store_of(inner, &region).await?;
             let rotated = KeyFile::rotate(&store, cluster, &inner.settings.root, tenant).await;
-            rotated.map(|()| None).map_err(|error| error.to_string())
+            rotated.map(|()| None).map_err(|error| format!("{}: {error}", store.location))
+        }
+        Request::Prune { region, newest, retained } => {
+            let map = inner.router.map().ok_or_else(|| RunError::NoMap.to_string())?;
+            let store = store_of(inner, &region).await?;
+            let removed = Box::pin(leftovers::remove(inner, &store, &map, newest, &retained)).await;
+            removed.map(|()| None).map_err(|error| format!("{}: {error}", store.location))
         }
     }
 }
@@ -208,8 +257,9 @@ async fn make(
     let map = inner.router.map().ok_or_else(|| RunError::NoMap.to_string())?;
     let store = store_of(inner, region).await?;
     let scope = Scope::Region { region: region.clone(), retained };
-    let manifest =
-        run::run(inner, &store, &map, backup, scope).await.map_err(|error| error.to_string())?;
+    let manifest = run::run(inner, &store, &map, backup, scope)
+        .await
+        .map_err(|error| format!("{}: {error}", store.location))?;
     let part = manifest::Part {
         region: region.to_string(),
         node: manifest.node,

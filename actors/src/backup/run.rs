@@ -176,13 +176,9 @@ impl RunKeys {
         for &(tenant, shard) in self.earlier.iter().filter(|(tenant, _)| !tenant.is_directory()) {
             // The shard had no tenant when a region got it.
             self.missing.extend(is_elsewhere(shard).then_some(tenant));
-            let (part, id) = TenantDeletion::place(tenant);
+            let (part, _) = TenantDeletion::place(tenant);
             if self.missing.contains(&tenant) && is_elsewhere(map.shard_of(part)) {
-                // Without an answer, the next backup asks again.
-                let found =
-                    inner.router.request(map.shard_of(part), OwnerRequest::Record(part, id)).await;
-                self.announced
-                    .extend(matches!(found.result, Ok(OwnerResponse::Record(_))).then_some(tenant));
+                self.announced.extend(is_announced(inner, map, tenant).await.then_some(tenant));
             }
         }
     }
@@ -190,17 +186,15 @@ impl RunKeys {
     /// Makes deleted tenants unreadable in all backups.
     async fn erase(&mut self, map: &ClusterMap) -> Result<(), RunError> {
         let deleted = Vec::from_iter(self.missing.intersection(&self.announced).copied());
-        if deleted.is_empty() {
-            return Ok(());
-        }
-        let keys = &self.file.keys;
-        deleted.iter().for_each(|&tenant| keys.erase(tenant));
-        let groups: BTreeSet<GroupId> = deleted.iter().map(|&it| map.shard_of(it)).collect();
-        groups.into_iter().for_each(|group| keys.erase(keys.owner_of_outcomes(group)));
-        self.file.write().await.map_err(RunError::Keys)?;
-        info!(tenants = deleted.len(), "deleted tenants erased from all backups");
-        Ok(())
+        self.file.erase(map, &deleted).await.map_err(RunError::Keys)
     }
+}
+
+/// Whether the directory has a [`TenantDeletion`] of a tenant. Without an answer, the next backup asks again.
+pub(super) async fn is_announced(inner: &Inner, map: &ClusterMap, tenant: TenantId) -> bool {
+    let (part, id) = TenantDeletion::place(tenant);
+    let found = inner.router.request(map.shard_of(part), OwnerRequest::Record(part, id)).await;
+    matches!(found.result, Ok(OwnerResponse::Record(_)))
 }
 
 /// Makes a backup, prunes the location, and checks the backup. For the cluster, the caller must lead the meta group.

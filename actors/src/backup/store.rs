@@ -165,7 +165,7 @@ impl Store {
         let BackupLocation::Directory(dir) = &self.location else {
             return self.remove_below(name).await;
         };
-        match tokio::fs::remove_dir_all(&dir.join(name)).await {
+        match tokio::fs::remove_dir_all(&dir.join(&self.folder).join(name)).await {
             Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => {
                 Err(StoreError::Io { name: name.to_owned(), cause })
             }
