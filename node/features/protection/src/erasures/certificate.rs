@@ -21,11 +21,14 @@ const REMAINS: [&str; 3] = [
     "other uploads and documents with the same content",
 ];
 /// The data that the erasure of a user keeps in addition.
-const REMAINS_OF_USER: [&str; 3] = [
+const REMAINS_OF_USER: [&str; 4] = [
     "the name of the user in the versions and grants of documents that others own",
     "undelivered mail to the user, until the outbox drops it",
     "a keyed hash of the user's address in old files of another shard, until their periodic erasing",
+    "files that the user has sent to a bucket for uploads and not completed, until the nodes sweep it after a day",
 ];
+/// The data that an erasure keeps in addition in a cluster with regions.
+const REMAINS_IN_REGIONS: &str = "content of pruned backups in the location of a region, until a later backup reaches that location";
 
 /// A certificate that lacks signatures, and the reports so far.
 #[derive(Debug, Serialize, Deserialize)]
@@ -44,9 +47,11 @@ impl Draft {
         let deleted_at = actors::clock::median_wall_clock();
         let shown = erasure.shown();
         let of_user = REMAINS_OF_USER.into_iter().filter(|_| shown.user.is_some());
-        let remains = REMAINS.into_iter().chain(of_user).map(str::to_owned).collect();
         let backups = backups_until(app, deleted_at).await?;
         let map = app.map()?;
+        let in_regions = map.has_regions().then_some(REMAINS_IN_REGIONS);
+        let remains =
+            REMAINS.into_iter().chain(of_user).chain(in_regions).map(str::to_owned).collect();
         let unsigned = |node| ErasureReport { node, ..ErasureReport::default() };
         let mut statement = ErasureCertificate {
             kind: CERTIFICATE.to_owned(),
