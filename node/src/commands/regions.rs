@@ -87,7 +87,7 @@ async fn promote(args: &Promote, client: &Client, output: Output) -> Result<(), 
     let may_lose = !planned.warnings.is_empty();
     let effects = match (names.join(", "), may_lose) {
         (names, _) if names.is_empty() => format!(
-            "Nothing moves: {to} follows no region that is unreachable. `--region NAME` moves a healthy one."
+            "Nothing moves: {to} serves these tenants already, or their region is healthy. `--region NAME` moves a healthy one."
         ),
         (names, false) => {
             format!("The tenants of {names} will be served in {to}. Nothing is lost.")

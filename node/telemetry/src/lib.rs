@@ -206,6 +206,12 @@ fn discreet(metadata: &Metadata<'_>) -> bool {
 /// Whether to log a line. openraft warns of each message that a changed vote made void, and `ractor_cluster` of
 /// each session that ends. Every start has some of both, and skep logs the relevant events itself.
 fn ours(metadata: &Metadata<'_>) -> bool {
+    // These report as errors the messages to a replica that has just been stopped.
+    if ["openraft::raft::raft_inner", "openraft::core::heartbeat::worker"]
+        .contains(&metadata.target())
+    {
+        return false;
+    }
     let theirs = ["openraft", "ractor"].iter().any(|name| metadata.target().starts_with(name));
     !theirs || *metadata.level() <= Level::ERROR
 }

@@ -76,7 +76,9 @@ fn of_problem(problem: &Problem) -> Option<String> {
         GIVE_A_KEY
     } else if problem.detail.to_lowercase().contains("x-tenant-id") {
         "an operator's key acts for a tenant: name it with --tenant"
-    } else if problem.status == 504 && problem.outcome == Outcome::Unknown {
+    } else if (problem.status == 504 || problem.code == "no_leader")
+        && problem.outcome == Outcome::Unknown
+    {
         "the change may have been made or not: check it, and repeat the command if needed"
     } else {
         return None;

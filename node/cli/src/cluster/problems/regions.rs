@@ -35,11 +35,12 @@ pub fn before(others: Vec<Problem>, regions: &[Region]) -> Vec<Problem> {
 fn of(region: &Region) -> Option<Problem> {
     use ProblemSeverity::{Fail, Warn};
     let Region { name, serving, .. } = region;
+    let place = if name == serving { String::new() } else { format!(" in {serving}") };
     let (severity, detail, advice) = match (region.state, region.following()) {
         (RegionState::Unreachable, Some(other)) => (
             Fail,
             format!(
-                "the shards of {name} in {serving} do not answer; `skep cluster promote {other} --dry-run` says what a promotion would lose"
+                "the shards of {name}{place} do not answer; `skep cluster promote {other} --dry-run` says what a promotion would lose"
             ),
             "bring the nodes back, or promote the standby",
         ),
