@@ -25,8 +25,6 @@ pub(crate) mod standby;
 use layout::{Layout, REGIONS, THIRD, nodes_of};
 use load::{Ack, Load};
 
-/// Each round copies the whole shard three times and adds to it, so the rounds of one cluster get slower and slower.
-const ROUNDS_OF_CLUSTER: u32 = 4;
 const SERVED_WITHIN: Duration = Duration::from_secs(60);
 /// Longest pause for a tenant of another region: one failover, with a request that went to the lost node.
 const FAILOVER_MAX: Duration = Duration::from_secs(13);
@@ -66,16 +64,8 @@ struct RunSummary {
 pub(crate) async fn run(run: &Run, fault: Fault, rounds: u32, documents: u32) -> Result<()> {
     let name = fault.to_possible_value().context("a fault without a name")?.get_name().to_owned();
     if !sites::is_isolated() {
-        for first in (0..rounds).step_by(ROUNDS_OF_CLUSTER as usize) {
-            let run = Run { seed: run.seed.wrapping_add(first.into()), ..*run };
-            let rounds = ROUNDS_OF_CLUSTER.min(rounds - first);
-            layout::run_isolated(
-                &run,
-                &format!("regions --fault {name} --rounds {rounds} --documents {documents}"),
-            )
-            .await?;
-        }
-        return Ok(());
+        let scenario = format!("regions --fault {name} --rounds {rounds} --documents {documents}");
+        return layout::run_isolated(run, &scenario).await;
     }
     let began = Instant::now();
     let mut stage = Stage::start().await?;
