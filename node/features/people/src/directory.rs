@@ -78,12 +78,13 @@ pub(crate) async fn accounts(
     }
     let mut listing = Listing::read(app, address).await?;
     let before = listing.tenants.entries.len();
-    let accounts = listing.resolve(app).await.map_err(|problem| match problem.code() {
-        // Without one of the accounts, a password could match in the wrong tenant alone.
-        Code::NoLeader | Code::NoQuorum => {
+    // Without one of the accounts, a password could match in the wrong tenant alone.
+    let accounts = listing.resolve(app).await.map_err(|problem| {
+        if matches!(problem.code(), Code::NoLeader | Code::NoQuorum) {
             problem.detail("a tenant cannot be reached; name yours in `tenant`, or try again later")
+        } else {
+            problem
         }
-        _ => problem,
     })?;
     if listing.tenants.entries.len() < before {
         listing.tidy(app).await;
