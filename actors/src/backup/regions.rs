@@ -85,8 +85,8 @@ impl Parts {
     }
 }
 
-/// Has the part of every region made. Like the rest of a backup, a part has time limits for its steps and none in all;
-/// a node that stops answering fails it within [`ANSWER_TIMEOUT_MS`].
+/// Asks a node of every region for its part. As in the rest of a backup, each step has a time limit and the whole has
+/// none. A node that stops answering fails the backup within [`ANSWER_TIMEOUT_MS`].
 pub(super) async fn make_all(
     inner: &Arc<Inner>,
     map: &ClusterMap,
@@ -118,7 +118,7 @@ pub(super) async fn rotate_all(
     failures.into_iter().next().map_or(Ok(()), Err)
 }
 
-/// Has the parts of pruned backups deleted, when the `newest` one is complete. The next backup makes up for a failure.
+/// Deletes the parts of pruned backups once the `newest` backup is complete. After a failure, the next one tries again.
 pub(super) async fn prune_all(inner: &Arc<Inner>, main: &Store, newest: BackupId) {
     let Some(map) = inner.router.map().filter(|map| map.has_regions()) else { return };
     let retained = match prune::complete(main, map.cluster).await {
@@ -131,8 +131,8 @@ pub(super) async fn prune_all(inner: &Arc<Inner>, main: &Store, newest: BackupId
     }
 }
 
-/// Sends a request about each region to one node of each label, because any of them may have been its standby. The
-/// nodes are asked in turn, since they may share a location. Returns the failures.
+/// Sends a request about each region to one node for each value of the label `region`, because any of them may have
+/// been its standby. The nodes are asked in turn, since they may share a location. Returns the failures.
 async fn ask_everywhere(
     inner: &Arc<Inner>,
     map: &ClusterMap,
@@ -144,10 +144,10 @@ async fn ask_everywhere(
         for &label in &labels {
             let reply = match nodes_up(inner, map).find(|&node| map.region_of(node) == label) {
                 Some(node) => ask(inner, node, request(region.clone())).await,
-                None => Err(format!(
-                    "no node with the label region={} is up",
-                    label.unwrap_or_default()
-                )),
+                None => Err(match label {
+                    Some(label) => format!("no node with the label region={label} is up"),
+                    None => "no node without a region is up".to_owned(),
+                }),
             };
             failures
                 .extend(reply.err().map(|why| BackupError::Region { region: region.clone(), why }));
@@ -156,6 +156,7 @@ async fn ask_everywhere(
     failures
 }
 
+/// The nodes that answer. Before the transport has started, that is only this one.
 fn nodes_up(inner: &Inner, map: &ClusterMap) -> impl Iterator<Item = NodeId> {
     let up = inner.transport.get().map(|transport| transport.peers_up()).unwrap_or_default();
     map.nodes.keys().copied().filter(move |node| *node == inner.host.node() || up.contains(&node.0))

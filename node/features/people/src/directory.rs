@@ -78,7 +78,7 @@ pub(crate) async fn accounts(
     }
     let mut listing = Listing::read(app, address).await?;
     let before = listing.tenants.entries.len();
-    // Without one of the accounts, a password could match in the wrong tenant alone.
+    // An unreachable tenant is not skipped: the person might then be signed in to another one than intended.
     let accounts = listing.resolve(app).await.map_err(|problem| {
         if matches!(problem.code(), Code::NoLeader | Code::NoQuorum) {
             problem.detail("a tenant cannot be reached; name yours in `tenant`, or try again later")
