@@ -2,7 +2,7 @@
 //! connection and no client library, whose cost would be measured too.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -11,6 +11,7 @@ use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::Barrier;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::answer::Answer;
@@ -180,6 +181,49 @@ fn stamped(request: &[u8], at: usize) -> Vec<u8> {
     let mut request = request.to_vec();
     request[at..at + STAMP_LETTERS].copy_from_slice(word.as_bytes());
     request
+}
+
+/// A closed loop that ends after a number of requests, so that two servers do the same work.
+#[derive(Debug)]
+pub(crate) struct FixedLoad<'a> {
+    pub(crate) address: &'a str,
+    pub(crate) connections: usize,
+    /// The connections share it: each takes the next request.
+    pub(crate) cycle: Cycle,
+}
+
+impl FixedLoad<'_> {
+    /// Sends `count` requests and returns the time until the last response. Fails at the first response that is no
+    /// success or has an unexpected body.
+    pub(crate) async fn send(
+        &self,
+        count: usize,
+        is_expected: impl Fn(&str) -> bool + Copy + Send + 'static,
+    ) -> Result<Duration> {
+        let opened = (0..self.connections).map(|_| Connection::open(self.address));
+        let connections = try_join_all(opened).await?;
+        let taken = Arc::new(AtomicUsize::new(0));
+        let begin = Instant::now();
+        let mut tasks = JoinSet::new();
+        for mut connection in connections {
+            let (cycle, taken) = (Arc::clone(&self.cycle), Arc::clone(&taken));
+            tasks.spawn(async move {
+                loop {
+                    let number = taken.fetch_add(1, Ordering::Relaxed);
+                    if number >= count {
+                        return anyhow::Ok(());
+                    }
+                    connection.succeed(&cycle[number % cycle.len()]).await?;
+                    let body = String::from_utf8_lossy(connection.body());
+                    ensure!(is_expected(&body), "unexpected response: {body:.500}");
+                }
+            });
+        }
+        while let Some(ended) = tasks.join_next().await {
+            ended??;
+        }
+        Ok(begin.elapsed())
+    }
 }
 
 /// A persistent connection and its last response.

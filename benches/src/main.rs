@@ -31,6 +31,7 @@ mod poisoning;
 mod priority;
 mod programs;
 mod proposals;
+mod quick;
 mod replicas;
 mod retrieval;
 mod sample;
@@ -68,6 +69,8 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// CPU time and memory of this build beside a kept binary, in about four minutes; fails on a regression
+    Quick(quick::Plan),
     /// Replicated writes: skep's Raft, skep over HTTP, etcd; three processes each
     Proposals(proposals::Plan),
     /// Submissions, small jobs and new documents on three nodes, compared with puts of etcd
@@ -159,6 +162,7 @@ async fn main() -> ExitCode {
 
 async fn run(command: Command) -> Result<()> {
     match command {
+        Command::Quick(plan) => Box::pin(quick::run(&plan)).await,
         Command::Proposals(plan) => proposals::run(&plan).await,
         Command::Writes(plan) => Box::pin(writes::run(&plan)).await,
         Command::Documents(plan) => Box::pin(documents::run(&plan)).await,

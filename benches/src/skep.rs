@@ -13,6 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
+use crate::programs::{self, SKEP_BIN};
 use crate::table::line;
 
 const NODES: usize = 3;
@@ -20,6 +21,8 @@ const NODES: usize = 3;
 pub(crate) const SHARDS: usize = 16;
 const SPREAD_WITHIN: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(200);
+const JOBS_WITHIN: Duration = Duration::from_secs(300);
+const JOBS_POLL: Duration = Duration::from_millis(100);
 /// A view of the cluster asks every node, so a large cluster is asked less often.
 const PLACEMENT_POLL: Duration = Duration::from_secs(1);
 /// Largest number of tenants that are created to find one with the right leader. Each fails with a probability of at
@@ -260,6 +263,22 @@ impl Skep {
         bail!("no tenant of {TENANTS_MAX} is led where it should be")
     }
 
+    /// A client of all nodes with the key of a tenant.
+    pub(crate) fn client(&self, tenant: &Tenant) -> Result<Client> {
+        Ok(Client::new(self.urls(), Credential::key(&tenant.key))?)
+    }
+
+    /// Waits until all jobs of a tenant have run.
+    pub(crate) async fn wait_for_jobs(&self, tenant: &Tenant) -> Result<()> {
+        let client = self.client(tenant)?;
+        let deadline = Instant::now() + JOBS_WITHIN;
+        while client.queue().await?.body.documents_waiting > 0 {
+            ensure!(Instant::now() < deadline, "the jobs have not run in {JOBS_WITHIN:?}");
+            tokio::time::sleep(JOBS_POLL).await;
+        }
+        Ok(())
+    }
+
     /// Prints a warning if the leader of a tenant's shard has changed since the tenant was created.
     pub(crate) async fn warn_if_moved(&self, tenant: &Tenant) -> Result<()> {
         if self.leader(&tenant.shard).await? != tenant.leader {
@@ -360,16 +379,17 @@ impl Skep {
     }
 }
 
-/// Path of the `skep` binary: `SKEP_BIN`, or the one in the directory of this program.
+/// Path of the `skep` binary: `SKEP_BIN`, or the one in the directory of this program, which has the same profile.
 pub(crate) fn binary() -> Result<PathBuf> {
-    if let Some(path) = std::env::var_os("SKEP_BIN") {
-        return std::path::absolute(path).context("SKEP_BIN");
+    if let Some(path) = std::env::var_os(SKEP_BIN) {
+        return std::path::absolute(path).context(SKEP_BIN);
     }
     let binary = std::env::current_exe()?.with_file_name("skep");
     ensure!(
         binary.is_file(),
-        "{} is missing: cargo build --release -p skep, or set SKEP_BIN",
-        binary.display()
+        "{} is missing: cargo build --profile {} -p skep, or set {SKEP_BIN}",
+        binary.display(),
+        programs::profile()
     );
     Ok(binary)
 }

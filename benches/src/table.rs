@@ -1,17 +1,24 @@
 //! Output of the benchmarks: lines and tables on stdout.
 #![expect(clippy::print_stdout, reason = "a command line program talks on stdout")]
 
+use crate::programs::{self, SKEP_BIN};
+
 /// Prints one line.
 pub(crate) fn line(text: &str) {
     println!("{text}");
 }
 
-/// Prints the title and the conditions of the run, such as cores and load.
+/// Prints the title and the conditions of the run, such as cores, load and the profile.
 pub(crate) fn preamble(title: &str) {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let load = load.split(' ').next().unwrap_or("?").to_owned();
     println!("\n{title}\n{cores} cores, load {load} at the start, all on 127.0.0.1");
+    let profile = programs::profile();
+    match std::env::var_os(SKEP_BIN) {
+        Some(path) => println!("profile {profile}, but skep is {SKEP_BIN}: {}", path.display()),
+        None => println!("profile {profile}"),
+    }
     if cfg!(debug_assertions) {
         println!("WARNING: not a release build; only the CPU times of optimised servers are valid");
     }

@@ -1,10 +1,10 @@
 //! Texts for the load of benchmarks: English prose for the detector, and words with the frequencies of a language for
-//! searches. Invariant: a number always gives the same text, and no text needs an escape in JSON or SQL.
+//! searches. Invariant: a number always gives the same text, which needs no escape in JSON or SQL.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
-use serde_json::Value;
+use serde::Deserialize;
 
 /// Model-written documents of an office.
 const OFFICE: &str = include_str!("../questions/office.jsonl");
@@ -28,6 +28,20 @@ pub(crate) fn stamp(mut number: u64) -> String {
     word
 }
 
+/// A model-written document of an office. Unlike the generated texts, it needs escapes.
+#[derive(Debug, Deserialize)]
+pub(crate) struct OfficeDocument {
+    pub(crate) title: Option<String>,
+    pub(crate) text: String,
+    /// Questions, each with a part of the sentence that answers it.
+    pub(crate) answered: Vec<(String, String)>,
+}
+
+/// The documents from which [`English`] takes its prose.
+pub(crate) fn office() -> Result<Vec<OfficeDocument>> {
+    OFFICE.lines().map(|line| Ok(serde_json::from_str(line)?)).collect()
+}
+
 /// Ordinary prose, from which texts are cut.
 #[derive(Debug)]
 pub(crate) struct English {
@@ -38,9 +52,8 @@ impl English {
     pub(crate) fn new() -> Result<English> {
         let plain = |letter: &char| letter.is_ascii_graphic() && !"\"\\'".contains(*letter);
         let mut prose = String::new();
-        for line in OFFICE.lines() {
-            let document: Value = serde_json::from_str(line)?;
-            for word in document["text"].as_str().context("no text")?.split_whitespace() {
+        for document in office()? {
+            for word in document.text.split_whitespace() {
                 prose.extend(word.chars().filter(plain));
                 prose.push(' ');
             }

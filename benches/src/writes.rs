@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
-use client::{Client, Credential};
-use tokio::time::Instant;
 
 use crate::cpu;
 use crate::etcd::{self, Etcd};
@@ -22,8 +20,6 @@ const TEXTS: usize = 100;
 /// The first job of each node occupies its only slot for an hour, so all others stay queued.
 const NO_WORKERS: [&str; 2] = ["inference.slots=1", "inference.delay_ms=3600000"];
 const WARM_UP: Duration = Duration::from_millis(300);
-const JOBS_WITHIN: Duration = Duration::from_secs(300);
-const POLL: Duration = Duration::from_millis(100);
 
 /// Options of this benchmark.
 #[derive(Debug, Args)]
@@ -230,17 +226,12 @@ impl Contestant {
     /// Documents of jobs that have no result yet.
     async fn queued(&self) -> Result<u64> {
         let Servers::Skep(skep, tenant) = &self.servers else { return Ok(0) };
-        let client = Client::new(skep.urls(), Credential::key(&tenant.key))?;
-        Ok(client.queue().await?.body.documents_waiting)
+        Ok(skep.client(tenant)?.queue().await?.body.documents_waiting)
     }
 
     async fn wait_for_jobs(&self) -> Result<()> {
-        let deadline = Instant::now() + JOBS_WITHIN;
-        while self.queued().await? > 0 {
-            ensure!(Instant::now() < deadline, "the jobs have not run in {JOBS_WITHIN:?}");
-            tokio::time::sleep(POLL).await;
-        }
-        Ok(())
+        let Servers::Skep(skep, tenant) = &self.servers else { return Ok(()) };
+        skep.wait_for_jobs(tenant).await
     }
 
     async fn stop(self) -> Result<()> {
