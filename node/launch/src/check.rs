@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::cluster::{ClusterView, Digest, ShardView};
-use client::{ClientError, Retry};
+use client::{Client, ClientError, Retry};
 
 use crate::{Cluster, LaunchError, Probe, until};
 
@@ -43,6 +43,19 @@ impl Cluster {
                 Ok(view) => whole(&view, self.len(), wanted),
                 Err(error) => Probe::NotYet(error.to_string()),
             })
+        })
+        .await
+    }
+
+    /// Waits until no leader is about to move: every node sees each group led by its preferred node, and the placement
+    /// prefers no other.
+    pub async fn wait_settled(&self, within: Duration) -> Result<(), LaunchError> {
+        let quick = |client: Client| client.with_retry(Retry::NO_RETRY).with_timeout(PROBE_TIMEOUT);
+        let nodes = (0..self.len()).map(|i| self.admin_of(i).map(quick));
+        let nodes = nodes.collect::<Result<Vec<_>, _>>()?;
+        until("settled leaders", within, async || {
+            (0..self.len()).try_for_each(|i| self.fail_if_ended(i))?;
+            Ok(settled(&nodes).await.unwrap_or_else(|error| Probe::NotYet(error.to_string())))
         })
         .await
     }
@@ -109,6 +122,25 @@ fn whole(view: &ClusterView, nodes: usize, voters: usize) -> Probe<()> {
         return Probe::NotYet(format!("{lacking} groups have fewer than {voters} voters"));
     }
     Probe::Done(())
+}
+
+async fn settled(nodes: &[Client]) -> Result<Probe<()>, ClientError> {
+    let Some(first) = nodes.first() else { return Ok(Probe::Done(())) };
+    let planned = first.plan_of_placement().await?.body.changes.len();
+    if planned > 0 {
+        return Ok(Probe::NotYet(format!("the placement plans {planned} changes")));
+    }
+    for node in nodes {
+        let shards = node.cluster().await?.body.shards;
+        let moves = |shard: &&ShardView| shard.leader.as_ref() != Some(&shard.preferred);
+        if let Some(shard) = shards.iter().find(moves) {
+            return Ok(Probe::NotYet(format!(
+                "{} does not lead group {}",
+                shard.preferred, shard.id
+            )));
+        }
+    }
+    Ok(Probe::Done(()))
 }
 
 fn agree(

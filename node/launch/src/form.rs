@@ -13,12 +13,14 @@ use crate::{
 const JOIN_TOKEN_TTL_S: u32 = 300;
 /// Time until every node is ready and every group has its voters.
 const FORM_WITHIN: Duration = Duration::from_secs(90);
+/// Time until the leaders have moved, with room for a transfer that fails and is repeated.
+const SETTLE_WITHIN: Duration = Duration::from_secs(15);
 /// Time until a node on an empty directory is ready.
 const BOOTSTRAP_WITHIN: Duration = Duration::from_secs(30);
 
 impl Cluster {
     /// Starts all nodes that do not run, forms or grows the cluster, and waits until every node is
-    /// ready and every group has min(3, nodes) voters.
+    /// ready, every group has min(3, nodes) voters, and the leaders have settled.
     pub async fn form(&mut self) -> Result<(), LaunchError> {
         let new = self.start_known()?;
         if new.contains(&0) {
@@ -27,6 +29,11 @@ impl Cluster {
         self.ensure_admin().await?;
         self.join(new.into_iter().filter(|i| *i != 0)).await?;
         self.wait_formed(FORM_WITHIN).await?;
+        match self.wait_settled(SETTLE_WITHIN).await {
+            // The cluster works also if a leader cannot move, as to a node with a full disk.
+            Ok(()) | Err(LaunchError::TimedOut { .. }) => {}
+            Err(error) => return Err(error),
+        }
         self.learn_ids().await
     }
 
