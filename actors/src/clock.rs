@@ -5,6 +5,7 @@ use std::sync::Mutex;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use protocol::{CommandTime, MonotonicTime, NodeId, Time};
+use raft::failpoint::clock_ahead;
 use rustix::time::{ClockId, clock_gettime};
 
 /// Shard time runs faster or slower than real time by at most one part in this number.
@@ -16,7 +17,7 @@ const PEER_CLOCK_AGE_MAX_US: u64 = 5_000_000;
 #[must_use]
 pub fn wall() -> Time {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Time(since.as_millis() as u64)
+    Time((since + clock_ahead()).as_millis() as u64)
 }
 
 /// For each peer: its wall clock minus the boot clock of this node in milliseconds, and the boot time in microseconds
@@ -66,7 +67,7 @@ pub fn median_wall_clock() -> Time {
 /// Microseconds on the boot clock, which never jumps and also runs while the machine is suspended.
 pub(crate) fn boot_us() -> u64 {
     let now = clock_gettime(ClockId::Boottime);
-    now.tv_sec as u64 * 1_000_000 + now.tv_nsec as u64 / 1_000
+    now.tv_sec as u64 * 1_000_000 + now.tv_nsec as u64 / 1_000 + clock_ahead().as_micros() as u64
 }
 
 /// The clock of a shard for one owner epoch. It never runs back; a jump of the wall clock changes its rate by at most

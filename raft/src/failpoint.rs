@@ -1,17 +1,21 @@
 //! Failpoints for tests: named places in the code where the process aborts, stops or gets a disk-full error.
 //!
 //! They are set with `SKEP_FAILPOINTS=name=abort,other=stop,third=full` in the environment of a node. Unknown
-//! names have no effect. Without the variable a failpoint costs one relaxed load.
+//! names have no effect. `clock=FILE` moves the clocks of the node ahead by the milliseconds in that file.
+//! Without the variable a failpoint costs one relaxed load.
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::PathBuf;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use rustix::process::{Signal, getpid, kill_process};
 
 /// Environment variable that activates failpoints.
 pub const VARIABLE: &str = "SKEP_FAILPOINTS";
+const CLOCK: &str = "clock";
 
 static ARMED: AtomicBool = AtomicBool::new(false);
 static FAILPOINTS: OnceLock<BTreeMap<String, Action>> = OnceLock::new();
@@ -26,6 +30,8 @@ enum Action {
     Stop(AtomicBool),
     /// Each write fails because the disk is full.
     Full,
+    /// The clocks are ahead by the milliseconds in the file. They never go back, also if it cannot be read.
+    Ahead { file: PathBuf, highest_ms: AtomicU64 },
 }
 
 /// Activates the failpoints in a list, and returns the names of the valid ones.
@@ -33,6 +39,7 @@ pub fn arm(list: &str) -> Vec<String> {
     let place = |pair: &str| {
         let (name, action) = pair.trim().split_once('=')?;
         let action = match action {
+            file if name == CLOCK => Action::Ahead { file: file.into(), highest_ms: 0.into() },
             "abort" => Action::Abort,
             "stop" => Action::Stop(AtomicBool::new(false)),
             "full" => Action::Full,
@@ -61,7 +68,7 @@ pub fn hit(name: &str) {
             // A process may always signal itself.
             let _ = kill_process(getpid(), Signal::STOP);
         }
-        Some(Action::Stop(_) | Action::Full) | None => {}
+        Some(Action::Stop(_) | Action::Full | Action::Ahead { .. }) | None => {}
     }
 }
 
@@ -69,8 +76,17 @@ pub fn hit(name: &str) {
 pub fn write(name: &str) -> io::Result<()> {
     match action_at(name) {
         Some(Action::Full) => Err(rustix::io::Errno::NOSPC.into()),
-        Some(Action::Abort | Action::Stop(_)) | None => Ok(()),
+        Some(Action::Abort | Action::Stop(_) | Action::Ahead { .. }) | None => Ok(()),
     }
+}
+
+/// How far a test has moved the clocks ahead. The file is read each time, so that all nodes see a change at once.
+#[must_use]
+pub fn clock_ahead() -> Duration {
+    let Some(Action::Ahead { file, highest_ms }) = action_at(CLOCK) else { return Duration::ZERO };
+    let read = std::fs::read_to_string(file).ok().and_then(|text| text.trim().parse().ok());
+    let ms = read.unwrap_or(0);
+    Duration::from_millis(highest_ms.fetch_max(ms, Ordering::Relaxed).max(ms))
 }
 
 fn action_at(name: &str) -> Option<&'static Action> {

@@ -7,11 +7,13 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, SignatureScheme};
+use std::time::Duration;
 use tokio::sync::watch;
 use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 
 use super::active::Active;
 use super::keys::sha256;
+use crate::failpoint::clock_ahead;
 
 /// Verifies the certificates of members.
 #[derive(Debug)]
@@ -40,6 +42,7 @@ fn check(
 ) -> Result<(), rustls::Error> {
     let unreadable = |_| rustls::Error::InvalidCertificate(CertificateError::BadEncoding);
     let end = EndEntityCert::try_from(certificate).map_err(unreadable)?;
+    let now = UnixTime::since_unix_epoch(Duration::from_secs(now.as_secs()) + clock_ahead());
     let verified = end.verify_for_usage(algorithms.all, anchors, &[], now, usage, None, None);
     let refused = verified.map(drop).map_err(|error| {
         let untimely = matches!(
