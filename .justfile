@@ -15,21 +15,22 @@ fix:
     cargo fmt --all
     cargo clippy --locked --workspace --all-targets --fix --allow-dirty --allow-staged
 
-# Run the tests, or those that match the arguments.
+# Run the default tests, or those of any tier whose names match, such as `jobs` or `faults::`.
 test *filter:
-    if command -v cargo-nextest >/dev/null; then cargo nextest run --locked --workspace {{filter}}; else cargo test --locked --workspace {{filter}}; fi
+    cargo test --locked {{filter}}
 
 # Write the types and operations of the SDKs from the API document.
 sdks:
-    UPDATE_SDKS=1 cargo test --locked --workspace --lib -- the_sdks_have every_operation_keeps_its_id
+    UPDATE_SDKS=1 cargo test --locked --lib -- the_sdks_have every_operation_keeps_its_id
 
 # Run the demo tour on three nodes.
 tour:
     cargo run --locked --release -- demo tour
 
-# Run benchmarks against comparable software.
+# Run a benchmark; `quick` compares this build with the binary that `benches/keep` has built.
 bench *arguments:
-    cargo run --locked --release -p benches -- {{arguments}}
+    if [ -z "${SKEP_BIN:-}" ]; then cargo build --locked --profile measure -p skep -p benches; fi
+    cargo run --locked --profile measure -p benches -- {{arguments}}
 
 # Run fault injection against real clusters; `short` by default.
 chaos *arguments="short":

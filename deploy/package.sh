@@ -36,6 +36,7 @@ while read -r crate release _; do
     rmdir --ignore-fail-on-non-empty "$licences/$folder"
 done <"$licences/crates.txt"
 cp deploy/models/SETS.md "$licences"
+cp actors/formats/vocabulary/README.md "$licences/cl100k_base.md"
 
 tar --create --gzip --owner 0 --group 0 --file "$output/$name.tar.gz" --directory "$stage" "$name"
 echo "$output/$name.tar.gz"

@@ -10,6 +10,7 @@ use protocol::nodes::ClusterMap;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
 use protocol::{CommandTime, NodeId, Refusal, TenantId};
+use raft::boxed;
 use raft::state_machine::StateMachine;
 
 use crate::owned_shard::OwnedShard;
@@ -90,6 +91,7 @@ impl Answer {
 }
 
 /// Asks whether the limits would take some work. The question spends nothing.
+#[boxed]
 pub async fn ask(
     router: &Router,
     map: &ClusterMap,
@@ -130,7 +132,7 @@ pub(crate) async fn decide(owned: &OwnedShard, tenant: TenantId, demand: &Demand
     if matches!(refusal, Refusal::Concurrency { limit: 1.., .. }) {
         tokio::time::sleep(RELEASE_WAIT).await;
     }
-    let view = Box::pin(owned.group.read()).await?;
+    let view = owned.group.read().await?;
     Ok(state_query::admit(&view, tenant, demand, owned.clock.stamp()))
 }
 

@@ -9,6 +9,7 @@ use api::anonymize::{AnonymizeOptions, AnonymizedText};
 use inference::personal::{Kind, find_all};
 use protocol::TenantId;
 use protocol::models::ModelId;
+use raft::boxed;
 
 use crate::admission::Grant;
 use crate::indexes::Encoders;
@@ -67,6 +68,7 @@ impl<'a> Anonymizer<'a> {
     }
 
     /// One result for each text. Equal values get equal labels in all of them.
+    #[boxed]
     pub async fn run(
         &self,
         texts: Vec<String>,
@@ -95,6 +97,7 @@ impl<'a> Anonymizer<'a> {
 }
 
 /// Replaces all types that need no model by labels, in texts whose scan is already charged.
+#[boxed]
 pub async fn label_scanned(
     tenant: TenantId,
     pepper: Pepper,

@@ -13,6 +13,7 @@ use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
 use protocol::{ClusterId, GroupId, NodeId, Refusal, TenantId, codec, nodes};
 use raft::NodeHost;
+use raft::boxed;
 use tokio::sync::Notify;
 use tracing::{debug, warn};
 
@@ -111,6 +112,7 @@ impl Auditor {
     }
 
     /// Writes a call before it is answered. If the write fails, the call is queued and written later.
+    #[boxed]
     pub async fn record_now(&self, tenant: TenantId, call: CallWithResponse) {
         let calls = vec![call];
         self.flush(tenant, Pending { calls, failures: 0 }).await;
@@ -131,6 +133,7 @@ impl Auditor {
     }
 
     /// Waits for the flushes in progress and writes all pending calls, for a node that stops.
+    #[boxed]
     pub async fn drain(&self, within: Duration) {
         let drained = async {
             self.all_landed().await;

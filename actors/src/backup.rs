@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use protocol::{BackupId, ClusterId, GroupId, Name, NodeId, TenantId, codec};
 use raft::NodeHost;
+use raft::boxed;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, MissedTickBehavior};
 use tracing::{error, info, warn};
@@ -175,6 +176,7 @@ impl Backups {
     }
 
     /// Starts a backup on the leader of the meta group.
+    #[boxed]
     pub async fn start(&self, backup: BackupId) -> Result<(), BackupError> {
         match self.to_leader(LeaderRequest::Start(backup)).await? {
             LeaderResponse::Running(Some(running)) if running == backup => Ok(()),
@@ -185,6 +187,7 @@ impl Backups {
     }
 
     /// The backup that is being made, if any.
+    #[boxed]
     pub async fn running(&self) -> Result<Option<BackupId>, BackupError> {
         match self.to_leader(LeaderRequest::Running).await? {
             LeaderResponse::Running(running) => Ok(running),
@@ -194,6 +197,7 @@ impl Backups {
     }
 
     /// The newest backups, newest first.
+    #[boxed]
     pub async fn all(&self) -> Result<Vec<(BackupId, BackupStatus)>, BackupError> {
         let (store, cluster) = (self.store().await?, self.cluster()?);
         let running = self.running().await?;
@@ -209,6 +213,7 @@ impl Backups {
     }
 
     /// The state of a backup; `None` if it does not exist.
+    #[boxed]
     pub async fn get(&self, backup: BackupId) -> Result<Option<BackupStatus>, BackupError> {
         let (store, cluster) = (self.store().await?, self.cluster()?);
         // Requested before the location is read: a backup that ends in between has its final state by then.
@@ -217,6 +222,7 @@ impl Backups {
     }
 
     /// Wraps the keys of the backups again. With a tenant, it also gets a new key, which the next backup uses.
+    #[boxed]
     pub async fn rotate_keys(&self, tenant: Option<TenantId>) -> Result<(), BackupError> {
         if !self.has_place() {
             return Ok(());
@@ -374,6 +380,7 @@ impl Backups {
     }
 
     /// Makes backups at the configured interval while this node leads the meta group.
+    #[boxed]
     pub async fn schedule(self, new_id: fn() -> BackupId) {
         let Some(every) = self.inner.settings.every.filter(|_| self.inner.settings.to.is_some())
         else {

@@ -17,6 +17,7 @@ use protocol::jobs::Blob;
 use protocol::nodes::ClusterMap;
 use protocol::{Digest, GroupId, NodeId, TenantId};
 use raft::NodeHost;
+use raft::boxed;
 use raft::network::{CallError, Class, Kind, Service};
 use tracing::{debug, warn};
 
@@ -107,6 +108,7 @@ impl Blobs {
     }
 
     /// Stores content in a group. On return, a majority of its replicas has synced it.
+    #[boxed]
     pub(crate) async fn put_in(
         &self,
         group: GroupId,
@@ -126,6 +128,7 @@ impl Blobs {
     }
 
     /// Reads a blob from this node or from another one, and checks its content.
+    #[boxed]
     pub async fn get(
         &self,
         group: GroupId,
@@ -283,6 +286,7 @@ impl OfflineBlobs {
     }
 
     /// Stores content under its digest `name`; it is durable on return.
+    #[boxed]
     pub async fn put(&self, tenant: TenantId, name: Digest, content: Bytes) -> io::Result<()> {
         self.0.write(tenant, name, content).await
     }

@@ -8,6 +8,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use inference::ModelIdentity;
 use protocol::TenantId;
 use protocol::models::Source;
+use raft::boxed;
 
 use crate::cache::{
     CacheScope, ModelCacheKeys, ModelOutput, ResultCache, ScopedCacheKeys, ScoredText,
@@ -49,6 +50,7 @@ impl<'a> Detector<'a> {
     }
 
     /// One verdict per text, in order. A window has the scores for all sources, so they share its cached result.
+    #[boxed]
     pub async fn scan(
         &self,
         tenant: TenantId,

@@ -194,7 +194,7 @@ impl DocumentStore {
             }
             let is_decided = applied.outcome.is_ok() || !refusal.is_empty();
             if is_decided && applied.replayed.is_none() && !is_dry_run {
-                Box::pin(report(owned, tenant, &changed, refusal)).await;
+                report(owned, tenant, &changed, refusal).await;
             }
         }
         Ok(OwnerResponse::DocumentsChanged(Box::new(response), result))

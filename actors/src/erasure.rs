@@ -14,6 +14,7 @@ use protocol::erasure::{Order, Report};
 use protocol::nodes::ClusterMap;
 use protocol::{NodeId, ReplicaId, TenantId, Time, codec};
 use raft::NodeHost;
+use raft::boxed;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -130,6 +131,7 @@ impl Erasure {
 
     /// Gives an order to every node without a valid report, and adds the reports of those that are done. Returns
     /// whether all nodes of the cluster have reported. Call it until they have.
+    #[boxed]
     pub async fn collect(&self, order: &Order, reports: &mut Vec<Report>) -> bool {
         // A node that has just joined must not be left out.
         let synced = self.deps.host.sync_map().await;
@@ -151,6 +153,7 @@ impl Erasure {
     }
 
     /// The state of the files of a node; `None` if it does not answer or has an earlier release.
+    #[boxed]
     pub async fn status(&self, node: NodeId) -> Option<FileStatus> {
         let Answer::Status(status) = self.ask(node, Question::Status).await? else { return None };
         Some(status)

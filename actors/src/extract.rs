@@ -10,6 +10,7 @@ use formats::ReadError;
 use formats::page::{self, Block, Kind, Page};
 use formats::process::Request;
 use protocol::{Digest, TenantId};
+use raft::boxed;
 
 use crate::admission::Grant;
 use crate::outbound::{Outbound, OutboundError, parse_url};
@@ -117,6 +118,7 @@ impl Extractor {
     }
 
     /// Fetches a page and extracts it.
+    #[boxed]
     pub async fn url(
         &self,
         grant: Grant,
@@ -145,6 +147,7 @@ impl Extractor {
     }
 
     /// Extracts a page or a file. With an empty media type, the format is recognized by the content.
+    #[boxed]
     pub async fn bytes(
         &self,
         grant: Grant,

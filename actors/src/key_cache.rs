@@ -15,6 +15,7 @@ use protocol::jobs::NodeInstance;
 use protocol::keys::{ApiKey, LIVE_PREFIX};
 use protocol::peer::{Invalidation, KeyView, LeaseId, OwnerRequest, OwnerResponse};
 use protocol::{Digest, GroupId, TenantId, codec};
+use raft::boxed;
 use tokio::sync::Semaphore;
 
 use crate::clock;
@@ -193,10 +194,10 @@ impl KeyCache {
             return Ok(key);
         }
         metrics().key_cache.misses.inc();
-        // Boxed, so that the future stays small for requests with a cached key.
-        Box::pin(self.authenticate_afar(credential)).await
+        self.authenticate_afar(credential).await
     }
 
+    #[boxed]
     async fn authenticate_afar(&self, credential: &str) -> Result<Arc<CachedKey>, KeyLookupError> {
         let key = ApiKey::parse(credential).map_err(|_| KeyLookupError::Unknown)?;
         let tenant = key.tenant();

@@ -14,6 +14,7 @@ use protocol::Digest;
 use protocol::models::{ModelId, Version};
 use protocol::nodes::ClusterMap;
 use raft::NodeHost;
+use raft::boxed;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
@@ -127,6 +128,7 @@ impl Models {
     }
 
     /// A loaded, warm version; loads it first if needed.
+    #[boxed]
     pub async fn ready(&self, key: Key) -> Result<Arc<Loaded>, NotReady> {
         if let Some(loaded) = self.held(key) {
             return Ok(loaded);

@@ -13,6 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use encryption::{Key, Keyring};
 use protocol::versions::NODE_KEYS as FORMAT;
 use protocol::{Time, codec};
+use raft::boxed;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
@@ -71,6 +72,7 @@ struct Stored {
 
 impl NodeKeys {
     /// Reads the file of a data directory, if it has one, and wraps it again if its root key is not the current one.
+    #[boxed]
     pub async fn open(data: &Path, root: &RootKeys) -> Result<Option<Self>, NodeKeysError> {
         let file = data.join("keys");
         let damaged = || NodeKeysError::Damaged(file.clone());
@@ -101,6 +103,7 @@ impl NodeKeys {
     }
 
     /// Writes a file without keys, in place of any other.
+    #[boxed]
     pub async fn create(data: &Path, root: &RootKeys) -> Result<Self, NodeKeysError> {
         let progress = Progress::default();
         let state = State { key: Key::random(), wrapped: String::new(), progress };
@@ -121,6 +124,7 @@ impl NodeKeys {
         &self.root
     }
 
+    #[boxed]
     pub async fn progress(&self) -> Progress {
         self.state.lock().await.progress
     }
@@ -135,6 +139,7 @@ impl NodeKeys {
     }
 
     /// Makes a node without any data encrypt from its first write on.
+    #[boxed]
     pub async fn begin_empty(&self) -> Result<(), NodeKeysError> {
         self.add_key().await?;
         let erased_until = crate::clock::wall();
@@ -142,6 +147,7 @@ impl NodeKeys {
     }
 
     /// Makes a new key, with which everything is encrypted from now on.
+    #[boxed]
     pub async fn add_key(&self) -> Result<(), NodeKeysError> {
         let state = self.state.lock().await;
         let key = self.keyring.unused_key();
@@ -151,6 +157,7 @@ impl NodeKeys {
     }
 
     /// Encrypts the keys with a new key that the current root key wraps.
+    #[boxed]
     pub async fn wrap_again(&self) -> Result<(), NodeKeysError> {
         let failed = |cause| NodeKeysError::Root { file: self.file.clone(), cause };
         let key = Key::random();

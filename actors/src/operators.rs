@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use protocol::operators::OperatorKey;
 use protocol::{Digest, GroupId};
 use raft::NodeHost;
+use raft::boxed;
 
 use crate::clock;
 use crate::key_cache::{NODE_LEASE, OWNER_LEASE};
@@ -30,6 +31,7 @@ impl OperatorKeys {
     }
 
     /// The valid key with this digest.
+    #[boxed]
     pub async fn find(&self, digest: Digest) -> Result<Option<OperatorKey>, OwnerError> {
         let found = self.find_here(digest);
         // The clock is read after the key, so a thread that was paused in between finds the lease expired.
@@ -52,6 +54,7 @@ impl OperatorKeys {
     }
 
     /// All keys, also those that another node has just made.
+    #[boxed]
     pub async fn list(&self) -> Result<Vec<OperatorKey>, OwnerError> {
         self.host.sync_map().await?;
         let meta = self.host.group(GroupId::META);
@@ -60,6 +63,7 @@ impl OperatorKeys {
     }
 
     /// Returns when no node accepts a key any more whose revocation is committed now.
+    #[boxed]
     pub async fn wait_for_revocation(&self) {
         wait_until(clock::boot_us() + OWNER_LEASE.as_micros() as u64).await;
     }

@@ -17,6 +17,7 @@ use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use quick_cache::sync::Cache;
+use raft::boxed;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
@@ -191,6 +192,7 @@ impl Outbound {
     }
 
     /// Refuses a URL that may not be called, without connecting. A name that cannot be resolved now passes.
+    #[boxed]
     pub async fn check(&self, url: &str) -> Result<(), OutboundError> {
         match timeout(STEP_TIMEOUT, self.addresses(&parse_url(url)?, NamedBy::Tenant)).await {
             Ok(Err(OutboundError::Unresolved)) | Err(_) => Ok(()),
@@ -199,6 +201,7 @@ impl Outbound {
     }
 
     /// Sends a request. A `POST` follows only the redirects that keep its body, and never from TLS to plain HTTP.
+    #[boxed]
     pub async fn send(&self, request: &Request<'_>) -> Result<Response, OutboundError> {
         let limit = self.0.settings.timeout;
         timeout(limit, self.follow(request)).await.map_err(|_| OutboundError::Timeout(limit))?
@@ -206,6 +209,7 @@ impl Outbound {
 
     /// Sends a request to a URL that the operator has set, so any address is allowed, and follows no redirect. Returns
     /// the status and the parts of the body as they arrive. `limit` and the size limit cover the whole body.
+    #[boxed]
     pub async fn stream_trusted(
         &self,
         request: &Request<'_>,
@@ -224,6 +228,7 @@ impl Outbound {
     }
 
     /// Like [`Self::stream_trusted`], for a whole response with its headers.
+    #[boxed]
     pub async fn send_trusted(
         &self,
         request: &Request<'_>,

@@ -9,6 +9,7 @@ use api::files::Unread;
 use bytes::Bytes;
 use formats::process::{Parser, Request, Source};
 use formats::{Item, Options, ReadError};
+use raft::boxed;
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 
@@ -39,6 +40,7 @@ pub enum Content {
 
 impl Content {
     /// A copy of a part of the content.
+    #[boxed]
     pub async fn read(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         match self {
             Self::Memory(bytes) => {

@@ -29,6 +29,7 @@ use futures::future::BoxFuture;
 use ractor::{Actor, ActorCell, ActorRef, SpawnErr, pg};
 use ractor_cluster::node::NodeConnectionMode;
 use ractor_cluster::{NodeServer, NodeServerMessage};
+use raft::boxed;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tracing::{debug, error};
@@ -149,6 +150,7 @@ struct Dialer {
 
 impl ClusterTransport {
     /// Starts the gateway and the node server on the current runtime.
+    #[boxed]
     pub async fn start(settings: Settings, inbound: Arc<dyn Inbound>) -> Result<Self, SpawnErr> {
         let Settings { me, cookie, dial } = settings;
         let started = Instant::now();
@@ -206,12 +208,14 @@ impl ClusterTransport {
 
     /// Returns when the gateway or the node server has ended, by [`Self::stop`] or a fault. After a fault the
     /// transport no longer works, and the node should stop.
+    #[boxed]
     pub async fn ended(&self) {
         // On an error the task that reports the end is gone with the runtime, so the transport has ended too.
         let _ = self.core.ended.clone().wait_for(|ended| *ended).await;
     }
 
     /// Closes all sessions and ends the gateway. Running calls fail as `Unknown`.
+    #[boxed]
     pub async fn stop(&self) {
         self.core.sessions.stop();
         self.core.reconcile();

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use raft::boxed;
 
 mod file;
 mod kms;
@@ -95,6 +96,7 @@ impl RootKeys {
     }
 
     /// Wraps a key with the root key. Without a root key, the result is the key itself.
+    #[boxed]
     pub async fn wrap(&self, key: &[u8; 32]) -> Result<String, RootKeyError> {
         let Some(root) = &self.current else {
             return Ok(format!("{PLAIN}:{}", BASE64.encode(key)));
@@ -104,6 +106,7 @@ impl RootKeys {
     }
 
     /// Unwraps a key with the root key, or else with the previous one. A key that is not wrapped needs neither.
+    #[boxed]
     pub async fn unwrap(&self, wrapped: &str) -> Result<Unwrapped, RootKeyError> {
         let (kind, text) = wrapped.trim().split_once(':').ok_or_else(damaged)?;
         if kind == PLAIN {

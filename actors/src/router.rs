@@ -11,6 +11,7 @@ use opentelemetry::KeyValue;
 use protocol::nodes::ClusterMap;
 use protocol::peer::{OwnerRequest, OwnerResponse, ShardBacklog};
 use protocol::{CommandTime, GroupId, NodeId, TenantId, codec};
+use raft::boxed;
 use raft::{Group, NodeHost};
 use tokio::time::Instant;
 
@@ -155,6 +156,7 @@ impl Router {
 
     /// Sends a request to the owner, wherever it is. Tries another node only while it is certain that nothing was
     /// changed. A read of records or a search may be answered by another replica, with the same result.
+    #[boxed]
     pub async fn request(&self, group: GroupId, request: OwnerRequest) -> Routed {
         if replicas::can_answer(&request)
             && let Some(routed) = Box::pin(self.request_replica(group, &request)).await
@@ -219,6 +221,7 @@ impl Router {
     }
 
     /// Passes a request to the owner on this node, or returns which node may own the group.
+    #[boxed]
     pub async fn request_local(&self, group: GroupId, request: &OwnerRequest) -> OwnerResult {
         // The map of the worker may be older than the region of the shard.
         if let OwnerRequest::PollTasks { worker, .. } = request

@@ -12,6 +12,7 @@ use inference::ModelIdentity;
 use opentelemetry::KeyValue;
 use protocol::models::Source;
 use protocol::{NodeId, TenantId, codec};
+use raft::boxed;
 use rand::RngExt as _;
 use serde::{Deserialize, Serialize};
 use tracing::debug;
@@ -164,6 +165,7 @@ impl ScanRouter {
     }
 
     /// Scores texts on the node that is expected to be done first.
+    #[boxed]
     pub async fn scan(
         &self,
         tenant: TenantId,

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use protocol::TenantId;
 pub use raft::background::compute;
+use raft::boxed;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
@@ -82,6 +83,7 @@ impl Pool {
     }
 
     /// Waits for units in the order of arrival. A request for more than a share takes the whole share.
+    #[boxed]
     pub async fn take(
         &self,
         tenant: TenantId,

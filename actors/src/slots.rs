@@ -9,6 +9,7 @@ use inference::{ModelIdentity, Scanner, Verdict};
 use protocol::TenantId;
 use protocol::models::Source;
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus, SupervisionEvent};
+use raft::boxed;
 use tokio::sync::{Notify, oneshot};
 use tracing::{error, warn};
 
@@ -112,6 +113,7 @@ pub struct Slots {
 
 impl Slots {
     /// Starts a supervisor with one actor per slot below it.
+    #[boxed]
     pub async fn start(scanner: Scanner, settings: Settings) -> Result<Self, ActorProcessingErr> {
         let identity = Arc::new(scanner.identity().clone());
         let source = ResultSource::new(&identity);
@@ -133,6 +135,7 @@ impl Slots {
     }
 
     /// Scans texts on the slot with the shortest queue. Returns one result per text, in order.
+    #[boxed]
     pub async fn scan(
         &self,
         tenant: TenantId,
@@ -158,6 +161,7 @@ impl Slots {
     }
 
     /// Scores texts with a model of the registry, on the slot with the shortest queue.
+    #[boxed]
     pub async fn score(
         &self,
         tenant: TenantId,

@@ -19,6 +19,7 @@ use protocol::jobs::NodeInstance;
 use protocol::{GroupId, NodeId};
 use ractor::{Actor, ActorProcessingErr};
 use raft::NodeHost;
+use raft::boxed;
 use raft::members::PeerHealth as _;
 use tokio::sync::watch;
 use tracing::error;
@@ -121,6 +122,7 @@ impl std::fmt::Debug for System {
 
 impl System {
     /// Starts the actors of a node whose groups are open.
+    #[boxed]
     pub async fn start(deps: SystemDeps) -> Result<Self, ActorProcessingErr> {
         let identity = deps.host.peers().identity();
         let me = NodeInstance { node: identity.node, incarnation: identity.start.incarnation };
@@ -232,6 +234,7 @@ impl System {
     /// Prepares the end of the process. Finishes running tasks if that does not take long, tells every peer, so that
     /// other nodes get the remaining tasks, and transfers all leaderships. Returns the groups that no other node took
     /// over.
+    #[boxed(?Send)]
     pub async fn shut_down(&self) -> Vec<GroupId> {
         self.host.begin_shutdown();
         self.status_reporter.finish().await;
@@ -241,6 +244,7 @@ impl System {
     }
 
     /// Signatures of the ends of an audit chain, from replicas that have them in their own state.
+    #[boxed]
     pub async fn signatures(
         &self,
         group: GroupId,
@@ -265,6 +269,7 @@ impl System {
     }
 
     /// Returns when the actors cannot go on and the node should end.
+    #[boxed]
     pub async fn failed(&self) {
         // On an error the supervisor itself is gone.
         let _ = self.failed.clone().wait_for(|failed| *failed).await;

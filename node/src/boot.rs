@@ -225,7 +225,11 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let transport = connect(&host, &system, &peer_services, me, cookie).await?;
     let replace_after = Some(config.cluster.replace_after_s).filter(|&seconds| seconds > 0);
     let replace_after = replace_after.map(|seconds| Duration::from_secs(u64::from(seconds)));
-    raft.handle().spawn(raft::members::run(Arc::clone(&host), system.peer_health(), replace_after));
+    raft.handle().spawn(raft::members::run(
+        Arc::clone(&host),
+        Arc::new(system.peer_health()),
+        replace_after,
+    ));
     let relayed = peer_services.relayed;
     info!(node = %identity.node, incarnation = me.incarnation, "node started");
     Ok(Node {

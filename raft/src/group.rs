@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use tracing::{debug, error};
 
 use crate::apply::{SharedState, StateView};
+use crate::boxed;
 use crate::checkpoint::checkpointer::{CheckpointStats, Checkpointer};
 use crate::checkpoint::{Checkpoint, Reader};
 use crate::leader_contact::LeaderContact;
@@ -305,6 +306,7 @@ impl Group {
 
     /// Replicates a command under an owner epoch and waits until it is applied. Callers encode the command, so that
     /// this runs in parallel and a batch only joins the bytes.
+    #[boxed]
     pub async fn propose(&self, epoch: Epoch, proposal: Encoded) -> Result<Applied, ProposeError> {
         let group = self.inner.id;
         if !self.inner.fence.is_open() {
@@ -374,6 +376,7 @@ impl Group {
     }
 
     /// Waits until entry `index` is applied on this replica; `false` after `timeout`.
+    #[boxed]
     pub async fn wait_applied(&self, index: u64, timeout: Duration) -> bool {
         let mut metrics = self.inner.raft.metrics();
         let applied = async {
@@ -461,6 +464,7 @@ impl Group {
     /// Transfers leadership to a replica that has caught up. Running proposals finish first, and new ones are
     /// rejected without effect, so no client gets an unknown outcome. Returns whether this replica has lost
     /// leadership.
+    #[boxed]
     pub async fn transfer_leadership(&self, to: ReplicaId) -> bool {
         let _closed = self.inner.proposer.close(CLOSE_TIMEOUT).await;
         if let Err(error) = self.inner.raft.trigger().transfer_leader(to.0).await {

@@ -25,6 +25,7 @@ pub mod types;
 pub mod wal;
 
 pub use apply::StateView;
+pub use boxed::boxed;
 pub use checkpoint::checkpointer::CheckpointStats;
 pub use group::{Group, Leadership, ProposeError, ReadError};
 pub use node::NodeHost;

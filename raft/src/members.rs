@@ -18,12 +18,12 @@ use protocol::{GroupId, NodeId};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use crate::failpoint;
 use crate::group::{Group, MemberView};
 use crate::node::replica_lifecycle::HANDOVERS_MAX;
 use crate::node::{ELECTION_MIN, NodeHost};
 use crate::placement;
 use crate::ticks::ticks;
+use crate::{boxed, failpoint};
 
 mod copies;
 mod counters;
@@ -68,9 +68,9 @@ pub trait PeerHealth: Send + Sync + 'static {
 }
 
 /// State of the controller between two comparisons. It can be lost at any time.
-struct MembershipController<S> {
+struct MembershipController {
     host: Arc<NodeHost>,
-    health: Arc<S>,
+    health: Arc<dyn PeerHealth>,
     replace_after: Option<Duration>,
     /// Nodes that do not answer, and since when; used only while this node leads the meta group.
     absent: BTreeMap<NodeId, Instant>,
@@ -94,11 +94,16 @@ struct MembershipController<S> {
 
 /// Runs until the node host is dropped. A node that does not answer for `replace_after` counts as lost, and its
 /// replicas are created again on other nodes.
-pub async fn run<S: PeerHealth>(host: Arc<NodeHost>, health: S, replace_after: Option<Duration>) {
+#[boxed]
+pub async fn run(
+    host: Arc<NodeHost>,
+    health: Arc<dyn PeerHealth>,
+    replace_after: Option<Duration>,
+) {
     let mut changes = host.map();
     let mut controller = MembershipController {
         host,
-        health: Arc::new(health),
+        health,
         replace_after,
         absent: BTreeMap::new(),
         unchanged: None,
@@ -130,7 +135,7 @@ pub async fn run<S: PeerHealth>(host: Arc<NodeHost>, health: S, replace_after: O
     }
 }
 
-impl<S: PeerHealth> MembershipController<S> {
+impl MembershipController {
     /// Starts all steps that are due; `true` if more will follow soon.
     async fn reconcile(&mut self, map: &Arc<ClusterMap>) -> bool {
         let leads = |id| self.host.group(id).is_some_and(|group| group.is_owner());

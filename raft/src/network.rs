@@ -38,6 +38,8 @@ pub use trust::{Identity, Trust};
 
 use link::Link;
 
+use crate::boxed;
+
 /// A connection after its handshake.
 pub type Stream = TlsStream<TcpStream>;
 
@@ -239,6 +241,7 @@ impl Peers {
     }
 
     /// Sends a request to a peer and waits at most `timeout` for the response.
+    #[boxed]
     pub async fn call(
         &self,
         node: NodeId,
@@ -293,6 +296,7 @@ impl Peers {
     }
 
     /// Opens a connection of a class and completes the handshake.
+    #[boxed]
     pub async fn dial(&self, node: NodeId, class: Class) -> io::Result<Stream> {
         self.open(node, class).await.map(|(stream, _)| stream)
     }
@@ -338,6 +342,7 @@ impl Peers {
 
     /// Asks every known node, including itself, whether this process may be the node that it claims to be. Nodes
     /// that do not answer are ignored.
+    #[boxed]
     pub async fn claim(&self) -> Result<(), Reason> {
         let directory = self.trust.directory();
         let asked = directory.nodes.keys().map(|&node| self.open(node, Class::Claim));
@@ -352,6 +357,7 @@ impl Peers {
 
 /// Sends a join request to a node of a cluster. `authority` is the hash in the join token: the request is sent
 /// only to a node that presents this authority.
+#[boxed]
 pub async fn request_join(
     address: &str,
     authority: Digest,
@@ -362,6 +368,7 @@ pub async fn request_join(
 }
 
 /// Like [`request_join`], for [`Kind::Join`] or [`Kind::JoinWithProof`].
+#[boxed]
 pub async fn request_as_new_node(
     address: &str,
     authority: Digest,

@@ -22,6 +22,7 @@ use tokio::time::Instant;
 use tracing::error;
 
 use crate::apply::{Applier, SharedState};
+use crate::boxed;
 use crate::checkpoint::checkpointer::{self, CheckpointStats, Checkpointer, PurgeDelay};
 use crate::checkpoint::staging::IncomingSnapshots;
 use crate::checkpoint::stream::SendLimiter;
@@ -140,6 +141,7 @@ impl std::fmt::Debug for NodeHost {
 impl NodeHost {
     /// Starts on `runtime` every replica that is recorded in the log. Damaged replicas are retired if there are
     /// other nodes.
+    #[boxed]
     pub async fn open(
         wal: Wal,
         hosted: BTreeMap<u32, u64>,
@@ -241,6 +243,7 @@ impl NodeHost {
     }
 
     /// Returns the first group whose Raft core ended because of a fault. The process must end then.
+    #[boxed]
     pub async fn failed(&self) -> Option<GroupId> {
         let mut dead = self.failed_group.subscribe();
         // An error means that the host itself was dropped.

@@ -14,6 +14,7 @@ use openraft::{EntryPayload, Membership};
 use protocol::codec::{self, CodecError};
 use protocol::{GroupId, NodeId, ReplicaId};
 
+use crate::boxed;
 use crate::checkpoint::{Checkpoint, CheckpointError, FileOptions};
 use crate::group::succession::{BATCH, GAP};
 use crate::log::{Log, log_id};
@@ -134,6 +135,7 @@ impl Recovery {
 
     /// Makes this copy the only voter of its group. After the node has started, the copy leads the group, and every
     /// other node gets a new replica. Durable on return.
+    #[boxed]
     pub async fn take_over(&self, group: GroupId) -> Result<Copy, RecoveryError> {
         let copy = self.find(group)?;
         let replica = copy.replica;
@@ -165,6 +167,7 @@ impl Recovery {
 
     /// Retires this copy and keeps its state under `damaged/INCARNATION`. The node asks for a new replica after its
     /// start.
+    #[boxed]
     pub async fn give_up(&self, group: GroupId, incarnation: u64) -> Result<Copy, RecoveryError> {
         let copy = self.find(group)?;
         self.wal.group(group.0).retire(copy.replica.0).await?;

@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 use rustix::fs::FallocateFlags;
 use tracing::{debug, error, info, warn};
 
+use crate::boxed;
+
 /// The reserve is at most this part of the disk.
 const DISK_PARTS: u64 = 10;
 /// The ballast is half as large as the reserve, and at most this.
@@ -120,6 +122,7 @@ impl Space {
     }
 
     /// Logs the changes of the state, and restores the ballast in `data` when there is room. Never returns.
+    #[boxed]
     pub async fn watch(self, data: std::path::PathBuf) {
         let mut ticks = crate::ticks::ticks(INTERVAL);
         let mut was_full = false;

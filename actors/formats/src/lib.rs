@@ -3,6 +3,7 @@
 mod archive;
 mod calendar;
 mod content;
+pub mod diff;
 mod docx;
 mod epub;
 mod error;

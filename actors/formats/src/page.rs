@@ -20,6 +20,7 @@ mod ranks;
 mod streamed;
 mod tokens;
 mod trim;
+mod vocabulary;
 
 pub use blocks::{Block, Kind};
 pub use confidence::overlap;

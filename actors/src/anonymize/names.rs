@@ -88,7 +88,7 @@ impl<'a> Tagger<'a> {
 
     async fn tag(&self, batch: Vec<Piece<'_>>) -> Result<Vec<Person>, AnonymizeError> {
         let contents: Vec<&str> = batch.iter().map(|piece| piece.content).collect();
-        let outputs = Box::pin(self.encoders.embed(self.grant, self.key, &contents)).await?;
+        let outputs = self.encoders.embed(self.grant, self.key, &contents).await?;
         let mut persons = Vec::new();
         for (piece, output) in batch.iter().zip(outputs) {
             persons.extend(piece.persons(&output, &self.labels)?);

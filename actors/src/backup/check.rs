@@ -9,6 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _, future, stream};
 use protocol::jobs::Blob;
 use protocol::{Digest, TenantId};
 use raft::backup::State;
+use raft::boxed;
 use raft::state_machine::BlobCursor;
 use raft::state_machine::owners::{OwnedBlob, OwnerCursor};
 
@@ -37,6 +38,7 @@ pub struct Gaps {
 
 impl BackupReader {
     /// Reads all states and blobs, and checks them against the manifest and against each other.
+    #[boxed]
     pub async fn verify(
         &self,
         staging: &Path,

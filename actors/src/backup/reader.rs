@@ -9,6 +9,7 @@ use futures::StreamExt as _;
 use protocol::jobs::Blob;
 use protocol::{BackupId, ClusterId, Digest, GroupId, TenantId};
 use raft::backup::{BackupFileId, BackupKeys, FileError, State, StateReader, Summary};
+use raft::boxed;
 use tokio::sync::mpsc;
 
 use super::keys::KeyFile;
@@ -94,6 +95,7 @@ pub struct BackupReader {
 impl BackupReader {
     /// Finds a backup by its id, or the newest complete one; with `cluster`, only among the backups of that cluster.
     /// If none is complete, one with a manifest will do: its node may have stopped between pruning and the check.
+    #[boxed]
     pub async fn find(
         location: &BackupLocation,
         backup: Option<BackupId>,
@@ -144,6 +146,7 @@ impl BackupReader {
     }
 
     /// Opens the part of a region in this backup, from the location of that region.
+    #[boxed]
     pub async fn part(
         &self,
         part: &manifest::Part,
@@ -179,6 +182,7 @@ impl BackupReader {
 
     /// Reads the state of a group and compares it with the manifest. Its rows go to a temporary file in `staging`,
     /// which only this user may write.
+    #[boxed]
     pub async fn state(
         &self,
         group: &manifest::Group,
@@ -198,6 +202,7 @@ impl BackupReader {
     }
 
     /// The blobs that the state of a group references, without those of erased tenants.
+    #[boxed]
     pub async fn blobs(&self, group: &manifest::Group) -> Result<BlobSet, BackupReadError> {
         let name = self.list_of(group);
         let text = self.store.get(&name, LIST_BYTES_MAX).await?;
@@ -216,6 +221,7 @@ impl BackupReader {
     }
 
     /// Reads a blob and checks its digest.
+    #[boxed]
     pub async fn blob(&self, tenant: TenantId, blob: Blob) -> Result<Bytes, BackupReadError> {
         let read = read_blob(&self.store, &self.keys, self.manifest.cluster, tenant, blob).await;
         read.map(|(content, _)| content)

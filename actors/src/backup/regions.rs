@@ -212,7 +212,7 @@ async fn answer(inner: &Arc<Inner>, request: Request) -> Reply {
         Request::Prune { region, newest, retained } => {
             let map = inner.router.map().ok_or_else(|| RunError::NoMap.to_string())?;
             let store = store_of(inner, &region).await?;
-            let removed = Box::pin(leftovers::remove(inner, &store, &map, newest, &retained)).await;
+            let removed = leftovers::remove(inner, &store, &map, newest, &retained).await;
             removed.map(|()| None).map_err(|error| format!("{}: {error}", store.location))
         }
     }

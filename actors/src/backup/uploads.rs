@@ -12,6 +12,7 @@ use object_store::path::Path;
 use object_store::signer::{HeaderMap, Method, SignedUrlOptions, Signer as _};
 use protocol::id::FileId;
 use protocol::{Digest, TenantId};
+use raft::boxed;
 use tracing::warn;
 
 use super::location::BackupLocation;
@@ -23,11 +24,13 @@ pub struct UploadBucket(Store);
 
 impl UploadBucket {
     /// Reads the credentials, which may have been renewed.
+    #[boxed]
     pub async fn open(location: &BackupLocation) -> Result<Self, StoreError> {
         Ok(Self(Store::open(location).await?))
     }
 
     /// A presigned URL for `PUT`, and the header that binds the hash. The library cannot sign a size.
+    #[boxed]
     pub async fn url(
         &self,
         (tenant, file): (TenantId, FileId),
@@ -53,6 +56,7 @@ impl UploadBucket {
     }
 
     /// The content of a file; [`StoreError::Gone`] if it has not arrived.
+    #[boxed]
     pub async fn read(
         &self,
         tenant: TenantId,
@@ -62,11 +66,13 @@ impl UploadBucket {
     }
 
     /// Deletes the object of a file, if there is one.
+    #[boxed]
     pub async fn remove(&self, tenant: TenantId, file: FileId) -> Result<(), StoreError> {
         self.0.remove(&format!("{tenant}/{file}")).await
     }
 
     /// Deletes abandoned uploads, once in every interval. Objects with other names stay.
+    #[boxed]
     pub async fn sweep_all(location: BackupLocation, interval: Duration, age_ms: u64) {
         loop {
             tokio::time::sleep(interval).await;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use protocol::TenantId;
 use protocol::documents::Payload;
 use protocol::jobs::Blob;
+use raft::boxed;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -29,7 +30,7 @@ impl Blobs {
     /// Stores content for a tenant. On return, a majority of the shard's replicas has synced it.
     pub async fn put(&self, grant: Grant, content: impl Into<Bytes>) -> Result<Blob, BlobError> {
         let group = self.map()?.shard_of(grant.tenant());
-        Box::pin(self.put_in(group, grant, content.into())).await
+        self.put_in(group, grant, content.into()).await
     }
 
     pub async fn put_json(&self, grant: Grant, value: &impl Serialize) -> Result<Blob, BlobError> {
@@ -38,11 +39,13 @@ impl Blobs {
 }
 
 impl TenantBlobs {
+    #[boxed]
     pub async fn get(&self, blob: Blob) -> Result<Bytes, BlobError> {
         let group = self.blobs.map()?.shard_of(self.tenant);
-        Box::pin(self.blobs.get(group, self.tenant, blob)).await
+        self.blobs.get(group, self.tenant, blob).await
     }
 
+    #[boxed]
     pub async fn text(&self, blob: Blob) -> Result<String, BlobError> {
         String::from_utf8(self.get(blob).await?.into()).map_err(invalid)
     }
@@ -52,6 +55,7 @@ impl TenantBlobs {
     }
 
     /// A JSON object, which is empty without a blob.
+    #[boxed]
     pub async fn object(&self, blob: Option<Blob>) -> Result<Value, BlobError> {
         match blob {
             Some(blob) => self.json(blob).await,

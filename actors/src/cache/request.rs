@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use protocol::Digest;
 use protocol::usage::Cached;
+use raft::boxed;
 use tokio::time::Instant;
 
 use super::lookup::{Found, OtherCompute, Reserved};
@@ -72,6 +73,7 @@ impl std::fmt::Debug for Lookup {
 impl ResultCache {
     /// Looks up the results of some texts, and reserves the texts that no request computes. `pace` is the expected
     /// time for one text.
+    #[boxed]
     pub async fn look_up(&self, names: &ScopedCacheKeys, texts: Texts, pace: Duration) -> Lookup {
         let keys: Vec<Key> = texts.iter().map(|text| names.name(text)).collect();
         let within = (pace * 2 * keys.len() as u32 + COMPUTE_SLACK).min(COMPUTE_MAX);
@@ -113,6 +115,7 @@ impl Lookup {
 
     /// The texts that this request must compute now and [`Self::store`]; `None` if there are no more. After the first
     /// ones it waits for the results of other requests, and returns the texts whose results did not come.
+    #[boxed]
     pub async fn missing(&mut self) -> Option<Texts> {
         if self.mine.is_empty() && !self.others.is_empty() {
             // Boxed, because this future is large and few requests need it.

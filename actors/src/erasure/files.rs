@@ -122,7 +122,7 @@ impl Erasure {
             applied.ok().map(|applied| applied.index)
         } else {
             let marker = OwnerRequest::propose(Box::new(Command::DigestMarker));
-            match Box::pin(self.deps.router.request(id, marker)).await.result {
+            match self.deps.router.request(id, marker).await.result {
                 Ok(OwnerResponse::Applied(applied)) => Some(applied.index),
                 Ok(_) | Err(_) => None,
             }

@@ -39,7 +39,7 @@ impl Erasure {
                 Box::pin(self.erase_on_order()).await,
                 Box::pin(self.erase_if_due()).await,
                 Box::pin(self.rotate(&mut with_new_key)).await,
-                Box::pin(self.wrap_again()).await,
+                self.wrap_again().await,
             ];
             let failure = outcomes.into_iter().find_map(Result::err).map(|why| why.to_string());
             let earlier = std::mem::replace(&mut self.state().failure, failure.clone());

@@ -127,7 +127,7 @@ impl Indexes {
 
     async fn index_while_due(self: Arc<Self>, tenant: TenantId) {
         while let Some((group, unread)) = self.backlogs.take_due(tenant) {
-            if let Err(error) = Box::pin(self.catch_up(&group, tenant)).await {
+            if let Err(error) = self.catch_up(&group, tenant).await {
                 debug!(%tenant, %error, "documents not indexed yet");
             }
             // Also after a failure: an index that cannot be written must not stop the writers.

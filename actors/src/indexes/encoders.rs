@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use protocol::documents::search::Encoder;
+use raft::boxed;
 
 use super::IndexError;
 use crate::admission::Grant;
@@ -22,13 +23,14 @@ pub struct Encoders {
 
 impl Encoders {
     /// One vector for each text. It is empty if the encoder refuses the text.
+    #[boxed]
     pub async fn embed(
         &self,
         grant: Grant,
         encoder: Encoder,
         texts: &[&str],
     ) -> Result<Vec<Arc<[f32]>>, IndexError> {
-        let model = Box::pin(self.models.ready(encoder)).await?;
+        let model = self.models.ready(encoder).await?;
         let pepper = self.router.pepper().ok_or(NotReady::Gone)?;
         let names = ModelCacheKeys::new(&pepper, model.identity())
             .of(CacheScope::of(grant.tenant(), false));

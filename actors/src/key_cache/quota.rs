@@ -8,6 +8,7 @@ use std::time::Duration;
 use protocol::limits::{Command, ConcurrencySlot, Policy, RETURNED_BATCHES_MAX, ReturnedQuota};
 use protocol::peer::{AdmissionMode, LimitsView, OwnerRequest, OwnerResponse};
 use protocol::{GroupId, NodeId, Refusal, Reply, TenantId};
+use raft::boxed;
 use tokio::time::Instant;
 
 use super::cached_key::{Admitted, CachedKey};
@@ -156,6 +157,7 @@ impl KeyCache {
     }
 
     /// Spends units of one policy, or of all policies that count requests, in a log entry.
+    #[boxed]
     pub async fn spend_at_owner(
         &self,
         key: &CachedKey,
@@ -183,6 +185,7 @@ impl KeyCache {
     }
 
     /// Requests a quota batch, or waits for the request that is under way.
+    #[boxed]
     async fn more(
         &self,
         key: &Arc<CachedKey>,

@@ -9,6 +9,7 @@ use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::people::Member;
 use protocol::records::RecordKey;
 use protocol::{Digest, TenantId, Time};
+use raft::boxed;
 
 use super::{CachedKey, KeyCache, KeyLookupError};
 use crate::clock;
@@ -57,6 +58,7 @@ impl KeyCache {
     }
 
     /// Asks the owner whether the session of a token lives, and caches the answer.
+    #[boxed]
     pub async fn look_up_session(
         &self,
         token: &str,

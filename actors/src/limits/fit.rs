@@ -23,8 +23,7 @@ pub(crate) async fn refuse(
         return Ok(None);
     }
     // Another node may own the shard by now, and the tenant may have another plan, so this read confirms the refusal.
-    // Boxed, because every request would otherwise carry the state of this rare case.
-    let view = Box::pin(owned.group.read()).await?;
+    let view = owned.group.read().await?;
     Ok(look(owned, &view, command, idempotency))
 }
 

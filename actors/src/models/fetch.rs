@@ -12,6 +12,7 @@ use protocol::hash::Sha256;
 use protocol::jobs::Blob;
 use protocol::models::{Artefact, Version};
 use protocol::{GroupId, TenantId};
+use raft::boxed;
 
 use super::{Models, dir_of};
 use crate::admission::Grant;
@@ -43,11 +44,13 @@ impl From<BundleError> for FetchError {
 
 impl Models {
     /// Stores a part of an artefact. On return a majority of the nodes has synced it.
+    #[boxed]
     pub async fn store_part(&self, content: Bytes) -> Result<Blob, BlobError> {
         self.inner.blobs.put_in(GroupId::META, Grant::of_cluster(), content).await
     }
 
     /// Checks that an artefact with stored parts is a model that runs on this node, and returns its manifest.
+    #[boxed]
     pub async fn prove(&self, artefact: &Artefact) -> Result<Manifest, FetchError> {
         let _turn = self.inner.turn.lock().await;
         let dir = self.unpacked(artefact).await?;

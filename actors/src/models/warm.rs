@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use protocol::{NodeId, codec};
+use raft::boxed;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -41,6 +42,7 @@ pub enum WarmupError {
 
 impl Models {
     /// Returns when the versions are loaded on every live node.
+    #[boxed]
     pub async fn warm_everywhere(&self, keys: &[Key]) -> Result<(), WarmupError> {
         let me = self.inner.host.node();
         let others = self.living();

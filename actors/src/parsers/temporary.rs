@@ -8,6 +8,7 @@ use std::sync::Arc;
 use encryption::Key;
 use encryption::file::{EncryptedFile, EncryptedWriter};
 use formats::process::Source;
+use raft::boxed;
 use tempfile::{NamedTempFile, TempPath};
 use tokio::io::AsyncWriteExt as _;
 
@@ -33,6 +34,7 @@ pub struct TemporaryFile {
 
 impl TemporaryWriter {
     /// Creates the directory too, because a cache directory may be deleted at any time.
+    #[boxed]
     pub async fn create(dir: &Path) -> io::Result<Self> {
         tokio::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).await?;
         let (file, path) = NamedTempFile::new_in(dir)?.into_parts();
@@ -41,6 +43,7 @@ impl TemporaryWriter {
         Ok(Self { file: file.into(), path, key, encrypted })
     }
 
+    #[boxed]
     pub async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         for step in bytes.chunks(STEP_BYTES) {
             self.encrypted.write_all(step)?;
@@ -50,6 +53,7 @@ impl TemporaryWriter {
         Ok(())
     }
 
+    #[boxed]
     pub async fn finish(self) -> io::Result<TemporaryFile> {
         let Self { mut file, path, key, encrypted } = self;
         file.write_all(&encrypted.finish()?).await?;

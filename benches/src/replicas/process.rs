@@ -91,7 +91,7 @@ async fn run_on(raft: &tokio::runtime::Handle, arguments: Arguments) -> Result<(
     let host = NodeHost::open(wal, found.groups, peers, raft.clone(), storage, wall).await?;
     service.set(Arc::clone(&host));
     membership.take(&host, registration).await?;
-    raft.spawn(raft::members::run(Arc::clone(&host), Alone, None));
+    raft.spawn(raft::members::run(Arc::clone(&host), Arc::new(Alone), None));
     let authority = host.peers().trust().authority().digest();
     send(&Message::Listening { peer: format!("{peer}/{authority}") })?;
 

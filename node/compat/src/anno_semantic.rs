@@ -203,11 +203,11 @@ async fn rag(
     let once = Once::new(&app, &caller, &idempotency, body.digests).demand(ask.demand(&caller)?);
     let compute = async |grant| {
         let (admitted, mut draft) =
-            Box::pin(ask.retrieve(&app, &caller, grant, &idempotency, body.digests)).await?;
+            ask.retrieve(&app, &caller, grant, &idempotency, body.digests).await?;
         draft.found.hits.retain(|hit| hit.score >= least);
         let summaries = summaries(&draft.found.hits, &levels);
         let urls: BTreeMap<String, String> = draft.found.hits.iter().filter_map(url_of).collect();
-        let answer = Box::pin(draft.finish(|_| {})).await;
+        let answer = draft.finish(|_| {}).await;
         let cite = |it: &Citation| {
             json!({"id": it.title, "score": it.score, "text": it.text, "excerpt": it.text,
                 "url": urls.get(&it.document_id)})

@@ -102,9 +102,8 @@ async fn advice(
     let once = Once::new(&app, &caller, &idempotency, body.digests).demand(demand);
     let compute = async |grant| {
         let (admitted, draft) =
-            Box::pin(body.value.0.retrieve(&app, &caller, grant, &idempotency, body.digests))
-                .await?;
-        let answer = Box::pin(draft.finish(|_| {})).await;
+            body.value.0.retrieve(&app, &caller, grant, &idempotency, body.digests).await?;
+        let answer = draft.finish(|_| {}).await;
         Ok(admitted.respond(StatusCode::OK, &advice_of(answer)))
     };
     once.respond(compute).await
@@ -267,7 +266,7 @@ async fn find(
     let viewpoint = caller.viewpoint(&app).await?;
     let query = search.question.clone();
     let began = Instant::now();
-    let hits = Box::pin(search.run(&app, &viewpoint, grant)).await?.hits;
+    let hits = search.run(&app, &viewpoint, grant).await?.hits;
     let hits = created_in(&app, caller.tenant, hits, created_ms).await?;
     metering::count(&app, &caller, metering::Request::Counted).await?;
     let all = results(&hits, least);
@@ -315,7 +314,7 @@ async fn similar(
     let id = document.id.to_string();
     let search =
         Search { mode: Mode::Vector, ..Search::hybrid(question, Vec::new(), PASSAGES_MAX) };
-    let mut hits = Box::pin(search.run(&app, &viewpoint, grant)).await?.hits;
+    let mut hits = search.run(&app, &viewpoint, grant).await?.hits;
     metering::count(&app, &caller, metering::Request::Counted).await?;
     hits.retain(|hit| hit.document_id != id);
     let mut found = results(&hits, least);

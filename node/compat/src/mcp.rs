@@ -104,7 +104,7 @@ async fn serve(
     let sessions = Arc::new(NeverSessionManager::default());
     let service = StreamableHttpService::new(move || Ok(server.clone()), sessions, config);
     let request = Request::from_parts(head, Body::from(body.value.0));
-    let mut response = Box::pin(service.handle(request)).await.map(Body::new);
+    let mut response = service.handle(request).await.map(Body::new);
     let limit_headers =
         std::mem::take(&mut *limit_headers.lock().unwrap_or_else(PoisonError::into_inner));
     response.headers_mut().extend(limit_headers);
@@ -163,7 +163,7 @@ impl ServerHandler for Server {
         let head =
             head.ok_or_else(|| ErrorData::internal_error("the request has no head", None))?;
         let arguments = call.arguments.unwrap_or_default();
-        let outcome = Box::pin(calls::call(&self.tools.router, tool, arguments, head)).await;
+        let outcome = calls::call(&self.tools.router, tool, arguments, head).await;
         *self.limit_headers.lock().unwrap_or_else(PoisonError::into_inner) = outcome.limit_headers;
         Ok(outcome.result.into())
     }

@@ -164,7 +164,7 @@ pub(super) async fn join_or_bootstrap(
     let (file, credentials, directory) = match &asked.join {
         Some(join) => {
             let Welcome { info, rotation } =
-                Box::pin(super::join::request(join, registration, asked.root_keys)).await?;
+                super::join::request(join, registration, asked.root_keys).await?;
             if let Some(cluster) = asked.cluster.filter(|&cluster| cluster != info.cluster) {
                 return Err(refused(format!("this is {}, not {cluster}", info.cluster)));
             }

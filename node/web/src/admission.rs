@@ -11,6 +11,7 @@ use protocol::peer::LimitsView;
 use protocol::prices::Meter;
 use protocol::records::Write;
 use protocol::versions::ProtocolRange;
+use raft::boxed;
 
 use crate::app::{App, CommittedWrite, Proposed, RoutedResponse, unanswered};
 use crate::auth::Caller;
@@ -28,11 +29,12 @@ pub enum Admitted {
 
 impl App {
     /// Asks whether the limits would take some work. The answer spends nothing.
+    #[boxed]
     pub async fn admit(&self, tenant: TenantId, mut demand: Demand) -> Result<Admitted, Problem> {
         let bytes = demand.bytes;
         let map = self.map()?;
         demand.meter = demand.meter.filter(|_| map.protocol_version >= ProtocolRange::BILLING);
-        let answer = Box::pin(admission::ask(&self.system.router, &map, tenant, demand)).await;
+        let answer = admission::ask(&self.system.router, &map, tenant, demand).await;
         match answer.map_err(|error| unanswered(&error))? {
             Answer::Granted(grant) => {
                 if bytes > 0 {
@@ -50,6 +52,7 @@ impl App {
     }
 
     /// [`Self::admit`] for a demand without an Idempotency-Key, which repeats no request.
+    #[boxed]
     pub async fn grant(&self, tenant: TenantId, demand: Demand) -> Result<Grant, Problem> {
         match self.admit(tenant, demand).await? {
             Admitted::Work(grant) => Ok(grant),
@@ -116,7 +119,7 @@ impl<const S: u8> Caller<S> {
     pub async fn count_request(&self, app: &App) -> Result<Counted, Problem> {
         let Some(key) = self.key() else { return Ok(Counted(None)) };
         self.check_exhausted(app, 0)?;
-        match Box::pin(app.system.key_cache.spend_at_owner(key, 1, None)).await {
+        match app.system.key_cache.spend_at_owner(key, 1, None).await {
             SpendOutcome::Owner(left, _) => Ok(Counted(Some(left))),
             SpendOutcome::Refused(refusal) => Err(crate::app::refused(*refusal)),
             SpendOutcome::Unanswered(error) if self.pays_for(Meter::Requests) => {

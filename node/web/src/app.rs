@@ -1,5 +1,6 @@
 //! State and helpers for all handlers: the transport of requests to owners, and the problems for their refusals.
 
+use std::borrow::Borrow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use protocol::nodes::ClusterMap;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::prices::CENT_MICROS;
 use protocol::{Digest, GroupId, NodeId, Refusal, TenantId};
+use raft::boxed;
 
 use crate::conditions;
 use crate::context::HttpState;
@@ -31,9 +33,10 @@ mod writes;
 pub use writes::{CommittedWrite, Proposed, ProposedChange, denied};
 
 /// The state of all routes. Clones share it, because each request makes several.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct App {
-    parts: Arc<Parts>,
+    /// Behind `dyn`, because the compiler takes seconds to prove that the parts are `Send`, in every crate again.
+    parts: Arc<dyn Borrow<Parts> + Send + Sync>,
 }
 
 /// The parts of the node that handlers use.
@@ -59,7 +62,13 @@ impl std::ops::Deref for App {
     type Target = Parts;
 
     fn deref(&self) -> &Parts {
-        &self.parts
+        (*self.parts).borrow()
+    }
+}
+
+impl std::fmt::Debug for App {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        (**self).fmt(f)
     }
 }
 
@@ -122,6 +131,7 @@ impl App {
     }
 
     /// Sends a request to the owner of a group.
+    #[boxed]
     pub(crate) async fn request_group(
         &self,
         group: GroupId,
@@ -136,6 +146,7 @@ impl App {
     }
 
     /// Reads data of a tenant from the owner, or from the replica on this node if the caller accepts stale reads.
+    #[boxed]
     pub(crate) async fn read(
         &self,
         tenant: TenantId,
@@ -143,11 +154,12 @@ impl App {
         consistency: Consistency,
     ) -> Result<RoutedResponse, Problem> {
         let group = self.map()?.shard_of(tenant);
-        let _turn = Box::pin(crate::memory::turn_of(tenant, &request)).await?;
+        let _turn = crate::memory::turn_of(tenant, &request).await?;
         self.read_group(group, request, consistency).await
     }
 
     /// Reads data of a group, as [`Self::read`] does for a tenant.
+    #[boxed]
     pub(crate) async fn read_group(
         &self,
         group: GroupId,
@@ -168,6 +180,7 @@ impl App {
     }
 
     /// Waits until this node has all changes of the cluster map that were acknowledged before this call.
+    #[boxed]
     pub async fn sync_map(&self) -> Result<(), Problem> {
         let synced = self.system.host.sync_map().await;
         synced.map_err(|error| unanswered(&error.into()))

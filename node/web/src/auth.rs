@@ -17,6 +17,7 @@ use protocol::operators::{FIRST_KEY, OperatorKey, Right};
 use protocol::people::Member;
 use protocol::tenants::Status;
 use protocol::{TenantId, peer};
+use raft::boxed;
 
 use crate::app::App;
 use crate::context::{CallerIdentity, Context};
@@ -134,10 +135,11 @@ impl Principal {
 
     /// Authenticates the caller, and checks the right of an operator key for the route. `tenant` gives the one that an
     /// operator acts for.
+    #[boxed]
     async fn identify(
         parts: &Parts,
         app: &App,
-        tenant: impl Fn() -> TenantId,
+        tenant: &(dyn Fn() -> TenantId + Sync),
     ) -> Result<Self, Problem> {
         let route = parts.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
         let principal = Self::of_request(parts, app, route).await;
@@ -162,7 +164,7 @@ impl FromRequestParts<App> for Principal {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        Self::identify(parts, app, || TenantId::CLUSTER).await
+        Self::identify(parts, app, &|| TenantId::CLUSTER).await
     }
 }
 
@@ -245,7 +247,7 @@ impl<const S: u8> FromRequestParts<App> for Caller<S> {
         let named = headers::tenant_id(&parts.headers);
         let tenant = || operators_tenant(named.clone());
         let principal =
-            Principal::identify(parts, app, || tenant().unwrap_or(TenantId::CLUSTER)).await?;
+            Principal::identify(parts, app, &|| tenant().unwrap_or(TenantId::CLUSTER)).await?;
         admit::<S>(&principal)?;
         let Some(key) = principal.metered_key() else {
             return Ok(Self { tenant: tenant()?, principal });
@@ -299,6 +301,7 @@ impl RequestHead {
         admit::<S>(&principal).map(|()| Caller { tenant, principal })
     }
 
+    #[boxed]
     async fn principal(&self, app: &App) -> Result<Principal, Problem> {
         let principal = Principal::of(app, &Credential::read(&self.headers)?, "").await?;
         principal.check_address(self.address)?;
@@ -385,6 +388,7 @@ fn not_accepted(error: KeyLookupError) -> Problem {
 }
 
 /// Authenticates the caller again after the owner has invalidated the cached key.
+#[boxed]
 pub async fn reauthenticate(app: &App, head: &RequestHead) -> Result<Arc<CachedKey>, Problem> {
     let principal = head.principal(app).await?;
     admit::<WORK>(&principal)?;

@@ -13,6 +13,7 @@ use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
 use protocol::TenantId;
+use raft::boxed;
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::{Code, Problem};
@@ -67,6 +68,7 @@ pub fn check_head(headers: &HeaderMap, bytes_max: usize) -> Result<(), Problem> 
 }
 
 /// Reads a whole body. Fails with 408, 413, 429 or 503, or with 400 if the client broke it off.
+#[boxed]
 pub async fn read(
     tenant: TenantId,
     headers: &HeaderMap,
@@ -77,6 +79,7 @@ pub async fn read(
 }
 
 /// Like [`read`], with another [`PACE_WINDOW`].
+#[boxed]
 pub(crate) async fn read_at_pace(
     tenant: TenantId,
     headers: &HeaderMap,
@@ -147,6 +150,7 @@ impl BodyStream {
     }
 
     /// The next piece; `None` after the last.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<Bytes>, Problem> {
         let piece = next_data(&mut self.body, &mut self.pace).await?;
         self.got += piece.as_ref().map_or(0, Bytes::len);

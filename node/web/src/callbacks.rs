@@ -2,12 +2,14 @@
 
 use actors::pepper::Pepper;
 use protocol::TenantId;
+use raft::boxed;
 
 use crate::app::App;
 use crate::error::Problem;
 
 impl App {
     /// 422 at the pointer for a URL that may not be called.
+    #[boxed]
     pub async fn check_url(&self, pointer: &str, url: &str) -> Result<(), Problem> {
         self.system
             .outbound

@@ -11,6 +11,7 @@ use protocol::TenantId;
 use protocol::features::{Feature, Features, Flags};
 use protocol::jobs::{JobProfile, JobType};
 use protocol::versions::ProtocolRange;
+use raft::boxed;
 
 use crate::app::App;
 use crate::error::{Code, Problem};
@@ -123,6 +124,7 @@ pub fn check(key: Option<&Arc<CachedKey>>, needed: Features) -> Result<(), Probl
 
 /// The problem for work without a request, if it needs a feature that is closed to its tenant. The work runs on the
 /// owner of the shard, whose replica has every acknowledged change.
+#[boxed]
 pub async fn refusal_of_work(
     app: &App,
     tenant: TenantId,

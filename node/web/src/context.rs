@@ -28,6 +28,7 @@ use protocol::audit::{Call, CallWithResponse, RequestInfo, secrets};
 use protocol::id::base62_of_u128;
 use protocol::versions::ProtocolRange;
 use protocol::{Digest, KeyId};
+use raft::boxed;
 use telemetry::ACCESS_TARGET;
 use telemetry::traces::RequestSpan;
 use tracing::{Level, enabled, error, info};
@@ -341,6 +342,7 @@ async fn audit(auditor: &Auditor, context: &Context, response: Response) -> Resp
 }
 
 /// A response with the SHA-256 of its body; the hash is zero for a streamed body.
+#[boxed]
 pub async fn hashed(response: Response) -> (Response, Digest) {
     let (parts, body) = response.into_parts();
     let Some(size) = body.size_hint().exact() else {

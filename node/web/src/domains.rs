@@ -8,6 +8,7 @@ use actors::host_names::parse;
 use protocol::records::{Check, Collection, RecordId, RecordKey, Transaction, Write};
 use protocol::versions::ProtocolRange;
 use protocol::{Digest, Name, TenantId, Time};
+use raft::boxed;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
@@ -22,6 +23,7 @@ use crate::records::internal;
 const PENDING_MS: u64 = 60_000;
 
 /// The tenant that has a domain.
+#[boxed]
 pub async fn find(app: &App, domain: &str) -> Result<Option<TenantId>, Problem> {
     let Some(domain) = Domain::of(app, domain)? else { return Ok(None) };
     for claim in domain.read().await?.0 {
@@ -34,6 +36,7 @@ pub async fn find(app: &App, domain: &str) -> Result<Option<TenantId>, Problem> 
 
 /// Makes [`find`] lead to a tenant that has the domain already, as an earlier release has stored it. 409 if another
 /// tenant has claimed it. A stored domain that is no host name is left alone.
+#[boxed]
 pub async fn claim(app: &App, tenant: TenantId, domain: &Name) -> Result<(), Problem> {
     let Some(domain) = Domain::of(app, domain.as_str())? else { return Ok(()) };
     domain.update(None, Some(Claim { tenant, pending: None })).await

@@ -6,6 +6,7 @@ use protocol::people::{Member, UserId};
 use protocol::records::{IndexEntry, RecordKey};
 use protocol::versions::ProtocolRange;
 use protocol::{Digest, TenantId};
+use raft::boxed;
 
 use crate::app::App;
 use crate::auth::Caller;
@@ -29,7 +30,7 @@ impl<const S: u8> Caller<S> {
         let knows_grants = || app.check_protocol(ProtocolRange::PEOPLE).is_ok();
         if self.user().is_some() && !knows_grants() {
             // Another node may have the new version already, and may have restricted a document.
-            Box::pin(app.sync_map()).await?;
+            app.sync_map().await?;
         }
         Ok(Viewpoint { tenant: self.tenant, user: self.user().filter(|_| knows_grants()).cloned() })
     }
@@ -85,12 +86,14 @@ impl Viewpoint {
     }
 
     /// Whether the caller may still read a stored answer.
+    #[boxed]
     pub async fn sees_all(&self, app: &App, quoted: &Quoted) -> Result<bool, Problem> {
-        Ok(Box::pin(self.hidden(app, quoted.clone())).await?.is_empty())
+        Ok(self.hidden(app, quoted.clone()).await?.is_empty())
     }
 
     /// Those of the documents that are deleted or hidden from the caller. A limited user must not be able to tell the
     /// two apart.
+    #[boxed]
     pub async fn hidden(&self, app: &App, quoted: Quoted) -> Result<Quoted, Problem> {
         let lookups = quoted.0.into_iter().map(|id| self.if_hidden(app, id));
         let found: Vec<_> = stream::iter(lookups).buffered(LOOKUPS_AT_ONCE).try_collect().await?;
@@ -98,6 +101,7 @@ impl Viewpoint {
     }
 
     /// Whether one of the documents is deleted.
+    #[boxed]
     pub async fn is_any_deleted(
         app: &App,
         tenant: TenantId,

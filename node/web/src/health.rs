@@ -5,6 +5,7 @@ use axum::extract::{FromRef, State};
 use axum::http::HeaderName;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
+use raft::boxed;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
@@ -134,6 +135,7 @@ fn under_all_names(mut checks: Vec<Check>) -> Vec<Check> {
     operation_id = "operations_health", responses(
     (status = 200, description = "The node answers; `status` says how it is", body = Health),
 ))]
+#[boxed]
 pub async fn health(State(http_state): State<HttpState>, _: NoQuery) -> Json<Health> {
     let checks = http_state.status.checks();
     let ready = checks.iter().all(|check| check.ok);

@@ -41,5 +41,7 @@ pub mod signed;
 pub mod status;
 pub mod sweep;
 
+pub use raft::boxed;
+
 #[cfg(test)]
 mod tests;

@@ -10,6 +10,7 @@ use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use protocol::TenantId;
 use protocol::peer::OwnerRequest;
+use raft::boxed;
 
 use crate::error::{Code, Problem};
 
@@ -37,6 +38,7 @@ static RESPONSES: LazyLock<Pool> =
 static LONG_PAGES: LazyLock<Pool> = LazyLock::new(|| Pool::new("long_pages", 64, 1));
 
 /// Waits for the turn of a read, if it asks for many rows.
+#[boxed]
 pub async fn turn_of(tenant: TenantId, request: &OwnerRequest) -> Result<Option<Permit>, Problem> {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other requests read one row or a few")]
     let rows = match request {
@@ -56,6 +58,7 @@ pub async fn turn_of(tenant: TenantId, request: &OwnerRequest) -> Result<Option<
 }
 
 /// Waits for the memory to read content of this size.
+#[boxed]
 pub async fn for_read(tenant: TenantId, bytes: usize) -> Result<Option<Permit>, Problem> {
     if bytes <= FREE_BYTES_MAX {
         return Ok(None);
@@ -65,6 +68,7 @@ pub async fn for_read(tenant: TenantId, bytes: usize) -> Result<Option<Permit>, 
 
 /// Counts a response until it is sent. Without room, that of a `GET` is replaced by a refusal. That of a write is
 /// sent all the same, because the write has happened.
+#[boxed]
 pub async fn counted(response: Response, tenant: TenantId, method: &Method) -> Response {
     let size = response.body().size_hint().exact().unwrap_or(0) as usize;
     if size <= FREE_BYTES_MAX {

@@ -3,11 +3,13 @@
 use protocol::Name;
 use protocol::models::{BUILT_IN, Model, ModelId};
 use protocol::tenants::Tenant;
+use raft::boxed;
 
 use crate::app::App;
 use crate::error::{Code, Problem};
 
 /// Finds a model by name; 422 at `pointer` if there is none. The built-in model is `None`.
+#[boxed]
 pub async fn find(app: &App, name: &Name, pointer: &str) -> Result<Option<Model>, Problem> {
     if name.as_str() == BUILT_IN {
         return Ok(None);
@@ -24,6 +26,7 @@ pub async fn find(app: &App, name: &Name, pointer: &str) -> Result<Option<Model>
 
 /// The model for a request: the one that it names, else the tenant's, else the plan's; `None` is the built-in one.
 /// An operator who acts for a tenant does not get the tenant's model.
+#[boxed]
 pub async fn chosen(
     app: &App,
     tenant: Option<&Tenant>,
@@ -35,6 +38,7 @@ pub async fn chosen(
 }
 
 /// A model that serves and that the tenant may use; 422 at `pointer` if it does not serve.
+#[boxed]
 pub async fn usable(
     app: &App,
     tenant: Option<&Tenant>,

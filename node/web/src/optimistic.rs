@@ -10,6 +10,7 @@ use axum::response::Response;
 use protocol::records::{Admission, Check, Collection, RecordId, RecordKey, Transaction};
 use protocol::versions::ProtocolRange;
 use protocol::{Command, Reply, TenantId};
+use raft::boxed;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -175,6 +176,7 @@ impl App {
 
     /// For a submission that a read has refused with 404 or 409: the first response under its Idempotency-Key, because
     /// the state may have been another then. Otherwise the problem.
+    #[boxed]
     pub async fn replay_or(
         &self,
         problem: Problem,

@@ -12,6 +12,7 @@ use protocol::jobs::Blob;
 use protocol::people::UserId;
 use protocol::records::{Collection, Record, RecordId, RecordKey, Write};
 use protocol::{TenantId, Time};
+use raft::boxed;
 use serde_json::value::{RawValue, to_raw_value};
 
 use crate::app::App;
@@ -98,6 +99,7 @@ impl Kind {
     }
 
     /// A record as the export of a caller has it.
+    #[boxed]
     pub async fn depart(
         &self,
         app: &App,

@@ -12,6 +12,7 @@ use protocol::records::{
 };
 use protocol::versions::ProtocolRange;
 use protocol::{Command, Reply, TenantId, codec};
+use raft::boxed;
 use serde::Serialize;
 
 use crate::app::{App, CommittedWrite};
@@ -25,6 +26,7 @@ use crate::served::Served;
 
 impl App {
     /// Reads a record; 404 if there is none.
+    #[boxed]
     pub async fn record(
         &self,
         tenant: TenantId,
@@ -155,6 +157,7 @@ impl App {
     }
 
     /// `If-Match` and `If-None-Match` as checks of a transaction.
+    #[boxed]
     pub async fn checks(
         &self,
         tenant: TenantId,

@@ -21,6 +21,7 @@ use protocol::prices::Meter;
 use protocol::records::timers::Timer;
 use protocol::records::{Check, Collection, RecordId, RecordKey, Transaction, Write};
 use protocol::{Digest, TenantId, Time};
+use raft::boxed;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
@@ -146,7 +147,7 @@ impl<'a, const S: u8> Once<'a, S> {
         compute: impl FnOnce(Grant) -> F,
     ) -> Result<Response, Problem> {
         let Self { app, status, media_type, .. } = self;
-        let mut keeper = match Box::pin(self.admit()).await? {
+        let mut keeper = match self.admit().await? {
             Step::Compute(keeper) => keeper,
             Step::Repeat(first, body) => {
                 let mut response = first.respond_written(status, body.into());
@@ -162,7 +163,7 @@ impl<'a, const S: u8> Once<'a, S> {
         keeper.quoted = head.extensions.remove().unwrap_or_default();
         keeper.source = head.extensions.remove();
         let body = axum::body::to_bytes(body, usize::MAX).await.map_err(internal)?;
-        Box::pin(keeper.keep(app, body.clone())).await;
+        keeper.keep(app, body.clone()).await;
         Ok(Response::from_parts(head, Body::from(body)))
     }
 
@@ -215,9 +216,10 @@ impl<'a, const S: u8> Once<'a, S> {
     }
 }
 
+#[boxed]
 async fn has_source(app: &App, tenant: TenantId, id: Option<RecordId>) -> Result<bool, Problem> {
     let Some(id) = id else { return Ok(true) };
-    match Box::pin(app.record(tenant, id, Consistency::Linearizable)).await {
+    match app.record(tenant, id, Consistency::Linearizable).await {
         Err(problem) if problem.code() == Code::NotFound => Ok(false),
         found => found.map(|_| true),
     }
@@ -232,6 +234,7 @@ pub fn first_response_gone() -> Problem {
 
 /// Empties the kept responses whose documents or source are deleted, and deletes those of an erased user. An erasure
 /// also deletes those whose sources are unknown.
+#[boxed]
 pub async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
     let decide = |kept: KeptReply| {
         if sweep.erases(kept.user.as_ref()) || (sweep.erased.is_some() && !kept.is_traced) {
@@ -304,7 +307,7 @@ impl<'a> NamedReply<'a> {
         let Self { app, tenant, user, key } = self;
         let Ok(grant) = app.grant(tenant, Demand::default()).await else { return };
         if grant.room().check_reply().is_ok() && app.check_disk(body.len() as u64).is_ok() {
-            Box::pin(Keeper::new(grant, user, Some(key)).keep(app, body)).await;
+            Keeper::new(grant, user, Some(key)).keep(app, body).await;
         }
     }
 
@@ -325,6 +328,7 @@ impl Keeper {
     }
 
     /// A failure is only logged, because the request is already charged.
+    #[boxed]
     pub async fn keep(self, app: &App, body: Bytes) {
         debug_assert!(REPLY_COLLECTIONS.contains(&KeptReply::NAME));
         let Self { grant, quoted, source, user, key: Some(key) } = self else { return };

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use raft::boxed;
 use tokio::sync::watch;
 
 /// Requests a restart of this process. Clones share the request.
@@ -23,6 +24,7 @@ impl RestartSignal {
     }
 
     /// Returns when a restart is requested.
+    #[boxed]
     pub async fn requested(&self) {
         let mut restart = self.restart.subscribe();
         // The sender lives as long as this handle.

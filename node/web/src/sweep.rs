@@ -14,6 +14,7 @@ use protocol::records::{
 };
 use protocol::{TenantId, Time};
 use raft::Group;
+use raft::boxed;
 use serde::{Deserialize, Serialize};
 
 use crate::app::App;
@@ -148,13 +149,14 @@ impl Sweep {
     }
 
     /// Commits a transaction that no limit refuses. `false` if a record has changed since it was read.
+    #[boxed]
     pub async fn commit(&self, transaction: Transaction) -> Result<bool, Problem> {
         if transaction.writes.is_empty() {
             // A long scan that changes nothing must not keep the thread.
             tokio::task::yield_now().await;
             return Ok(true);
         }
-        let proposed = Box::pin(self.app.propose_transaction(self.tenant, transaction)).await?;
+        let proposed = self.app.propose_transaction(self.tenant, transaction).await?;
         if proposed.is_changed() { Ok(false) } else { proposed.written().map(|_| true) }
     }
 }

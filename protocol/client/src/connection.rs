@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use boxed::boxed;
 use bytes::{Bytes, BytesMut};
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, LOCATION, RETRY_AFTER};
 use reqwest::redirect::{Action, Attempt, Policy};
@@ -164,6 +165,7 @@ impl Client {
         Ok(answer.map(|_| body.freeze()))
     }
 
+    #[boxed]
     async fn send_once(&self, call: &Call, node: usize) -> Result<Answer<Stream>, ClientError> {
         let base = &self.nodes[node % self.nodes.len()];
         let response = self.request(base, call).send().await.map_err(|e| transport(base, e))?;

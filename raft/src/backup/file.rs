@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::parts::{Frames, Part};
 use super::{BackupFileId, BackupKeys, Summary};
+use crate::boxed;
 use crate::checkpoint::staging::StagingFile;
 use crate::checkpoint::{CheckpointError, CheckpointHeader, Row};
 use crate::node::group_snapshot::{GroupSnapshot, GroupSnapshotError};
@@ -100,6 +101,7 @@ impl StateWriter {
     }
 
     /// The next bytes; `None` at the end of the file.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<Bytes>, WriteError> {
         if self.written.is_some() {
             return Ok(None);

@@ -15,6 +15,7 @@ use protocol::nodes::{ClusterMap, Registration};
 use protocol::{ClusterId, Digest, GroupId, NodeId, ReplicaId, Time};
 
 use super::State;
+use crate::boxed;
 use crate::checkpoint::{Checkpoint, CheckpointError, CheckpointHeader, FileOptions};
 use crate::log::log_id;
 use crate::state_machine::StateMachine;
@@ -108,6 +109,7 @@ impl RestoreTarget {
 
     /// Writes the state of a group, with the new node as its only voter. Durable on return. Returns the digest that
     /// was read back from disk: that of the backup, except for the meta group, whose map is changed.
+    #[boxed]
     pub async fn restore_group(
         &self,
         state: State,
@@ -117,6 +119,7 @@ impl RestoreTarget {
     }
 
     /// Writes a shard without any data, in place of one that is left out.
+    #[boxed]
     pub async fn restore_empty(
         &self,
         group: GroupId,

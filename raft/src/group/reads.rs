@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::{Group, ReadError};
 use crate::apply::StateView;
+use crate::boxed;
 use crate::network::{Class, Kind, Peers};
 
 /// Time limit of a linearizable read.
@@ -32,6 +33,7 @@ impl Group {
     }
 
     /// Waits until this replica has applied every acknowledged write. It must be the leader.
+    #[boxed]
     pub async fn wait_read_index(&self) -> Result<(), ReadError> {
         self.read_index().await.map(drop)
     }
@@ -67,6 +69,7 @@ impl Group {
 
     /// Waits briefly until this follower has applied every acknowledged write, and returns whether it has. Reads that
     /// wait at the same time share one request to the leader.
+    #[boxed]
     pub async fn catch_up(&self, peers: &Peers) -> bool {
         let began = Instant::now();
         let is_near = self.age().is_some_and(|age| age <= AGE_MAX);
@@ -87,6 +90,7 @@ impl Group {
 
     /// Waits until this follower has applied every write that was acknowledged before the call, however far it is behind.
     /// Returns whether it has.
+    #[boxed]
     pub async fn follow(&self, peers: &Peers, timeout: Duration) -> bool {
         let Some(leader) = self.leader() else { return false };
         let Some(index) = self.index_from(peers, leader, READ_TIMEOUT).await else { return false };

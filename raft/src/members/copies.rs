@@ -33,7 +33,7 @@ pub(super) struct Copies {
 impl Copies {
     /// Whether a node has all blobs that the group referred to when the change began or when the membership last
     /// changed.
-    pub(super) fn are_on(&self, health: &impl PeerHealth, group: &Group, node: NodeId) -> bool {
+    pub(super) fn are_on(&self, health: &dyn PeerHealth, group: &Group, node: NodeId) -> bool {
         let Some(committed) = group.committed_membership() else { return false };
         let begun = *self.started().entry(group.id()).or_insert_with(|| group.committed());
         health.has_blobs_up_to(node, group.id(), begun.max(committed.index))

@@ -26,9 +26,9 @@ const REMOVAL_GRACE: Duration = Duration::from_millis(1_500);
 pub(super) type RemovalTimes = Arc<Mutex<BTreeMap<ReplicaId, Instant>>>;
 
 /// The inputs for choosing and making the next membership change of one group.
-pub(super) struct Step<S> {
+pub(super) struct Step {
     pub(super) host: Arc<NodeHost>,
-    pub(super) health: Arc<S>,
+    pub(super) health: Arc<dyn PeerHealth>,
     pub(super) map: Arc<ClusterMap>,
     pub(super) group: Group,
     pub(super) removal_times: RemovalTimes,
@@ -85,7 +85,7 @@ impl MembershipChange {
     }
 }
 
-impl<S: PeerHealth> Step<S> {
+impl Step {
     /// The action that is due now; `None` while a change is in progress.
     pub(super) fn next(&self) -> Option<NextAction> {
         let placement = self.map.groups.get(&self.group.id())?;

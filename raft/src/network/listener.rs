@@ -24,6 +24,7 @@ use super::hello::{self, Peer};
 use super::refusal::{Reason, error_chain};
 use super::trust::Trust;
 use super::{Class, Kind, Stream};
+use crate::boxed;
 
 mod handshakes;
 
@@ -95,6 +96,7 @@ impl Listener {
     }
 
     /// Accepts connections until its runtime ends.
+    #[boxed]
     pub async fn run(self) {
         let pending = Arc::new(PendingHandshakes::default());
         loop {

@@ -21,6 +21,7 @@ use tracing::{error, info};
 
 use super::Class;
 use super::refusal::{Reason, Refusals};
+use crate::boxed;
 
 mod active;
 mod credentials;
@@ -196,11 +197,13 @@ impl Trust {
     }
 
     /// Returns when an unknown peer connected that other nodes may know.
+    #[boxed]
     pub async fn directory_suspect(&self) {
         self.directory_suspected.notified().await;
     }
 
     /// Returns when the cluster has rejected this process permanently as the node that it claims to be.
+    #[boxed]
     pub async fn terminated(&self) -> Reason {
         let mut over = self.over.subscribe();
         let found = over.wait_for(Option::is_some).await.map(|reason| *reason);
@@ -217,6 +220,7 @@ impl Trust {
     }
 
     /// Renews the certificate forever. Open connections are not affected.
+    #[boxed]
     pub async fn keep_renewed(self: Arc<Self>) {
         let term = self.term;
         let third = term.as_millis() as u64 / 3;

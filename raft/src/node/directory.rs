@@ -13,6 +13,7 @@ use tokio::sync::Mutex;
 use tracing::warn;
 
 use super::NodeHost;
+use crate::boxed;
 use crate::network::{Class, Kind};
 
 /// Time limit of a request to a peer for its directory. The second value is the shortest pause between two
@@ -35,6 +36,7 @@ pub enum DirectoryError {
 /// Reads the directory that the last run saved beside the log. When all nodes of a cluster start together, they
 /// need it to find and verify each other before the first election. A damaged file is ignored with a warning,
 /// because the cluster map has the same data after an election. A file of a newer release is an error.
+#[boxed]
 pub async fn saved_directory(data: &Path) -> Result<Directory, DirectoryError> {
     let file = file(data);
     match tokio::fs::read(&file).await {
@@ -86,6 +88,7 @@ impl NodeHost {
     }
 
     /// Saves the directory that a new node received when it joined.
+    #[boxed]
     pub async fn save_directory(&self, directory: &Directory) -> io::Result<()> {
         let bytes = codec::encode(directory).map_err(io::Error::other)?;
         replace_file(&self.directory, &bytes).await

@@ -14,6 +14,7 @@ use tracing::debug;
 
 use super::NodeHost;
 use crate::background;
+use crate::boxed;
 use crate::checkpoint::stream::BYTES_PER_S_MAX;
 use crate::checkpoint::{CheckpointHeader, Reader, Row};
 use crate::network::{Class, Kind};
@@ -148,6 +149,7 @@ impl NodeHost {
 
     /// Waits until this many more bytes may be sent. Snapshots to peers and backups share one bandwidth limit per
     /// node.
+    #[boxed]
     pub async fn pace(&self, bytes: usize) {
         self.streams.throttle(bytes, BYTES_PER_S_MAX).await;
     }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::NodeHost;
+use crate::boxed;
 use crate::group::{Group, ProposeError, ReadError};
 use crate::network::{CallError, Class, Kind};
 
@@ -21,7 +22,14 @@ impl NodeHost {
         &self,
         request: impl Into<nodes::MetaProposal>,
     ) -> Result<Applied, ProposeError> {
-        let request = request.into();
+        self.propose_meta_anywhere(request.into()).await
+    }
+
+    #[boxed]
+    async fn propose_meta_anywhere(
+        &self,
+        request: nodes::MetaProposal,
+    ) -> Result<Applied, ProposeError> {
         let deadline = Instant::now() + META_TIMEOUT;
         let mut others = self.peers.known().into_iter().cycle();
         loop {
@@ -112,6 +120,7 @@ impl NodeHost {
     }
 
     /// Waits until the local map contains every change that was acknowledged before this call.
+    #[boxed]
     pub async fn sync_map(&self) -> Result<(), ReadError> {
         let group = GroupId::META;
         let missing = ReadError::NotLeader { group, leader: None };

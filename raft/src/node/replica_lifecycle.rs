@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use tracing::{error, info};
 
 use super::{HostError, NodeHost};
+use crate::boxed;
 use crate::checkpoint::Checkpoint;
 use crate::group::{Group, MemberView};
 
@@ -77,6 +78,7 @@ impl NodeHost {
     }
 
     /// Returns when this node is no longer a member of the cluster.
+    #[boxed]
     pub async fn removed(&self) {
         let mut removed = self.removed.subscribe();
         // An error means that the host itself was dropped.

@@ -9,6 +9,7 @@ use protocol::nodes::ClusterMap;
 use tokio::time::{Instant, sleep};
 
 use super::NodeHost;
+use crate::boxed;
 use crate::group::Group;
 use crate::wal::SubmitError;
 
@@ -36,6 +37,7 @@ pub enum RewriteError {
 
 impl NodeHost {
     /// Writes the state of a replica to a new file, and purges its log up to an entry that it has applied.
+    #[boxed]
     pub async fn rewrite_state(&self, group: &Group, applied: u64) -> Result<(), RewriteError> {
         let id = group.id();
         if !self.space().has_room_in_reserve(group.file().file_bytes()) {
@@ -70,6 +72,7 @@ impl NodeHost {
     }
 
     /// Moves the live records of the log to a new segment, and waits until the earlier ones are deleted.
+    #[boxed]
     pub async fn rewrite_log(&self) -> Result<(), RewriteError> {
         let first = self.wal.begin_segment().await?;
         let began = Instant::now();
@@ -83,6 +86,7 @@ impl NodeHost {
     }
 
     /// Deletes the checkpoints that a crash has left of retired replicas.
+    #[boxed]
     pub async fn discard_retired(&self, map: &ClusterMap) -> io::Result<()> {
         let _no_new_replica = self.hosting.lock().await;
         for &id in map.groups.keys().filter(|&&id| map.replica_on(id, self.node()).is_none()) {

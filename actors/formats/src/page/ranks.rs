@@ -1,9 +1,9 @@
-//! Byte pair encoding of short pieces. The automaton of `bpe_openai` is far larger than the caches of a processor, so
+//! Byte pair encoding of short pieces. The automaton of `bpe` is far larger than the caches of a processor, so
 //! it waits for memory at most bytes; these tables have 2.4 MiB.
 
 use std::sync::LazyLock;
 
-use bpe_openai::cl100k_base;
+use super::vocabulary::TABLE;
 
 /// Longest piece; the time grows with the square of the length.
 pub(super) const PIECE_BYTES_MAX: usize = 64;
@@ -28,9 +28,8 @@ impl Ranks {
         let mut of_two_bytes = vec![NONE; 1 << 16];
         let mut slots = vec![0; 1 << SLOT_BITS];
         let mut filter = vec![0; (1 << FILTER_BITS) / 64];
-        let bpe = &cl100k_base().bpe;
-        for rank in 0..bpe.num_tokens() as u32 {
-            let token = bpe.token_bytes(rank);
+        for rank in 0..TABLE.num_tokens() as u32 {
+            let token = TABLE.token_bytes(rank);
             if let &[first, second] = token {
                 of_two_bytes[usize::from(u16::from_le_bytes([first, second]))] = rank;
             }

@@ -1,14 +1,13 @@
-//! Counts tokens in the vocabulary `cl100k_base`. The count equals that of `bpe_openai`, unless hashes collide.
+//! Counts tokens in the vocabulary `cl100k_base`. The count equals that of tiktoken, unless hashes collide.
 //!
-//! The library splits a text into pieces with a regular expression and encodes each. For the HTML of a page that takes
+//! Tiktoken splits a text into pieces with a regular expression and encodes each. For the HTML of a page that takes
 //! longer than the extraction, so ASCII is split here, and the counts of pieces are cached.
 
 use std::cell::RefCell;
 use std::hash::{BuildHasher as _, RandomState};
 
-use bpe_openai::cl100k_base;
-
 use super::ranks::{PIECE_BYTES_MAX, RANKS, hash};
+use super::vocabulary::{TABLE, first_piece};
 
 const SET_BITS: u32 = 13;
 /// Longest piece that is its own key. A longer one has a randomly keyed hash of 55 bits.
@@ -25,8 +24,7 @@ pub fn count_tokens(mut text: &str) -> u64 {
     CACHE.with_borrow_mut(|cache| {
         let mut count = 0;
         while !text.is_empty() {
-            let by_library = || cl100k_base().split(text).next().map_or(text.len(), str::len);
-            let length = ascii_piece(text.as_bytes()).unwrap_or_else(by_library);
+            let length = ascii_piece(text.as_bytes()).unwrap_or_else(|| first_piece(text));
             count += cache.count(text.as_bytes(), length);
             text = &text[length..];
         }
@@ -46,7 +44,7 @@ impl Cache {
         let piece = &text[..length];
         let encode = || match piece.len() {
             ..=PIECE_BYTES_MAX => RANKS.count(piece) as u64,
-            _ => cl100k_base().bpe.count(piece) as u64,
+            _ => TABLE.count(piece) as u64,
         };
         let key = match text.first_chunk() {
             Some(&word) if length <= EXACT_BYTES_MAX => {

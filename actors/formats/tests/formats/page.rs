@@ -118,11 +118,11 @@ fn broken_markup_causes_no_panic() {
 }
 
 #[test]
-fn token_counts_equal_those_of_the_library() {
+fn token_counts_equal_those_of_tiktoken() {
     for text in
         combinations("the|S|ll|'|12|٣| |  |\t|\n|\r|\u{b}|\u{a0}|\0|\">|ä|—|internationalized")
     {
-        let wanted = bpe_openai::cl100k_base().count(text.as_str());
+        let wanted = tiktoken_rs::cl100k_base_singleton().encode_ordinary(&text).len();
         assert_eq!(count_tokens(&text), wanted as u64, "{text:?}");
     }
 }
@@ -133,7 +133,7 @@ fn token_counts_are_exact_for_words_of_any_length_before_any_character() {
         let word: String = "AZazInternational".chars().cycle().take(length).collect();
         for next in '\0'..='ÿ' {
             let text = format!("{word}{next}{word}");
-            let wanted = bpe_openai::cl100k_base().count(text.as_str());
+            let wanted = tiktoken_rs::cl100k_base_singleton().encode_ordinary(&text).len();
             assert_eq!(count_tokens(&text), wanted as u64, "{text:?}");
         }
     }

@@ -92,18 +92,17 @@ pub(super) async fn start(
         let id = reply_key(&app, &caller, "advice", &idempotency, body.digests)?
             .unwrap_or_else(|| RecordKey::of_id(uuid::Uuid::now_v7()));
         let (admitted, draft) =
-            Box::pin(body.value.0.retrieve(&app, &caller, grant, &idempotency, body.digests))
-                .await?;
+            body.value.0.retrieve(&app, &caller, grant, &idempotency, body.digests).await?;
         let shown = json!({"request_id": id.as_str(), "status_url": format!("/generate-advice/status/{id}"),
         "estimated_duration_seconds": if has_language_model(&app) { 15 } else { 1 }});
         if admitted.replayed.is_none()
             || app.find::<AdviceRequest>(tenant, id.clone()).await?.is_none()
         {
             let (answer, pending) = if has_language_model(&app) {
-                let extractive = Box::pin(draft.extract()).await;
+                let extractive = draft.extract().await;
                 (extractive, Some(draft))
             } else {
-                (Box::pin(draft.finish(|_| {})).await, None)
+                (draft.finish(|_| {}).await, None)
             };
             let answer = app.system.blobs.put_json(grant, &advice_of(answer)).await?;
             let now = clock::wall();

@@ -68,7 +68,7 @@ async fn list(
     Query(Window { offset, limit }): Query<Window>,
 ) -> Result<axum::Json<Value>, Problem> {
     let viewpoint = caller.viewpoint(&app).await?;
-    let threads = Box::pin(Thread::list(&app, &viewpoint, offset..offset + limit)).await?;
+    let threads = Thread::list(&app, &viewpoint, offset..offset + limit).await?;
     Ok(axum::Json(threads.iter().map(summary).collect()))
 }
 
@@ -109,8 +109,7 @@ async fn create(
         .status(StatusCode::CREATED);
     let compute = async |grant| {
         let NewThread(title) = body.value;
-        let (written, name) =
-            Box::pin(Thread::create(&app, &caller, grant, title.clone(), &write)).await?;
+        let (written, name) = Thread::create(&app, &caller, grant, title.clone(), &write).await?;
         let now = actors::clock::wall();
         let thread = Thread { name, title, created_at: now, updated_at: now, turns: Vec::new() };
         let mut shown = summary(&thread);
@@ -133,7 +132,7 @@ async fn get(
     Query(Window { offset, limit }): Query<Window>,
 ) -> Result<axum::Json<Value>, Problem> {
     let viewpoint = caller.viewpoint(&app).await?;
-    let thread = Box::pin(Thread::named(&app, &viewpoint, &key(path)?)).await?;
+    let thread = Thread::named(&app, &viewpoint, &key(path)?).await?;
     let mut messages = Vec::new();
     for (number, turn) in thread.turns.iter().enumerate() {
         let rating = match turn.id.as_deref().and_then(|id| AnswerId::parse(id).ok()) {
@@ -188,9 +187,9 @@ async fn retitle(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
     let name = key(path)?;
-    let written = Box::pin(Thread::retitle(&app, &caller, &name, &body.value.0, &write)).await?;
+    let written = Thread::retitle(&app, &caller, &name, &body.value.0, &write).await?;
     let viewpoint = caller.viewpoint(&app).await?;
-    let mut thread = Box::pin(Thread::named(&app, &viewpoint, &name)).await?;
+    let mut thread = Thread::named(&app, &viewpoint, &name).await?;
     if !caller.scopes().has(protocol::keys::Scope::JobsRead) {
         thread.turns.clear();
     }
@@ -240,10 +239,10 @@ async fn feedback(
     let Segments((name, answer)) = path?;
     let id = answer.to_string();
     let viewpoint = caller.viewpoint(&app).await?;
-    let thread = Box::pin(Thread::named(&app, &viewpoint, &name)).await?;
+    let thread = Thread::named(&app, &viewpoint, &name).await?;
     if !thread.turns.iter().any(|turn| turn.id.as_ref() == Some(&id)) {
         return Err(Problem::not_found());
     }
-    let written = Box::pin(set_rating(&app, &caller, answer, body.value.0, &write)).await?;
+    let written = set_rating(&app, &caller, answer, body.value.0, &write).await?;
     Ok(written.respond(StatusCode::OK, &json!({"id": id, "feedback": body.value.0})))
 }

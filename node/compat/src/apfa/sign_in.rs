@@ -69,7 +69,7 @@ async fn token(
 ) -> Result<Response, Problem> {
     let body = SecretBody::<Credentials>::from_request(as_json(request).await?, &app).await?;
     let Entered { tenant, user, tokens } =
-        Box::pin(cookies::sign_in(&app, &body.context, body.value.0)).await?;
+        cookies::sign_in(&app, &body.context, body.value.0).await?;
     let (stored, _) = app.fetch(reads::tenant(tenant)).await?.value;
     let scopes = role_scopes(&app, tenant, &user.role).await?.unwrap_or_default();
     let client = body.context.client();
@@ -186,7 +186,7 @@ async fn register(
     }
     let name = name.map_or_else(|| Name::parse(UNNAMED), Ok).map_err(web::records::internal)?;
     let sign_up = SignUp { name, email: email.clone(), password };
-    let made = Box::pin(sign_up.carry_out_once(&app, &body.context)).await?;
+    let made = sign_up.carry_out_once(&app, &body.context).await?;
     let shown = json!({"user_id": made.user.name, "username": email, "email": email, "registration_status": "active",
         "verification_token_sent": false, "next_steps": ["Sign in with the mail address as the username"]});
     Ok((StatusCode::CREATED, axum::Json(shown)).into_response())

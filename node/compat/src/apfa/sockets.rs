@@ -61,7 +61,7 @@ async fn alerts(
     let handshake = Handshake::required(&head.headers)?;
     let selection =
         Selection { types: ALERTS.map(|(kind, _)| kind.to_owned()).into(), since: None };
-    let reader = Box::pin(Reader::open(app, &caller, head, selection, None)).await?;
+    let reader = Reader::open(app, &caller, head, selection, None).await?;
     handshake.respond(|socket| socket.follow(reader, alert))
 }
 
@@ -85,7 +85,7 @@ async fn advice(
     background::find(&app, &caller, id.clone()).await?;
     let place = app.feature::<Listeners>()?.enter(caller.tenant)?;
     handshake.respond(async move |mut socket| {
-        let ended = Box::pin(report(&app, caller.tenant, &head, &id, &mut socket)).await;
+        let ended = report(&app, caller.tenant, &head, &id, &mut socket).await;
         socket.close(ended.as_ref().err()).await;
         drop(place);
     })

@@ -140,9 +140,8 @@ pub(super) async fn complete(
     let compute = async |grant| {
         let earlier = chat.earlier_turns();
         let (written, draft) =
-            Box::pin(ask.retrieve_after(earlier, &app, &caller, grant, &idempotency, body.digests))
-                .await?;
-        let completion = chat.completion(Box::pin(draft.finish(|_| {})).await, prompt_words);
+            ask.retrieve_after(earlier, &app, &caller, grant, &idempotency, body.digests).await?;
+        let completion = chat.completion(draft.finish(|_| {}).await, prompt_words);
         if !chat.is_streamed {
             return Ok(written.respond(StatusCode::OK, &completion));
         }

@@ -101,7 +101,7 @@ pub(super) async fn create(
 ) -> Result<Response, Problem> {
     let Embed { texts, model, encoding } = body.value;
     caller.check_size(texts.len(), body.digests.bytes)?;
-    let encoder = Box::pin(sent_texts::encoder(&app, &caller, model.as_ref())).await?;
+    let encoder = sent_texts::encoder(&app, &caller, model.as_ref()).await?;
     let write = caller.idempotent_write(&idempotency, body.digests);
     let compute = async |grant| {
         let (written, vectors) =

@@ -106,7 +106,7 @@ async fn scan(
     idempotency: Idempotency,
     body: Json<ScanFiles>,
 ) -> Result<Response, Problem> {
-    Box::pin(submit_files(app, caller, &idempotency, body)).await
+    submit_files(app, caller, &idempotency, body).await
 }
 
 /// Scan uploaded files in the background, with the status of `SentinelDF`
@@ -121,7 +121,7 @@ async fn scan_below_prefix(
     idempotency: Idempotency,
     body: Json<ScanFiles>,
 ) -> Result<Response, Problem> {
-    let mut response = Box::pin(submit_files(app, caller, &idempotency, body)).await?;
+    let mut response = submit_files(app, caller, &idempotency, body).await?;
     *response.status_mut() = StatusCode::OK;
     Ok(response)
 }
@@ -144,7 +144,7 @@ async fn submit_files(
     let mut prepared = match submit.prepare(&app, &caller, grant).await {
         Ok(prepared) => prepared,
         Err(problem) => {
-            let first = Box::pin(app.replay_or(problem, caller.tenant, &write)).await?;
+            let first = app.replay_or(problem, caller.tenant, &write).await?;
             return accepted(&app, caller.tenant, job_id, first);
         }
     };

@@ -76,7 +76,7 @@ async fn scan(
     if !is_of_demo_server(&route) {
         return Ok(response);
     }
-    Box::pin(reports::keep_scan(&app, &caller, in_words(response).await?)).await
+    reports::keep_scan(&app, &caller, in_words(response).await?).await
 }
 
 /// Only the server of the original without `/v1` keeps reports, and its page shows the reasons to people.
@@ -136,7 +136,7 @@ async fn mbom(
     let manifest: Mbom = serde_json::from_slice(&signed).map_err(internal)?;
     let approval = approval(&manifest);
     if is_of_demo_server(&route) {
-        Box::pin(reports::keep_manifest(&app, &caller, &approval)).await?;
+        reports::keep_manifest(&app, &caller, &approval).await?;
     }
     Ok(written.respond(StatusCode::OK, &approval))
 }

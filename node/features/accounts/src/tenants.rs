@@ -77,8 +77,7 @@ async fn create(
     let command = protocol::Command::Tenant(tenant, command);
     let secret = Some(api_key.text());
     let proposal = app.propose(tenant, command, &write, secret, StatusCode::CREATED);
-    let written =
-        Box::pin(domains::assign(&app, tenant, domain.as_ref(), &write, proposal)).await?;
+    let written = domains::assign(&app, tenant, domain.as_ref(), &write, proposal).await?;
     let Reply::TenantCreated(tenant, key) = written.reply.clone() else {
         return Err(Problem::new(Code::Internal));
     };
@@ -199,13 +198,13 @@ async fn update(
     let if_version = conditions.bind(version(&app, &path)).await?;
     let Segments((tenant,)) = path?;
     if let Change::Set(region) = &region {
-        Box::pin(check_region(&app, tenant, region.as_ref())).await?;
+        check_region(&app, tenant, region.as_ref()).await?;
     }
     let new_domain = if let Change::Set(domain) = &domain { domain.clone() } else { None };
     let command = Command::Update { name, domain, time_zone, region, model, if_version };
     let command = protocol::Command::Tenant(tenant, with_addresses(&app, ip_allow, command)?);
     let proposal = app.propose(tenant, command, &write, None, StatusCode::OK);
-    match Box::pin(domains::assign(&app, tenant, new_domain.as_ref(), &write, proposal)).await {
+    match domains::assign(&app, tenant, new_domain.as_ref(), &write, proposal).await {
         // A missing tenant is reported before the domain of another.
         Err(problem) if problem.code() == Code::Conflict => {
             app.fetch(reads::tenant(tenant)).await?;
@@ -338,7 +337,7 @@ async fn delete(
     let is_stored = version(&app, &path).await?.is_some();
     let Segments((tenant,)) = path?;
     if is_stored && app.check_protocol(ProtocolRange::PROTECTION).is_ok() {
-        Box::pin(announce_deletion(&app, tenant)).await?;
+        announce_deletion(&app, tenant).await?;
     }
     let command = protocol::Command::Tenant(tenant, command);
     let result = app.propose(tenant, command, &write, None, StatusCode::OK).await;

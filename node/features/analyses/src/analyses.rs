@@ -30,6 +30,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::boxed;
 use web::conditions::Conditions;
 use web::error::{InvalidField, MISTAKES_MAX, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
@@ -142,6 +143,7 @@ pub fn data(object: &mut Object<'_, '_>) -> Option<Vec<(String, Value)>> {
 
 impl Analyze {
     /// Runs the analysis and stores it under `key`.
+    #[boxed]
     pub async fn run(
         self,
         app: &App,
@@ -209,6 +211,7 @@ pub struct Optimize {
 
 impl Optimize {
     /// Chooses the tuning and stores it under `key`.
+    #[boxed]
     pub async fn run(
         self,
         app: &App,

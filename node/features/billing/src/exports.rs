@@ -187,7 +187,7 @@ async fn put(
         }
         Ok((replacing(&export, version)?, export.shown(&totals)))
     };
-    let (written, shown) = Box::pin(app.commit_for_operator(tenant, &write, decide)).await?;
+    let (written, shown) = app.commit_for_operator(tenant, &write, decide).await?;
     Ok(written.respond(StatusCode::OK, &shown))
 }
 
@@ -210,6 +210,6 @@ async fn delete(
         let checks = vec![(id.clone(), Check::Exists)];
         Ok((Transaction { checks, writes: vec![Write::Delete(id)], ..Transaction::default() }, ()))
     };
-    let (written, ()) = Box::pin(app.commit_for_operator(tenant, &write, decide)).await?;
+    let (written, ()) = app.commit_for_operator(tenant, &write, decide).await?;
     Ok(written.respond(StatusCode::OK, &DeletedRecord { id: KEY.to_owned(), deleted: true }))
 }

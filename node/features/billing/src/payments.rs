@@ -21,6 +21,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{ANY, Caller, USAGE_READ};
+use web::boxed;
 use web::error::{Code, Limited, Outcome, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{FromShape, Item, Json, Object, request_schemas};
@@ -100,6 +101,7 @@ impl Payment {
     }
 
     /// A payment of a tenant; 404 if there is none.
+    #[boxed]
     pub async fn find(app: &App, tenant: TenantId, id: &str) -> Result<(Self, u64), Problem> {
         let key = RecordKey::parse(id).map_err(|_| Problem::not_found())?;
         app.find(tenant, key).await?.ok_or_else(Problem::not_found)
@@ -160,6 +162,7 @@ impl FromShape for Order {
 
 impl Order {
     /// The order for the first month of a plan; `None` if the plan is not on offer.
+    #[boxed]
     pub async fn of_plan(app: &App, name: &str) -> Result<Option<Self>, Problem> {
         let provider = Provider::on(app)?;
         app.sync_map().await?;
@@ -173,6 +176,7 @@ impl Order {
     }
 
     /// Creates the payment. A repeated request also repeats the call to the provider, if the first one has failed.
+    #[boxed]
     pub async fn place(
         self,
         app: &App,
@@ -192,13 +196,13 @@ impl Order {
         let (written, payment) = match decided.await {
             // The first request with this Idempotency-Key may have paid the invoice.
             Err(problem) if problem.code() == Code::Conflict => {
-                let first = Box::pin(app.first_decision(Problem::not_found(), tenant, write)).await;
+                let first = app.first_decision(Problem::not_found(), tenant, write).await;
                 first
                     .map_err(|other| if other.code() == Code::NotFound { problem } else { other })?
             }
             decided => decided?,
         };
-        Ok((written, Box::pin(with_page(app, provider, tenant, payment)).await?))
+        Ok((written, with_page(app, provider, tenant, payment).await?))
     }
 
     async fn check(&self, app: &App, provider: &Provider, tenant: TenantId) -> Result<(), Problem> {

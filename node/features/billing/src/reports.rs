@@ -6,6 +6,7 @@ use protocol::billing::{Amount, Command, Figures, Invoice, Query, Report, RowId}
 use protocol::id::InvoiceId;
 use protocol::versions::ProtocolRange;
 use web::app::{App, CommittedWrite};
+use web::boxed;
 use web::error::Problem;
 use web::idempotency::IdempotentWrite;
 use web::query::Segments;
@@ -16,12 +17,14 @@ use web::records::internal;
 pub(crate) type NamedTenant = Result<Segments<(TenantId,)>, Problem>;
 
 /// The answer of the owner to a query.
+#[boxed]
 pub async fn report(app: &App, tenant: TenantId, query: Query) -> Result<Report, Problem> {
     app.check_protocol(ProtocolRange::BILLING)?;
     Ok(app.fetch(reads::billing(tenant, query)).await?.value)
 }
 
 /// The answer to a query for figures.
+#[boxed]
 pub async fn figures(app: &App, tenant: TenantId, query: Query) -> Result<Figures, Problem> {
     let Report::Figures(figures) = report(app, tenant, query).await? else {
         return Err(internal(()));
@@ -30,6 +33,7 @@ pub async fn figures(app: &App, tenant: TenantId, query: Query) -> Result<Figure
 }
 
 /// The answer to a query for one invoice, with the rows if the query asks for them.
+#[boxed]
 pub async fn invoice(
     app: &App,
     tenant: TenantId,
@@ -42,6 +46,7 @@ pub async fn invoice(
 }
 
 /// The answer to a query for several invoices.
+#[boxed]
 pub async fn invoices(app: &App, tenant: TenantId, query: Query) -> Result<Vec<Invoice>, Problem> {
     let Report::Invoices(invoices) = report(app, tenant, query).await? else {
         return Err(internal(()));

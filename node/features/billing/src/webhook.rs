@@ -17,6 +17,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::body;
+use web::boxed;
 use web::context::Context;
 use web::error::{Code, Problem};
 use web::openapi::ProblemResponse;
@@ -59,6 +60,7 @@ pub enum Amount {
 }
 
 /// Checks and applies an event, and returns whether it has changed a payment.
+#[boxed]
 pub async fn handle(
     app: &App,
     context: &Context,
@@ -79,7 +81,7 @@ pub async fn handle(
     }
     let call = context.request_info(ACTOR.to_owned(), None, Digest::of(&body), StatusCode::OK);
     let is_stripe = provider.stripe.is_some();
-    match Box::pin(apply(app, &notice, is_stripe, &call)).await {
+    match apply(app, &notice, is_stripe, &call).await {
         // Stripe would repeat the event for days, and sends those of all clusters that share the account.
         Err(problem) if problem.code() == Code::NotFound && is_stripe => {
             tracing::warn!(payment = notice.payment_id, "event of an unknown payment ignored");

@@ -194,7 +194,7 @@ async fn drive(app: App) {
             let of_nodes = reports
                 .entry(subject)
                 .or_insert_with(|| earlier.remove(&subject).unwrap_or_default());
-            if let Err(problem) = Box::pin(advance(&app, rotation, version, of_nodes)).await {
+            if let Err(problem) = advance(&app, rotation, version, of_nodes).await {
                 debug!(code = ?problem.code(), "rotation not completed yet");
             }
         }

@@ -26,6 +26,7 @@ use utoipa_axum::routes;
 use web::admission::storing;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ};
+use web::boxed;
 use web::error::Problem;
 use web::event_stream::{self, StreamPermit};
 use web::grants::Viewpoint;
@@ -71,6 +72,7 @@ pub fn routes() -> OpenApiRouter<App> {
 }
 
 /// Removes the turns that quote a deleted document, and the conversations, feedback and questions of an erased user.
+#[boxed]
 pub async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
     conversations::sweep(sweep).await?;
     log::sweep(sweep).await?;
@@ -150,12 +152,12 @@ async fn create(
         let compute = async |grant| {
             let (admitted, draft) = retrieve(grant).await?;
             let draft = Draft { flag_subject: subject, ..draft };
-            Ok(admitted.respond(StatusCode::OK, &Box::pin(draft.finish(|_| {})).await))
+            Ok(admitted.respond(StatusCode::OK, &draft.finish(|_| {}).await))
         };
         return once.respond(compute).await;
     }
     let place = app.streams.enter(caller.tenant)?;
-    match Box::pin(once.admit()).await? {
+    match once.admit().await? {
         Step::Compute(mut keeper) => {
             let (admitted, draft) = retrieve(keeper.grant).await?;
             keeper.quoted = admitted.quoted.clone();
@@ -179,15 +181,13 @@ fn streamed(draft: Draft, keeper: Keeper, place: StreamPermit) -> Response {
     let write = async move {
         let app = draft.app.clone();
         let is_first = !draft.is_repeated;
-        let answer = Box::pin(
-            draft.finish(|text| drop(sender.unbounded_send(AnswerEventData::delta(text)))),
-        )
-        .await;
+        let answer =
+            draft.finish(|text| drop(sender.unbounded_send(AnswerEventData::delta(text)))).await;
         // Through its text, because `json!` would widen the scores to other digits than a whole response has.
         let json = serde_json::to_vec(&answer).unwrap_or_default();
         let answer = serde_json::from_slice(&json).unwrap_or_default();
         if is_first {
-            Box::pin(keeper.keep(&app, json.into())).await;
+            keeper.keep(&app, json.into()).await;
         }
         drop((sender.unbounded_send(AnswerEventData::Done(answer)), place));
         None
@@ -238,6 +238,7 @@ impl Ask {
         Ok(Demand { meter, ..storing(self.search.question.len() as u64) })
     }
 
+    #[boxed]
     pub async fn retrieve(
         self,
         app: &App,
@@ -250,6 +251,7 @@ impl Ask {
     }
 
     /// Like [`Self::retrieve`], for a client that keeps the earlier turns itself.
+    #[boxed]
     pub async fn retrieve_after(
         self,
         mut earlier: Vec<ConversationTurn>,
@@ -265,7 +267,7 @@ impl Ask {
         let id = feedback::new_id(app, caller.tenant, asked_at)?;
         let viewpoint = caller.viewpoint(app).await?;
         let turns = match &conversation {
-            Some(name) => Box::pin(conversations::visible(app, &viewpoint, name)).await?,
+            Some(name) => conversations::visible(app, &viewpoint, name).await?,
             None => None,
         };
         let turns = turns.unwrap_or_default();
@@ -342,7 +344,7 @@ impl Draft {
             };
             let Self { app, viewpoint, grant, .. } = &self;
             let appended = conversations::append(app, viewpoint, *grant, name, &turn, is_stored);
-            if let Err(problem) = Box::pin(appended).await {
+            if let Err(problem) = appended.await {
                 warn!(code = ?problem.code(), "turn of a conversation not stored");
                 answer.conversation_error = Some(problem.message().to_owned());
             }
@@ -350,7 +352,7 @@ impl Draft {
         answer.timings.total_ms = elapsed();
         let outcome = if answer.citations.is_empty() { "unanswered" } else { "answered" };
         metrics().answers.with_label_values(&[outcome]).inc();
-        if let Err(problem) = Box::pin(log::add(&self, &answer)).await {
+        if let Err(problem) = log::add(&self, &answer).await {
             warn!(code = ?problem.code(), "question not logged");
         }
         answer

@@ -18,6 +18,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::boxed;
 use web::conditions::Conditions;
 use web::error::Problem;
 use web::grants::Viewpoint;
@@ -87,6 +88,7 @@ async fn create(
 }
 
 /// Stores a new document, from a text or from an uploaded file.
+#[boxed]
 pub async fn store_new(
     app: &App,
     caller: &Caller<JOBS_WRITE>,
@@ -105,7 +107,7 @@ pub async fn store_new(
     if is_file {
         return request.commit_file(|grant| change(Some(grant))).await;
     }
-    request.commit(Box::pin(change(None)).await).await
+    request.commit(change(None).await).await
 }
 
 /// The metadata of a document as it is stored.
@@ -171,6 +173,7 @@ async fn get(
 }
 
 /// The response with one document.
+#[boxed]
 pub async fn read(
     app: &App,
     viewpoint: &Viewpoint,
@@ -230,7 +233,7 @@ async fn put_text(
     if is_file {
         return request.commit_file(|grant| change(Some(grant))).await;
     }
-    request.commit(Box::pin(change(None)).await).await
+    request.commit(change(None).await).await
 }
 
 /// Replace the title or the metadata of a document

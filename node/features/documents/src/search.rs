@@ -29,6 +29,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::{App, CommittedWrite, unanswered};
 use web::auth::{Caller, JOBS_READ};
+use web::boxed;
 use web::error::{Code, Outcome, Problem};
 use web::grants::Viewpoint;
 use web::idempotency::Idempotency;
@@ -184,6 +185,7 @@ impl Search {
     }
 
     /// Searches, and counts a request and a search of the caller if that succeeded.
+    #[boxed]
     pub async fn run_counted(
         self,
         app: &App,
@@ -206,15 +208,15 @@ impl Search {
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Retrieved), Problem> {
         let viewpoint = caller.viewpoint(app).await?;
-        let found = Box::pin(self.run(app, &viewpoint, grant)).await?;
+        let found = self.run(app, &viewpoint, grant).await?;
         let write = caller.idempotent_write(idempotency, body);
-        let mut written =
-            Box::pin(app.transact(caller, Vec::new(), app.metered(meter), &write)).await?;
+        let mut written = app.transact(caller, Vec::new(), app.metered(meter), &write).await?;
         written.quoted = found.documents();
         Ok((written, found))
     }
 
     /// Finds the passages, orders them, and marks those with an attack.
+    #[boxed]
     pub async fn run(
         self,
         app: &App,
@@ -224,13 +226,13 @@ impl Search {
         let tenant = grant.tenant();
         let mut found = if self.is_reranked {
             let reranker = pairs::reranker(app).await?;
-            Box::pin(self.reranked(app, viewpoint, grant, reranker)).await?
+            self.reranked(app, viewpoint, grant, reranker).await?
         } else {
-            Box::pin(self.retrieve(app, viewpoint)).await?
+            self.retrieve(app, viewpoint).await?
         };
         let passages = found.hits.iter().map(|hit| hit.text.clone()).collect();
         let titles = found.hits.iter().map(|hit| hit.title.clone()).collect();
-        let attacks = Box::pin(quarantine::of_hits(app, tenant, passages, titles)).await?;
+        let attacks = quarantine::of_hits(app, tenant, passages, titles).await?;
         for (hit, is_attack) in found.hits.iter_mut().zip(attacks) {
             hit.quarantined = is_attack;
         }

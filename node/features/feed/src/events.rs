@@ -99,7 +99,7 @@ async fn list(
     if head.headers.contains_key(LAST_EVENT_ID) {
         after = event_stream::last_event(&head.headers)?;
     }
-    let reader = Box::pin(Reader::open(app, &caller, head, wanted.selection, Some(after))).await?;
+    let reader = Reader::open(app, &caller, head, wanted.selection, Some(after)).await?;
     match handshake {
         Some(handshake) => handshake.respond(|socket| socket.follow(reader, |event| event)),
         None => Ok(server_sent(reader, after)),

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, RequestHead};
+use web::boxed;
 use web::error::{Code, Problem};
 
 use crate::listeners::Listeners;
@@ -44,6 +45,7 @@ pub struct Reader {
 
 impl Reader {
     /// Begins after the event with a number, or after the newest one.
+    #[boxed]
     pub async fn open(
         app: App,
         caller: &Caller<JOBS_READ>,
@@ -81,6 +83,7 @@ impl Reader {
 
     /// The next event, or `None` if it is time for a sign of life. A problem ends the stream. If the future is dropped,
     /// no event is lost.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<FeedEvent>, Problem> {
         loop {
             if let Some(event) = self.ready.pop_front() {
@@ -98,11 +101,11 @@ impl Reader {
                 has_contact = grown => if has_contact { false } else { return Err(Code::NoQuorum.into()) },
             };
             if is_due {
-                Box::pin(self.caller()).await?;
+                self.caller().await?;
                 self.keepalive_at = Instant::now() + KEEPALIVE_INTERVAL;
                 return Ok(None);
             }
-            Box::pin(self.read()).await?;
+            self.read().await?;
         }
     }
 

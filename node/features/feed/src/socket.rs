@@ -17,6 +17,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
+use web::boxed;
 use web::error::Problem;
 use web::headers::{mistake, single};
 
@@ -35,6 +36,7 @@ const CLOSE_NORMAL: u16 = 1000;
 const CLOSE_PROBLEM: u16 = 4000;
 
 /// A layer of a route that takes a credential from the subprotocol `bearer.CREDENTIAL`.
+#[boxed]
 pub async fn with_offered_credential(mut request: Request) -> Request {
     let offered = words(request.headers(), &SEC_WEBSOCKET_PROTOCOL)
         .find_map(|word| word.strip_prefix(BEARER));
@@ -151,6 +153,7 @@ impl Socket {
     }
 
     /// The next message with data; `None` when the client has gone. Pings are answered meanwhile.
+    #[boxed]
     pub async fn receive(&mut self) -> Option<axum::body::Bytes> {
         loop {
             let message = self.0.next().await?.ok()?;
@@ -161,11 +164,13 @@ impl Socket {
     }
 
     /// Waits until the client has gone, and drops its messages.
+    #[boxed]
     pub async fn closed(&mut self) {
         while self.receive().await.is_some() {}
     }
 
     /// Ends the connection. The code and the reason name the problem, if there is one.
+    #[boxed]
     pub async fn close(mut self, problem: Option<&Problem>) {
         let meaning = problem.map(|problem| problem.code().meaning());
         let (code, reason) =

@@ -19,6 +19,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, SCAN};
+use web::boxed;
 use web::error::{Code, Outcome, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{FromShape, Json, Object, request_schemas};
@@ -96,7 +97,7 @@ async fn anonymize(
     let documents = request.documents() as usize;
     caller.check_size(documents, body.digests.bytes)?;
     let tenant = caller.key().map(|key| &key.tenant);
-    let names = Box::pin(names_model(&app, tenant, Some(&request.options))).await?;
+    let names = names_model(&app, tenant, Some(&request.options)).await?;
     request.check_characters(names)?;
     let write = caller.idempotent_write(&idempotency, body.digests);
     let compute = async |grant| {
@@ -111,6 +112,7 @@ async fn anonymize(
 
 /// The model for names, if it serves and the tenant may use it. Its absence is a problem only for a caller that asks
 /// for `PERSON` by name.
+#[boxed]
 pub async fn names_model(
     app: &App,
     tenant: Option<&Tenant>,

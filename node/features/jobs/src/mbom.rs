@@ -17,6 +17,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{ANY, Caller, SCAN};
+use web::boxed;
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
@@ -126,6 +127,7 @@ async fn create(
 
 impl Approve {
     /// Records the approval, and returns the JSON of its signed manifest.
+    #[boxed]
     pub async fn run(
         self,
         app: &App,

@@ -18,6 +18,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, SCAN};
+use web::boxed;
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, Json, Object};
@@ -98,6 +99,7 @@ async fn scan(
 
 impl Scan {
     /// Admits and scores the documents, and answers with their verdicts.
+    #[boxed]
     pub async fn respond(
         self,
         app: &App,
@@ -137,6 +139,7 @@ async fn analyze(
 
 impl Analyze {
     /// Admits and scores the texts, and answers with their verdicts.
+    #[boxed]
     pub async fn respond(
         self,
         app: &App,

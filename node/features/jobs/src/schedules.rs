@@ -128,7 +128,7 @@ async fn create(
             ));
         }
     };
-    let schedule = Box::pin(work.store(&app, &caller, grant, timetable)).await?;
+    let schedule = work.store(&app, &caller, grant, timetable).await?;
     let id = RecordKey::of_id(ScheduleId(uuid::Uuid::now_v7().as_u128()));
     let (written, shown) = Stored::create(&app, &caller, &write, id, schedule).await?;
     Ok(written.respond(StatusCode::CREATED, &api::schedules::Schedule { callback_secret, ..shown }))

@@ -218,7 +218,7 @@ async fn delete(
     let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
     let Segments((id,)) = path?;
     if let Err(problem) = check_reach(&app, &caller, id).await {
-        let first = Box::pin(app.replay_or(problem, caller.tenant, &write)).await?;
+        let first = app.replay_or(problem, caller.tenant, &write).await?;
         return Ok(
             first.respond(StatusCode::OK, &DeletedRecord { id: id.to_string(), deleted: true })
         );

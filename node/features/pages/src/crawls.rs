@@ -14,6 +14,7 @@ use utoipa_axum::routes;
 use web::admission::Admitted;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_WRITE};
+use web::boxed;
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
@@ -97,6 +98,7 @@ async fn crawl(
 }
 
 /// Submits a job whose documents have URLs as their ids, unless one of them may not be fetched.
+#[boxed]
 pub async fn submit(
     app: &App,
     caller: &Caller<JOBS_WRITE>,
@@ -115,5 +117,5 @@ pub async fn submit(
         checked.map_err(|error| problem_at("/url")(error.into()))?;
     }
     let id = JobId(uuid::Uuid::now_v7().as_u128());
-    Box::pin(job.prepare(app, caller, grant)).await?.propose(app, caller, id, &write).await
+    job.prepare(app, caller, grant).await?.propose(app, caller, id, &write).await
 }

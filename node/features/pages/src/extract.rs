@@ -18,6 +18,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
+use web::boxed;
 use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{FromShape, Item, Json, Object, request_schemas};
@@ -127,7 +128,7 @@ async fn page_of(
 ) -> Result<Extraction, Problem> {
     let extractor = &app.system.extractor;
     let (page, pointer) = match input {
-        Input::Url(url) => (Box::pin(extractor.url(grant, &url, options)).await, "/url"),
+        Input::Url(url) => (extractor.url(grant, &url, options).await, "/url"),
         Input::Html(html) => (
             extractor.bytes(grant, html.into(), "text/html; charset=utf-8", options).await,
             "/html",
@@ -139,7 +140,7 @@ async fn page_of(
             (extractor.bytes(grant, file, media_type, options).await, "/file_id")
         }
     };
-    Box::pin(count_failure(app, caller, page, pointer)).await
+    count_failure(app, caller, page, pointer).await
 }
 
 /// Counts a page that has failed as a request, because it took a fetch or the time of a parser.
@@ -162,6 +163,7 @@ pub fn demand(pages: usize) -> Demand {
 }
 
 /// Counts a request and its pages like a scan. It follows the work, so that pages which fail cost nothing.
+#[boxed]
 pub async fn charge(
     app: &App,
     caller: &Caller<SCAN>,

@@ -14,6 +14,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::boxed;
 use web::closed;
 use web::conditions::Conditions;
 use web::error::Problem;
@@ -105,6 +106,7 @@ async fn create(
 }
 
 /// Stores a new watch, unless one of its URLs may not be called. `callback_pointer` is a place in the request.
+#[boxed]
 pub async fn add(
     app: &App,
     caller: &Caller<JOBS_WRITE>,

@@ -73,7 +73,7 @@ pub(crate) async fn accounts(
     named: Option<&NamedTenant>,
 ) -> Result<Vec<Account>, Problem> {
     if let Some(named) = named {
-        let Some(tenant) = Box::pin(named.find(app)).await? else { return Ok(Vec::new()) };
+        let Some(tenant) = named.find(app).await? else { return Ok(Vec::new()) };
         return Ok(Vec::from_iter(Account::with_address(app, tenant, address).await?));
     }
     let mut listing = Listing::read(app, address).await?;

@@ -5,6 +5,7 @@ use protocol::records::{RecordKey, Transaction};
 use protocol::{Digest, Time};
 use web::app::App;
 use web::auth::Caller;
+use web::boxed;
 use web::error::Problem;
 use web::sweep::{ErasedUser, Sweep};
 
@@ -53,6 +54,7 @@ impl UserErasure {
 }
 
 /// Deletes what is left of an erased user's account: sessions, identities and the entry in the directory.
+#[boxed]
 pub async fn sweep(sweep: &Sweep, address: Option<Digest>) -> Result<(), Problem> {
     let Some(ErasedUser { name, .. }) = sweep.user() else { return Ok(()) };
     // A later user may have the name.

@@ -74,13 +74,13 @@ async fn change(
     let account = own_account(&app, &caller).await?;
     let shown = shown(&account);
     // The current password of a repeated request is no longer the right one.
-    match Box::pin(app.replay_or(Code::Conflict.into(), caller.tenant, &write)).await {
+    match app.replay_or(Code::Conflict.into(), caller.tenant, &write).await {
         Ok(first) => return Ok(first.respond(StatusCode::OK, &shown)),
         Err(problem) if problem.code() == Code::Conflict => {}
         Err(problem) => return Err(problem),
     }
     let guess = Guess::begin(&app, &body.context, AddressKey::of(&app, &shown.email)?).await?;
-    if Box::pin(guess.judge(&app, &body.value.current, vec![account.clone()])).await?.is_empty() {
+    if guess.judge(&app, &body.value.current, vec![account.clone()]).await?.is_empty() {
         return Err(wrong_password());
     }
     let hash = gate::hash(&app, &body.context, &body.value.new).await?;
@@ -93,8 +93,8 @@ async fn change(
     };
     // No quota may keep a user from replacing a password that has leaked.
     let terms = (StatusCode::OK, Cost::Free);
-    let (written, ()) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
-    Box::pin(sessions::sweep(&app, caller.tenant, &account.user)).await;
+    let (written, ()) = app.commit_decision(&caller, &write, terms, decide).await?;
+    sessions::sweep(&app, caller.tenant, &account.user).await;
     Ok(written.respond(StatusCode::OK, &shown))
 }
 

@@ -130,7 +130,7 @@ async fn put(
     };
     let before = role_scopes(&app, caller.tenant, &role.name).await?;
     let terms = (StatusCode::OK, cost_of_change(before, Some(role.scopes)));
-    let (written, ()) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
+    let (written, ()) = app.commit_decision(&caller, &write, terms, decide).await?;
     Ok(written.respond(StatusCode::OK, &shown(role.name.as_str(), role.scopes)))
 }
 
@@ -152,7 +152,7 @@ async fn delete(
     let Segments((name,)) = path?;
     let decide = || async { Ok((deletion(&app, &caller, &name).await?, ())) };
     let terms = (StatusCode::OK, Cost::Free);
-    let (written, ()) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
+    let (written, ()) = app.commit_decision(&caller, &write, terms, decide).await?;
     Ok(written.respond(StatusCode::OK, &DeletedRecord { id: name.to_string(), deleted: true }))
 }
 

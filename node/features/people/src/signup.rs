@@ -16,6 +16,7 @@ use tracing::warn;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::{App, CommittedWrite, Proposed};
+use web::boxed;
 use web::context::Context;
 use web::error::{Code, Problem};
 use web::first_key::FirstKey;
@@ -78,6 +79,7 @@ async fn sign_up(
 
 impl SignUp {
     /// Creates the tenant, its key and its admin.
+    #[boxed]
     pub async fn carry_out(self, app: &App, context: &Arc<Context>) -> Result<SignedUp, Problem> {
         admit(app, context).await?;
         self.commit(app, context).await
@@ -85,6 +87,7 @@ impl SignUp {
 
     /// Like [`Self::carry_out`], for a client that cannot name a tenant when it signs in: 409 if the address has the
     /// password already. The check is a guess under the lock-out, so it tells no more than a sign-in.
+    #[boxed]
     pub async fn carry_out_once(
         self,
         app: &App,
@@ -93,8 +96,8 @@ impl SignUp {
         admit(app, context).await?;
         let address = AddressKey::of(app, &self.email)?;
         let guess = gate::Guess::begin(app, context, address).await?;
-        let accounts = Box::pin(directory::accounts(app, address, None)).await?;
-        if !Box::pin(guess.judge(app, &self.password, accounts)).await?.is_empty() {
+        let accounts = directory::accounts(app, address, None).await?;
+        if !guess.judge(app, &self.password, accounts).await?.is_empty() {
             let detail = "an account with this address and password exists: sign in";
             return Err(Problem::new(Code::Conflict).detail(detail));
         }
@@ -111,6 +114,7 @@ impl SignUp {
 }
 
 /// Like [`SignUp::carry_out`], but the admin is invited by mail to choose a password.
+#[boxed]
 pub async fn sign_up_without_password(
     app: &App,
     context: &Arc<Context>,
@@ -157,10 +161,10 @@ async fn create(
     let Reply::TenantCreated(tenant, key) = created.written()?.reply else {
         return Err(internal(()));
     };
-    let written = match Box::pin(add_admin(&app, &tenant, &admin, address)).await {
+    let written = match add_admin(&app, &tenant, &admin, address).await {
         Ok(written) => written,
         Err(problem) => {
-            Box::pin(abandon(&app, id)).await;
+            abandon(&app, id).await;
             return Err(problem);
         }
     };
@@ -183,7 +187,7 @@ async fn add_admin(
     admin: &User,
     address: AddressKey,
 ) -> Result<CommittedWrite, Problem> {
-    Box::pin(directory::add(app, address, tenant.id)).await?;
+    directory::add(app, address, tenant.id).await?;
     let mut transaction = users::insertion(admin, address)?;
     if app.feature::<Settings>()?.has_mail {
         let write = if admin.password_hash.is_some() { mail::welcome } else { mail::invitation };

@@ -132,7 +132,7 @@ async fn put(
     };
     let after = role_scopes(&app, caller.tenant, &role).await?;
     let terms = (StatusCode::OK, roles::cost_of_change(before, after));
-    let (written, user) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
+    let (written, user) = app.commit_decision(&caller, &write, terms, decide).await?;
     let shown = shown_unless_deleted(&app, &caller, &written, user).await?;
     Ok(tagged(written.respond(StatusCode::OK, &shown), shown.versioned.version))
 }
@@ -170,7 +170,7 @@ async fn delete(
     let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
     let Segments((name,)) = path?;
     for _ in 0..ATTEMPTS_MAX {
-        let deletion = Box::pin(Deletion::of(&app, &caller, &name)).await?;
+        let deletion = Deletion::of(&app, &caller, &name).await?;
         let command = Command::Transact(caller.tenant, Box::new(deletion.transaction));
         let proposed = app.propose(caller.tenant, command, &write, None, StatusCode::OK).await?;
         if proposed.is_changed() {
@@ -179,9 +179,9 @@ async fn delete(
         let written = proposed.written()?;
         // A repeated request has deleted nothing, and may have read a later user of the same name.
         if let Some(user) = deletion.user.filter(|_| written.replayed.is_none()) {
-            Box::pin(sessions::sweep(&app, caller.tenant, &user)).await;
+            sessions::sweep(&app, caller.tenant, &user).await;
             if let Some(listing) = deletion.listing {
-                Box::pin(listing.forget(&app, caller.tenant)).await;
+                listing.forget(&app, caller.tenant).await;
             }
         }
         let deleted = DeletedRecord { id: name.to_string(), deleted: true };

@@ -55,13 +55,13 @@ pub(crate) async fn advance(app: App, tenant: TenantId, id: RecordId) -> Result<
     }
     while driver.run.status == RunStatus::Running {
         let Some(at) = driver.next_step().await? else { break };
-        if let Err(problem) = Box::pin(driver.work(at)).await {
+        if let Err(problem) = driver.work(at).await {
             driver.set_back(at, &problem).await?;
         }
     }
     let open = Vec::from_iter((0..driver.run.steps.len()).filter(|&at| driver.is_open(at)));
     if open.is_empty() || driver.run.status != RunStatus::Running {
-        return Box::pin(driver.end()).await;
+        return driver.end().await;
     }
     let steps = open.into_iter().map(|at| &driver.run.steps[at]);
     let timed = steps.filter(|step| step.open_job().is_none() || step.waits > 0);
@@ -103,11 +103,11 @@ impl Driver {
     async fn work(&mut self, at: usize) -> Result<(), Problem> {
         let step = &self.run.steps[at];
         match (self.graph.job_type(at), step.open_job(), step.definition.kind) {
-            (Some(_), Some(job), _) => Box::pin(self.take_results(at, job)).await,
-            (Some(kind), None, _) => Box::pin(self.submit(at, kind)).await,
-            (None, _, StepType::Store) => Box::pin(self.store(at)).await,
-            (None, _, StepType::Embed) => Box::pin(self.await_vectors(at)).await,
-            (None, _, _) => Box::pin(self.rebuild_index(at)).await,
+            (Some(_), Some(job), _) => self.take_results(at, job).await,
+            (Some(kind), None, _) => self.submit(at, kind).await,
+            (None, _, StepType::Store) => self.store(at).await,
+            (None, _, StepType::Embed) => self.await_vectors(at).await,
+            (None, _, _) => self.rebuild_index(at).await,
         }
     }
 
@@ -182,7 +182,7 @@ impl Driver {
     /// Stores the run with a transaction, and reads it again.
     async fn commit(&mut self, run: &Run, mut transaction: Transaction) -> Result<(), Problem> {
         transaction.replace(run, self.version).map_err(internal)?;
-        let proposed = Box::pin(self.app.propose_transaction(self.tenant, transaction)).await?;
+        let proposed = self.app.propose_transaction(self.tenant, transaction).await?;
         if proposed.is_changed() {
             return Err(contended());
         }
@@ -199,9 +199,7 @@ impl Driver {
             return Ok((grant, None));
         }
         let needed = needed.iter().chain([Feature::Pipelines]).collect();
-        if let Some(closed) =
-            Box::pin(closed::refusal_of_work(&self.app, self.tenant, needed)).await?
-        {
+        if let Some(closed) = closed::refusal_of_work(&self.app, self.tenant, needed).await? {
             return Err(closed);
         }
         let (tenant, _) = self.app.fetch(reads::tenant(self.tenant)).await?.value;

@@ -100,12 +100,12 @@ async fn start(
                 let found = app.find::<Pipeline>(caller.tenant, name).await?;
                 let (pipeline, _) = found.ok_or_else(Problem::not_found)?;
                 pipeline.check_input(input.kind())?;
-                let input = Box::pin(input.store(&app, &caller, grant, &pipeline)).await?;
+                let input = input.store(&app, &caller, grant, &pipeline).await?;
                 let today = protocol::time::date(median_wall_clock().day());
                 let run = Run::new(pipeline, input, caller.key().map(|key| key.key), today);
                 let decide = || async { Ok((replacing(&run, 0)?, run.shown())) };
                 let terms = (StatusCode::ACCEPTED, Cost::Units(0));
-                Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?
+                app.commit_decision(&caller, &write, terms, decide).await?
             }
         };
     let location = HeaderValue::try_from(format!("{LIST}/{}", shown.id)).map_err(internal)?;
@@ -156,7 +156,7 @@ async fn get(
     let id = RecordId::of::<Run>(key(path)?);
     let (record, served) = app.record(caller.tenant, id, Consistency::Linearizable).await?;
     let run = record.value().map_err(internal)?;
-    let shown = Box::pin(progress::shown(&app, caller.tenant, &run)).await?;
+    let shown = progress::shown(&app, caller.tenant, &run).await?;
     Ok((Extension(served), axum::Json(shown)).into_response())
 }
 
@@ -280,11 +280,10 @@ async fn change(
         run.due = Some(now);
         Ok((replacing(&run, version)?, run.shown()))
     };
-    let (written, shown) = match Box::pin(app.commit_decision(caller, write, terms, decide)).await {
+    let (written, shown) = match app.commit_decision(caller, write, terms, decide).await {
         // The first request with this Idempotency-Key may have caused the conflict.
         Err(problem) if problem.code() == Code::Conflict => {
-            let first =
-                Box::pin(app.first_decision(Problem::not_found(), caller.tenant, write)).await;
+            let first = app.first_decision(Problem::not_found(), caller.tenant, write).await;
             first.map_err(|other| if other.code() == Code::NotFound { problem } else { other })?
         }
         committed => committed?,

@@ -135,7 +135,7 @@ async fn put(
     };
     // A tenant at its quota must still be able to keep its documents, and to have them deleted.
     let terms = (StatusCode::OK, Cost::Free);
-    let (written, policy) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
+    let (written, policy) = app.commit_decision(&caller, &write, terms, decide).await?;
     let shown = policy.show(written.versioned()?);
     Ok(tagged(written.respond(StatusCode::OK, &shown), shown.versioned.version))
 }

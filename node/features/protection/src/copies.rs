@@ -9,9 +9,9 @@ use web::sweep::{Sweep, Sweeper, deletion_of};
 
 /// Sweeps all collections that may quote a document. `facades` has those of the crates above this one.
 pub(crate) async fn sweep(sweep: &Sweep, facades: Sweeper) -> Result<(), Problem> {
-    Box::pin(documents::answers::sweep(sweep)).await?;
-    Box::pin(web::replies::sweep(sweep)).await?;
-    Box::pin(sweep.rewrite(None, |receipt| swept(sweep, receipt))).await?;
+    documents::answers::sweep(sweep).await?;
+    web::replies::sweep(sweep).await?;
+    sweep.rewrite(None, |receipt| swept(sweep, receipt)).await?;
     facades(sweep).await
 }
 

@@ -74,12 +74,12 @@ async fn create(
     let write = caller.idempotent_write(&idempotency, body.digests);
     let decide = || body.value.decide(&app, &caller);
     let terms = (StatusCode::ACCEPTED, Cost::Free);
-    let committed = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await;
+    let committed = app.commit_decision(&caller, &write, terms, decide).await;
     let (written, shown) = match committed {
         // The first request may have deleted the document with the grant that allowed it.
         Err(problem) if problem.code() == Code::ScopeMissing && write.key.is_some() => {
             let first = app.first_decision(Problem::not_found(), caller.tenant, &write);
-            let first = Box::pin(first).await;
+            let first = first.await;
             first.map_err(|other| if other.code() == Code::NotFound { problem } else { other })?
         }
         committed => committed?,

@@ -166,5 +166,5 @@ async fn import_part(
     let (stored, _) = app.fetch(reads::tenant(tenant)).await?.value;
     let _turn = IMPORTS.take(tenant, 1, TURN_WAIT).await?;
     let import = Import { app: &app, tenant, request_bytes_max: stored.limits().max_bytes, mode };
-    Box::pin(import.run(entries, |digests| operator.idempotent_write(&idempotency, digests))).await
+    import.run(entries, |digests| operator.idempotent_write(&idempotency, digests)).await
 }

@@ -56,7 +56,7 @@ pub(crate) async fn expire(app: &App, group: &Group) -> Result<(), Problem> {
 
 async fn propose(app: &App, group: &Group, outcomes: Vec<OutcomeId>) -> Result<(), Problem> {
     let proposal = app.propose_without_key(group.id(), Command::EraseOutcomes(outcomes), None);
-    Box::pin(proposal).await?.written().map(drop)
+    proposal.await?.written().map(drop)
 }
 
 fn find(view: &StateMachine, after: Option<Digest>, sweep: Option<&Sweep>) -> Found {

@@ -53,7 +53,7 @@ pub(crate) async fn run(app: App, facades: Sweeper) {
                 continue;
             }
             shard.next_pass = began + every;
-            if let Err(problem) = Box::pin(shard.pass(&app, &group, facades)).await
+            if let Err(problem) = shard.pass(&app, &group, facades).await
                 && group.is_owner()
             {
                 warn!(shard = %group.id(), reason = problem.message(), "pass over deleted documents failed");
@@ -85,7 +85,7 @@ impl Shard {
         if sweep.app.system.host.active_since().is_some() {
             let now = actors::clock::median_wall_clock();
             retention::apply(sweep, now).await?;
-            Box::pin(documents::answers::log::expire(sweep, now)).await?;
+            documents::answers::log::expire(sweep, now).await?;
         }
         let since = self.swept.get(&sweep.tenant).copied().unwrap_or(0);
         let (position, changed) =
@@ -95,7 +95,7 @@ impl Shard {
             actors::blobs::operation(copies::sweep(sweep, facades)).await?;
         } else {
             // A kept response may also be that of a deleted upload.
-            Box::pin(web::replies::sweep(sweep)).await?;
+            web::replies::sweep(sweep).await?;
         }
         self.swept.insert(sweep.tenant, position);
         Ok(())

@@ -79,7 +79,7 @@ async fn delete_if_old(
     let command = Command::Transact(sweep.tenant, Box::new(transaction));
     let audited = Box::new(RequestInfo::of_system(format!("/v1/documents/{}", document.id)));
     let proposal = sweep.app.propose_without_key(sweep.group.id(), command, Some(audited));
-    let proposed = Box::pin(proposal).await?;
+    let proposed = proposal.await?;
     if proposed.is_changed() { Ok(()) } else { proposed.written().map(drop) }
 }
 

@@ -48,7 +48,7 @@ pub fn relaying(router: Router, app: App, inbox: &Inbox) -> Router {
 
 async fn route(State(relay): State<Arc<Relay>>, request: Request, next: Next) -> Response {
     match relay.destination(&request) {
-        Some((map, tenant)) => Box::pin(relay.answer(&map, tenant, request)).await,
+        Some((map, tenant)) => relay.answer(&map, tenant, request).await,
         None => next.run(request).await,
     }
 }

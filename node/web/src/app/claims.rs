@@ -46,8 +46,7 @@ impl App {
             return Ok(None);
         };
         let claim = Claim { key: idempotency.key, fingerprint: idempotency.fingerprint };
-        // Boxed, so that it does not enlarge the futures of tenants' requests, which do not need it.
-        let applied = Box::pin(self.system.host.propose_meta(nodes::Command::Claim(claim))).await;
+        let applied = self.system.host.propose_meta(nodes::Command::Claim(claim)).await;
         let applied = applied.map_err(|error| unanswered(&OwnerError::from(error)))?;
         applied.outcome.map_err(refused)?;
         Ok(Some(claim))
@@ -61,8 +60,7 @@ impl App {
         result: Result<&Proposed, &Problem>,
     ) {
         let Some(claim) = claim.filter(|_| is_forgotten(result)) else { return };
-        let released = self.system.host.propose_meta(nodes::Command::Release(claim));
-        let released = Box::pin(released).await;
+        let released = self.system.host.propose_meta(nodes::Command::Release(claim)).await;
         if let Err(error) = released {
             warn!(%error, "an Idempotency-Key stays with a request that was refused");
         }

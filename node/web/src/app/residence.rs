@@ -1,12 +1,14 @@
 //! Keeps tenants in their regions: where a new one is stored, and where its requests may run.
 
 use protocol::{Name, TenantId};
+use raft::boxed;
 
 use super::App;
 use crate::error::{Code, Outcome, Problem};
 
 impl App {
     /// Turns a random id into that of a new tenant, on a shard of its region or on one without a region.
+    #[boxed]
     pub async fn place_tenant(
         &self,
         random: TenantId,

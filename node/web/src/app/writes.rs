@@ -9,6 +9,7 @@ use protocol::documents::{Denial, NotProposed, Payload};
 use protocol::peer::{ChangeRequest, LimitsView, OwnerRequest, OwnerResponse};
 use protocol::records::Transaction;
 use protocol::{Applied, Command, GroupId, NodeId, Outcome, Refusal, Reply, TenantId, nodes};
+use raft::boxed;
 use serde::Serialize;
 
 use super::{App, RoutedResponse, refused, unanswered};
@@ -21,6 +22,7 @@ use crate::served::{IDEMPOTENT_REPLAYED, NotInLog, Served};
 impl App {
     /// Proposes a change to the owner of a tenant. Its log entry also has the Idempotency-Key, if there is one,
     /// and the audit record. `status` is the HTTP status of a success.
+    #[boxed]
     pub async fn propose(
         &self,
         tenant: TenantId,
@@ -34,6 +36,7 @@ impl App {
     }
 
     /// Proposes a change to a shard, as [`Self::propose`] does for a tenant.
+    #[boxed]
     pub async fn propose_to(
         &self,
         group: GroupId,
@@ -52,6 +55,7 @@ impl App {
     }
 
     /// Proposes a transaction without an Idempotency-Key and without an audit record.
+    #[boxed]
     pub async fn propose_transaction(
         &self,
         tenant: TenantId,
@@ -63,6 +67,7 @@ impl App {
     }
 
     /// Proposes a change to a shard without an Idempotency-Key. `request_info` becomes its audit record.
+    #[boxed]
     pub async fn propose_without_key(
         &self,
         group: GroupId,
@@ -75,6 +80,7 @@ impl App {
     }
 
     /// Asks the owner of a tenant to decide a change of documents and to propose it.
+    #[boxed]
     pub async fn propose_change(
         &self,
         tenant: TenantId,
@@ -89,6 +95,7 @@ impl App {
     }
 
     /// Proposes a change of the cluster map. Its audit record belongs to the cluster's own audit.
+    #[boxed]
     pub async fn propose_meta(
         &self,
         command: nodes::Command,

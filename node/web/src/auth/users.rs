@@ -16,6 +16,7 @@ use protocol::keys::Scopes;
 use protocol::people::{FixedRole, Member, Role, User, UserId};
 use protocol::records::{RecordId, RecordKey};
 use protocol::{TenantId, Time, codec};
+use raft::boxed;
 use serde::{Deserialize, Serialize};
 
 use super::tokens;
@@ -73,7 +74,7 @@ impl UserToken {
         if let Some(signed_in) = key_cache.signed_in(token) {
             return Ok(Self::Session(signed_in));
         }
-        let found = Box::pin(key_cache.look_up_session(token, tokens::verify(app, token)?)).await;
+        let found = key_cache.look_up_session(token, tokens::verify(app, token)?).await;
         found.map(Self::Session).map_err(super::not_accepted)
     }
 
@@ -101,6 +102,7 @@ impl UserToken {
 }
 
 /// The scopes of a fixed role or of one that the tenant has defined; `None` if there is no such role.
+#[boxed]
 pub async fn role_scopes(
     app: &App,
     tenant: TenantId,

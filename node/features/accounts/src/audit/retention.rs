@@ -85,7 +85,7 @@ async fn put(
         Ok((Transaction { writes, ..Transaction::default() }, ()))
     };
     let terms = (StatusCode::OK, Cost::Free);
-    let (written, ()) = Box::pin(app.commit_decision(&caller, &write, terms, decide)).await?;
+    let (written, ()) = app.commit_decision(&caller, &write, terms, decide).await?;
     let shown = AuditRetention { retention_days: retention.retention_days };
     Ok(written.respond(StatusCode::OK, &shown))
 }

@@ -339,7 +339,7 @@ async fn commit(
         transaction.replace(&Current(values.clone()), read).map_err(internal)?;
         Ok((transaction, Config { values, version: entry.version }))
     };
-    let (written, config) = Box::pin(app.commit_for_operator(tenant, write, decide)).await?;
+    let (written, config) = app.commit_for_operator(tenant, write, decide).await?;
     Ok(tagged(written.respond(StatusCode::OK, &config), config.version))
 }
 

@@ -321,7 +321,7 @@ async fn commit(
         transaction.replace(&flags, read).map_err(internal)?;
         Ok((transaction, entry.version))
     };
-    Box::pin(app.commit_for_operator(tenant, write, decide)).await
+    app.commit_for_operator(tenant, write, decide).await
 }
 
 fn shown(name: &str, Flag { enabled, per_mille }: Flag, version: u64) -> api::flags::Flag {

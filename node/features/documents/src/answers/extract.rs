@@ -6,6 +6,7 @@ use search::answer::reading::{Judge, Reading};
 use search::answer::{Candidates, Sentence, Source, in_context};
 use search::vectors::cosine;
 use tracing::warn;
+use web::boxed;
 
 use super::{Draft, NO_ANSWER};
 use crate::search::pairs::Pairs;
@@ -27,9 +28,10 @@ struct Choice {
 
 impl Draft {
     /// The answer that consists of sentences of the passages.
+    #[boxed]
     pub async fn extract(&self) -> CitedAnswer {
         let by_models = match Serving::on(&self.app) {
-            Some(models) => Box::pin(self.by_models(models)).await.map(Some),
+            Some(models) => self.by_models(models).await.map(Some),
             None => Ok(None),
         };
         let fallback = by_models.as_ref().err().map(ToString::to_string);
@@ -101,7 +103,7 @@ impl Draft {
         if self.is_filtered || self.found.hits.is_empty() {
             return 0;
         }
-        match Box::pin(indexes::status(&self.app, &self.viewpoint)).await {
+        match indexes::status(&self.app, &self.viewpoint).await {
             Ok(all) => all.first().map_or(0, |text| text.passages),
             Err(problem) => {
                 warn!(code = ?problem.code(), "an answer ignores the size of the index");

@@ -19,6 +19,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::boxed;
 use web::conditions::Conditions;
 use web::error::Problem;
 use web::grants::{Viewpoint, user_entry};
@@ -165,6 +166,7 @@ pub(super) async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
 }
 
 /// The rating of an answer, if it has one that the caller sees.
+#[boxed]
 pub async fn rating_of(
     app: &App,
     viewpoint: &Viewpoint,
@@ -176,6 +178,7 @@ pub async fn rating_of(
 }
 
 /// Replaces the feedback on an answer by a rating without a comment; `None` deletes it.
+#[boxed]
 pub async fn set_rating(
     app: &App,
     caller: &Caller<JOBS_WRITE>,

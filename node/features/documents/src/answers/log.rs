@@ -14,6 +14,7 @@ use protocol::versions::ProtocolRange;
 use protocol::{TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::App;
+use web::boxed;
 use web::error::{Code, Problem};
 use web::portable::{Kind, is_short, is_within, require};
 use web::query::Consistency;
@@ -129,6 +130,7 @@ pub fn key_before(time: Time) -> RecordKey {
 }
 
 /// The questions after a key, in the order of their seconds.
+#[boxed]
 pub async fn page(app: &App, tenant: TenantId, after: RecordKey) -> Result<LogPage, Problem> {
     let Page { records, has_more } =
         app.fetch(reads::records(tenant, query::<Question>(&after))).await?.value;
@@ -156,6 +158,7 @@ pub(super) fn query<C: Collection>(after: &RecordKey) -> Query {
 }
 
 /// Deletes the questions that are older than the retention of their tenant.
+#[boxed]
 pub async fn expire(sweep: &Sweep, now: Time) -> Result<(), Problem> {
     let limits = sweep.group.view().tenants.get(sweep.tenant).map(|tenant| tenant.limits());
     let days = limits.and_then(|limits| limits.questions_retention_days).unwrap_or(RETENTION_DAYS);

@@ -99,7 +99,7 @@ async fn get(
         stored_document(&app, &viewpoint, id, Consistency::Linearizable).await?;
     let access = document.access;
     let version = access.version();
-    let grants = Box::pin(grantees::current(&app, caller.tenant, access.grants)).await?;
+    let grants = grantees::current(&app, caller.tenant, access.grants).await?;
     let shown = DocumentAccess { restricted: access.is_restricted, grants, version };
     conditions.select((Extension(served), axum::Json(shown)).into_response(), version)
 }
@@ -129,7 +129,7 @@ async fn put(
     // The right is checked before the users are looked up, so that only an owner learns whether one exists.
     let (written, changed, grantees) = match changeable(&app, &viewpoint, id).await {
         Ok(access) => {
-            let grantees = Box::pin(resolve(&app, tenant, users)).await?;
+            let grantees = resolve(&app, tenant, users).await?;
             let grant = |(user, asked): (&Grantee, &AskedGrant)| UserGrant {
                 user: user.id.clone(),
                 role: asked.role,
@@ -138,14 +138,14 @@ async fn put(
             let if_version = conditions.bind(async { Ok(Some(access.version())) }).await?;
             let change = Change::Share { id, if_version, is_restricted, grants };
             let (written, changed) =
-                Box::pin(change_documents(&app, &caller, change, &write, StatusCode::OK)).await?;
+                change_documents(&app, &caller, change, &write, StatusCode::OK).await?;
             (written, changed, grantees)
         }
         // With the first request, an owner may have given up its own grant.
         Err(problem) => {
-            let first = Box::pin(app.replay_or(problem, tenant, &write)).await?;
+            let first = app.replay_or(problem, tenant, &write).await?;
             let changed = first_result(&app, tenant, &first).await?;
-            (first, changed, Box::pin(resolve(&app, tenant, users)).await?)
+            (first, changed, resolve(&app, tenant, users).await?)
         }
     };
     let version = changed.access_version.ok_or_else(|| internal(()))?;

@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use api::documents::{Replacement, TextRange};
+use formats::diff::{DiffTag, steps};
 use protocol::documents::Unit;
-use similar::{Algorithm, DiffTag, capture_diff_slices_deadline};
 
 const TIME_LIMIT: Duration = Duration::from_secs(1);
 
@@ -67,9 +67,7 @@ fn refine(
     let pieces = [0, 1].map(|side| pieces(&texts[side][hunk[side].clone()], is_cut));
     let mut ends = hunk.map(|range| range.start);
     let mut hunks = Vec::new();
-    for step in
-        capture_diff_slices_deadline(Algorithm::Myers, &pieces[0], &pieces[1], Some(deadline))
-    {
+    for step in steps(&pieces[0], &pieces[1], deadline) {
         let (tag, old, new) = step.as_tag_tuple();
         let hunk = [(0, old), (1, new)].map(|(side, range): (usize, _)| {
             let start = ends[side];

@@ -99,7 +99,7 @@ async fn get(
     }
     let download = match wanted.format {
         Format::Original => original(&app, tenant, &document, to).await?,
-        Format::Docx | Format::Html => Box::pin(tracked(&app, tenant, &document, wanted)).await?,
+        Format::Docx | Format::Html => tracked(&app, tenant, &document, wanted).await?,
     };
     Ok((Extension(served), download).into_response())
 }
@@ -126,7 +126,7 @@ async fn tracked(
     // The turn bounds the memory of the texts, the edits and the file.
     let turn = DIFFS.take(tenant, 1, READ_WAIT).await?;
     let to = to.unwrap_or(document.version);
-    let history = Box::pin(History::read(app, tenant, document, from, to)).await?;
+    let history = History::read(app, tenant, document, from, to).await?;
     let from = history.from;
     let bytes = history.old.len() + history.new.len() + history.steps.len() * STEP_BYTES;
     let title = title(document);

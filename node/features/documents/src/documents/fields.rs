@@ -138,7 +138,7 @@ impl PutText {
             }
             (None, Some(id), Some(grant)) => {
                 let viewpoint = caller.viewpoint(app).await?;
-                Box::pin(file_text(app, &viewpoint, grant, &id)).await?
+                file_text(app, &viewpoint, grant, &id).await?
             }
             _ => return Err(Problem::invalid("/text", "either text or file_id is required")),
         };

@@ -26,10 +26,10 @@ impl<const S: u8> FromRequestParts<App> for Granted<S> {
             Ok(caller) => return Ok(Self(caller)),
             Err(refusal) => refusal,
         };
-        let caller = Box::pin(user_without_scope::<S>(parts, app, &refusal)).await?;
+        let caller = user_without_scope::<S>(parts, app, &refusal).await?;
         let path = Segments::<(DocumentId,)>::from_request_parts(parts, app).await;
         let Ok(Segments((id,))) = path else { return Err(refusal) };
-        if Box::pin(has_grant(app, &caller, id)).await? { Ok(Self(caller)) } else { Err(refusal) }
+        if has_grant(app, &caller, id).await? { Ok(Self(caller)) } else { Err(refusal) }
     }
 }
 
@@ -44,7 +44,7 @@ impl FromRequestParts<App> for Redliner {
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         match Caller::from_request_parts(parts, app).await {
             Ok(caller) => Ok(Self(caller)),
-            Err(refusal) => Box::pin(user_without_scope(parts, app, &refusal)).await.map(Self),
+            Err(refusal) => user_without_scope(parts, app, &refusal).await.map(Self),
         }
     }
 }

@@ -18,6 +18,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::boxed;
 use web::conditions::Conditions;
 use web::error::Problem;
 use web::idempotency::Idempotency;
@@ -50,6 +51,7 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 }
 
 /// The text of a version and its time; 404 if it is not kept. Edits are undone from the next whole text.
+#[boxed]
 pub async fn text_at(
     app: &App,
     tenant: TenantId,
@@ -104,6 +106,7 @@ async fn versions(
 }
 
 /// The response with a page of the kept versions. A wrong cursor is reported before a wrong path.
+#[boxed]
 pub async fn version_page(
     app: &App,
     caller: &Caller<JOBS_READ>,
@@ -217,7 +220,7 @@ async fn restore(
     let version = body.value.0;
     let viewpoint = caller.viewpoint(&app).await?;
     let earlier = match stored_document(&app, &viewpoint, id, Consistency::Linearizable).await {
-        Ok((document, _)) => Box::pin(text_at(&app, tenant, &document, version)).await,
+        Ok((document, _)) => text_at(&app, tenant, &document, version).await,
         Err(problem) => Err(problem),
     };
     let request = Request::update(&app, &caller, &idempotency, body.digests);

@@ -13,6 +13,7 @@ use search::words::fold;
 use serde_json::Value;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
+use web::boxed;
 use web::error::{Code, Problem};
 use web::grants::Viewpoint;
 use web::json::WithStored;
@@ -171,6 +172,7 @@ impl Found {
 }
 
 /// All documents that exist for a caller, the oldest first, for clients that know no pages. More than 10,000 are refused.
+#[boxed]
 pub async fn all(app: &App, caller: &Caller<JOBS_READ>) -> Result<Vec<Document>, Problem> {
     const MAX: usize = PAGES_SCANNED_MAX * PAGE_LIMIT_MAX;
     let _memory = memory::for_read(caller.tenant, PAGE_BYTES_MAX).await?;

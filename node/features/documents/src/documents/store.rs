@@ -14,6 +14,7 @@ use protocol::versions::ProtocolRange;
 use web::admission::{Admitted, storing};
 use web::app::{App, CommittedWrite, ProposedChange};
 use web::auth::{Caller, JOBS_WRITE};
+use web::boxed;
 use web::conditions::Conditions;
 use web::error::{Code, Outcome, Problem};
 use web::grants::Viewpoint;
@@ -51,6 +52,7 @@ pub(super) fn query<C: Collection>(
 }
 
 /// The current version of a document; 404 if there is none, or if it is hidden.
+#[boxed]
 pub async fn stored_document(
     app: &App,
     viewpoint: &Viewpoint,
@@ -93,6 +95,7 @@ pub(super) async fn visible_documents(
 }
 
 /// The version to which the headers of a request bind the change of a document.
+#[boxed]
 pub async fn required_version(
     app: &App,
     caller: &Caller<JOBS_WRITE>,
@@ -110,6 +113,7 @@ pub async fn required_version(
 }
 
 /// Commits a change as one request of the caller. `status` is that of a success.
+#[boxed]
 pub async fn change_documents(
     app: &App,
     caller: &Caller<JOBS_WRITE>,
@@ -150,10 +154,10 @@ pub async fn change_documents(
     let request_info = *write.audit_info(status).ok_or_else(|| internal(()))?;
     let request = Box::new(ChangeRequest { change, billing, idempotency, request_info });
     let ProposedChange { proposed, result } =
-        Box::pin(app.propose_change(caller.tenant, request, write)).await?;
+        app.propose_change(caller.tenant, request, write).await?;
     let mut written = proposed.written().map_err(|problem| explained(problem, &result))?;
     let changed = if written.replayed.is_some() {
-        Box::pin(repeated_result(app, caller.tenant, &result)).await?
+        repeated_result(app, caller.tenant, &result).await?
     } else {
         let unpacked = blobs.unpack(&result).await;
         unpacked.map_err(|error| Problem::from(error).outcome(Outcome::Unknown))?
@@ -164,6 +168,7 @@ pub async fn change_documents(
 
 /// Stores documents as one request of an API key, for work that goes on without its client. A repeated write changes
 /// nothing.
+#[boxed]
 pub async fn store_batch(
     app: &App,
     tenant: TenantId,
@@ -179,7 +184,7 @@ pub async fn store_batch(
     let change = Payload::Stored(app.system.blobs.put_json(grant, &change).await?);
     let request_info = write.request_info().clone();
     let request = Box::new(ChangeRequest { change, billing, idempotency, request_info });
-    Box::pin(app.propose_change(tenant, request, write)).await?.proposed.written().map(drop)
+    app.propose_change(tenant, request, write).await?.proposed.written().map(drop)
 }
 
 /// The result of the first request with the Idempotency-Key of a repeated one.
@@ -189,7 +194,7 @@ pub(super) async fn first_result(
     first: &CommittedWrite,
 ) -> Result<Changed, Problem> {
     let sealed = first.replayed.clone().flatten().ok_or_else(|| internal(()))?;
-    Box::pin(repeated_result(app, tenant, &KeptResult::payload(&sealed).map_err(internal)?)).await
+    repeated_result(app, tenant, &KeptResult::payload(&sealed).map_err(internal)?).await
 }
 
 /// The result of an earlier request; 410 if it has content of a document that was deleted since.

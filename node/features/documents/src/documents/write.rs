@@ -60,19 +60,19 @@ impl<'a> Request<'a> {
         F: Future<Output = Result<(Change, Option<Account>), Problem>>,
     {
         let once = Once::new(self.app, self.caller, self.idempotency, self.body).demand(storing(1));
-        let mut keeper = match Box::pin(once.admit()).await? {
+        let mut keeper = match once.admit().await? {
             Step::Compute(keeper) => keeper,
             Step::Repeat(first, body) => {
                 let changed = first_result(self.app, self.caller.tenant, &first).await?;
                 return self.respond(*first, &changed, body.into());
             }
         };
-        let change = Box::pin(read(keeper.grant)).await;
+        let change = read(keeper.grant).await;
         let (written, changed) = self.propose(change).await?;
         let body = serde_json::to_vec(&changed.documents.first()).map_err(internal)?;
         if written.replayed.is_none() {
             keeper.quoted = written.quoted.clone();
-            Box::pin(keeper.keep(self.app, body.clone().into())).await;
+            keeper.keep(self.app, body.clone().into()).await;
         }
         self.respond(written, &changed, body)
     }
@@ -87,7 +87,7 @@ impl<'a> Request<'a> {
             Err(problem) => (replay_only(problem, &write)?, None),
         };
         let proposal = change_documents(self.app, self.caller, change, &write, self.status);
-        let (written, mut changed) = Box::pin(proposal).await?;
+        let (written, mut changed) = proposal.await?;
         if let (Some(Account { note, unread }), [document]) = (account, &mut changed.documents[..])
         {
             document.note = note;

@@ -13,6 +13,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::boxed;
 use web::error::{Code, Outcome, Problem};
 use web::grants::Viewpoint;
 use web::idempotency::{Idempotency, IdempotentWrite};
@@ -27,6 +28,7 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 }
 
 /// The text index first, then the generations of the vector index.
+#[boxed]
 pub async fn status(app: &App, viewpoint: &Viewpoint) -> Result<Vec<IndexStatus>, Problem> {
     match super::ask_owner(app, viewpoint, owner::Request::Status).await? {
         (SearchResponse::Status(all), _) => Ok(all),
@@ -75,6 +77,7 @@ async fn rebuild(
 }
 
 /// The encoder of a name, or the default one, if the tenant may use it.
+#[boxed]
 pub async fn encoder(
     app: &App,
     tenant: Option<&Tenant>,

@@ -5,6 +5,7 @@ use protocol::billing::{Command, Tally};
 use protocol::prices::Meter;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
+use web::boxed;
 use web::error::Problem;
 
 /// The state of the request that a search belongs to.
@@ -21,6 +22,7 @@ pub fn demand() -> Demand {
 }
 
 /// Counts a search that has succeeded. If a limit refuses it, its hits must not be sent.
+#[boxed]
 pub async fn count(app: &App, caller: &Caller<JOBS_READ>, request: Request) -> Result<(), Problem> {
     let Some(key) = caller.key() else { return Ok(()) };
     let is_request = request == Request::Uncounted;
@@ -32,5 +34,5 @@ pub async fn count(app: &App, caller: &Caller<JOBS_READ>, request: Request) -> R
     let command =
         protocol::Command::Billing(caller.tenant, Command::Search { key: key.key, is_request });
     let proposed = app.propose_without_key(app.map()?.shard_of(caller.tenant), command, None);
-    Box::pin(proposed).await?.written().map(drop)
+    proposed.await?.written().map(drop)
 }

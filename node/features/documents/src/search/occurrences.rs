@@ -21,6 +21,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
+use web::boxed;
 use web::error::Problem;
 use web::grants::Viewpoint;
 use web::memory::PAGE_BYTES_MAX;
@@ -162,6 +163,7 @@ async fn respond(
 
 impl Find {
     /// The first `limit` occurrences.
+    #[boxed]
     pub async fn first(
         &self,
         app: &App,

@@ -79,7 +79,7 @@ impl<'a> Pairs<'a> {
         for batch in passages.chunks(BATCH_PAIRS_MAX) {
             let pairs: Vec<_> = batch.iter().map(|passage| pair(question, passage)).collect();
             let pairs: Vec<_> = pairs.iter().map(String::as_str).collect();
-            let run = Box::pin(self.app.system.indexes.encoders.embed(self.grant, model, &pairs));
+            let run = self.app.system.indexes.encoders.embed(self.grant, model, &pairs);
             match tokio::time::timeout_at(self.deadline, run).await {
                 Ok(Ok(scored)) => outputs.extend(scored),
                 Err(_) | Ok(Err(IndexError::Slot(SlotError::Overloaded))) => {

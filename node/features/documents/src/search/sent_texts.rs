@@ -16,6 +16,7 @@ use search::answer::reading::probability;
 use tracing::warn;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
+use web::boxed;
 use web::error::{Code, Outcome, Problem};
 use web::idempotency::IdempotentWrite;
 use web::model_choice;
@@ -28,6 +29,7 @@ const BATCH_TEXTS_MAX: usize = 8;
 const TIME_MAX: Duration = Duration::from_secs(45);
 
 /// The encoder of this name, if the tenant may use it, or else the one of the search.
+#[boxed]
 pub async fn encoder(
     app: &App,
     caller: &Caller<SCAN>,
@@ -46,6 +48,7 @@ pub async fn encoder(
 }
 
 /// Charges each text as a document, and returns its vector. The request holds a concurrency slot meanwhile.
+#[boxed]
 pub async fn embed(
     app: &App,
     caller: &Caller<SCAN>,
@@ -75,7 +78,7 @@ async fn vectors(
     let mut vectors = Vec::with_capacity(texts.len());
     for batch in texts.chunks(BATCH_TEXTS_MAX) {
         let batch: Vec<_> = batch.iter().map(String::as_str).collect();
-        match Box::pin(app.system.indexes.encoders.embed(grant, encoder, &batch)).await {
+        match app.system.indexes.encoders.embed(grant, encoder, &batch).await {
             Ok(made) => vectors.extend(made),
             Err(IndexError::Slot(SlotError::Overloaded)) => return Err(Code::Overloaded.into()),
             Err(error) => {
@@ -93,6 +96,7 @@ async fn vectors(
 }
 
 /// How well each text fits a question, from 0 to 1. It counts as a search if it succeeds.
+#[boxed]
 pub async fn rerank(
     app: &App,
     caller: &Caller<SCAN>,
@@ -103,7 +107,6 @@ pub async fn rerank(
 ) -> Result<(CommittedWrite, Vec<f32>), Problem> {
     let reranker = pairs::reranker(app).await?;
     let logits = Pairs::new(app, grant).rank(reranker, question, texts).await?;
-    let written =
-        Box::pin(app.transact(caller, Vec::new(), app.metered(Meter::Searches), write)).await?;
+    let written = app.transact(caller, Vec::new(), app.metered(Meter::Searches), write).await?;
     Ok((written, logits.into_iter().map(probability).collect()))
 }

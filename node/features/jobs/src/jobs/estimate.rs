@@ -9,6 +9,7 @@ use protocol::jobs::{Event, Job, JobType, Status};
 use protocol::{TenantId, Time};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
+use web::boxed;
 use web::error::Problem;
 use web::openapi::ProblemResponse;
 use web::query::{NoQuery, key};
@@ -29,6 +30,7 @@ pub struct Estimate {
 
 impl Estimate {
     /// The estimate for a job with its events.
+    #[boxed]
     pub async fn of(app: &App, tenant: TenantId, job: &Job) -> Result<Self, Problem> {
         let now = actors::clock::wall();
         let kind = job.lifecycle.profile().kind;

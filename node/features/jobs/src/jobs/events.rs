@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use tracing::debug;
 use web::app::App;
 use web::auth::{self, Caller, JOBS_READ, RequestHead};
+use web::boxed;
 use web::error::Problem;
 use web::event_stream::{self, EventSource};
 use web::openapi::ProblemResponse;
@@ -36,6 +37,7 @@ const OWNER_POLL_INTERVAL: Duration = Duration::from_millis(500);
             gap and alike on every node: the job as it then stood"),
         (status = 204, description = "`Last-Event-ID` is the last event: there is nothing to wait for"),
         (status = 404, response = ProblemResponse)))]
+#[boxed]
 pub async fn events(
     State(app): State<App>,
     caller: Caller<JOBS_READ>,

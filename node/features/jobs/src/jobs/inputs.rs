@@ -15,6 +15,7 @@ use protocol::jobs::{JOB_DOCUMENTS_MAX, JobType, TaskSpec};
 use protocol::versions::ProtocolRange;
 use protocol::{JobId, windows};
 use web::app::App;
+use web::boxed;
 use web::error::{Code, Outcome, Problem};
 use web::grants::Viewpoint;
 use web::json;
@@ -233,6 +234,7 @@ impl<'a> Tasks<'a> {
     }
 
     /// Adds a document to the next task.
+    #[boxed]
     pub async fn add(&mut self, document: Document) -> Result<(), Problem> {
         let units = windows::units(&document.content);
         let bytes = document.content.len();
@@ -255,6 +257,7 @@ impl<'a> Tasks<'a> {
     }
 
     /// Ends the task that is being filled.
+    #[boxed]
     pub async fn flush(&mut self) -> Result<(), Problem> {
         let Batch { documents, units, .. } = std::mem::take(&mut self.next);
         if units > 0 {

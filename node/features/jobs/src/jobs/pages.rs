@@ -5,6 +5,7 @@ use api::jobs::Record;
 use protocol::TenantId;
 use protocol::jobs::Job;
 use web::app::App;
+use web::boxed;
 use web::error::{Problem, unstored};
 
 use super::result_lines::{Ended, Reader, ended, lines};
@@ -19,6 +20,7 @@ pub struct Pages {
     _memory: Option<Permit>,
 }
 
+#[boxed]
 pub async fn all(app: &App, tenant: TenantId, job: &Job) -> Result<Pages, Problem> {
     let stored = ended(job).map(|(_, _, task)| match task {
         Ended::Done(blob) | Ended::Failed { input: blob, .. } => blob.bytes,

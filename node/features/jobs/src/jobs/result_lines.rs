@@ -12,6 +12,7 @@ use protocol::{GroupId, TenantId};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use web::app::App;
+use web::boxed;
 use web::query::Parameters;
 
 use super::short_text;
@@ -77,6 +78,7 @@ impl Reader {
     }
 
     /// The records of a task.
+    #[boxed]
     pub async fn records(&self, ended: Ended) -> Result<Bytes, BlobError> {
         let (input, attempt, why) = match ended {
             Ended::Done(output) => return self.blob(output).await,

@@ -14,6 +14,7 @@ use protocol::jobs::Job;
 use serde_json::value::RawValue;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
+use web::boxed;
 use web::error::{InvalidField, Problem, unstored};
 use web::headers::prefers;
 use web::memory::{self, PAGE_BYTES_MAX};
@@ -52,6 +53,7 @@ impl FromQuery for Wanted {
     responses((status = 200,
         content((List<api::jobs::Record> = "application/json"), (String = "application/x-ndjson")),
         description = "A page; as NDJSON all, one `DocumentResult` per line")))]
+#[boxed]
 pub async fn results(
     State(app): State<App>,
     caller: Caller<JOBS_READ>,

@@ -20,6 +20,7 @@ use protocol::{JobId, Name, Reply, TenantId};
 use web::admission::Admitted;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_WRITE};
+use web::boxed;
 use web::error::{Code, Problem, unstored};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::Json;
@@ -61,6 +62,7 @@ pub struct Submit {
     operation_id = "jobs_submit",
     responses((status = 202, description = "Accepted; it survives the loss of any node",
         body = api::jobs::Submitted), (status = 409, response = ProblemResponse)))]
+#[boxed]
 pub async fn submit(
     State(app): State<App>,
     caller: Caller<JOBS_WRITE>,
@@ -74,7 +76,7 @@ pub async fn submit(
     let checked = body.value.checked(&app, &caller).await?;
     // The commit checks this again. Here it saves storing the documents of a duplicate.
     if let Some(key) = &checked.unique_key
-        && let Err(problem) = Box::pin(key.check_free(&app, caller.tenant)).await
+        && let Err(problem) = key.check_free(&app, caller.tenant).await
     {
         return replayed(&app, caller.tenant, &write, problem).await;
     }
@@ -97,7 +99,7 @@ async fn replayed(
     write: &IdempotentWrite,
     problem: Problem,
 ) -> Result<Response, Problem> {
-    submitted(app, tenant, Box::pin(app.replay_or(problem, tenant, write)).await?)
+    submitted(app, tenant, app.replay_or(problem, tenant, write).await?)
 }
 
 impl Submit {
@@ -154,7 +156,7 @@ impl Submit {
         self.spec.model = match self.depth {
             Some(depth) => depth.model(app, tenant).await?,
             None if self.profile.kind == JobType::Anonymize => {
-                Box::pin(names_model(app, tenant, self.anonymize.as_ref())).await?
+                names_model(app, tenant, self.anonymize.as_ref()).await?
             }
             None if self.model.is_none() && !runs_model(self.profile.kind) => None,
             None => model_choice::chosen(app, tenant, self.model.as_ref()).await?,
@@ -194,7 +196,7 @@ impl Submit {
             // The files took the time of a parser.
             caller.count_request(app).await?;
         }
-        let tasks = Box::pin(read.store(admitted?)).await?;
+        let tasks = read.store(admitted?).await?;
         Ok(Prepared { profile, spec, tasks, unique_key, files })
     }
 }
@@ -239,19 +241,19 @@ impl Prepared {
         let command = self.command(app, id, billing);
         let written = if let Some(key) = unique_key {
             let main = Transaction { admission: Admission::Job(command), ..main };
-            Box::pin(key.commit(app, tenant, id, (main, &contents), write)).await
+            key.commit(app, tenant, id, (main, &contents), write).await
         } else if main.writes.is_empty() {
             let command = protocol::Command::Job(tenant, command);
             app.propose(tenant, command, write, None, StatusCode::ACCEPTED).await?.written()
         } else {
             let main = Transaction { admission: Admission::Job(command), ..main };
-            Box::pin(contents.commit(app, tenant, main, Some(write))).await
+            contents.commit(app, tenant, main, Some(write)).await
         };
         let written =
             written.map_err(|full| full.limit(|limit| estimate_retry_after(app, limit, count)))?;
         // The job has its own copy of the texts, so it stands even if some files stay incomplete.
         for other in others {
-            if let Err(problem) = Box::pin(contents.commit(app, tenant, other, None)).await {
+            if let Err(problem) = contents.commit(app, tenant, other, None).await {
                 tracing::warn!(job = %id, code = ?problem.code(), "files of a job not completed");
                 return Ok(written);
             }

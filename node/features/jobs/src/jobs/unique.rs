@@ -79,7 +79,7 @@ impl UniqueKey {
         for _ in 0..ATTEMPTS_MAX {
             let version = match self.check_free(app, tenant).await {
                 Ok(version) => version,
-                Err(problem) => return Box::pin(app.replay_or(problem, tenant, write)).await,
+                Err(problem) => return app.replay_or(problem, tenant, write).await,
             };
             let mut transaction = submission.clone();
             transaction.replace(&record, version).map_err(internal)?;
@@ -87,7 +87,7 @@ impl UniqueKey {
             let routed = app.propose(tenant, command, write, None, StatusCode::ACCEPTED).await?;
             if !routed.is_changed() {
                 let written = routed.written()?;
-                if let Err(problem) = Box::pin(self.sweep(app, tenant)).await {
+                if let Err(problem) = self.sweep(app, tenant).await {
                     tracing::debug!(%tenant, code = ?problem.code(), "unique keys not deleted yet");
                 }
                 return Ok(written);

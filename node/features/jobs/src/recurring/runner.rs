@@ -71,7 +71,7 @@ impl Step<'_> {
         if record.key.is_none() {
             return Ok(None);
         }
-        let refusal = Box::pin(closed::refusal_of_work(self.app, self.tenant, needed)).await?;
+        let refusal = closed::refusal_of_work(self.app, self.tenant, needed).await?;
         Ok(refusal.map(|problem| problem.message().to_owned()))
     }
 

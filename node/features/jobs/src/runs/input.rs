@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use web::admission::storing;
 use web::app::App;
 use web::auth::{Caller, JOBS_WRITE};
+use web::boxed;
 use web::error::Problem;
 use web::json::{Item, Object};
 
@@ -98,6 +99,7 @@ impl NewInput {
     }
 
     /// Reads the files, and stores the documents. The grant is for [`Self::demand`].
+    #[boxed]
     pub async fn store(
         self,
         app: &App,
@@ -120,7 +122,7 @@ impl NewInput {
             (tasks, _) = files.read_all(&caller.viewpoint(app).await?, tasks, read_as).await?;
         }
         let demand = Demand { payer: caller.payer(), ..storing(tasks.bytes()) };
-        let parts = Box::pin(tasks.store(app.grant(caller.tenant, demand).await?)).await?;
+        let parts = tasks.store(app.grant(caller.tenant, demand).await?).await?;
         if parts.len() > PARTS_MAX {
             let detail = format!("the texts of a run may fill {PARTS_MAX} parts of 2 MiB");
             return Err(Problem::too_large(PARTS_MAX as u64, parts.len() as u64).detail(detail));

@@ -76,7 +76,6 @@ pub(super) async fn admit_and_scan(
     }
     let tenant = caller.key().map(|key| &key.tenant);
     let model = match depth::is_thorough(depth, tenant) {
-        // Boxed, here and below, because every fast scan would otherwise have a larger future.
         true => Some(Box::pin(depth::thorough(app, tenant, &groups)).await?),
         false => None,
     };
@@ -148,7 +147,7 @@ async fn score(
         while let Some(missing) = lookup.missing().await {
             let scanned = match &detector {
                 None => compute(app, tenant, source, missing, &mut nodes).await,
-                Some(detector) => Box::pin(detector.scan(tenant, source, missing)).await,
+                Some(detector) => detector.scan(tenant, source, missing).await,
             };
             lookup.store(scanned.map_err(|error| match error {
                 SlotError::Overloaded => Problem::new(Code::Overloaded),

@@ -11,6 +11,7 @@ use protocol::windows;
 use serde_json::json;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
+use web::boxed;
 use web::error::{Code, Outcome, Problem};
 use web::idempotency::Idempotency;
 use web::json::BodyDigests;
@@ -39,6 +40,7 @@ pub struct Finding {
 }
 
 /// Admits and charges a request, and returns one finding for each text.
+#[boxed]
 pub async fn screen(
     app: &App,
     caller: &Caller<SCAN>,
@@ -80,6 +82,7 @@ pub async fn screen(
 }
 
 /// Replaces personal data and secrets, except the names of persons, in the texts of a request that [`screen`] charged.
+#[boxed]
 pub async fn mask(
     app: &App,
     caller: &Caller<SCAN>,

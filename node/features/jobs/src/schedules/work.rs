@@ -93,8 +93,7 @@ impl Work {
                 let (pipeline, _) =
                     found.ok_or_else(|| Problem::invalid("/pipeline", "names no pipeline"))?;
                 pipeline.check_input(input.kind()).map_err(|it| it.within("/pipeline"))?;
-                let Input { parts, .. } =
-                    Box::pin(input.store(app, caller, grant, &pipeline)).await?;
+                let Input { parts, .. } = input.store(app, caller, grant, &pipeline).await?;
                 Ok(Schedule { tasks: parts, ..schedule })
             }
         }

@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use protocol::records::{Check, RecordId, Transaction};
 use protocol::{Command, Digest, TenantId, codec};
 use web::app::{App, CommittedWrite};
+use web::boxed;
 use web::error::{Code, Problem};
 use web::idempotency::IdempotentWrite;
 use web::optimistic::contended;
@@ -57,6 +58,7 @@ impl Changes {
     }
 
     /// Proposes transactions in order, without a charge or an audit record.
+    #[boxed]
     pub async fn propose(
         app: &App,
         tenant: TenantId,
@@ -75,6 +77,7 @@ pub struct Contents(BTreeMap<RecordId, Option<Digest>>);
 
 impl Contents {
     /// Proposes a transaction that completes files; 409 if one has got other content. `write` is the submission.
+    #[boxed]
     pub async fn commit(
         &self,
         app: &App,
@@ -102,6 +105,7 @@ impl Contents {
     }
 
     /// Accepts writes that kept the content, such as the completion by another job. Returns whether there were any.
+    #[boxed]
     pub async fn renew_checks(
         &self,
         app: &App,

@@ -21,6 +21,7 @@ use protocol::jobs::Blob;
 use tracing::warn;
 use web::admission::storing;
 use web::app::{App, refused};
+use web::boxed;
 use web::error::{Code, Outcome, Problem};
 use web::grants::Viewpoint;
 
@@ -97,6 +98,7 @@ impl AsRef<[u8]> for Part {
 
 /// A file with its content, and the version of its record; 409 if the content never came. Content from the bucket
 /// is kept only if the file is written.
+#[boxed]
 pub async fn arrived_file(
     app: &App,
     viewpoint: &Viewpoint,
@@ -107,7 +109,7 @@ pub async fn arrived_file(
     if file.content.is_none()
         && let Some(bucket) = app.feature::<Uploads>()?.bucket().await?
     {
-        match Box::pin(bucket.read(tenant, id)).await {
+        match bucket.read(tenant, id).await {
             // Another request may just have completed the file and deleted its object.
             Err(StoreError::Gone(_)) => (file, version) = stored_file(app, tenant, id).await?,
             pieces => {

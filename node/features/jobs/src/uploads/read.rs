@@ -18,6 +18,7 @@ use protocol::versions::ProtocolRange;
 use protocol::{TenantId, documents};
 use tokio::sync::mpsc::Receiver;
 use web::app::App;
+use web::boxed;
 use web::error::{Code, Outcome, Problem, unstored};
 use web::grants::Viewpoint;
 use web::memory;
@@ -54,6 +55,7 @@ pub struct Account {
 }
 
 /// The text that a reader of the file sees.
+#[boxed]
 pub async fn file_text(
     app: &App,
     viewpoint: &Viewpoint,
@@ -64,7 +66,7 @@ pub async fn file_text(
     let items =
         read_file(app, grant, &file, Options { all_columns: true, ..Options::default() }).await?;
     let (text, mut account) = whole_text(items, POINTER).await?;
-    let docx = Box::pin(keep_docx(app, grant, &file, &mut account)).await?;
+    let docx = keep_docx(app, grant, &file, &mut account).await?;
     Ok(FileText { name: file.name, text, account, docx })
 }
 
@@ -103,6 +105,7 @@ async fn keep_docx(
 }
 
 /// The content as it was uploaded, and the format that its name stands for; 413 if it is larger.
+#[boxed]
 pub async fn file_bytes(
     app: &App,
     viewpoint: &Viewpoint,
@@ -127,6 +130,7 @@ async fn content_of(app: &App, tenant: TenantId, file: &File) -> Result<Bytes, P
 }
 
 /// Gives a file to a parser. The format follows from its name.
+#[boxed]
 pub async fn read_file(
     app: &App,
     grant: Grant,
@@ -149,7 +153,7 @@ pub async fn read_file(
 
 async fn named_file(app: &App, viewpoint: &Viewpoint, id: &str) -> Result<File, Problem> {
     let id = FileId::parse(id).map_err(|_| Problem::not_found())?;
-    Ok(Box::pin(arrived_file(app, viewpoint, id)).await?.0)
+    Ok(arrived_file(app, viewpoint, id).await?.0)
 }
 
 async fn read_part(app: &App, tenant: TenantId, part: Blob) -> Result<Bytes, Problem> {
@@ -171,6 +175,7 @@ pub fn unreadable(pointer: &str, error: &ReadError) -> Problem {
 }
 
 /// The documents of a file, joined by blank lines, and its account.
+#[boxed]
 pub async fn whole_text(
     mut items: Receiver<Result<Item, ReadError>>,
     pointer: &str,

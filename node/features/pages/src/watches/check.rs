@@ -105,8 +105,7 @@ impl Routine for Watch {
             Err(problem) => return Err(problem),
         };
         let options = Options { format: Format::Text, ..Options::default() };
-        let page =
-            Box::pin(step.app.system.extractor.url(grant, &record.routine.url, options)).await;
+        let page = step.app.system.extractor.url(grant, &record.routine.url, options).await;
         let error = match page.map(|page| page.content.unwrap_or_default()) {
             // Servers send an empty page during a deployment or a failure.
             Ok(text) if text.trim().is_empty() => "the page has no text".to_owned(),

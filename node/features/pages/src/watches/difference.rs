@@ -1,8 +1,8 @@
 //! Compares two texts of a page.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use similar::{DiffTag, TextDiff};
+use formats::diff::{DiffTag, steps, unified};
 
 use super::segments::{lines, words};
 
@@ -24,14 +24,13 @@ pub(super) struct Difference {
 impl Difference {
     pub(super) fn between(old: &str, new: &str) -> Self {
         let [old_words, new_words] = [old, new].map(words);
-        let words = TextDiff::configure().timeout(TIMEOUT).diff_slices(&old_words, &new_words);
-        let changed = words.ops().iter().filter(|op| op.tag() != DiffTag::Equal);
+        let words = steps(&old_words, &new_words, Instant::now() + TIMEOUT);
+        let changed = words.iter().filter(|op| op.tag() != DiffTag::Equal);
         let changed: usize = changed.map(|op| op.old_range().len() + op.new_range().len()).sum();
         let change = changed as f64 / (old_words.len() + new_words.len()).max(1) as f64;
 
         let [old, new] = [old, new].map(lines);
-        let lines = TextDiff::configure().timeout(TIMEOUT).diff_lines(&old, &new);
-        let mut diff = lines.unified_diff().context_radius(0).to_string();
+        let mut diff = unified(&old, &new, Instant::now() + TIMEOUT);
         let truncated = diff.len() > DIFF_BYTES_MAX;
         diff.truncate(diff.floor_char_boundary(DIFF_BYTES_MAX));
         Self { change, diff, truncated }

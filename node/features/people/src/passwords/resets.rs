@@ -97,7 +97,7 @@ impl RequestReset {
         tokio::spawn(async move {
             let sent = async {
                 let _turn = place.turn().await?;
-                Box::pin(send_links(&app, &context, &self)).await
+                send_links(&app, &context, &self).await
             };
             if let Err(problem) = sent.await {
                 warn!(reason = problem.message(), "the mail of a password reset was not queued");
@@ -164,7 +164,7 @@ pub(super) async fn confirm(
         let proposed = anonymous::propose(&app, &context, command, StatusCode::OK).await?;
         if !proposed.is_changed() {
             let written = proposed.written()?;
-            Box::pin(sessions::sweep(&app, account.tenant, &account.user)).await;
+            sessions::sweep(&app, account.tenant, &account.user).await;
             return Ok(written.respond(StatusCode::OK, &super::shown(&account)));
         }
         account = account_of(&app, &token).await?;

@@ -9,6 +9,7 @@ use protocol::people::{Session, User};
 use protocol::records::{RecordId, Transaction, Write};
 use protocol::{Command, TenantId};
 use web::app::App;
+use web::boxed;
 use web::context::Context;
 use web::error::Problem;
 use web::records::internal;
@@ -30,6 +31,7 @@ pub struct Entered {
 }
 
 /// Starts a session whose refresh token is for a cookie.
+#[boxed]
 pub async fn sign_in(app: &App, context: &Context, given: SignIn) -> Result<Entered, Problem> {
     let mut entered = given.enter(app, context, StatusCode::OK).await?;
     let pepper = app.pepper()?;
@@ -40,12 +42,14 @@ pub async fn sign_in(app: &App, context: &Context, given: SignIn) -> Result<Ente
 }
 
 /// Renews the session of the first cookie that this cluster has made.
+#[boxed]
 pub async fn refresh(app: &App, context: &Context, cookies: &[&str]) -> Result<Renewal, Problem> {
     let token = genuine(app, cookies)?.ok_or_else(Problem::unauthenticated)?;
     renew(app, context, &token).await
 }
 
 /// Ends the session of the first cookie that this cluster has made, if there is one.
+#[boxed]
 pub async fn sign_out(app: &App, context: &Context, cookies: &[&str]) -> Result<(), Problem> {
     let Some(RefreshToken { tenant, session, .. }) = genuine(app, cookies)? else { return Ok(()) };
     let Some((session, _)) = app.find::<Session>(tenant, session).await? else { return Ok(()) };

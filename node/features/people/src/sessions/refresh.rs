@@ -82,7 +82,7 @@ pub(super) async fn renew(
     token: &RefreshToken,
 ) -> Result<Renewal, Problem> {
     for _ in 0..ATTEMPTS_MAX {
-        if let Some(renewal) = Box::pin(exchange(app, context, token)).await? {
+        if let Some(renewal) = exchange(app, context, token).await? {
             return Ok(renewal);
         }
     }

@@ -86,8 +86,8 @@ impl SignIn {
         let Self { email, password, tenant } = self;
         let address = AddressKey::of(app, &email)?;
         let guess = Guess::begin(app, context, address).await?;
-        let accounts = Box::pin(directory::accounts(app, address, tenant.as_ref())).await?;
-        let mut matched = Box::pin(guess.judge(app, &password, accounts)).await?;
+        let accounts = directory::accounts(app, address, tenant.as_ref()).await?;
+        let mut matched = guess.judge(app, &password, accounts).await?;
         if matched.len() > 1 {
             let mut tenants = Vec::new();
             for account in matched {
@@ -100,9 +100,9 @@ impl SignIn {
         }
         let account = matched.pop().ok_or_else(Problem::unauthenticated)?;
         if tenant.is_some() {
-            Box::pin(directory::repair(app, address, account.tenant)).await;
+            directory::repair(app, address, account.tenant).await;
         }
-        Box::pin(start_session(app, context, account, status)).await
+        start_session(app, context, account, status).await
     }
 }
 

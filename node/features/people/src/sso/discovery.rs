@@ -109,7 +109,7 @@ pub(super) async fn get_json<T: DeserializeOwned>(
     let mut headers = vec![("accept", "application/json".to_owned())];
     headers.extend(bearer.map(|token| ("authorization", format!("Bearer {token}"))));
     let request = Request { url, headers, body: None, reads_body: true };
-    let response = Box::pin(outbound.send(&request)).await?;
+    let response = outbound.send(&request).await?;
     if response.status != 200 {
         return Err(ReadError::Status(response.status));
     }

@@ -81,7 +81,7 @@ async fn start(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let Segments((named,)) = path?;
-    match Box::pin(begin(&app, &context, &named)).await {
+    match begin(&app, &context, &named).await {
         Err(problem) if accepts(&headers, "text/html") => {
             let is_unknown = problem.code() == Code::NotFound;
             let error = if is_unknown { NO_PROVIDER } else { problem.message() };
@@ -105,7 +105,7 @@ async fn callback(
     Query(callback): Query<Callback>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let finished = Box::pin(finish(&app, &context, callback)).await;
+    let finished = finish(&app, &context, callback).await;
     if accepts(&headers, "application/json") {
         return Ok(Json(finished?.tokens).into_response());
     }
@@ -184,7 +184,7 @@ async fn finish(app: &App, context: &Context, callback: Callback) -> Result<Fini
     }
     let redirect_uri = redirect_uri(&app.feature::<Settings>()?.public_url(app)?);
     let flow = CodeFlow { app, of: &of, discovered, sign_in, redirect_uri };
-    let person = Box::pin(flow.person(code)).await?;
+    let person = flow.person(code).await?;
     drop(turn);
     let tokens = identities::admit(app, context, &sign_in, &person).await?;
     Ok(Finished { tokens, cookie: sign_in.cookie(&app.pepper()?) })

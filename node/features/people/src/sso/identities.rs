@@ -94,7 +94,7 @@ pub(super) async fn admit(
     person: &Person,
 ) -> Result<SessionTokens, Problem> {
     for _ in 0..ATTEMPTS_MAX {
-        match Box::pin(try_admit(app, context, sign_in, person)).await {
+        match try_admit(app, context, sign_in, person).await {
             Err(problem) if problem.code() == Code::Conflict => {}
             decided => return decided,
         }
@@ -114,7 +114,7 @@ async fn try_admit(
     let mut transaction = replacing(&sign_in.used(), 0)?;
     transaction.checks.push((Provider::id(), Check::Unchanged(of.version)));
     let Some(role) = highest_role(app, &of, person).await? else {
-        Box::pin(account.end_sessions(app, context, of.tenant, transaction)).await?;
+        account.end_sessions(app, context, of.tenant, transaction).await?;
         let detail = "none of your groups at the identity provider has a role in this tenant";
         return Err(Problem::new(Code::ScopeMissing).detail(detail));
     };

@@ -132,7 +132,7 @@ async fn put(
     let provider = Provider { issuer, client_id, sealed_secret, roles, default_role };
     check_roles(&app, &caller, &provider).await?;
     check_former(&app, &caller).await?;
-    Box::pin(check_issuer(&app, tenant, &provider.issuer)).await?;
+    check_issuer(&app, tenant, &provider.issuer).await?;
     let decide = || async {
         let former = TenantProvider::find(&app, tenant).await?;
         let mut transaction = replacing(&provider, former.as_ref().map_or(0, |it| it.version))?;
@@ -143,9 +143,9 @@ async fn put(
         Ok((transaction, provider.clone()))
     };
     let committed = app.commit_decision(&caller, &write, (StatusCode::OK, Cost::Units(0)), decide);
-    let (written, stored) = Box::pin(committed).await?;
-    Box::pin(end_stale_sessions(&app, tenant)).await?;
-    Box::pin(claim_domain(&app, tenant)).await?;
+    let (written, stored) = committed.await?;
+    end_stale_sessions(&app, tenant).await?;
+    claim_domain(&app, tenant).await?;
     let shown = show(&app, tenant, stored, written.versioned()?)?;
     Ok(tagged(written.respond(StatusCode::OK, &shown), shown.versioned.version))
 }
@@ -168,7 +168,7 @@ async fn delete(
     let deleted = app.delete_record(&caller, Provider::id(), &conditions, &write).await;
     // A 404 may answer the repetition of a request that was interrupted before the sessions had ended.
     if deleted.as_ref().err().is_none_or(|problem| problem.code() == Code::NotFound) {
-        Box::pin(end_stale_sessions(&app, caller.tenant)).await?;
+        end_stale_sessions(&app, caller.tenant).await?;
     }
     deleted
 }

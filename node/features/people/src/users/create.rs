@@ -74,10 +74,9 @@ pub(super) async fn create(
     }
     let decide = || async { Ok((decide(&app, &caller, &user, address).await?, user.clone())) };
     let terms = (StatusCode::CREATED, Cost::Units(0));
-    let (written, user) = match Box::pin(app.commit_decision(&caller, &write, terms, decide)).await
-    {
+    let (written, user) = match app.commit_decision(&caller, &write, terms, decide).await {
         Err(problem) if problem.code() == Code::Conflict => {
-            Box::pin(first_creation(&app, &caller, &write, problem)).await?
+            first_creation(&app, &caller, &write, problem).await?
         }
         committed => committed?,
     };
@@ -127,7 +126,7 @@ async fn decide(
             &mail::invitation(app, &tenant, user)?,
         )?);
     }
-    Box::pin(directory::add(app, address, tenant.id)).await?;
+    directory::add(app, address, tenant.id).await?;
     Ok(transaction)
 }
 

@@ -76,18 +76,18 @@ impl Driver {
                     Some(self.app.system.blobs.put(Grant::of_erasure(self.tenant), "\n").await?);
             }
             for job in step.job_ids() {
-                Box::pin(self.erase_job(job, step.status, placeholder)).await?;
+                self.erase_job(job, step.status, placeholder).await?;
                 // A client may have retried the job itself, which copies its failed documents.
                 let mut last = job;
                 while let Some(copy) = self.retry_of(last).await?
                     && step.job_ids().all(|own| own != copy)
                 {
-                    Box::pin(self.erase_job(copy, RunStatus::Cancelled, None)).await?;
+                    self.erase_job(copy, RunStatus::Cancelled, None).await?;
                     last = copy;
                 }
             }
         }
-        Box::pin(self.delete_files()).await
+        self.delete_files().await
     }
 
     async fn retry_of(&self, job: JobId) -> Result<Option<JobId>, Problem> {

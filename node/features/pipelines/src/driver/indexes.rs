@@ -100,14 +100,14 @@ impl Driver {
         tenant: Option<&Tenant>,
     ) -> Result<(String, Encoder), Problem> {
         let name = options.model.as_deref().map(Name::parse).transpose().map_err(internal)?;
-        Box::pin(indexes::encoder(&self.app, tenant, name)).await
+        indexes::encoder(&self.app, tenant, name).await
     }
 
     async fn index(
         &self,
         is_wanted: impl Fn(&IndexStatus) -> bool,
     ) -> Result<Option<IndexStatus>, Problem> {
-        let all = Box::pin(indexes::status(&self.app, &Viewpoint::of_tenant(self.tenant))).await?;
+        let all = indexes::status(&self.app, &Viewpoint::of_tenant(self.tenant)).await?;
         Ok(all.into_iter().find(|index| index.kind == "vector" && is_wanted(index)))
     }
 

@@ -44,7 +44,7 @@ impl Driver {
         };
         let mut tasks =
             Tasks::new(&app, grant, tenant.and_then(|it| it.limits().max_documents), &size);
-        let count = Box::pin(self.fill(&mut tasks, at, kind, previous.as_ref())).await?;
+        let count = self.fill(&mut tasks, at, kind, previous.as_ref()).await?;
         if count == 0 {
             let rejected = flow::rejected(&self.app, self.tenant, &step).await?;
             return self.settle(at, step, &rejected).await;
@@ -61,7 +61,7 @@ impl Driver {
             bytes: tasks.bytes(),
             idempotency: None,
         };
-        let tasks = Box::pin(tasks.store(app.grant(self.tenant, demand).await?)).await?;
+        let tasks = tasks.store(app.grant(self.tenant, demand).await?).await?;
         let id = JobId(uuid::Uuid::now_v7().as_u128());
         let command = match retried {
             Some(job) => Command::Retry { job: job.id, retry: RetrySpec { id, tasks }, billing },
@@ -207,8 +207,7 @@ impl Driver {
                 model_choice::usable(app, tenant, &name, "/options/depth").await
             }
             JobType::Anonymize => {
-                Box::pin(jobs::anonymize::names_model(app, tenant, Some(&anonymizing(options))))
-                    .await
+                jobs::anonymize::names_model(app, tenant, Some(&anonymizing(options))).await
             }
             JobType::Embed => Ok(Some(self.encoder(options, tenant).await?.1.0)),
             JobType::Analyze | JobType::Extract | JobType::Crawl => Ok(None),

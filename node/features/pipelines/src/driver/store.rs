@@ -32,7 +32,7 @@ impl Driver {
         let collection = step.definition.options.collection.as_deref().map(RecordKey::parse);
         let collection = collection.transpose().map_err(internal)?;
         let mut flow = Flow::new(&app, self.tenant, &run, at).await?;
-        let mut stages = Box::pin(flow.stages()).await?;
+        let mut stages = flow.stages().await?;
         let total = stages.len() as u32;
         let mut stored_before = step.counts.done;
         let mut rejected = Vec::new();
@@ -56,7 +56,7 @@ impl Driver {
                 });
                 if batch.len() == BATCH_DOCUMENTS || bytes >= BATCH_BYTES {
                     bytes = 0;
-                    Box::pin(self.write(at, total, std::mem::take(&mut batch))).await?;
+                    self.write(at, total, std::mem::take(&mut batch)).await?;
                 }
                 if self.run.status != RunStatus::Running {
                     return Ok(());
@@ -64,7 +64,7 @@ impl Driver {
             }
         }
         if !batch.is_empty() {
-            Box::pin(self.write(at, total, batch)).await?;
+            self.write(at, total, batch).await?;
         }
         if self.run.status != RunStatus::Running {
             return Ok(());

@@ -61,7 +61,7 @@ impl Request {
             stage: Stage::Clearing,
         };
         if let Some(name) = &self.user {
-            let first = Box::pin(delete_user(app, caller, name)).await?;
+            let first = delete_user(app, caller, name).await?;
             transaction = first.transaction;
             erasure.erased.user = Some(first.user);
             erasure.address = first.address;

@@ -104,7 +104,7 @@ async fn step(mut sweep: Sweep, id: &RecordKey, facades: Sweeper) -> Result<Dura
     sweep.erased = Some(erasure.erased.clone());
     let mut running = Running { sweep, erasure, version };
     let before = running.erasure.stage.clone();
-    let stage = match Box::pin(next_stage(&mut running, facades)).await {
+    let stage = match next_stage(&mut running, facades).await {
         // Only a hold refuses the transactions of an erasure with a conflict.
         Err(problem) if problem.code() == Code::Conflict => Stage::Held,
         stage => stage?,

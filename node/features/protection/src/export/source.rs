@@ -79,7 +79,7 @@ where
     const FINAL: [Code; 3] = [Code::NotFound, Code::ContentLost, Code::Internal];
     let deadline = Instant::now() + REPEAT_FOR;
     loop {
-        match Box::pin(read()).await {
+        match read().await {
             Err(problem) if !FINAL.contains(&problem.code()) && Instant::now() < deadline => {}
             result => return result,
         }

@@ -30,7 +30,7 @@ const PART_BLOB_BYTES: u64 = 16 << 20;
 pub(super) async fn run(source: Source, archive: Archive) {
     let part = Part::default();
     let mut writer = Writer { source: &source, archive, part, parts: 0, counts: BTreeMap::new() };
-    if let Err(problem) = Box::pin(writer.write()).await {
+    if let Err(problem) = writer.write().await {
         warn!(tenant = %source.tenant(), reason = problem.message(), "export broken off");
         writer.archive.break_off().await;
     }
@@ -65,7 +65,7 @@ impl Writer<'_> {
         }
         self.flush().await?;
         let history = match source.user {
-            None => Box::pin(history::write(source, &mut self.archive)).await?,
+            None => history::write(source, &mut self.archive).await?,
             Some(_) => BTreeMap::new(),
         };
         let (bytes, sha256) = self.archive.seal();

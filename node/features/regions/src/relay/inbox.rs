@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tower::ServiceExt as _;
 use tracing::debug;
 use web::app::App;
+use web::boxed;
 
 use super::wire;
 
@@ -45,6 +46,7 @@ impl Inbox {
     }
 
     /// Returns when no connection is open. After the node has begun to stop, each ends with its last request.
+    #[boxed]
     pub async fn drained(&self) {
         if let Some(served) = self.0.get() {
             served.open.closed().await;

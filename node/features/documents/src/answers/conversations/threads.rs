@@ -10,6 +10,7 @@ use protocol::Time;
 use protocol::records::{Check, RecordId, RecordKey, RecordVersion, Write};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_WRITE};
+use web::boxed;
 use web::error::Problem;
 use web::grants::Viewpoint;
 use web::idempotency::IdempotentWrite;
@@ -34,6 +35,7 @@ pub struct Thread {
 
 impl Thread {
     /// A conversation of the caller; 404 if there is none.
+    #[boxed]
     pub async fn named(
         app: &App,
         viewpoint: &Viewpoint,
@@ -45,6 +47,7 @@ impl Thread {
     }
 
     /// A range of the caller's conversations, the last changed one first.
+    #[boxed]
     pub async fn list(
         app: &App,
         viewpoint: &Viewpoint,
@@ -60,6 +63,7 @@ impl Thread {
     }
 
     /// Stores a conversation without turns, and gives its new name.
+    #[boxed]
     pub async fn create(
         app: &App,
         caller: &Caller<JOBS_WRITE>,
@@ -79,6 +83,7 @@ impl Thread {
     }
 
     /// Changes the title of a conversation.
+    #[boxed]
     pub async fn retitle(
         app: &App,
         caller: &Caller<JOBS_WRITE>,
@@ -97,6 +102,7 @@ impl Thread {
     }
 
     /// Deletes a conversation; 404 if there is none.
+    #[boxed]
     pub async fn delete(
         app: &App,
         caller: &Caller<JOBS_WRITE>,

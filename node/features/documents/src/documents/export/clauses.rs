@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::ops::Range;
 use std::time::Instant;
 
-use similar::{Algorithm, DiffTag, capture_diff_slices_deadline};
+use formats::diff::{DiffTag, steps};
 
 use crate::documents::diff::{self, Hunk};
 
@@ -41,7 +41,7 @@ pub(super) fn hunks(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
         lines.iter().map(|line| line.rest.trim_end_matches('\n')).collect()
     });
     let mut comparison = Comparison { texts, lines, deadline, hunks: Vec::new() };
-    for step in capture_diff_slices_deadline(Algorithm::Myers, &old, &new, Some(deadline)) {
+    for step in steps(&old, &new, deadline) {
         match step.as_tag_tuple() {
             (DiffTag::Equal, old, new) => old.zip(new).for_each(|(a, b)| comparison.pair([a, b])),
             (DiffTag::Delete | DiffTag::Insert | DiffTag::Replace, old, new) => {
