@@ -19,7 +19,7 @@ impl Drop for Node {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn nodes_that_all_moved_find_each_other_by_join() -> Result<()> {
     let cluster = Cluster::start(3, Options::default()).await?;
     cluster.stop_all().await?;

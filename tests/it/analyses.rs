@@ -36,7 +36,7 @@ async fn teach(cluster: &Cluster, key: &str, source: &str, mean: usize) -> Resul
     sent.buffered(6).try_collect().await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn baselines_are_separate_learn_each_value_once_and_survive_crashes() {
     on_three_nodes(Options::default().set("storage.checkpoint_interval_s=2"), async |cluster| {
         let home =
@@ -106,7 +106,7 @@ async fn a_job_teaches_once_through_a_failover(
     same("measurements", client.source("db").await?.body.measurements, 5000)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_facade_has_its_shapes() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "smartcompute", json!({})).await?.key;

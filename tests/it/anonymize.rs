@@ -40,7 +40,7 @@ fn each(answer: &Value, field: &str) -> Value {
     answer["results"].as_array().into_iter().flatten().map(|result| result[field].clone()).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn offsets_count_the_characters_of_the_original() {
     on_shared_nodes(async |cluster| {
         let original = format!("Grüße 😀 an {MAIL}, 卡 {CARD}.");
@@ -58,7 +58,7 @@ async fn offsets_count_the_characters_of_the_original() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_value_has_one_label_in_all_texts_of_a_call() {
     on_shared_nodes(async |cluster| {
         let texts = [format!("{MAIL} and bob@quay.net"), format!("To {}", MAIL.to_uppercase())];
@@ -69,7 +69,7 @@ async fn a_value_has_one_label_in_all_texts_of_a_call() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn each_type_is_masked_and_gives_its_class() {
     on_shared_nodes(async |cluster| {
         let key = new_key(cluster).await?;
@@ -96,7 +96,7 @@ async fn each_type_is_masked_and_gives_its_class() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_text_without_entities_is_public_and_unchanged() {
     on_shared_nodes(async |cluster| {
         let texts = ["", " The shop opens at 9.\r\n"];
@@ -107,7 +107,7 @@ async fn a_text_without_entities_is_public_and_unchanged() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn entities_narrow_the_replacements_and_not_the_class() {
     on_shared_nodes(async |cluster| {
         let body = json!({"texts": [format!("{MAIL} pays {CARD}")], "entities": ["EMAIL_ADDRESS"]});
@@ -118,7 +118,7 @@ async fn entities_narrow_the_replacements_and_not_the_class() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_hash_is_the_same_on_every_node_and_another_for_a_second_tenant() {
     on_shared_nodes(async |cluster| {
         let key = new_key(cluster).await?;
@@ -140,7 +140,7 @@ async fn a_hash_is_the_same_on_every_node_and_another_for_a_second_tenant() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_wrong_field_is_refused_with_its_place() {
     on_shared_nodes(async |cluster| {
         let key = new_key(cluster).await?;

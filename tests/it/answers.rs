@@ -27,7 +27,7 @@ async fn ask(cluster: &Cluster, question: &str) -> Result<CitedAnswer> {
         .body)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn answers_cite_exact_places_and_keep_their_context_through_a_failover() {
     on_three_nodes(Options::default(), async |cluster| {
         let (_, elm) =
@@ -67,7 +67,7 @@ async fn answers_cite_exact_places_and_keep_their_context_through_a_failover() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn an_answer_follows_the_title_of_its_document() {
     on_three_nodes(Options::default(), async |cluster| {
         let lease = json!({"title": "Lease of Elm Court", "text": "The rent is 900 €."});
@@ -90,7 +90,7 @@ async fn an_answer_follows_the_title_of_its_document() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn apfa_takes_batches_filters_by_date_and_answers_in_the_background() {
     on_three_nodes(Options::default(), async |cluster| {
         let get = async |target: &str| {
@@ -142,7 +142,7 @@ async fn apfa_takes_batches_filters_by_date_and_answers_in_the_background() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn an_acknowledged_question_survives_its_node() {
     on_three_nodes(Options::default(), async |cluster| {
         create(&cluster.clients()?, OAK).await?;
@@ -212,7 +212,7 @@ async fn facades_store_find_and_answer(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_language_model_writes_the_answer_and_its_claims_are_checked() -> Result<()> {
     let prompts = Arc::new(Mutex::new(Vec::new()));
     let received = Arc::clone(&prompts);
@@ -278,7 +278,7 @@ async fn a_language_model_writes_the_answer_and_its_claims_are_checked() -> Resu
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn many_passages_with_its_words_lower_the_confidence_of_a_question_without_a_filter() {
     on_shared_nodes(async |cluster| {
         let key = account(cluster, "vague", json!({})).await?.key;

@@ -17,7 +17,7 @@ const SHOWN_WITHIN: Duration = Duration::from_secs(3);
 /// Refused requests with unknown keys are collected for 5 s before they are recorded.
 const UNKNOWN_KEYS_WITHIN: Duration = Duration::from_secs(12);
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn the_audit_has_allowed_and_denied_calls_and_an_export_is_verified_offline() -> Result<()> {
     let cluster = Cluster::start(3, Options::default()).await?;
     let made: Value = cluster
@@ -70,7 +70,7 @@ async fn the_audit_has_allowed_and_denied_calls_and_an_export_is_verified_offlin
 }
 
 /// Reads and refused requests have no log entry of their own. Their audit records have the hash of the response.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_record_has_the_hash_of_the_answer_that_no_entry_holds() -> Result<()> {
     let cluster = Cluster::start(3, Options::default().set("audit.reads_per_mille=1000")).await?;
     let key = &cluster.tenant()?.api_key;
@@ -109,7 +109,7 @@ async fn a_record_has_the_hash_of_the_answer_that_no_entry_holds() -> Result<()>
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn the_cluster_tells_what_operators_did_and_who_came_with_a_wrong_key() -> Result<()> {
     let cluster = Cluster::start(3, Options::default()).await?;
     let plan = Call::put("/v1/plans/gold").json(&json!({"rate": 5}))?.idempotency_key("plan-1");

@@ -1,6 +1,5 @@
 //! Tests what the audit leaves out: records that are older than its retention, and the content of queries.
 
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -11,7 +10,7 @@ use tests::{Cluster, Options};
 use crate::cli::Shell;
 use crate::openapi::operations;
 use crate::stage::{
-    Account, call, eventually, on_nodes, on_three_nodes, operator, same, skipped, unlimited_account,
+    Account, call, eventually, on_nodes, on_three_nodes, operator, same, unlimited_account,
 };
 
 const WITHIN: Duration = Duration::from_secs(30);
@@ -32,27 +31,15 @@ async fn found(cluster: &Cluster, home: &Account, query: &str) -> Result<usize> 
 }
 
 /// Restarts all nodes with clocks that are two days ahead.
-async fn pass_two_days(cluster: &mut Cluster, library: &Path) -> Result<()> {
+async fn pass_two_days(cluster: &mut Cluster) -> Result<()> {
     cluster.kill_all().await?;
-    for i in 0..cluster.len() {
-        let variables = [
-            ("LD_PRELOAD", library.display().to_string()),
-            ("FAKETIME", "+2d".to_owned()),
-            ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
-            ("NO_FAKE_STAT", "1".to_owned()),
-        ];
-        let variables = variables.map(|(name, value)| (name.to_owned(), value));
-        cluster.launcher().set_variables(i, variables.into());
-    }
+    cluster.advance_clock(Duration::from_hours(48))?;
     cluster.restart_all().await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn old_records_are_dropped_after_a_hold_and_the_rest_verifies() {
-    let Some(library) = crate::ops::library() else {
-        return skipped("the retention of the audit", "Debian's faketime is not installed");
-    };
-    on_three_nodes(Options::default(), async |cluster| {
+    on_three_nodes(Options::default().with_test_clock(), async |cluster| {
         let home = &unlimited_account(cluster, "forgets").await?;
         let held = &unlimited_account(cluster, "is held").await?;
         for _ in 0..OLD_CALLS {
@@ -69,7 +56,7 @@ async fn old_records_are_dropped_after_a_hold_and_the_rest_verifies() {
         ensure!(export(cluster).await?.starts_with(r#"{"seq":1,"#), "a whole chain has a start");
         same("young records", found(cluster, home, "q=ancient").await?, OLD_CALLS)?;
 
-        pass_two_days(cluster, &library).await?;
+        pass_two_days(cluster).await?;
         eventually("the retention", WITHIN, async || {
             same("old records", found(cluster, home, "q=ancient").await?, 0)
         })
@@ -126,7 +113,7 @@ async fn verify(cluster: &Cluster, home: &Account, export: &str, trust: &str) ->
         .await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn no_text_parameter_reaches_the_audit_or_the_log() {
     /// Parameters that are texts and name no content.
     const SHOWN: [&str; 13] = [

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tests::raw::Request;
 use tests::{Cluster, Options, Probe, corpus, free_ports, until};
 
-use crate::stage::{call, operator, same};
+use crate::stage::{call, operator, same, shared_nodes};
 
 mod damage;
 mod everything;
@@ -38,7 +38,7 @@ pub(crate) fn options(to: &Path) -> Options {
         .set("storage.checkpoint_interval_s=1")
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_backup_under_load_is_restored_into_one_node_that_grows_to_five() -> Result<()> {
     let to = tempfile::tempdir()?;
     let cluster = Cluster::start(
@@ -335,7 +335,7 @@ pub(crate) async fn all_is_known(
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_backup_whose_node_dies_is_none_and_the_next_one_works() -> Result<()> {
     let to = tempfile::tempdir()?;
     let mut cluster = Cluster::start(3, options(to.path())).await?;
@@ -428,7 +428,7 @@ pub(crate) async fn rubbish_goes(cluster: &Cluster, id: &str) -> Result<()> {
     Ok(gone.await?)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_schedule_makes_backups_and_keeps_the_newest() -> Result<()> {
     let to = tempfile::tempdir()?;
     let scheduled = options(to.path()).set("backup.interval_s=2").set("backup.retained_backups=2");
@@ -474,9 +474,9 @@ async fn a_schedule_makes_backups_and_keeps_the_newest() -> Result<()> {
     Ok(swept.await?)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn without_a_place_there_are_no_backups() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let body = json!({});
     let asked = operator(&cluster, 0, "POST", "/admin/v1/backups", Some(&body)).await?;
     let problem = asked.ok(409)?;

@@ -152,7 +152,7 @@ fn no_secret(bytes: &[u8]) -> bool {
     ![SECRET, WRONG, TOKEN].into_iter().any(has)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_backup_made_during_writes_is_restored_from_the_bucket() -> Result<()> {
     let setting = Setting::new().await?;
     let cluster = Cluster::start(3, setting.options("one")).await?;
@@ -217,7 +217,7 @@ async fn failures_rise(cluster: &Cluster, from: u64) -> Result<()> {
     Ok(risen.await?)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_wrong_secret_fails_a_backup_and_is_not_shown() -> Result<()> {
     let setting = &Setting::new().await?;
     let cluster = &start_with_a_job(setting, 1).await?;
@@ -251,7 +251,7 @@ async fn has_come_to_nothing(cluster: &Cluster, id: &str) -> Result<()> {
     Ok(over.await?)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_service_that_dies_fails_one_backup_and_no_secret_is_shown() -> Result<()> {
     let mut setting = Setting::new().await?;
     let cluster = &start_with_a_job(&setting, 3).await?;
@@ -327,7 +327,7 @@ fn files_below(dir: &Path) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_restore_that_cannot_read_its_backup_says_why_and_leaves_no_files() -> Result<()> {
     let setting = Setting::new().await?;
     let cluster = start_with_a_job(&setting, 1).await?;
@@ -358,7 +358,7 @@ async fn a_restore_that_cannot_read_its_backup_says_why_and_leaves_no_files() ->
     setting.refuses(&Wanted { timeout_s: 1, ..wanted }, 1, "no answer within 1 s").await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_schedule_deletes_older_backups_under_its_own_prefix_only() -> Result<()> {
     let setting = Setting::new().await?;
     let cluster = start_with_a_job(&setting, 1).await?;

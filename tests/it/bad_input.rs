@@ -27,7 +27,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// Number of failures to print; the first few usually show the cause.
 const SHOWN: usize = 40;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn bad_input_gets_the_answer_of_the_catalogue_and_changes_nothing() {
     on_three_nodes(Options::default(), async |cluster| {
         let keys = keys(cluster).await?;

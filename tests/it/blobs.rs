@@ -26,7 +26,7 @@ const META: &str = "0";
 /// Unreferenced blobs are deleted after two rounds of two seconds; a busy host takes longer.
 const SWEPT_WITHIN: Duration = Duration::from_secs(30);
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_replica_waits_for_the_blobs_of_its_jobs() -> Result<()> {
     let mut cluster = Cluster::start(4, Options::default()).await?;
     let key = NewKey { name: "any".to_owned(), ..NewKey::default() };
@@ -42,7 +42,7 @@ async fn a_replica_waits_for_the_blobs_of_its_jobs() -> Result<()> {
     play.goes_on(&cluster, content.as_bytes()).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_voter_of_the_map_waits_for_the_parts_of_models() -> Result<()> {
     let options = Options::default().set("inference.engine=rten").set("inference.slots=1");
     let mut cluster = Cluster::start(4, options).await?;
@@ -53,7 +53,7 @@ async fn a_voter_of_the_map_waits_for_the_parts_of_models() -> Result<()> {
     play.goes_on(&cluster, &tar[..tar.len().min(4096)]).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn unreferenced_blobs_are_deleted_from_every_disk() {
     on_three_nodes(Options::default().set("storage.blob_gc_interval_s=2"), async |cluster| {
         let home = account(cluster, "few", json!({"overrides": {"per_month": 3}})).await?;

@@ -43,7 +43,7 @@ struct Scan {
     cached: usize,
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_scan_goes_to_several_nodes() {
     on_three_nodes(slow_slot(), async |cluster| {
         let home = &account(cluster, "busy", json!({})).await?;
@@ -65,7 +65,7 @@ async fn a_scan_goes_to_several_nodes() {
 
 /// Scans the same texts through all nodes at the same time. Nodes do not wait long for each other, so on a busy host a
 /// round may score some texts twice.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn equal_texts_at_once_are_scored_once() {
     on_three_nodes(slow_slot(), async |cluster| {
         let home = &account(cluster, "busy", json!({})).await?;
@@ -84,7 +84,7 @@ async fn equal_texts_at_once_are_scored_once() {
 }
 
 /// Drains a node while it runs tasks. They must end there, at the first attempt.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_drained_node_ends_its_tasks() {
     on_three_nodes(slow_slot(), async |cluster| {
         let home = &account(cluster, "busy", json!({})).await?;

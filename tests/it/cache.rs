@@ -23,7 +23,7 @@ const BOUNDED: Duration = Duration::from_secs(3);
 /// Prices in millionths of a dollar, chosen so that bills are whole cents.
 const PRICES: (u64, u64) = (1_000_000, 100_000);
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_result_is_made_again_when_its_time_is_over() {
     let options = Options::default().set("cache.ttl_s=5");
     on_three_nodes(options, async |cluster| {
@@ -112,7 +112,7 @@ async fn priced_account(cluster: &Cluster, name: &str) -> Result<Account> {
     account(cluster, name, json!({"plan": name})).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn every_node_finds_a_scored_text_at_the_lower_price() {
     on_shared_nodes(async |cluster| {
         let home = &priced_account(cluster, "cached-scans").await?;
@@ -145,7 +145,7 @@ async fn every_node_finds_a_scored_text_at_the_lower_price() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn jobs_find_scored_texts_at_the_lower_price() {
     on_shared_nodes(async |cluster| {
         let home = &priced_account(cluster, "cached-jobs").await?;
@@ -191,7 +191,7 @@ async fn ended(cluster: &Cluster, home: &Account, path: &str) -> Result<Value> {
 }
 
 /// A repeated request gets the first response, with the same data about the cache.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn repeated_requests_get_the_first_response_and_are_billed_once() {
     on_shared_nodes(async |cluster| {
         let home = &priced_account(cluster, "cached-replays").await?;
@@ -214,7 +214,7 @@ async fn repeated_requests_get_the_first_response_and_are_billed_once() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn no_plan_has_a_higher_price_for_cached_texts() {
     on_shared_nodes(async |cluster| {
         let dear = json!({"unit_price_micros": 5, "cached_price_micros": 6});
@@ -227,7 +227,7 @@ async fn no_plan_has_a_higher_price_for_cached_texts() {
 }
 
 /// On a cluster of its own, because it compares the counters of a node.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_tenant_learns_nothing_of_the_texts_of_another() {
     on_three_nodes(Options::default(), async |cluster| {
         let one = account(cluster, "one", json!({})).await?;
@@ -291,7 +291,7 @@ async fn counters(cluster: &Cluster, who: &Account) -> Result<BTreeMap<String, u
     Ok(counters)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn tenants_that_share_a_cache_find_each_others_results() {
     on_shared_nodes(async |cluster| {
         put_plan(cluster, "sharing", &json!({"features": ["shared_cache"]})).await?;
@@ -307,7 +307,7 @@ async fn tenants_that_share_a_cache_find_each_others_results() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn refused_requests_score_nothing() {
     on_shared_nodes(async |cluster| {
         put_plan(cluster, "two-a-month", &json!({"per_month": 2})).await?;
@@ -323,7 +323,7 @@ async fn refused_requests_score_nothing() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_lost_node_delays_no_request() {
     on_three_nodes(Options::default(), async |cluster| {
         let home = &account(cluster, "lost", json!({})).await?;
@@ -356,7 +356,7 @@ async fn a_lost_node_delays_no_request() {
 
 /// Kills all nodes and damages one disk. Results on the other two are found; the node with the damaged disk starts with
 /// an empty cache.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_restart_keeps_the_results_on_intact_disks_only() {
     on_three_nodes(Options::default(), async |cluster| {
         let home = &account(cluster, "disks", json!({})).await?;

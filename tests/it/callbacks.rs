@@ -16,7 +16,10 @@ use tokio::net::TcpListener;
 use tokio::time::Instant;
 
 use crate::python_client::{install, succeeded};
-use crate::stage::{account, call, eventually, on_three_nodes, restart_owner, same, skipped, text};
+use crate::stage::{
+    account, call, eventually, listen, on_shared_nodes, on_three_nodes, restart_owner, same,
+    skipped, text,
+};
 
 mod manners;
 mod watches;
@@ -53,7 +56,7 @@ impl Receiver {
     pub(crate) async fn start(
         fails: impl Fn(&str, &Value) -> bool + Clone + Send + Sync + 'static,
     ) -> Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let listener = listen().await?;
         let receiver =
             Self { address: listener.local_addr()?.to_string(), attempts: Arc::default() };
         let attempts = Arc::clone(&receiver.attempts);
@@ -114,7 +117,7 @@ async fn submit(client: &Client, job: &Value) -> Result<Value> {
     Ok(client.json(call).await?.body)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn a_thousand_callbacks_and_webhook_events_survive_three_owners_and_a_minute_of_errors()
 -> Result<()> {
     let recovers_at = Arc::new(std::sync::OnceLock::new());
@@ -197,7 +200,7 @@ async fn verify(attempts: &[Attempt], secret: impl Fn(&Attempt) -> Option<String
     succeeded("standardwebhooks", run).map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_dead_letter_lets_the_next_message_pass_and_an_operator_sends_it_again() -> Result<()> {
     let mended = Arc::new(std::sync::OnceLock::new());
     let is_mended = Arc::clone(&mended);

@@ -18,7 +18,7 @@ const KEYS: &str = "/admin/v1/keys";
 /// A node reports the first use of a key within a second, and the shard may need a new owner.
 const REPORTED_WITHIN: Duration = Duration::from_secs(20);
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn every_node_tells_who_calls() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "caller", json!({})).await?;
@@ -43,7 +43,7 @@ async fn make(cluster: &Cluster, i: usize, body: Value) -> Result<(u64, String)>
     Ok((made["key_id"].as_u64().context("a key_id")?, text(&made, "api_key")?))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn keys_do_what_their_rights_allow_until_they_are_revoked() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "helped", json!({})).await?;
@@ -94,7 +94,7 @@ async fn keys_do_what_their_rights_allow_until_they_are_revoked() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn operators_must_name_the_tenant_whose_keys_they_list() {
     on_shared_nodes(async |cluster| {
         let made = operator(cluster, 0, "GET", "/v1/keys?limit=1000", None).await?;
@@ -103,7 +103,7 @@ async fn operators_must_name_the_tenant_whose_keys_they_list() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn the_last_operator_key_cannot_be_revoked() {
     on_nodes(1, Options::default(), async |cluster| {
         make(cluster, 0, json!({"name": "more", "rights": ["all"]})).await?;
@@ -123,7 +123,7 @@ async fn the_last_operator_key_cannot_be_revoked() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn keys_with_wrong_rights_or_a_past_expiry_are_refused() {
     on_shared_nodes(async |cluster| {
         for (body, pointer) in [
@@ -145,7 +145,7 @@ async fn keys_with_wrong_rights_or_a_past_expiry_are_refused() {
 }
 
 /// A node that was suspended during a revocation asks a majority before it accepts the key again.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults(default)]
 async fn a_frozen_node_rejects_a_revoked_key() {
     on_three_nodes(Options::default(), async |cluster| {
         let view = cluster.admin(0)?.cluster().await?.body;
@@ -165,7 +165,7 @@ async fn a_frozen_node_rejects_a_revoked_key() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_repeated_call_shows_the_same_key() {
     on_shared_nodes(async |cluster| {
         let mut shown = Vec::new();
@@ -184,7 +184,7 @@ async fn a_repeated_call_shows_the_same_key() {
 }
 
 /// The owner knows from reports of the nodes when a key was last used, and its successor knows it too.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn the_last_use_of_a_key_is_replicated() {
     on_three_nodes(Options::default(), async |cluster| {
         let home = &account(cluster, "home", json!({})).await?;

@@ -42,7 +42,7 @@ async fn answering_followers(cluster: &Cluster) -> Result<usize> {
     Ok(count)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn followers_answer_with_every_acknowledged_change_also_after_a_failover() {
     // One of the four nodes has no replica of the tenant's shard.
     on_nodes(4, Options::default(), async |cluster| {
@@ -72,7 +72,7 @@ async fn groups(cluster: &Cluster) -> Result<usize> {
     Ok(view["shards"].as_array().context("no shards")?.len())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_cluster_keeps_its_number_of_shards_through_a_restore() -> Result<()> {
     let to = tempfile::tempdir()?;
     let cluster = Cluster::start(3, options(to.path()).set("cluster.shards=40")).await?;
@@ -104,7 +104,7 @@ async fn a_cluster_keeps_its_number_of_shards_through_a_restore() -> Result<()> 
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn the_idle_nodes_of_a_large_cluster_report_rarely_and_a_silent_one_is_still_noticed() {
     on_nodes(9, Options::default(), async |cluster| {
         let nodes = async |cluster: &Cluster| {

@@ -15,7 +15,7 @@ const WITHIN: Duration = Duration::from_secs(30);
 const ONCE: &str = "the-first-of-all";
 const NONE: Option<usize> = None;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn purged_log_entries_are_still_in_the_state() {
     let options = Options::default()
         .set("storage.checkpoint_interval_s=1")

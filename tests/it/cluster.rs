@@ -56,7 +56,7 @@ fn conflict(outcome: Result<impl std::fmt::Debug, ClientError>) -> Result<String
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_node_is_drained_and_undrained_and_shards_are_handed_over() -> Result<()> {
     let cluster = Cluster::start(3, Options::default()).await?;
     let admin = cluster.admins()?;
@@ -86,7 +86,7 @@ async fn a_node_is_drained_and_undrained_and_shards_are_handed_over() -> Result<
     cluster.digests().await.map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_node_of_four_is_removed_and_ends_and_a_wiped_one_comes_back_as_another() -> Result<()> {
     let mut cluster = Cluster::start(4, Options::default()).await?;
     let writer = cluster.client(0)?;
@@ -138,7 +138,7 @@ async fn ends(cluster: &mut Cluster, i: usize, code: i32, wanted: &str) -> Resul
     same("exit code", status.code(), Some(code))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn removals_that_break_a_quorum_are_refused_and_others_end() -> Result<()> {
     let cluster = Cluster::start(3, Options::default()).await?;
     let admin = cluster.admin(0)?;
@@ -181,7 +181,7 @@ async fn cluster_name(cluster: &Cluster, admin: &Client, i: usize) -> Result<Str
     Ok(found.with_context(|| format!("nobody is at {url}"))?.id.clone())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_node_restarts_itself_in_the_same_process_and_only_when_asked_itself() -> Result<()> {
     let mut cluster = Cluster::start(3, Options::default()).await?;
     let (name, pid) = (cluster.launcher().name(1), cluster.pid(1));
@@ -197,7 +197,7 @@ async fn a_node_restarts_itself_in_the_same_process_and_only_when_asked_itself()
     cluster.digests().await.map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults(default)]
 async fn a_stop_hands_over_so_that_writes_go_on_at_once() -> Result<()> {
     let cluster = Cluster::start(3, Options::default()).await?;
     let key = cluster.tenant()?.api_key.clone();

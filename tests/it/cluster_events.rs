@@ -17,7 +17,7 @@ const GAP_MS_MAX: u64 = 10_000;
 /// More than a cluster has in this test.
 const ALL: u32 = 1_000;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn every_node_lists_the_joins_of_all_nodes() {
     on_shared_nodes(async |cluster| {
         let events = until_all_are_up(cluster).await?;
@@ -87,7 +87,7 @@ fn presence(event: &ClusterEvent) -> Option<String> {
     Some(format!("{} {}", event.node.as_ref()?, event.incarnation?))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_killed_owner_is_in_the_history() {
     on_three_nodes(Options::default(), async |cluster| {
         until_all_are_up(cluster).await?;
@@ -127,7 +127,7 @@ async fn a_killed_owner_is_in_the_history() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_restart_of_all_nodes_keeps_the_history() {
     on_three_nodes(Options::default(), async |cluster| {
         let before = until_all_are_up(cluster).await?;
@@ -143,7 +143,7 @@ async fn a_restart_of_all_nodes_keeps_the_history() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_follower_gets_the_stored_and_the_new_events() {
     on_three_nodes(Options::default(), async |cluster| {
         until_all_are_up(cluster).await?;
@@ -170,7 +170,7 @@ async fn a_follower_gets_the_stored_and_the_new_events() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn invalid_requests_are_refused() {
     on_shared_nodes(async |cluster| {
         const EVENTS: &str = "/admin/v1/events";

@@ -18,14 +18,14 @@ use crate::stage::same;
 const HURT: usize = 2;
 const GIVE_UP: &str = "give-up-retired";
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults(default)]
 async fn a_node_with_a_damaged_log_gets_all_its_replicas_anew() -> Result<()> {
     let play = Play::begin(Options::default()).await?;
     flip_bit_in_log(&play.data)?;
     play.comes_back(0..=16, &[]).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_node_that_dies_while_it_is_mended_is_mended_later() -> Result<()> {
     let play = Play::begin(Options::default()).await?;
     std::fs::remove_dir_all(play.data.join("wal"))?;
@@ -33,14 +33,14 @@ async fn a_node_that_dies_while_it_is_mended_is_mended_later() -> Result<()> {
     play.comes_back(0..=16, &deaths).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_node_without_its_log_never_votes_under_its_old_ids() -> Result<()> {
     let play = Play::begin(Options::default()).await?;
     std::fs::remove_dir_all(play.data.join("wal"))?;
     play.comes_back(0..=16, &[]).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_damaged_checkpoint_costs_its_group_alone() -> Result<()> {
     let options = Options::default().set("storage.checkpoint_interval_s=1");
     let play = Play::begin_with(options, Some(3)).await?;
@@ -48,7 +48,7 @@ async fn a_damaged_checkpoint_costs_its_group_alone() -> Result<()> {
     play.comes_back(3..=3, &[]).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_damaged_checkpoint_of_the_map_is_mended_too() -> Result<()> {
     let options = Options::default().set("storage.checkpoint_interval_s=1");
     let play = Play::begin_with(options, Some(0)).await?;
@@ -56,7 +56,7 @@ async fn a_damaged_checkpoint_of_the_map_is_mended_too() -> Result<()> {
     play.comes_back(0..=0, &[GIVE_UP]).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_node_alone_refuses_a_damaged_log_and_leaves_it_as_it_is() -> Result<()> {
     let mut cluster = Cluster::start(1, Options::default()).await?;
     cluster.client(0)?.create_key(&named("kept"), &new_idempotency_key()).await?;

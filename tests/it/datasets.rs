@@ -14,7 +14,7 @@ use crate::stage::{
     account, call, eventually, on_shared_nodes, on_three_nodes, operator, same, unlimited_account,
 };
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn data_sets_and_their_timers_survive_the_owner_and_a_crash_of_all_nodes() {
     on_three_nodes(Options::default().set("storage.checkpoint_interval_s=1"), async |cluster| {
         let home =
@@ -62,7 +62,7 @@ async fn names(client: &Client, status: Option<&str>) -> Result<Vec<String>> {
     Ok(all.into_iter().map(|set| set.name).collect())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn one_of_many_changes_wins() {
     on_shared_nodes(async |cluster| {
         let client =
@@ -78,7 +78,7 @@ async fn one_of_many_changes_wins() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn only_a_repeated_request_may_create_a_data_set_again() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "repeats a data set", json!({})).await?;
@@ -94,7 +94,7 @@ async fn only_a_repeated_request_may_create_a_data_set_again() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn other_tenants_cannot_see_or_delete_a_data_set() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "has a data set", json!({})).await?;

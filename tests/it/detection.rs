@@ -36,7 +36,7 @@ async fn with_thorough(nodes: usize, script: impl AsyncFnOnce(&Cluster, &str) ->
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn a_scan_has_the_depth_of_its_request_or_else_of_its_tenant() {
     with_thorough(1, async |cluster, key| {
         let documents = [Document::new("a", ATTACK), Document::new("b", HARMLESS)];
@@ -72,7 +72,7 @@ async fn scored_windows(cluster: &Cluster) -> Result<u64> {
     Ok(lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn each_source_gets_its_verdict_from_one_run_of_the_model() {
     with_thorough(1, async |cluster, key| {
         let before = scored_windows(cluster).await?;
@@ -88,7 +88,7 @@ async fn each_source_gets_its_verdict_from_one_run_of_the_model() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn an_edit_costs_only_its_windows() {
     with_thorough(1, async |cluster, key| {
         let client = cluster.client_of(0, key)?;
@@ -110,7 +110,7 @@ async fn an_edit_costs_only_its_windows() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn a_thorough_job_survives_its_owner() {
     with_thorough(3, async |cluster, key| {
         let client = cluster.clients_of(key)?;
@@ -159,7 +159,7 @@ fn poisoned() -> String {
     (0..600).map(line).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn reports_and_manifests_are_the_same_after_a_failover() {
     on_three_nodes(Options::default(), async |cluster| {
         let (client, desk) = (cluster.clients()?, tempfile::tempdir()?);
@@ -184,7 +184,7 @@ async fn reports_and_manifests_are_the_same_after_a_failover() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_thorough_depth_is_refused_without_its_model() {
     on_shared_nodes(async |cluster| {
         let key = account(cluster, "too deep", json!({})).await?.key;
@@ -195,7 +195,7 @@ async fn the_thorough_depth_is_refused_without_its_model() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_report_of_an_unfinished_job_is_refused() {
     on_shared_nodes(async |cluster| {
         let key = account(cluster, "too early", json!({})).await?.key;
@@ -208,7 +208,7 @@ async fn the_report_of_an_unfinished_job_is_refused() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn tenants_have_different_signing_keys() {
     on_shared_nodes(async |cluster| {
         let key = account(cluster, "signs", json!({})).await?.key;
@@ -219,7 +219,7 @@ async fn tenants_have_different_signing_keys() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_manifest_verifies_only_as_it_was_signed() {
     on_shared_nodes(async |cluster| {
         let key = account(cluster, "approves", json!({})).await?.key;
@@ -254,7 +254,7 @@ async fn verify(
     shell.says(&[(&format!("mbom verify mbom.json --public-key {key}"), code, words)]).await
 }
 
-#[tokio::test]
+#[tier::api]
 async fn a_labelled_file_is_evaluated_by_class_and_language() -> Result<()> {
     let desk = tempfile::tempdir()?;
     let lines = [
@@ -280,7 +280,7 @@ async fn a_labelled_file_is_evaluated_by_class_and_language() -> Result<()> {
         .await
 }
 
-#[tokio::test]
+#[tier::api]
 async fn tables_and_numbered_classes_are_evaluated() -> Result<()> {
     let desk = tempfile::tempdir()?;
     let shell = Shell { node: "unused", key: "", directory: desk.path() };

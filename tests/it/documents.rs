@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tests::raw::{Request, Response};
 use tests::{Cluster, Options};
 
-use crate::stage::{account, call, eventually, on_three_nodes, same, text};
+use crate::stage::{account, call, eventually, on_shared_nodes, on_three_nodes, same, text};
 
 mod batches;
 mod commands;
@@ -59,7 +59,7 @@ async fn text_of(client: &Client, id: &str, version: Option<u64>) -> Result<Stri
     client.document(id, version).await?.body.text.context("no text")
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults(default)]
 async fn concurrent_redlines_are_neither_lost_nor_doubled_while_owners_are_killed() {
     on_three_nodes(Options::default(), async |cluster| {
         let patient = Retry { tries_max: 500, deadline: Duration::from_secs(90), ..Retry::DEFAULT };
@@ -139,9 +139,9 @@ fn range(start: usize, end: usize, text: &str) -> Value {
     json!({"range": {"start": start, "end": end}, "replacement": text})
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn redlines_have_exact_places() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_shared_nodes(async |cluster| {
     let client = cluster.clients()?;
     let id = create(&client, MIXED).await?;
     let target = |occurrence| json!({"target": {"text": "aa", "occurrence": occurrence}, "replacement": "🐝"});
@@ -197,9 +197,9 @@ async fn redlines_have_exact_places() {
 }).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn versions_are_conditional_private_and_deleted() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let client = cluster.clients()?;
         let other = account(cluster, "other", json!({})).await?;
         let id = create(&client, "").await?;
@@ -255,9 +255,9 @@ async fn versions_are_conditional_private_and_deleted() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn large_requests_are_repeatable() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let client = cluster.clients()?;
         let longest = "-".repeat(5_000_000);
         send(cluster, "POST /v1/documents", json!({"text": longest.clone() + "-"}))
@@ -284,9 +284,9 @@ async fn large_requests_are_repeatable() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_facade_reports_what_it_skips() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_shared_nodes(async |cluster| {
     let made = send(cluster, "POST /redline/documents", json!({"title": "t", "text": "one two"}))
         .await?
         .ok(201)?;
@@ -339,9 +339,9 @@ async fn the_facade_reports_what_it_skips() {
 }).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn metadata_is_kept_or_refused() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let nested = |levels: usize| (0..levels).fold(json!(1), |inner, _| json!({"a": inner}));
         let post = async |metadata: Value| {
             send(cluster, "POST /v1/documents", json!({"text": "", "metadata": metadata})).await
@@ -356,9 +356,9 @@ async fn metadata_is_kept_or_refused() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_restore_is_replayed_until_its_document_is_deleted() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let client = cluster.clients()?;
         let id = create(&client, "first").await?;
         let line = format!("POST /v1/documents/{id}/restore");
@@ -375,9 +375,9 @@ async fn a_restore_is_replayed_until_its_document_is_deleted() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_refused_change_of_the_facade_is_no_success() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let client = cluster.clients()?;
         let id = create(&client, "one").await?;
         let line = format!("PATCH /redline/documents/{id}");
@@ -397,9 +397,9 @@ async fn a_refused_change_of_the_facade_is_no_success() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_client_finds_and_counts_in_utf16() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let client = cluster.clients_of(&account(cluster, "client", json!({})).await?.key)?;
         create(&client, "two").await?;
         let new =
@@ -417,9 +417,9 @@ async fn the_client_finds_and_counts_in_utf16() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn commands_import_and_find() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let folder = tempfile::tempdir()?;
         std::fs::write(
             folder.path().join("rows.csv"),

@@ -12,7 +12,7 @@ use tests::{Options, corpus};
 use crate::models::bundle;
 use crate::stage::{eventually, on_three_nodes, same};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn an_embed_job_survives_its_owner_and_is_billed_and_cached_as_its_type_says() {
     on_three_nodes(Options::default(), async |cluster| {
         let (admin, client, (tar, digest)) =

@@ -99,7 +99,7 @@ async fn plant(cluster: &Cluster, key: &str, site: &Site) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_planted_word_is_in_no_file_of_a_node_or_a_backup() -> Result<()> {
     let to = tempfile::tempdir()?;
     let site = Site::start().await?;
@@ -125,7 +125,7 @@ async fn a_planted_word_is_in_no_file_of_a_node_or_a_backup() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_deleted_document_leaves_all_files_in_time_while_others_are_written() {
     on_three_nodes(Options::default().set("storage.erase_within_s=10"), async |cluster| {
         let key = &crate::stage::unlimited_account(cluster, "writer").await?.key;
@@ -149,7 +149,7 @@ async fn a_deleted_document_leaves_all_files_in_time_while_others_are_written() 
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn the_next_backup_erases_a_deleted_tenant_from_an_earlier_one() -> Result<()> {
     let to = tempfile::tempdir()?;
     let options = Options::default().set(&format!("backup.location={}", to.path().display()));
@@ -182,7 +182,7 @@ async fn the_next_backup_erases_a_deleted_tenant_from_an_earlier_one() -> Result
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_tenant_that_an_old_copy_of_its_shard_lacks_stays_in_earlier_backups() -> Result<()> {
     let to = tempfile::tempdir()?;
     let options = Options::default().set(&format!("backup.location={}", to.path().display()));

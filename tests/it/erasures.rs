@@ -137,7 +137,7 @@ impl Planted {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn an_erasure_outlives_its_owner_waits_for_every_node_and_leaves_no_copy() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let backups = format!("backup.location={}", folder.path().display());
@@ -223,7 +223,7 @@ async fn only_ids_are_left(cluster: &Cluster, home: &Account) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn the_copies_of_a_deleted_document_leave_the_routes_at_once_and_the_files_in_time() {
     on_three_nodes(Options::default().set("storage.erase_within_s=12"), async |cluster| {
         let desk = Desk::of(cluster, &unlimited_account(cluster, "home").await?);

@@ -23,7 +23,7 @@ const DOCUMENTS: usize = 480;
 const STUCK: usize = 40;
 const STUCK_BYTES_MAX: u64 = 64 * 1024;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn kills_leave_no_gap_in_the_events_on_any_node() {
     on_three_nodes(slow_slot(), async |cluster| {
         let home = account(cluster, "follows", json!({})).await?;
@@ -120,7 +120,7 @@ async fn every_node_tells_the_same(cluster: &Cluster, home: &Account, job: &str)
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_invalid_event_number_is_refused() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "wrong event numbers", json!({})).await?;
@@ -138,7 +138,7 @@ async fn an_invalid_event_number_is_refused() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn another_tenant_finds_no_events() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "has events", json!({})).await?;
@@ -154,7 +154,7 @@ async fn another_tenant_finds_no_events() {
 }
 
 /// Pauses, resumes and cancels a job. One reader must see each change within a second.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn pauses_and_ends_are_reported() {
     on_three_nodes(slow_slot(), async |cluster| {
         let home = &account(cluster, "pauses-and-ends-are-reported", json!({})).await?;
@@ -179,7 +179,7 @@ async fn pauses_and_ends_are_reported() {
 }
 
 /// Opens streams that no client reads, and checks how much memory the node needs for them.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_client_that_reads_nothing_needs_little_memory() {
     on_three_nodes(slow_slot(), async |cluster| {
         let home = &account(cluster, "stuck", json!({})).await?;

@@ -42,7 +42,7 @@ async fn send(cluster: &Cluster, key: &str, target: &str, body: Value) -> Result
     response.json()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn tables_agree_with_the_usage_the_invoice_and_the_audit() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "analyses", json!({})).await?;
@@ -109,7 +109,7 @@ async fn tables_agree_with_the_usage_the_invoice_and_the_audit() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn questions_are_logged_with_feedback_and_variant_until_they_are_erased() {
     on_shared_nodes(async |cluster| {
         let home = unlimited_account(cluster, "asks").await?;

@@ -14,24 +14,30 @@ use serde_json::{Value, json};
 use tests::Cluster;
 use tests::raw::{Request, Response};
 
-use crate::stage::{account, call, eventually, on_three_nodes, same, text};
+use crate::stage::{account, call, eventually, on_shared_nodes, on_three_nodes, same, text};
 use site::{PROSE, Site};
 
 const EXTRACT: &str = "/v1/extract";
 
-/// Runs a test on three nodes that may fetch small pages from a site.
-async fn beside_a_site(script: impl AsyncFnOnce(&mut Cluster, &Site) -> Result<()>) {
+/// Runs a test on the shared nodes, with a site of its own.
+async fn beside_a_site(script: impl AsyncFnOnce(&Cluster, &Site) -> Result<()>) {
     let site = Site::start().await.expect("a site");
+    on_shared_nodes(async |cluster| script(cluster, &site).await).await;
+}
+
+/// Runs a test on three nodes of its own, which may call only its site and do not wait long for it.
+async fn alone_beside_a_site(script: impl AsyncFnOnce(&mut Cluster, &Site) -> Result<()>) {
+    let site = Site::on_localhost().await.expect("a site");
     let options = site.options().set("fetch.max_mib=1").set("fetch.timeout_s=4");
     on_three_nodes(options, async |cluster| script(cluster, &site).await).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_facade_of_anno_fetches_pages() {
     beside_a_site(async |cluster, site| anno::fetches(cluster, site).await).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_facade_of_anno_runs_jobs() {
     beside_a_site(async |cluster, site| anno::runs_jobs(cluster, site).await).await;
 }
@@ -44,7 +50,7 @@ async fn get(cluster: &Cluster, target: &str) -> Result<Value> {
     Ok(cluster.clients()?.json(client::Call::get(target)).await?.body)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn each_format_has_the_main_content() {
     beside_a_site(async |cluster, _| {
         let html = site::page("Menu");
@@ -73,10 +79,10 @@ async fn each_format_has_the_main_content() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn refusals_name_their_reason_and_cost_nothing() {
-    beside_a_site(async |cluster, site| {
-        let private = Site::start().await?;
+    alone_beside_a_site(async |cluster, site| {
+        let private = Site::on_localhost().await?;
         let mut usage = get(cluster, "/v1/usage").await?;
         site.hold("/slow");
         for (url, reason) in [
@@ -114,7 +120,7 @@ async fn refusals_name_their_reason_and_cost_nothing() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn fetches_end_at_a_limit() {
     beside_a_site(async |cluster, site| {
         for (name, route, path, status) in [
@@ -144,7 +150,7 @@ async fn fetches_end_at_a_limit() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn pages_are_revalidated_for_each_tenant() {
     beside_a_site(async |cluster, site| {
         let (own, other) =
@@ -169,7 +175,7 @@ async fn pages_are_revalidated_for_each_tenant() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_repeated_request_gets_the_first_page() {
     beside_a_site(async |cluster, site| {
         let body = json!({"url": site.url("/count")});
@@ -183,9 +189,9 @@ async fn a_repeated_request_gets_the_first_page() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn hostile_pages_leave_the_node_small() {
-    beside_a_site(async |cluster, _| {
+    alone_beside_a_site(async |cluster, _| {
         let pid = cluster.pid(0).context("no process")?;
         let before = memory(pid, "VmHWM:")?;
         // The parser copies every open `b` into each later paragraph.
@@ -206,7 +212,7 @@ async fn hostile_pages_leave_the_node_small() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn files_are_extracted_alone_and_in_jobs() {
     beside_a_site(async |cluster, site| {
         let client = cluster.client(0)?;

@@ -25,7 +25,7 @@ const EAGER: Retry = Retry {
     pause_max: Duration::from_millis(100),
 };
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults(default)]
 async fn a_job_survives_its_owner_exactly_and_all_replicas_agree() {
     // Slows down the job to several seconds on any host, so that its owner can be killed in the middle.
     let options = Options::default().set("inference.slots=2").set("inference.delay_ms=40");

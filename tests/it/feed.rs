@@ -78,7 +78,7 @@ async fn by_sockets(nodes: [String; 3], key: String) -> Result<Vec<FeedEvent>> {
     Ok(seen)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn readers_on_three_transports_see_each_event_once_while_nodes_are_killed() {
     on_three_nodes(Options::default(), async |cluster| {
         let key = unlimited_account(cluster, "reads").await?.key;
@@ -109,7 +109,7 @@ async fn readers_on_three_transports_see_each_event_once_while_nodes_are_killed(
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_reader_sees_its_selection_from_its_position_and_no_hidden_document() {
     on_shared_nodes(async |cluster| {
         let key = unlimited_account(cluster, "selects").await?.key;
@@ -162,7 +162,7 @@ async fn a_reader_sees_its_selection_from_its_position_and_no_hidden_document() 
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_receiver_gets_every_audit_record_although_it_and_the_owner_fail() -> Result<()> {
     let is_down = Arc::new(AtomicBool::new(true));
     let fails = Arc::clone(&is_down);

@@ -23,7 +23,7 @@ async fn rated(client: &Client, rating: Option<Rating>) -> Result<Vec<String>> {
     Ok(all.into_iter().map(|feedback| feedback.answer_id).collect())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn feedback_and_the_ids_of_answers_survive_the_owner() {
     on_three_nodes(Options::default(), async |cluster| {
         let client = cluster.clients()?;
@@ -38,7 +38,7 @@ async fn feedback_and_the_ids_of_answers_survive_the_owner() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn only_the_tenant_of_an_answer_can_rate_it() {
     on_shared_nodes(async |cluster| {
         let own = account(cluster, "rates", json!({})).await?;
@@ -59,7 +59,7 @@ async fn only_the_tenant_of_an_answer_can_rate_it() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn feedback_expires_ninety_days_after_its_answer() {
     on_shared_nodes(async |cluster| {
         let client = cluster.clients_of(&account(cluster, "expires", json!({})).await?.key)?;
@@ -70,7 +70,7 @@ async fn feedback_expires_ninety_days_after_its_answer() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_command_replaces_lists_and_deletes_a_rating() {
     on_shared_nodes(async |cluster| {
         let key = account(cluster, "remarks", json!({})).await?.key;
@@ -91,7 +91,7 @@ async fn the_command_replaces_lists_and_deletes_a_rating() {
 }
 
 /// The API refuses all requests about a deleted tenant, so only a backup shows whether the state still has the record.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn feedback_is_deleted_with_its_tenant() -> Result<()> {
     let to = tempfile::tempdir()?;
     let location = format!("backup.location={}", to.path().display());

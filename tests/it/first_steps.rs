@@ -11,7 +11,7 @@ use tokio::process::{Child, Command};
 use crate::cli::Shell;
 use crate::stage::same;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_token_without_an_address_creates_no_cluster() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let shell = Shell { node: "http://127.0.0.1:1", key: "", directory: directory.path() };
@@ -20,9 +20,8 @@ async fn a_token_without_an_address_creates_no_cluster() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn the_steps_of_the_manual_survive_mistakes() -> Result<()> {
-    let _turn = tests::turn::take().await?;
     let directory = tempfile::tempdir()?;
     let ports = free_ports(2)?;
     let node = format!("http://127.0.0.1:{}", ports[0].http);

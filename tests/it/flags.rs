@@ -57,7 +57,7 @@ async fn subjects(client: &Client, flag: &str) -> Result<Vec<u32>> {
     Ok(subjects)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn configuration_and_flags_hold_on_every_node_across_the_loss_of_the_owner() {
     on_three_nodes(Options::default(), async |cluster| {
         let home = account(cluster, "home", json!({})).await?;
@@ -91,7 +91,7 @@ async fn configuration_and_flags_hold_on_every_node_across_the_loss_of_the_owner
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_tenant_reads_an_empty_configuration_whatever_another_has() {
     on_shared_nodes(async |cluster| {
         let other = account(cluster, "has settings", json!({})).await?;
@@ -104,7 +104,7 @@ async fn a_tenant_reads_an_empty_configuration_whatever_another_has() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn values_keep_their_digits_and_their_texts() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "exact values", json!({})).await?;
@@ -117,7 +117,7 @@ async fn values_keep_their_digits_and_their_texts() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn values_of_64_kib_fit_and_one_more_byte_does_not() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "large values", json!({})).await?;
@@ -131,7 +131,7 @@ async fn values_of_64_kib_fit_and_one_more_byte_does_not() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn one_of_many_changes_of_a_version_wins() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "racing settings", json!({})).await?;
@@ -146,7 +146,7 @@ async fn one_of_many_changes_of_a_version_wins() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_restore_adds_a_version_to_a_history_of_twenty() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "restores settings", json!({})).await?;
@@ -174,7 +174,7 @@ async fn a_restore_adds_a_version_to_a_history_of_twenty() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_history_of_a_flag_has_its_changes_and_its_deletion() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "changes flags", json!({})).await?;
@@ -197,7 +197,7 @@ async fn the_history_of_a_flag_has_its_changes_and_its_deletion() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_subject_of_a_session_is_its_user() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "flags of users", json!({})).await?;
@@ -212,7 +212,7 @@ async fn the_subject_of_a_session_is_its_user() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn configuration_and_flags_are_exported_and_go_with_the_tenant() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "leaves with settings", json!({})).await?;
@@ -235,7 +235,7 @@ async fn configuration_and_flags_are_exported_and_go_with_the_tenant() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_list_of_addresses_stays_until_it_is_replaced_or_cleared() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "has addresses", json!({"ip_allow": ["192.0.2.7/24"]})).await?;

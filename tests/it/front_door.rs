@@ -86,7 +86,7 @@ async fn audit_record(node: &Cluster, key: &str, response: &Response) -> Result<
     .await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn every_path_answers_a_preflight_without_a_credential() {
     behind_a_proxy(async |node| {
         let document = Request::get("/openapi.json").send(&node.url(0)).await?.ok(200)?;
@@ -107,7 +107,7 @@ async fn every_path_answers_a_preflight_without_a_credential() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_page_can_read_the_headers_of_results_and_errors() {
     behind_a_proxy(async |node| {
         let home = account(node, "pages", json!({})).await?;
@@ -136,7 +136,7 @@ async fn a_page_can_read_the_headers_of_results_and_errors() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_remote_client_of_a_local_proxy_cannot_ask_for_the_first_key() {
     behind_a_proxy(async |node| {
         let init = Request::post("/admin/v1/init");
@@ -146,7 +146,7 @@ async fn a_remote_client_of_a_local_proxy_cannot_ask_for_the_first_key() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_key_and_its_tokens_work_only_from_its_addresses() {
     behind_a_proxy(async |node| {
         let home = account(node, "office key", json!({})).await?;
@@ -170,7 +170,7 @@ async fn a_key_and_its_tokens_work_only_from_its_addresses() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_list_of_a_tenant_binds_keys_sessions_and_signed_urls_but_no_operator() {
     behind_a_proxy(async |node| {
         let home = account(node, "office tenant", json!({"ip_allow": [OFFICE]})).await?;
@@ -194,7 +194,7 @@ async fn the_list_of_a_tenant_binds_keys_sessions_and_signed_urls_but_no_operato
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_new_key_inherits_the_list_of_its_maker_and_cannot_widen_it() {
     behind_a_proxy(async |node| {
         let home = account(node, "inherits", json!({})).await?;
@@ -215,7 +215,7 @@ async fn a_new_key_inherits_the_list_of_its_maker_and_cannot_widen_it() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_key_gets_no_wider_key_by_a_rotation_or_a_replay() {
     behind_a_proxy(async |node| {
         let home = account(node, "rotates", json!({})).await?;
@@ -236,7 +236,7 @@ async fn a_key_gets_no_wider_key_by_a_rotation_or_a_replay() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn me_shows_the_user_of_a_session_and_no_key_id() {
     behind_a_proxy(async |node| {
         let home = account(node, "me", json!({})).await?;
@@ -248,7 +248,7 @@ async fn me_shows_the_user_of_a_session_and_no_key_id() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_source_that_guesses_gets_429_and_its_valid_keys_pass() {
     behind_a_proxy(async |node| {
         let home = account(node, "shares an address", json!({})).await?;
@@ -267,7 +267,7 @@ async fn a_source_that_guesses_gets_429_and_its_valid_keys_pass() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn revoked_credentials_that_are_retried_lock_no_source_out() {
     behind_a_proxy(async |node| {
         let home = account(node, "revokes", json!({})).await?;
@@ -285,7 +285,7 @@ async fn revoked_credentials_that_are_retried_lock_no_source_out() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_failed_sign_in_counts_against_its_source() {
     behind_a_proxy(async |node| {
         statuses(node, "192.0.2.5", &["a", "b"]).await?;
@@ -297,7 +297,7 @@ async fn a_failed_sign_in_counts_against_its_source() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_audit_has_the_client_of_a_refused_key_without_its_secrets() {
     behind_a_proxy(async |node| {
         let home = account(node, "audited", json!({})).await?;
@@ -314,7 +314,7 @@ async fn the_audit_has_the_client_of_a_refused_key_without_its_secrets() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_commands_show_addresses_and_agents_and_verify_an_export() {
     behind_a_proxy(async |node| {
         let home = account(node, "commands", json!({})).await?;

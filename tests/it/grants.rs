@@ -106,7 +106,7 @@ async fn reach(cluster: &Cluster, node: usize, token: &str, id: &str) -> Result<
     Ok(Reach { statuses, hits, rows: count("/v1/documents?consistency=stale").await? })
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_lost_grant_holds_on_a_paused_node_and_after_the_owner_is_killed() {
     on_three_nodes(Options::default(), async |cluster| {
         let team = Team::on(cluster).await?;

@@ -38,7 +38,7 @@ async fn find(
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn jobs_and_audit_records_are_found_after_changes_and_a_failover() {
     on_three_nodes(Options::default(), async |cluster| {
         let client = cluster.clients()?;

@@ -40,7 +40,7 @@ async fn alike(cluster: &Cluster, key: &str, method: &str, targets: &[String]) -
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn ids_of_others_are_as_missing_ones() {
     on_shared_nodes(async |cluster| {
         let ours = &account(cluster, "ours", json!({})).await?;
@@ -105,7 +105,7 @@ async fn new_key(cluster: &Cluster, i: usize, key: &str) -> Result<(u64, String)
     Ok((made["key_id"].as_u64().context("no key_id")?, text(&made, "api_key")?))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn cursors_of_others_are_refused() {
     on_shared_nodes(async |cluster| {
         let ours = &account(cluster, "ours", json!({})).await?;
@@ -137,7 +137,7 @@ async fn cursors_of_others_are_refused() {
 }
 
 /// All invalid credentials get the same response body, whatever the reason.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn credentials_fail_alike() {
     on_shared_nodes(async |cluster| {
         let ours = &account(cluster, "ours", json!({})).await?;
@@ -176,7 +176,7 @@ async fn credentials_fail_alike() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_revoked_key_is_refused_everywhere() {
     on_shared_nodes(async |cluster| {
         let ours = &account(cluster, "ours", json!({})).await?;
@@ -203,7 +203,7 @@ async fn a_revoked_key_is_refused_everywhere() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_suspended_tenant_reads_itself_only() {
     on_shared_nodes(async |cluster| {
         let ours = &account(cluster, "ours", json!({})).await?;
@@ -237,7 +237,7 @@ async fn a_suspended_tenant_reads_itself_only() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_deleted_tenant_is_gone() {
     on_shared_nodes(async |cluster| {
         let theirs = &account(cluster, "theirs", json!({})).await?;

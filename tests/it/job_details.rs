@@ -26,7 +26,7 @@ const ODD_ID: &str = "a/b?c#1-2/3 é";
 /// The results that a filter should select.
 type Wants<'a> = Box<dyn Fn(&JobResult) -> bool + 'a>;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_job_is_described_in_full_after_the_loss_of_its_owner() {
     on_three_nodes(slow_slot(), async |cluster| {
         let documents = documents();
@@ -68,7 +68,7 @@ async fn run_job(client: &Client, documents: Vec<Document>) -> Result<String> {
     Ok(job)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_document_of_a_running_job_is_read_before_it_has_a_result() {
     on_three_nodes(slow_slot(), async |cluster| {
         let document = documents().pop().context("a document")?;
@@ -161,7 +161,7 @@ fn reasons(result: &JobResult) -> Vec<&str> {
     reasons.into_iter().flatten().filter_map(Value::as_str).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn results_are_filtered_alike_in_streams_and_pages() {
     on_shared_nodes(async |cluster| {
         let client =
@@ -218,7 +218,7 @@ async fn results_are_filtered_alike_in_streams_and_pages() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn totals_are_those_of_the_results() {
     on_shared_nodes(async |cluster| {
         let client = &cluster.clients_of(&unlimited_account(cluster, "totals").await?.key)?;
@@ -252,7 +252,7 @@ async fn totals_are_those_of_the_results() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn jobs_are_found_by_name() {
     on_shared_nodes(async |cluster| {
         let client = &cluster.clients_of(&unlimited_account(cluster, "named jobs").await?.key)?;
@@ -296,7 +296,7 @@ async fn jobs_are_found_by_name() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn parts_of_a_job_are_found_only_if_the_tenant_has_them() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "has a job", json!({})).await?.key;
@@ -315,7 +315,7 @@ async fn parts_of_a_job_are_found_only_if_the_tenant_has_them() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn wrong_parameters_are_refused_by_name() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "asks wrongly", json!({})).await?.key;

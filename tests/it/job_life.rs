@@ -20,7 +20,7 @@ const SLACK_MS: u64 = 300;
 /// Number of documents in the smallest task.
 const TASK: usize = 16;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn jobs_live_as_they_were_asked_to_and_tenants_share_the_nodes() {
     let delay = format!("inference.delay_ms={DOCUMENT_MS}");
     // The result cache is off: the jobs have equal documents, and the test measures how long they run.

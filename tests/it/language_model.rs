@@ -89,7 +89,7 @@ fn cited(answer: &CitedAnswer) -> Vec<&str> {
     answer.citations.iter().map(|citation| citation.text.as_str()).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_true_sentence_of_a_model_is_cited_in_any_form() -> Result<()> {
     let scene = Scene::start(Options::default()).await?;
     let thinking = json!({"type": "thinking", "thinking": [{"type": "text", "text": "Hm."}]});
@@ -107,7 +107,7 @@ async fn a_true_sentence_of_a_model_is_cited_in_any_form() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn the_quoted_answer_stands_if_a_model_invents_declines_or_breaks_off() -> Result<()> {
     let scene = Scene::start(Options::default()).await?;
     let done = "data: [DONE]\n\n";
@@ -129,7 +129,7 @@ async fn the_quoted_answer_stands_if_a_model_invents_declines_or_breaks_off() ->
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_sentence_beside_the_question_does_not_get_the_confidence_of_the_answer() -> Result<()> {
     let scene = Scene::start(Options::default()).await?;
     let right = scene.ask(QUESTION, &says(DEPOSIT)).await?;
@@ -139,7 +139,7 @@ async fn a_sentence_beside_the_question_does_not_get_the_confidence_of_the_answe
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_model_answers_a_paraphrase_that_the_words_refuse() -> Result<()> {
     let scene = Scene::start(Options::default()).await?;
     let question = "Which sum must newcomers hand over as security before moving into Alder Lodge?";
@@ -147,7 +147,7 @@ async fn a_model_answers_a_paraphrase_that_the_words_refuse() -> Result<()> {
     same("by the model", cited(&scene.ask(question, &says(DEPOSIT)).await?), vec![DEPOSIT])
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_bounded_prompt_keeps_the_rules_the_best_passage_and_the_question() -> Result<()> {
     let scene = Scene::start(Options::default().set("answers.prompt_bytes_max=2000")).await?;
     let client = scene.cluster.clients()?;
@@ -165,7 +165,7 @@ async fn a_bounded_prompt_keeps_the_rules_the_best_passage_and_the_question() ->
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn an_earlier_answer_with_an_attack_stays_out_of_the_prompt() -> Result<()> {
     let scene = Scene::start(Options::default()).await?;
     let client = scene.cluster.clients()?;
@@ -181,7 +181,7 @@ async fn an_earlier_answer_with_an_attack_stays_out_of_the_prompt() -> Result<()
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_title_with_an_attack_stays_out_of_the_prompt() -> Result<()> {
     let scene = Scene::start(Options::default()).await?;
     let client = scene.cluster.clients()?;
@@ -195,7 +195,7 @@ async fn a_title_with_an_attack_stays_out_of_the_prompt() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn the_query_of_an_endpoint_follows_the_path() -> Result<()> {
     let scene = Scene::start(Options::default()).await?;
     scene.ask(QUESTION, &says(DEPOSIT)).await?;
@@ -203,7 +203,7 @@ async fn the_query_of_an_endpoint_follows_the_path() -> Result<()> {
     same("targets", targets.as_str(), "/d/chat/completions?api-version=1")
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn only_the_operator_sees_why_the_server_refuses() -> Result<()> {
     let scene = Scene::start(Options::default()).await?;
     scene.script.lock().unwrap().status = StatusCode::BAD_REQUEST;

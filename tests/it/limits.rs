@@ -28,15 +28,15 @@ const ROUTES: [&str; 4] = [CHECK, "/v1/scan", "/v1/analyze", "/v1/jobs"];
 /// Time limit for changes that are visible a moment later, on a busy host.
 const SOON: Duration = Duration::from_secs(20);
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn limits_are_reported_and_enforced_alike_on_every_node_and_survive_its_loss() {
     // Documents are slow enough that the tests can look at running requests.
     let options = Options::default()
         .set("inference.slots=2")
         .set("inference.delay_ms=10")
-        .set("cache.memory_mib=0");
+        .set("cache.memory_mib=0")
+        .with_test_clock();
     on_three_nodes(options, async |cluster| {
-        // The minute ends while the next steps run.
         let minute = refusals::a_minute_is_used_up(cluster).await.context("a minute")?;
         headers::every_route_reports_the_remaining_quota(cluster).await.context("headers")?;
         headers::a_node_with_a_quota_batch_reports_the_same(cluster)

@@ -1,4 +1,11 @@
-//! Integration tests: they use the API on clusters of real processes. `house` and `docs` check the source tree.
+//! Integration tests: they use the API on clusters of real processes. An attribute such as `#[tier::api]` makes a
+//! function a test, and [`harness`] runs them.
+
+#![allow(clippy::unwrap_used, reason = "clippy does not know that these functions are tests")]
+#![allow(
+    unexpected_cfgs,
+    reason = "the macro of `inventory` names systems that this compiler does not know"
+)]
 
 mod addresses;
 mod analyses;
@@ -25,7 +32,6 @@ mod conditions;
 mod damage;
 mod datasets;
 mod detection;
-mod docs;
 mod documents;
 mod embed;
 mod encryption;
@@ -40,8 +46,8 @@ mod first_steps;
 mod flags;
 mod front_door;
 mod grants;
+mod harness;
 mod history;
-mod house;
 mod isolation;
 mod job_details;
 mod job_life;
@@ -84,3 +90,7 @@ mod uploads;
 mod usage;
 mod users;
 mod versions;
+
+fn main() -> std::process::ExitCode {
+    harness::main()
+}

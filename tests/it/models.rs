@@ -15,10 +15,10 @@ use client::models::{Alias, Canary};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tests::raw::Request;
+use tests::tree::root;
 use tests::{Cluster, Options};
 
 use crate::cli::Shell;
-use crate::house::root;
 use crate::stage::{Account, account, call, on_three_nodes, operator, same, text};
 
 const WITHIN: Duration = Duration::from_secs(180);
@@ -30,7 +30,7 @@ const BAD: [(&str, &str); 3] = [
     ("please @@P now", "the model panicked"),
 ];
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn models_are_brought_served_switched_and_held() {
     let options = Options::default()
         .set("inference.engine=rten")
@@ -54,7 +54,7 @@ async fn models_are_brought_served_switched_and_held() {
 }
 
 /// Runs a sentence encoder with its tokenizer and 90 MB of weights, and compares its output with the published values.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn a_sentence_encoder_finds_what_is_alike() -> Result<()> {
     let Some(cluster) = node_with_encoder().await? else { return Ok(()) };
     let home = account(&cluster, "vectors", json!({})).await?;
@@ -85,7 +85,7 @@ pub(crate) async fn node_with_encoder() -> Result<Option<Cluster>> {
     Ok(Some(cluster))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn an_installation_from_a_wrong_source_names_the_cause_and_changes_nothing() -> Result<()> {
     let (cluster, directory) = (Cluster::start(1, Options::default()).await?, tempfile::tempdir()?);
     std::fs::write(directory.path().join("tokenizer.json"), "{}")?;

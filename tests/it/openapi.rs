@@ -7,21 +7,21 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
+use tests::Cluster;
 use tests::raw::Request;
-use tests::{Cluster, Options};
 
-use crate::stage::{on_shared_nodes, on_three_nodes, same};
+use crate::stage::{on_shared_nodes, same};
 
 const METHODS: [&str; 5] = ["get", "put", "post", "delete", "patch"];
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn every_node_serves_the_same_complete_document() {
     on_shared_nodes(async |cluster| described(&document_of_all(cluster).await?)).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::browser]
 async fn the_pages_call_the_api_in_a_browser() {
-    on_three_nodes(Options::default(), async |cluster| pages::call_the_api(cluster).await).await;
+    on_shared_nodes(async |cluster| pages::call_the_api(cluster).await).await;
 }
 
 async fn document_of_all(cluster: &Cluster) -> Result<Value> {
@@ -117,7 +117,7 @@ fn described(document: &Value) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn every_listed_route_answers() {
     on_shared_nodes(async |cluster| {
         let document = &document_of_all(cluster).await?;
@@ -158,7 +158,7 @@ async fn every_listed_route_answers() {
 }
 
 /// Every node serves the console without a credential, and it names each route as the document does.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_console_calls_only_listed_routes() {
     on_shared_nodes(async |cluster| {
         let document = &document_of_all(cluster).await?;
@@ -198,7 +198,7 @@ async fn the_console_calls_only_listed_routes() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_documentation_needs_no_other_host() {
     on_shared_nodes(async |cluster| {
         let url = cluster.url(2);

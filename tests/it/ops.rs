@@ -97,7 +97,7 @@ fn verdicts(report: &Value, check: &str) -> Vec<String> {
     found.map(|finding| finding["verdict"].as_str().unwrap_or_default().to_owned()).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn every_node_reports_a_healthy_cluster_and_one_that_lost_a_node() {
     on_three_nodes(Options::default(), async |cluster| {
         for i in 0..cluster.len() {
@@ -366,7 +366,7 @@ async fn unhealthy(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn a_wrong_clock_is_reported_by_status_and_doctor() {
     let Some(library) = library() else {
         return skipped("a wrong clock", &format!("{LIBRARY} is not installed (Debian: faketime)"));
@@ -405,14 +405,14 @@ async fn a_wrong_clock_is_reported_by_status_and_doctor() {
 }
 
 /// The library that moves the clock of a process, if it is installed.
-pub(crate) fn library() -> Option<PathBuf> {
+fn library() -> Option<PathBuf> {
     let folders = std::fs::read_dir("/usr/lib").into_iter().flatten().flatten();
     let by_architecture = folders.map(|folder| folder.path().join("faketime"));
     let all = by_architecture.chain([PathBuf::from("/usr/lib/faketime")]);
     all.map(|folder| folder.join(LIBRARY)).find(|library| Path::exists(library))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_node_that_is_not_ready_tells_how_it_is() -> Result<()> {
     let cluster = Cluster::start(3, Options::default()).await?;
     cluster.kill(1).await?;

@@ -24,7 +24,7 @@ const SECRET: &str = "whsec_of_the_tests";
 const WEBHOOK: &str = "/v1/payments/webhook";
 const WITHIN: Duration = Duration::from_secs(60);
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_hundred_events_in_any_order_through_a_failover_give_one_credit() {
     on_three_nodes(gateway(), async |cluster| {
         let home = account(cluster, "home", json!({})).await?;
@@ -69,7 +69,7 @@ async fn a_hundred_events_in_any_order_through_a_failover_give_one_credit() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_wrong_event_is_refused_and_changes_nothing() {
     with_gateway(async |cluster| {
         let home = account(cluster, "wrong events", json!({})).await?;
@@ -101,7 +101,7 @@ async fn a_wrong_event_is_refused_and_changes_nothing() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_payment_pays_its_invoice_and_a_second_one_becomes_a_credit() {
     with_gateway(async |cluster| {
         let (home, invoice) = debtor(cluster, "debtor", 700).await?;
@@ -139,7 +139,7 @@ async fn a_payment_pays_its_invoice_and_a_second_one_becomes_a_credit() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_tenant_begins_at_most_sixty_payments_in_an_hour() {
     with_gateway(async |cluster| {
         let home = account(cluster, "eager", json!({})).await?;
@@ -151,7 +151,7 @@ async fn a_tenant_begins_at_most_sixty_payments_in_an_hour() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn without_a_provider_payments_and_events_are_refused() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "no provider", json!({})).await?;

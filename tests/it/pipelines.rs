@@ -18,7 +18,7 @@ use tests::Options;
 
 use crate::models::bundle;
 use crate::stage::{
-    account, call, eventually, on_shared_nodes, on_three_nodes, restart_owner, same,
+    account, call, eventually, listen, on_shared_nodes, on_three_nodes, restart_owner, same,
     unlimited_account,
 };
 
@@ -65,7 +65,7 @@ async fn stored(client: &Client) -> Result<Vec<StoredDocument>> {
         .await?)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn each_allowed_document_is_stored_and_billed_once_while_nodes_are_killed() {
     const COUNT: u32 = 10_000;
     const ALLOWED: u32 = COUNT / 10 * 9;
@@ -138,7 +138,7 @@ async fn each_allowed_document_is_stored_and_billed_once_while_nodes_are_killed(
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_gate_stops_a_run_until_it_is_forced_and_then_the_inputs_are_erased() {
     on_shared_nodes(async |cluster| {
         let home = unlimited_account(cluster, "gates").await?;
@@ -187,7 +187,7 @@ async fn a_gate_stops_a_run_until_it_is_forced_and_then_the_inputs_are_erased() 
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn files_are_stored_whole_and_a_used_quota_fails_a_step() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "has files", json!({"overrides": {"per_month": 3}})).await?;
@@ -227,7 +227,7 @@ async fn files_are_stored_whole_and_a_used_quota_fails_a_step() {
 type Asked = Arc<Mutex<Vec<String>>>;
 
 async fn site() -> Result<(String, Asked)> {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let listener = listen().await?;
     let address = listener.local_addr()?.to_string();
     let asked = Asked::default();
     let log = Arc::clone(&asked);
@@ -251,7 +251,7 @@ async fn site() -> Result<(String, Asked)> {
     Ok((address, asked))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn pages_are_retried_backfilled_and_crawled_by_the_examples() -> Result<()> {
     let (address, asked) = site().await?;
     let pages = |paths: &[&str]| RunInput {

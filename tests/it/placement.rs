@@ -16,7 +16,7 @@ const ZONES: [&str; 4] = ["a", "a", "b", "c"];
 /// The node that is stopped; it is in zone `a`.
 const LOST: usize = 1;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn replicas_are_in_every_zone_and_are_made_again_when_a_node_stays_away() -> Result<()> {
     let labelled = |zone: &str| vec!["--set".to_owned(), format!("node.labels=zone={zone}")];
     let options = Options {

@@ -40,7 +40,7 @@ fn refused<T>(answer: Result<T, ClientError>, status: u16, code: &str) -> Result
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_plan_is_in_force_everywhere_when_it_is_acknowledged() {
     on_three_nodes(Options::default(), async |cluster| {
         let shipped: Value = cluster.admin(1)?.json(Call::get("/v1/plans/starter")).await?.body;
@@ -88,7 +88,7 @@ async fn a_plan_is_in_force_everywhere_when_it_is_acknowledged() {
 
 /// A tenant whose trial has ended can still read its plan and usage. After the upgrade, every node admits its next
 /// request, also nodes that refused it before.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_trial_ends_and_another_plan_is_in_force_at_once() {
     on_shared_nodes(async |cluster| {
         put(&cluster.admin(0)?, "over", &json!({"trial_days": 0})).await?;
@@ -115,7 +115,7 @@ async fn a_trial_ends_and_another_plan_is_in_force_at_once() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_key_is_rotated_and_ends() {
     on_shared_nodes(async |cluster| {
         let (_, key) = hire(cluster, &json!({"name": "rotating", "plan": "enterprise"})).await?;
@@ -180,7 +180,7 @@ async fn a_key_ends_when_it_was_to(cluster: &Cluster, maker: &str) -> Result<()>
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn months_end_with_the_zone() {
     on_shared_nodes(async |cluster| {
         let wrong = json!({"name": "nowhere", "time_zone": "Mars/Base"});

@@ -161,7 +161,7 @@ fn first_part(tar: &[u8]) -> Result<Vec<u8>> {
     anyhow::bail!("the export has one part")
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_tenant_moves_to_another_cluster_although_its_new_owner_is_killed() -> Result<()> {
     let site = crate::backup::site::Site::start().await?;
     let options = Options::default().set(&site.allowed());
@@ -232,7 +232,7 @@ async fn a_tenant_moves_to_another_cluster_although_its_new_owner_is_killed() ->
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_user_exports_only_its_own_data() {
     on_shared_nodes(async |cluster| {
         let home = Home { cluster, account: &unlimited_account(cluster, "exports users").await? };

@@ -6,18 +6,18 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use protocol::time::Month;
 use serde_json::{Value, json};
-use tests::{Cluster, Options};
+use tests::Cluster;
+use tests::tree::{read, root};
 
-use crate::house::{read, root};
-use crate::stage::{account, call, eventually, on_nodes, operator, same, text};
+use crate::stage::{account, call, eventually, on_shared_nodes, operator, same, text};
 
 const JOBS_WITHIN: Duration = Duration::from_secs(60);
 /// Most documents in one scan.
 const SCAN_MAX: usize = 1_000;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_example_plans_bill_what_their_price_lists_say() {
-    on_nodes(1, Options::default(), async |cluster| {
+    on_shared_nodes(async |cluster| {
         same("example plans", load_all(cluster).await?, 13)?;
         anno(cluster).await.context("Anno")?;
         package(cluster).await.context("the package of SentinelDF")?;

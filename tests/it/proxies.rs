@@ -95,7 +95,7 @@ impl Proxy {
 
 /// Sends each body 10 ms after its head. After a refusal without `Connection: close`, the same connection must work for
 /// another request.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn refusals_leave_connections_usable() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "keeps connections", json!({})).await?;
@@ -151,7 +151,7 @@ async fn refusals_leave_connections_usable() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn a_cache_gives_each_caller_its_own_response() {
     on_shared_nodes(async |cluster| {
         let Some(varnish) = Proxy::varnish(&cluster.url(0)).await.context("Varnish")? else {
@@ -189,7 +189,7 @@ async fn submit(cluster: &Cluster, home: &Account, documents: usize, at: &str) -
     text(&job, "id")
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn events_come_through_a_proxy_at_once_and_end() {
     on_shared_nodes(async |cluster| {
         let Some(nginx) = Proxy::nginx(&cluster.url(0)).await.context("nginx")? else {
@@ -218,7 +218,7 @@ async fn events_come_through_a_proxy_at_once_and_end() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn results_come_through_a_proxy_whole_or_as_an_error() {
     // The slower the documents, the smaller the tasks.
     let options = Options::default().set("inference.delay_ms=10");

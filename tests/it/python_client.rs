@@ -6,23 +6,23 @@ use std::process::Output;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
-use tests::{Cluster, Options};
+use tests::Cluster;
 use tokio::process::Command;
 
-use crate::stage::{account, on_three_nodes, same, skipped};
+use crate::stage::{account, on_shared_nodes, same, skipped};
 
 const PACKAGE: &str = "sentineldf==2.0.2";
 /// A script with assertions, written as users of the client would write it.
 const SCRIPT: &str = include_str!("../fixtures/sentineldf_client.py");
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn the_published_python_client_works_unchanged_on_every_node() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let python = match install(directory.path(), PACKAGE).await {
         Ok(python) => python,
         Err(reason) => return skipped("python client", &format!("{reason:#}")),
     };
-    on_three_nodes(Options::default(), async |cluster| {
+    on_shared_nodes(async |cluster| {
         for i in 0..cluster.len() {
             library(cluster, &python, i).await.with_context(|| format!("library, node {i}"))?;
         }

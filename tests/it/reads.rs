@@ -19,7 +19,7 @@ fn staleness_ms(answer: &Response) -> Result<u64> {
     Ok(text.parse()?)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn every_replica_answers_a_stale_read_and_says_how_old_it_may_be() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "reader", json!({})).await?;
@@ -51,7 +51,7 @@ async fn every_replica_answers_a_stale_read_and_says_how_old_it_may_be() {
 
 /// Sends every read route of a tenant with `consistency=stale`. Routes without this parameter in the API document must
 /// refuse it.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn only_reads_that_say_so_may_be_old() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "reader", json!({})).await?;

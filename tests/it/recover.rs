@@ -16,7 +16,7 @@ const SURVIVOR: usize = 0;
 const OTHER: usize = 1;
 const GONE: usize = 2;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_cluster_without_a_majority_goes_on_from_one_copy() -> Result<()> {
     let mut cluster = Cluster::start(3, Options::default()).await?;
     let before = key(&cluster.client(OTHER)?, "before").await?;

@@ -55,7 +55,7 @@ async fn restore_in_eu(cluster: &Cluster, command: &str) -> Result<Cluster> {
     Cluster::revive(home, cluster.admin_key()?, cluster.tenant()?, layout(&["eu"])).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_tenant_stays_in_its_region_also_in_a_backup() {
     let places = tempfile::tempdir().unwrap();
     let [shared, of_eu] = ["shared", "eu"].map(|name| places.path().join(name));
@@ -270,7 +270,7 @@ async fn the_directory_serves(cluster: &Cluster, node: usize) -> Result<()> {
     operator(cluster, node, "DELETE", &target, None).await?.ok(200).map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_standby_takes_over_from_a_lost_region_which_returns_and_serves_again() {
     const ENTRY: usize = 4;
     const REGIONS: [&str; 5] = ["eu", "eu", "eu", "us", "ap"];

@@ -1,6 +1,7 @@
 //! This build opens the data of a released build whole: a cluster of three nodes, and a backup of it.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
@@ -16,28 +17,39 @@ use tests::{Cluster, Options, free_ports};
 use crate::backup::{WITHIN, is_as_backed_up, restored};
 use crate::stage::{eventually, same};
 
+mod accounts;
 mod surface;
 
 /// The API shows the usage of this month and the last one. From this day on, only the digests of the restored shards
 /// cover the usage in the fixture.
 const USAGE_SHOWN_UNTIL: &str = "2027-01-31T00:00:00Z";
-/// The word whose occurrences are the hits in the data of 1b3cb46.
+/// The word whose occurrences are the hits in the data since 1b3cb46.
 const SEARCHED: &str = "deposit";
-/// When the schedules in the data of 1b3cb46 first fire.
+/// When the schedules in the data since 1b3cb46 first fire.
 const FIRST_TICK: &str = "2027-01-01T02:30:00Z";
 
-#[tokio::test(flavor = "multi_thread")]
+/// Computes the digest that a fixture has for the results of a job, from their NDJSON.
+type ResultsDigest = fn(&[u8]) -> Result<Digest>;
+
+#[tier::faults]
 async fn the_data_and_the_backup_of_build_80c2258_open_whole() -> Result<()> {
-    opens_whole(include_bytes!("../fixtures/released/80c2258.tar.gz")).await
+    opens_whole("80c2258", of_lines).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn the_data_and_the_backup_of_build_1b3cb46_open_whole() -> Result<()> {
-    opens_whole(include_bytes!("../fixtures/released/1b3cb46.tar.gz")).await
+    opens_whole("1b3cb46", of_lines).await
+}
+
+#[tier::faults(default)]
+async fn the_data_and_the_backup_of_build_95f610c4_open_whole() -> Result<()> {
+    opens_whole("95f610c4", of_statuses).await
 }
 
 /// The README beside the archives describes them.
-async fn opens_whole(archive: &[u8]) -> Result<()> {
+async fn opens_whole(commit: &str, digest: ResultsDigest) -> Result<()> {
+    let archive =
+        File::open(tests::tree::root().join(format!("tests/fixtures/released/{commit}.tar.gz")))?;
     let home = tempfile::tempdir()?;
     tar::Archive::new(GzDecoder::new(archive)).unpack(home.path())?;
     let truth: Value = read(&home.path().join("truth.json"))?;
@@ -56,7 +68,7 @@ async fn opens_whole(archive: &[u8]) -> Result<()> {
     let options = Options { ports: Some(ports), arguments: vec![join; 3], ..Options::default() };
     let options = options.set(&format!("backup.location={}", backup.display()));
     let mut cluster = Cluster::revive(home, &admin, &tenant, options).await?;
-    is_whole(&cluster, &truth).await.context("the data")?;
+    is_whole(&cluster, &truth, digest).await.context("the data")?;
     crate::encryption::is_encrypted(&cluster.admins()?).await?;
     // Every checkpoint and every segment of the released log had the id of a request, and every pack a result.
     for (path, bytes) in (0..3).flat_map(|i| tests::disk::files(&cluster.data(i))) {
@@ -66,13 +78,15 @@ async fn opens_whole(archive: &[u8]) -> Result<()> {
     }
     cluster.kill_all().await?;
     cluster.restart_all().await?;
-    is_whole(&cluster, &truth).await.context("the encrypted data")?;
+    is_whole(&cluster, &truth, digest).await.context("the encrypted data")?;
     let backups = cluster.admins()?.backups().await?.body.data;
     is_as_backed_up(&report, backups.first().context("no backup")?)?;
+    accounts::are_whole(&cluster, &truth).await.context("the accounts in the data")?;
     drop(cluster);
 
     let cluster = Cluster::revive(new_home, &admin, &tenant, Options::default()).await?;
-    is_whole(&cluster, &truth).await.context("the backup")
+    is_whole(&cluster, &truth, digest).await.context("the backup")?;
+    accounts::are_whole(&cluster, &truth).await.context("the accounts in the backup")
 }
 
 fn read<T: DeserializeOwned>(path: &Path) -> Result<T> {
@@ -80,7 +94,7 @@ fn read<T: DeserializeOwned>(path: &Path) -> Result<T> {
 }
 
 /// Compares what the nodes show with the values in the fixture, and the replicas with each other.
-async fn is_whole(cluster: &Cluster, truth: &Value) -> Result<()> {
+async fn is_whole(cluster: &Cluster, truth: &Value, digest: ResultsDigest) -> Result<()> {
     let admin = cluster.admins()?;
     let tenants = admin.tenants(None, None).await?.body.data;
     let row = |tenant: &Tenant| json!([tenant.id, tenant.name, tenant.plan, tenant.status]);
@@ -95,7 +109,8 @@ async fn is_whole(cluster: &Cluster, truth: &Value) -> Result<()> {
     for (number, (tenant, key)) in keys.iter().enumerate() {
         let node = number % cluster.len();
         let client = cluster.client_of(node, key.as_str().context("a key")?)?;
-        let found = data_of(&client).await.with_context(|| format!("{tenant} on node {node}"))?;
+        let found =
+            data_of(&client, digest).await.with_context(|| format!("{tenant} on node {node}"))?;
         let mut wanted = truth["truth"][tenant].clone();
         if found["usage"].is_null() {
             wanted["usage"] = Value::Null;
@@ -130,7 +145,7 @@ async fn replicas_are_equal(cluster: &Cluster) -> Result<()> {
 }
 
 /// The data of a tenant, in the form of the fixture.
-async fn data_of(client: &Client) -> Result<Value> {
+async fn data_of(client: &Client, digest: ResultsDigest) -> Result<Value> {
     let keys = client.keys(None, None).await?.body.data;
     let keys: Vec<_> = keys.iter().map(|key| json!([key.key_id, key.name])).collect();
     let (mut jobs, mut results) = (Vec::new(), serde_json::Map::new());
@@ -142,12 +157,26 @@ async fn data_of(client: &Client) -> Result<Value> {
             lines.push(b'\n');
         }
         jobs.push(json!([job.id, job.status, job.counts.done]));
-        results.insert(job.id, json!(Digest::of(lines).to_string()));
+        results.insert(job.id, json!(digest(&lines)?.to_string()));
     }
     // The last line of an export is its checkpoint.
     let audit = client.export_audit().await?.lines().count() - 1;
     let usage = usage(client).await?;
     Ok(json!({"keys": keys, "jobs": jobs, "usage": usage, "results": results, "audit": audit}))
+}
+
+fn of_lines(lines: &[u8]) -> Result<Digest> {
+    Ok(Digest::of(lines))
+}
+
+/// The id, hash and status of each document, as a list that Python's `json.dumps` writes.
+fn of_statuses(lines: &[u8]) -> Result<Digest> {
+    let mut rows = Vec::new();
+    for result in serde_json::Deserializer::from_slice(lines).into_iter::<Value>() {
+        let result = result?;
+        rows.push(format!("[{}, {}, {}]", result["doc_id"], result["sha256"], result["status"]));
+    }
+    Ok(Digest::of(format!("[{}]", rows.join(", "))))
 }
 
 /// The documents and other records of a tenant, in the form of the fixture.
@@ -163,7 +192,8 @@ async fn workloads_of(client: &Client) -> Result<Value> {
     for row in rows(list("/v1/documents"), &["id", "title", "version"]).await? {
         let document = || Call::get("/v1/documents").segment(row[0].as_str().unwrap_or_default());
         let mut texts = Vec::new();
-        for version in [Some(1), Some(2), None] {
+        let versions: &[_] = if row[2] == 1 { &[None] } else { &[Some(1), Some(2), None] };
+        for &version in versions {
             let shown = get(document().query("text", Some(true)).query("version", version)).await?;
             texts.push(Digest::of(shown["text"].as_str().context("no text")?).to_string());
         }

@@ -109,7 +109,7 @@ async fn check(tenant: &Tenant<'_>, operation: &Operation, right: Right) -> Resu
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn every_operation_admits_exactly_the_callers_with_its_right() {
     on_shared_nodes(async |cluster| {
         let tenant = Tenant::on(cluster).await?;

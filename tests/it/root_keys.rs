@@ -35,7 +35,7 @@ struct Deployment {
     results: Vec<Vec<u8>>,
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_root_key_in_a_file_is_set_then_changed_and_no_other_starts_the_node() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let old = key_file(dir.path(), 1)?;
@@ -55,7 +55,7 @@ async fn a_root_key_in_a_file_is_set_then_changed_and_no_other_starts_the_node()
     deployment.restart(&variables(&[(ROOT_KEY, &new)])).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn three_nodes_outlast_a_sealed_vault_and_the_rotation_of_its_key() -> Result<()> {
     let Some(vault) = Vault::start().await? else { return Ok(()) };
     let right = with(&vault.variables(), ROOT_KEY, &vault.setting("transit/skep"));
@@ -76,7 +76,7 @@ async fn three_nodes_outlast_a_sealed_vault_and_the_rotation_of_its_key() -> Res
     deployment.restore(&vault.variables(), right).await.map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn a_key_in_kms_is_changed_and_restores_and_a_start_waits_for_the_service() -> Result<()> {
     let Some(mut kms) = Kms::start().await? else { return Ok(()) };
     let old = with(&kms.variables(), ROOT_KEY, &kms.root_keys[0]);
@@ -96,7 +96,7 @@ async fn a_key_in_kms_is_changed_and_restores_and_a_start_waits_for_the_service(
     restored.waits(&new, "is not reachable: connection refused").await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn a_secret_is_read_from_both_versions_of_the_key_value_engine() -> Result<()> {
     let Some(vault) = Vault::start().await? else { return Ok(()) };
     let fields = json!({"mail": "smtps://me:hunter2@127.0.0.1", "other": "hunter2"});

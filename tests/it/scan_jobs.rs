@@ -17,7 +17,7 @@ const JOB_WITHIN: Duration = Duration::from_secs(60);
 const LINE_WITHIN: Duration = Duration::from_secs(5);
 const SIGNALS: [&str; 5] = ["heuristic", "embedding", "unicode", "compression_bomb", "homoglyphs"];
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn every_document_of_a_scan_is_billed_whatever_page_is_asked_for() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "billed scans", json!({})).await?;
@@ -39,7 +39,7 @@ fn scan_body(documents: &[Document]) -> Value {
     json!({"docs": documents})
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_scan_has_the_shape_of_the_published_client() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "shape of scans", json!({})).await?;
@@ -115,7 +115,7 @@ async fn the_trace_tells_why(cluster: &Cluster, i: usize, answer: &Response) -> 
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn without_a_backlog_each_node_scores_itself_with_the_same_verdict() {
     on_three_nodes(Options::default(), async |cluster| {
         let texts = json!({"texts": [ATTACK, HARMLESS]});
@@ -143,7 +143,7 @@ async fn without_a_backlog_each_node_scores_itself_with_the_same_verdict() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_verdict_does_not_depend_on_the_order_of_the_batch() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "rotated scans", json!({})).await?;
@@ -176,7 +176,7 @@ fn without_cached(results: &Value) -> Value {
     results
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_scan_has_pages() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "paged scans", json!({})).await?;
@@ -245,7 +245,7 @@ async fn usage_is(cluster: &Cluster, home: &Account, documents: u64, calls: u64)
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_job_runs_to_its_end() {
     on_shared_nodes(async |cluster| {
         const DOCUMENTS: usize = 300;
@@ -371,7 +371,7 @@ fn limited(answer: &Response, code: &str, policy: &str, limit: u64) -> Result<Va
 }
 
 /// A rate limit admits its burst and refuses the next request. It admits one again after the reported time.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn rates_are_kept() {
     on_shared_nodes(async |cluster| {
         let limits =
@@ -409,7 +409,7 @@ async fn rates_are_kept() {
 }
 
 /// A request that exceeds the quota is refused as a whole and spends nothing; a smaller one is admitted.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn quotas_are_kept() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "small", json!({"overrides": {"per_month": 5}})).await?;
@@ -446,7 +446,7 @@ async fn left(cluster: &Cluster, home: &Account, policy: &str) -> Result<Option<
     Ok(limit["remaining"].as_u64())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn sizes_are_kept() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "narrow", json!({"overrides": {"max_documents": 2}})).await?;

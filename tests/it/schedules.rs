@@ -65,7 +65,7 @@ async fn have_their_jobs(client: &Client, runs: &[ScheduleRun]) -> Result<()> {
     same("jobs", jobs.iter().filter_map(|job| job["id"].as_str()).collect(), named)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_thousand_schedules_fire_each_tick_once_while_owners_are_killed() {
     on_three_nodes(Options::default().set("storage.checkpoint_interval_s=2"), async |cluster| {
         let (client, new) = (cluster.clients()?, every(20, "all"));
@@ -87,9 +87,9 @@ async fn a_thousand_schedules_fire_each_tick_once_while_owners_are_killed() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn ticks_of_an_outage_follow_the_rule_and_refused_ones_are_reported() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_three_nodes(Options::default().with_test_clock(), async |cluster| {
         limits_and_the_zone_of_the_tenant_apply(cluster).await?;
         let (client, mut all, mut runs) = (cluster.clients()?, Vec::new(), Vec::new());
         for rule in ["none", "last", "all"] {
@@ -97,7 +97,7 @@ async fn ticks_of_an_outage_follow_the_rule_and_refused_ones_are_reported() {
         }
         cluster.kill_all().await?;
         // The outage itself: longer than a tick and the grace together.
-        tokio::time::sleep(Duration::from_secs(13)).await;
+        cluster.advance_clock(Duration::from_secs(13))?;
         cluster.restart_all().await?;
         for (schedule, jobs) in all.iter().zip([2, 2, 7]) {
             has_submitted(&client, schedule, jobs).await?;

@@ -6,11 +6,11 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use tests::tree::{read, root};
 use tests::{Cluster, Options};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::Command;
 
-use crate::house::{read, root};
 use crate::stage::{on_three_nodes, skipped, unlimited_account};
 
 /// Each document takes so long that the job still runs when its first event arrives.
@@ -33,7 +33,7 @@ struct Sdk {
     run: &'static str,
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn a_python_program_goes_on_when_its_node_is_killed() {
     check(Sdk {
         language: "python",
@@ -49,7 +49,7 @@ async fn a_python_program_goes_on_when_its_node_is_killed() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn a_typescript_program_goes_on_when_its_node_is_killed() {
     check(Sdk {
         language: "typescript",

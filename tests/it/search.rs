@@ -27,7 +27,7 @@ async fn find(client: &Client, query: &str) -> Result<Vec<Occurrence>> {
     Ok(all_pages(async |cursor| client.find_words(query, None, cursor).await).await?)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults(default)]
 async fn words_are_found_at_once_and_alike_after_kills_and_damage() {
     on_three_nodes(Options::default(), async |cluster| {
         let (client, mut ids) = (cluster.clients()?, Vec::new());
@@ -109,7 +109,7 @@ async fn nearest(
         .data)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn vectors_survive_kills_and_a_rebuild_fails_no_query() {
     on_three_nodes(Options::default().set("cache.memory_mib=0"), async |cluster| {
         let client = cluster.clients()?;
@@ -174,7 +174,7 @@ async fn vectors_survive_kills_and_a_rebuild_fails_no_query() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn a_sentence_encoder_finds_a_passage_without_a_common_word() -> Result<()> {
     let Some(cluster) = models::node_with_encoder().await? else { return Ok(()) };
     let (client, texts) = (

@@ -55,7 +55,7 @@ async fn status_of(stream: &mut TcpStream) -> Result<String> {
     Ok(String::from_utf8_lossy(&line[line.len() - 3..]).into_owned())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn slow_bodies_of_a_tenant_refuse_only_that_tenant() -> Result<()> {
     let cluster = Cluster::start(1, Options::default()).await?;
     let other = account(&cluster, "other", json!({})).await?;
@@ -72,7 +72,7 @@ async fn slow_bodies_of_a_tenant_refuse_only_that_tenant() -> Result<()> {
     send_as(&cluster, &other.key, "POST /v1/documents", document).await?.ok(201).map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn unread_responses_of_a_tenant_refuse_only_that_tenant_until_they_end() -> Result<()> {
     let cluster = Cluster::start(1, Options::default()).await?;
     let other = account(&cluster, "other", json!({})).await?;
@@ -115,7 +115,7 @@ async fn page_sizes(cluster: &Cluster, first: &str) -> Result<Vec<usize>> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn pages_of_documents_and_of_occurrences_end_at_8_mib() -> Result<()> {
     let cluster = Cluster::start(1, Options::default()).await?;
     let metadata = json!({"note": "n".repeat(16_000)});
@@ -134,7 +134,7 @@ async fn pages_of_documents_and_of_occurrences_end_at_8_mib() -> Result<()> {
     same("pages and occurrences", (sizes.len(), sizes.iter().sum()), (2, 900))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_scan_passes_the_waiting_scans_of_another_tenant() -> Result<()> {
     let options = Options::default().set("inference.slots=1").set("inference.delay_ms=20");
     let cluster = Cluster::start(1, options).await?;

@@ -33,7 +33,7 @@ fn refused_field(response: &Response) -> Result<Value> {
     Ok(response.problem(422, "validation")?["errors"][0]["pointer"].take())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_request_is_quarantined_only_as_a_document_through_every_node() {
     on_shared_nodes(async |cluster| {
         let key = new_key(cluster).await?;
@@ -49,7 +49,7 @@ async fn a_request_is_quarantined_only_as_a_document_through_every_node() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_cached_verdict_serves_only_its_source() {
     on_shared_nodes(async |cluster| {
         let key = new_key(cluster).await?;
@@ -64,7 +64,7 @@ async fn a_cached_verdict_serves_only_its_source() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn texts_that_other_nodes_score_keep_their_source() {
     let options = Options::default().set("inference.slots=1").set("inference.delay_ms=20");
     on_three_nodes(options, async |cluster| {
@@ -86,7 +86,7 @@ async fn texts_that_other_nodes_score_keep_their_source() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_unknown_source_is_refused_with_its_field() {
     on_shared_nodes(async |cluster| {
         let key = new_key(cluster).await?;
@@ -108,7 +108,7 @@ async fn an_unknown_source_is_refused_with_its_field() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_idempotency_key_is_refused_for_another_source() {
     on_shared_nodes(async |cluster| {
         let key = new_key(cluster).await?;
@@ -128,7 +128,7 @@ async fn an_idempotency_key_is_refused_for_another_source() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_commands_send_the_source() {
     on_shared_nodes(async |cluster| {
         let key = new_key(cluster).await?;

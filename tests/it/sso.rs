@@ -13,7 +13,7 @@ use self::provider::{Grant, Granted, Provider, SECRET, Signature};
 use self::tenant::{PUBLIC_URL, is_refused, with_tenant};
 use crate::stage::{call, eventually, operator, same, text};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_token_with_a_wrong_claim_algorithm_or_key_is_refused() {
     with_tenant(async |tenant| {
         let signed = |signature| Grant { signature, ..Grant::default() };
@@ -33,7 +33,7 @@ async fn a_token_with_a_wrong_claim_algorithm_or_key_is_refused() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_state_gives_one_session_also_when_nodes_race() {
     with_tenant(async |tenant| {
         let granted = tenant.begin(Grant::default()).await?;
@@ -48,7 +48,7 @@ async fn a_state_gives_one_session_also_when_nodes_race() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_callback_that_does_not_belong_to_its_start_is_refused() {
     with_tenant(async |tenant| {
         let node = tenant.cluster.url(1);
@@ -66,7 +66,7 @@ async fn a_callback_that_does_not_belong_to_its_start_is_refused() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_rotated_key_is_followed_with_a_new_id_and_with_the_same() {
     with_tenant(async |tenant| {
         tenant.token(json!({})).await?;
@@ -80,7 +80,7 @@ async fn a_rotated_key_is_followed_with_a_new_id_and_with_the_same() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_highest_role_of_the_groups_wins_over_the_default() {
     with_tenant(async |tenant| {
         let mut settings = tenant.provider.settings();
@@ -98,7 +98,7 @@ async fn the_highest_role_of_the_groups_wins_over_the_default() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_caller_without_the_scopes_of_its_roles_cannot_delete_the_provider() {
     with_tenant(async |tenant| {
         let narrow = json!({"name": "narrow", "scopes": ["keys:write"]});
@@ -111,7 +111,7 @@ async fn a_caller_without_the_scopes_of_its_roles_cannot_delete_the_provider() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_person_without_a_role_is_refused_and_loses_the_sessions() {
     with_tenant(async |tenant| {
         let token = tenant.token(json!({})).await?;
@@ -122,7 +122,7 @@ async fn a_person_without_a_role_is_refused_and_loses_the_sessions() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_userinfo_of_the_same_person_completes_a_token() {
     with_tenant(async |tenant| {
         let claims = json!({"groups": null, "email": null});
@@ -137,7 +137,7 @@ async fn the_userinfo_of_the_same_person_completes_a_token() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_person_is_the_subject_and_not_the_address_or_the_name() {
     with_tenant(async |tenant| {
         let name = async |claims: Value| text(&tenant.user(claims).await?, "name");
@@ -153,7 +153,7 @@ async fn a_person_is_the_subject_and_not_the_address_or_the_name() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_sign_in_does_not_write_an_unchanged_user() {
     with_tenant(async |tenant| {
         let users = async || tenant.call("GET", "/v1/users", None).await?.ok(200);
@@ -165,7 +165,7 @@ async fn a_sign_in_does_not_write_an_unchanged_user() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn sessions_outlive_new_settings_but_not_their_issuer() {
     with_tenant(async |tenant| {
         let status = async |token: &str| anyhow::Ok(tenant.me(token).await?.status);
@@ -191,7 +191,7 @@ async fn sessions_outlive_new_settings_but_not_their_issuer() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn unusable_settings_are_refused_with_their_cause() {
     with_tenant(async |tenant| {
         let issuer = tenant.provider.issuer();
@@ -215,7 +215,7 @@ async fn unusable_settings_are_refused_with_their_cause() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_provider_outside_of_fetch_allow_is_refused() {
     crate::stage::on_shared_nodes(async |cluster| {
         let key = crate::stage::account(cluster, "private provider", json!({})).await?.key;
@@ -229,7 +229,7 @@ async fn a_provider_outside_of_fetch_allow_is_refused() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_key_maps_no_group_to_a_role_beyond_its_scopes() {
     with_tenant(async |tenant| {
         let narrow = json!({"name": "narrow", "scopes": ["keys:write", "jobs:read", "usage:read"]});
@@ -242,7 +242,7 @@ async fn a_key_maps_no_group_to_a_role_beyond_its_scopes() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_browser_is_sent_to_the_console_and_must_confirm_without_its_cookie() {
     with_tenant(async |tenant| {
         let location = async |request: Request| {
@@ -268,7 +268,7 @@ async fn a_browser_is_sent_to_the_console_and_must_confirm_without_its_cookie() 
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_shown_start_url_and_the_domain_lead_to_the_provider() {
     with_tenant(async |tenant| {
         let id = &tenant.account.id;
@@ -285,7 +285,7 @@ async fn the_shown_start_url_and_the_domain_lead_to_the_provider() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_audit_and_the_export_have_no_secret_code_or_state() {
     with_tenant(async |tenant| {
         let mut refused_settings = tenant.provider.settings();

@@ -9,6 +9,10 @@ use tests::raw::{Request, Response};
 use tests::{Cluster, Options, Probe, until};
 use tokio::sync::Mutex;
 
+pub(crate) mod lasting;
+
+pub(crate) use lasting::{listen, shared_nodes};
+
 pub(crate) const NODES: usize = 3;
 
 /// Runs a test on three nodes of its own.
@@ -34,14 +38,19 @@ pub(crate) async fn on_nodes(
     }
 }
 
-/// Runs a test on three nodes that other tests use at the same time. It may kill nothing, and change only its own
-/// tenants, plans and keys.
+/// Runs a test on the [`shared_nodes`].
 pub(crate) async fn on_shared_nodes(script: impl AsyncFnOnce(&Cluster) -> Result<()>) {
-    static CLUSTER: Shared<Cluster> = Shared::new();
-    CLUSTER.run(async || Cluster::start(NODES, Options::default()).await, script).await;
+    let played = match shared_nodes().await {
+        Ok(cluster) => script(&cluster).await,
+        Err(error) => Err(error),
+    };
+    if let Err(error) = played {
+        panic!("{error:#}");
+    }
 }
 
-/// A fixture that tests use at the same time. It ends with the last of them.
+/// A fixture for the tests of one module, whose settings contradict those of the [`shared_nodes`]. It ends when no
+/// test uses it; the tests of a module run together.
 pub(crate) struct Shared<T>(Mutex<Weak<T>>);
 
 impl<T> Shared<T> {

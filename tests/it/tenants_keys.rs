@@ -14,7 +14,7 @@ use crate::stage::{account, call, on_shared_nodes, on_three_nodes, operator, sam
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_shipped_plans_have_their_limits() {
     on_shared_nodes(async |cluster| {
         for (i, (plan, per_month)) in [
@@ -67,7 +67,7 @@ fn millis(at: &str) -> Result<i64> {
     Ok(((days - 719_469) * 86_400 + of_day) * 1000 + part(20, 23)?)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_tenant_is_created_changed_and_deleted_through_any_node() {
     on_shared_nodes(async |cluster| {
     let body = json!({"name": "Ze\u{301}ta", "plan": "starter", "overrides": {"rate": 7, "burst": null},
@@ -149,7 +149,7 @@ async fn a_tenant_is_created_changed_and_deleted_through_any_node() {
 }
 
 /// Both forms of the routes: those of this API, and those of the published client.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_key_is_created_read_and_revoked_through_any_node() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "home", json!({})).await?;
@@ -209,7 +209,7 @@ fn same_key(one: &Value, other: &Value) -> bool {
 }
 
 /// A key can do only what its scopes allow, and cannot give other keys more scopes than it has.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_key_does_only_what_its_scopes_allow() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "home", json!({})).await?;
@@ -238,7 +238,7 @@ async fn a_key_does_only_what_its_scopes_allow() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn the_pages_of_a_list_have_every_row_once() {
     on_three_nodes(Options::default(), async |cluster| {
         let home = &account(cluster, "home", json!({})).await?;
@@ -305,7 +305,7 @@ async fn pages(cluster: &Cluster, key: &str, target: &str) -> Result<Vec<Value>>
 
 /// A repeated request with the same idempotency key gets the same response from any node, with the same secret. Another
 /// request with that key gets 422.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_call_made_twice_is_made_once() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "home", json!({})).await?;
@@ -392,7 +392,7 @@ async fn a_call_made_twice_is_made_once() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn duplicates_at_once_have_one_effect() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "home", json!({})).await?;
@@ -422,7 +422,7 @@ async fn duplicates_at_once_have_one_effect() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn reads_and_changes_follow_their_conditions() {
     on_shared_nodes(conditions::reads_and_changes_heed_them).await;
 }

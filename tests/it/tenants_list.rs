@@ -69,7 +69,7 @@ fn names(rows: &[Value]) -> Vec<&str> {
     rows.iter().filter_map(|row| row["name"].as_str()).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn every_order_has_each_tenant_once() {
     on_listed(async |Listed { cluster, tenants }| {
         let made: Vec<&str> = NAMES.to_vec();
@@ -101,7 +101,7 @@ async fn every_order_has_each_tenant_once() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn filters_find_tenants() {
     on_listed(async |Listed { cluster, tenants }| {
         let id = &tenants[4].id;
@@ -126,7 +126,7 @@ async fn filters_find_tenants() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn usage_and_queue_are_included_on_request() {
     on_listed(async |Listed { cluster, tenants }| {
         let target = "/v1/tenants?query=phonetic&include=usage,queue";
@@ -147,7 +147,7 @@ async fn usage_and_queue_are_included_on_request() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn filters_find_the_audit_records_of_a_tenant() {
     on_listed(async |Listed { cluster, .. }| {
         let home = &account(cluster, "audited", json!({})).await?;
@@ -195,7 +195,7 @@ async fn filters_find_the_audit_records_of_a_tenant() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn filters_find_the_audit_records_of_the_cluster() {
     on_listed(async |Listed { cluster, .. }| {
         let plan = json!({"rate": 5});
@@ -208,7 +208,7 @@ async fn filters_find_the_audit_records_of_the_cluster() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn wrong_parameters_are_refused() {
     on_listed(async |Listed { cluster, .. }| {
         let home = &account(cluster, "mistaken", json!({})).await?;

@@ -94,7 +94,7 @@ async fn on_own_site(script: impl AsyncFnOnce(&Site) -> Result<()>) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn nodes_announce_https_addresses() {
     on_shared_site(async |Site { cluster, .. }| {
         for node in cluster.admins()?.cluster().await?.body.nodes {
@@ -106,7 +106,7 @@ async fn nodes_announce_https_addresses() {
 }
 
 /// Requests on the fast path write no access line.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn limit_checks_take_the_fast_path() {
     on_shared_site(async |Site { cluster, home }| {
         let key = &cluster.tenant()?.api_key;
@@ -146,7 +146,7 @@ fn id(answer: &Response) -> Result<String> {
 }
 
 /// Clients with new and with kept connections see no failure while the files change, break and change again.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_change_of_the_certificate_fails_no_request() {
     on_own_site(async |Site { cluster, home }| {
         let (over, answered) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
@@ -224,7 +224,7 @@ async fn reports(cluster: &Cluster, home: &Home) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_crowd_of_slow_handshakes_delays_no_request() {
     on_own_site(async |Site { cluster, home }| {
         let port = port(cluster, 0)?;
@@ -251,7 +251,7 @@ async fn a_crowd_of_slow_handshakes_delays_no_request() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn clients_may_use_tls_1_2() {
     on_shared_site(async |Site { cluster, home }| {
         let connect = Connect { version: &TLS12, ..Connect::trusting(&home.nodes.pem) };
@@ -261,7 +261,7 @@ async fn clients_may_use_tls_1_2() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn plain_http_is_redirected_except_for_probes() {
     on_shared_site(async |Site { cluster, .. }| {
         let plain = cluster.url(2).replace("https://", "http://");
@@ -273,7 +273,7 @@ async fn plain_http_is_redirected_except_for_probes() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn client_certificates_of_another_authority_are_refused() {
     on_shared_site(async |Site { cluster, home }| {
         let port = port(cluster, 1)?;
@@ -290,7 +290,7 @@ async fn client_certificates_of_another_authority_are_refused() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn every_node_serves_http2() {
     on_shared_site(async |Site { cluster, home }| {
         for node in 0..cluster.len() {
@@ -313,7 +313,7 @@ async fn every_node_serves_http2() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_command_line_needs_the_authority_of_the_nodes() {
     on_shared_site(async |Site { cluster, home }| {
         let skep = async |ca: Option<&Path>| {

@@ -46,7 +46,7 @@ async fn collector() -> Result<(String, Spans)> {
     Ok((url, spans))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_request_that_its_caller_traces_is_followed_to_the_owner() -> Result<()> {
     let (url, spans) = collector().await?;
     let options =

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
+use tests::tree::{read, root};
 use tests::{Probe, READY_WITHIN, free_ports, until};
 
-use crate::house::{read, root};
 use crate::stage::{NODES, skipped};
 
 const WILDCARD: char = '…';
@@ -24,7 +24,7 @@ const BLOCK_END: &str = "-- end of block --\n";
 const COMMANDS_WITHIN: Duration = Duration::from_secs(60);
 const PORT_ATTEMPTS_MAX: usize = 100;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn the_commands_of_the_tutorial_print_what_it_shows() -> Result<()> {
     for tool in ["curl", "jq"] {
         if let Err(error) = Command::new(tool).arg("--version").output() {
@@ -35,12 +35,12 @@ async fn the_commands_of_the_tutorial_print_what_it_shows() -> Result<()> {
     check("node/docs/tutorial.md").await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults(default)]
 async fn the_example_of_the_readme_prints_what_it_shows() -> Result<()> {
     check("README.md").await
 }
 
-#[test]
+#[tier::api]
 fn a_wildcard_stands_for_any_text_within_a_line() {
     assert!(is_shown("doc_…  2 …s\n", " doc_7 2 60 days\n\n"));
     assert!(!is_shown("doc_… 2", "doc_7 3"));
@@ -50,7 +50,6 @@ fn a_wildcard_stands_for_any_text_within_a_line() {
 }
 
 async fn check(page: &str) -> Result<()> {
-    let _turn = tests::turn::take().await?;
     let directory = tempfile::tempdir()?;
     Reader::new(directory.path())?.follow(&read(&root().join(page))).await
 }

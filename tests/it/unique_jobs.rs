@@ -43,7 +43,7 @@ async fn cancel(cluster: &Cluster, key: &str, id: &str) -> Result<()> {
     call(cluster, 1, key, "POST", &format!("/v1/jobs/{id}/cancel"), None).await?.ok(200).map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_key_is_taken_until_its_job_ends() {
     on_shared_nodes(async |cluster| {
         let home = unlimited_account(cluster, "unique key").await?;
@@ -59,7 +59,7 @@ async fn a_key_is_taken_until_its_job_ends() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn each_tenant_has_its_own_keys() {
     on_shared_nodes(async |cluster| {
         for name in ["takes a key", "takes the same key"] {
@@ -71,7 +71,7 @@ async fn each_tenant_has_its_own_keys() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_schedule_cannot_have_a_key() {
     on_shared_nodes(async |cluster| {
         let home = unlimited_account(cluster, "unique schedule").await?;
@@ -85,7 +85,7 @@ async fn a_schedule_cannot_have_a_key() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn records_of_ended_jobs_are_deleted() {
     on_shared_nodes(async |cluster| {
         let home = unlimited_account(cluster, "unique records").await?;
@@ -109,7 +109,7 @@ async fn records_of_ended_jobs_are_deleted() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn simultaneous_submissions_make_one_job_while_the_owner_is_killed() {
     on_three_nodes(Options::default(), async |cluster| {
         const ROUNDS: u64 = 20;

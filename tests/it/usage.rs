@@ -25,7 +25,7 @@ const FIGURES: [(&str, &str); 4] = [
     ("tokens", "tokens_processed"),
 ];
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn days_add_up_to_the_month_on_every_node() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "by day", json!({})).await?;
@@ -38,7 +38,7 @@ async fn days_add_up_to_the_month_on_every_node() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn days_show_nothing_of_another_tenant() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "has days", json!({})).await?;
@@ -53,7 +53,7 @@ async fn days_show_nothing_of_another_tenant() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn days_are_divided_by_key_and_by_route() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "divided days", json!({})).await?;
@@ -128,7 +128,7 @@ async fn adds_up(cluster: &Cluster, node: usize, of: &Account) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_named_month_has_only_its_own_days() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "by month", json!({})).await?;
@@ -146,7 +146,7 @@ async fn a_named_month_has_only_its_own_days() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_wrong_query_is_refused() {
     on_shared_nodes(async |cluster| {
         let home = &account(cluster, "wrong days", json!({})).await?;
@@ -169,7 +169,7 @@ async fn a_wrong_query_is_refused() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn refused_requests_are_counted() {
     on_shared_nodes(async |cluster| {
         let small =
@@ -195,7 +195,7 @@ async fn refused_requests_are_counted() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn usage_by_day_survives_the_owner() {
     on_three_nodes(Options::default(), async |cluster| {
         let home = &account(cluster, "by day", json!({})).await?;

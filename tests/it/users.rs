@@ -9,7 +9,7 @@ use tests::{Cluster, Options};
 
 use crate::stage::{account, call, eventually, on_shared_nodes, on_three_nodes, same, text};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn users_are_metered_and_only_operators_are_not() {
     on_three_nodes(Options::default(), async |cluster| {
         let home = account(cluster, "home", json!({"overrides": {"per_month": 2}})).await?;
@@ -48,7 +48,7 @@ async fn users_are_metered_and_only_operators_are_not() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn tokens_are_bound_to_their_key_and_time() {
     on_shared_nodes(async |cluster| {
         const TOKENS: &str = "/v1/users/admin/tokens";

@@ -2,7 +2,6 @@
 //! cluster.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -16,14 +15,12 @@ use tests::{Cluster, Options, Probe, corpus, until};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::stage::{same, skipped};
+use crate::stage::{same, shared_nodes, skipped};
 
 const REFUSED_WITHIN: Duration = Duration::from_secs(10);
 const UPGRADED_WITHIN: Duration = Duration::from_secs(60);
-/// Environment variable with the binary of the previous release. Without it, the test builds the last tag.
+/// Environment variable with the binary of the previous release. Without it, the test takes that of `benches/keep`.
 const PREVIOUS: &str = "SKEP_PREVIOUS_BIN";
-/// Environment variable with a commit that is built instead of the last tag.
-const PREVIOUS_COMMIT: &str = "SKEP_PREVIOUS_COMMIT";
 
 /// Starts a node whose directory has a file of another version. It must report that and exit.
 async fn refuses(cluster: &mut Cluster, wanted: &str) -> Result<()> {
@@ -57,7 +54,7 @@ async fn with(
     Ok(std::fs::write(path, whole)?)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn data_of_a_newer_release_is_refused_in_one_line() -> Result<()> {
     let options = Options::default().set("storage.checkpoint_interval_s=1");
     let mut cluster = Cluster::start(1, options).await?;
@@ -121,9 +118,9 @@ fn last_segment(data: &Path) -> Result<PathBuf> {
     segments.max().context("no segment")
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_active_protocol_version_is_reported_everywhere() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let admin = cluster.admin(0)?;
     let version = admin.version().await?.body;
     let newest = ProtocolRange::SUPPORTED.max;
@@ -141,7 +138,7 @@ async fn the_active_protocol_version_is_reported_everywhere() -> Result<()> {
 
 /// Upgrades the nodes one by one, and the first one also back. Both releases read what the other has written, and
 /// replicas are equal.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn the_release_before_and_this_one_work_in_one_cluster() -> Result<()> {
     let Some(previous) = previous()? else { return Ok(()) };
     let options = Options { binary: Some(previous.clone()), ..Options::default() };
@@ -213,56 +210,15 @@ async fn read_everywhere(cluster: &Cluster, written: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// The binary of the previous release. `None`, with a clear message, if there is none yet.
+/// The binary of the previous release. `None`, with a message, if this machine has none.
 fn previous() -> Result<Option<PathBuf>> {
     if let Some(binary) = std::env::var_os(PREVIOUS) {
         return Ok(Some(std::path::absolute(binary)?));
     }
-    let root = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
-    if let Ok(commit) = std::env::var(PREVIOUS_COMMIT) {
-        return build(root, &commit).map(Some);
-    }
-    let listed = git(root, &["tag", "--list", "v*", "--sort=-version:refname"])?;
-    let here = git(root, &["tag", "--points-at", "HEAD"])?;
-    let before = listed.lines().find(|tag| !here.lines().any(|now| now == *tag));
-    let Some(tag) = before else {
-        let tags = listed.lines().count();
-        skipped("the release before", &format!("of {tags} tags none is of one ({PREVIOUS})"));
+    let kept = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("kept/skep-95f610c4");
+    if !kept.is_file() {
+        skipped("the release before", &format!("run benches/keep, or set {PREVIOUS}"));
         return Ok(None);
-    };
-    build(root, tag).map(Some)
-}
-
-fn git(root: &Path, arguments: &[&str]) -> Result<String> {
-    let output = Command::new("git").arg("-C").arg(root).args(arguments).output().context("git")?;
-    ensure!(output.status.success(), "git {arguments:?} ended with {}", output.status);
-    Ok(String::from_utf8(output.stdout)?)
-}
-
-/// Builds a tag next to the target directory of this test, once.
-fn build(root: &Path, tag: &str) -> Result<PathBuf> {
-    let test = std::env::current_exe()?;
-    let target = test.ancestors().nth(3).context("the test has no target directory")?;
-    let (sources, built) = (target.join("previous").join(tag), target.join("previous-target"));
-    let binary = sources.with_extension("skep");
-    if binary.exists() {
-        return Ok(binary);
     }
-    std::fs::create_dir_all(&sources)?;
-    let archive = sources.with_extension("tar");
-    let archived = archive.to_str().context("the target has a name that is no text")?;
-    git(root, &["archive", "--output", archived, tag])?;
-    run(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(&sources))?;
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["build", "--locked", "--bin", "skep", "--target-dir"]).arg(&built);
-    run(cargo.current_dir(&sources))?;
-    std::fs::copy(built.join("debug").join("skep"), &binary)?;
-    std::fs::remove_file(archive)?;
-    Ok(binary)
-}
-
-fn run(command: &mut Command) -> Result<()> {
-    let status = command.status().with_context(|| format!("{command:?}"))?;
-    ensure!(status.success(), "{command:?} ended with {status}");
-    Ok(())
+    Ok(Some(kept))
 }

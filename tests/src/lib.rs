@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use client::tenants::{NewTenant, unlimited};
 use client::{Client, Credential};
 use launch::{Digests, Spec, State};
 
@@ -19,7 +21,7 @@ pub mod events;
 pub mod host;
 pub mod raw;
 pub mod residency;
-pub mod turn;
+pub mod tree;
 
 pub use launch::corpus;
 pub use launch::{Ports, Probe, TenantKey, free_ports, until};
@@ -28,6 +30,10 @@ pub use launch::{Ports, Probe, TenantKey, free_ports, until};
 pub const READY_WITHIN: Duration = Duration::from_secs(60);
 /// Longest wait for the digests of all replicas.
 pub const DIGESTS_WITHIN: Duration = Duration::from_secs(30);
+
+const SHARED: &str = "other tests use these nodes; a test that stops one needs nodes of its own";
+
+static STARTED: AtomicUsize = AtomicUsize::new(0);
 
 /// Options for the start of a cluster.
 #[derive(Debug, Clone, Default)]
@@ -44,6 +50,8 @@ pub struct Options {
     pub binary: Option<PathBuf>,
     /// Gives each node a disk of its own with this size; see [`disks::SmallDisk::check_allowed`].
     pub disk_mib: Option<u64>,
+    /// Lets the test call [`Cluster::advance_clock`].
+    pub has_test_clock: bool,
 }
 
 impl Options {
@@ -52,31 +60,36 @@ impl Options {
         self.settings.push(setting.to_owned());
         self
     }
+
+    pub fn with_test_clock(self) -> Options {
+        Options { has_test_clock: true, ..self }
+    }
 }
 
 /// A running cluster with an operator key and a tenant without limits.
 #[derive(Debug)]
 pub struct Cluster {
-    inner: launch::Cluster,
+    /// Has several handles if tests share the nodes.
+    inner: Arc<launch::Cluster>,
+    /// The tenant of this handle, if it is not that of the launcher.
+    tenant: Option<TenantKey>,
     /// Dropped after the nodes and before the directory.
     disks: Vec<disks::SmallDisk>,
     directory: Option<tempfile::TempDir>,
-    _turn: Arc<turn::Turn>,
 }
 
 impl Cluster {
-    /// Starts `n` nodes and waits until all are ready and every Raft group has its voters.
+    /// Starts `n` nodes and waits until all are ready, and every Raft group has its voters and its leader.
     pub async fn start(n: usize, options: Options) -> Result<Cluster> {
-        let turn = turn::take().await?;
         let directory = tempfile::Builder::new().prefix("skep-test-").tempdir()?;
-        let ports = options.ports.map_or_else(|| free_ports(n), Ok)?;
+        let ports = options.ports.clone().map_or_else(|| free_ports(n), Ok)?;
         ensure!(ports.len() == n, "{n} nodes need {n} pairs of ports");
         let inner = launch::Cluster::open(Spec {
-            binary: options.binary.map_or_else(binary, Ok)?,
+            binary: options.binary.clone().map_or_else(binary, Ok)?,
             directory: directory.path().to_owned(),
             ports,
-            settings: options.settings,
-            arguments: options.arguments,
+            settings: options.settings.clone(),
+            arguments: options.arguments.clone(),
             hosts: Vec::new(),
             flag_variables: BTreeSet::new(),
             // The nodes stay in the process group of the test, so that a kill by the test runner ends them too.
@@ -85,9 +98,8 @@ impl Cluster {
         })?;
         let mount = |i| options.disk_mib.map(|mib| disks::SmallDisk::mount(&inner.data(i), mib));
         let disks = (0..n).filter_map(mount).collect::<Result<_>>()?;
-        let mut cluster = Cluster { inner, disks, directory: Some(directory), _turn: turn };
-        cluster.form(&options.variables).await?;
-        cluster.inner.ensure_tenant("test").await?;
+        let mut cluster = Cluster::form(inner, disks, directory, &options).await?;
+        cluster.launcher().ensure_tenant("test").await?;
         Ok(cluster)
     }
 
@@ -99,8 +111,7 @@ impl Cluster {
         tenant: &TenantKey,
         options: Options,
     ) -> Result<Cluster> {
-        let turn = turn::take().await?;
-        let ports = options.ports.map_or_else(|| free_ports(1), Ok)?;
+        let ports = options.ports.clone().map_or_else(|| free_ports(1), Ok)?;
         let (admin_key, tenant) = (Some(admin_key.to_owned()), Some(tenant.clone()));
         let state = State { cluster_id: None, admin_key, tenant, nodes: Vec::new() };
         launch::write_private(&home.path().join("dev.keys"), &state)?;
@@ -108,28 +119,90 @@ impl Cluster {
             binary: binary()?,
             directory: home.path().to_owned(),
             ports,
-            settings: options.settings,
-            arguments: options.arguments,
+            settings: options.settings.clone(),
+            arguments: options.arguments.clone(),
             hosts: Vec::new(),
             flag_variables: BTreeSet::new(),
             own_groups: false,
             outlive: false,
         })?;
-        let mut cluster = Cluster { inner, disks: Vec::new(), directory: Some(home), _turn: turn };
-        cluster.form(&options.variables).await?;
+        Cluster::form(inner, Vec::new(), home, &options).await
+    }
+
+    async fn form(
+        inner: launch::Cluster,
+        disks: Vec<disks::SmallDisk>,
+        directory: tempfile::TempDir,
+        options: &Options,
+    ) -> Result<Cluster> {
+        STARTED.fetch_add(1, Ordering::Relaxed);
+        let mut cluster =
+            Cluster { inner: Arc::new(inner), tenant: None, disks, directory: Some(directory) };
+        let mut variables = options.variables.clone();
+        if options.has_test_clock {
+            std::fs::write(cluster.clock_file(), "0")?;
+            let failpoint = format!("clock={}", cluster.clock_file().display());
+            variables.push(("SKEP_FAILPOINTS".to_owned(), failpoint));
+        }
+        for i in 0..cluster.len() {
+            cluster.launcher().set_variables(i, variables.clone());
+        }
+        cluster.launcher().form().await?;
         Ok(cluster)
     }
 
-    async fn form(&mut self, variables: &[(String, String)]) -> Result<()> {
+    /// Another handle of the same nodes, with a new tenant. While it exists, no handle can stop a node.
+    pub async fn share(&self) -> Result<Cluster> {
+        self.check_alive()?;
+        let new = NewTenant {
+            name: "test".to_owned(),
+            plan: Some("enterprise".to_owned()),
+            overrides: Some(unlimited()),
+        };
+        let made = self.admins()?.create_tenant(&new, &client::new_idempotency_key()).await?.body;
+        let tenant = Some(TenantKey { id: made.id, api_key: made.api_key.context("no key")? });
+        Ok(Cluster { inner: Arc::clone(&self.inner), tenant, disks: Vec::new(), directory: None })
+    }
+
+    /// Fails if a node has ended.
+    pub fn check_alive(&self) -> Result<()> {
         for i in 0..self.len() {
-            self.inner.set_variables(i, variables.to_vec());
+            ensure!(self.is_alive(i), "node {i} has ended: {}", self.inner.last_stderr_line(i));
         }
-        Ok(self.inner.form().await?)
+        Ok(())
+    }
+
+    /// Moves the clocks of all nodes ahead at once, also of stopped ones, as if the machine had been suspended. Timers
+    /// that are due by then fire; timeouts of requests and of Raft do not notice it.
+    pub fn advance_clock(&self, by: Duration) -> Result<()> {
+        let file = self.clock_file();
+        let ahead = std::fs::read_to_string(&file).context("the options have no test clock")?;
+        let next = file.with_extension("next");
+        std::fs::write(&next, (ahead.parse::<u128>()? + by.as_millis()).to_string())?;
+        Ok(std::fs::rename(next, file)?)
+    }
+
+    fn clock_file(&self) -> PathBuf {
+        self.inner.directory().join("clock")
+    }
+
+    /// Keeps the directory after the end of the nodes, and says where it is.
+    #[expect(clippy::print_stderr, reason = "a failed test must say where its logs are")]
+    pub fn keep_logs(&mut self) {
+        if let Some(directory) = self.directory.take() {
+            eprintln!("the logs of the cluster are kept in {}", directory.keep().display());
+        }
+    }
+
+    /// The launcher, for stopping nodes.
+    fn unshared(&self) -> Result<&launch::Cluster> {
+        ensure!(Arc::strong_count(&self.inner) == 1, SHARED);
+        Ok(&self.inner)
     }
 
     /// The underlying launcher, for functions that `Cluster` does not offer.
     pub fn launcher(&mut self) -> &mut launch::Cluster {
-        &mut self.inner
+        Arc::get_mut(&mut self.inner).expect(SHARED)
     }
 
     pub fn len(&self) -> usize {
@@ -142,12 +215,12 @@ impl Cluster {
 
     /// A client for node `i` only, with the tenant's API key.
     pub fn client(&self, i: usize) -> Result<Client> {
-        Ok(self.inner.tenant_of(i)?)
+        self.client_of(i, &self.tenant()?.api_key)
     }
 
     /// A client for all nodes, with the tenant's API key.
     pub fn clients(&self) -> Result<Client> {
-        Ok(self.inner.tenant(0)?)
+        self.clients_of(&self.tenant()?.api_key)
     }
 
     /// A client for node `i` only, with the operator key.
@@ -172,7 +245,8 @@ impl Cluster {
 
     /// The tenant and its API key.
     pub fn tenant(&self) -> Result<&TenantKey> {
-        self.inner.state().tenant.as_ref().context("the cluster has no tenant")
+        let tenant = self.tenant.as_ref().or_else(|| self.inner.state().tenant.as_ref());
+        tenant.context("the cluster has no tenant")
     }
 
     /// A client for node `i` only, with any API key.
@@ -209,34 +283,34 @@ impl Cluster {
 
     /// Sends SIGKILL to node `i` and waits until the process has ended.
     pub async fn kill(&self, i: usize) -> Result<()> {
-        Ok(self.inner.kill(i).await?)
+        Ok(self.unshared()?.kill(i).await?)
     }
 
     /// Sends SIGKILL to all nodes at once.
     pub async fn kill_all(&self) -> Result<()> {
-        Ok(self.inner.kill_all().await?)
+        Ok(self.unshared()?.kill_all().await?)
     }
 
     /// Sends SIGTERM to node `i` and returns its exit status.
     pub async fn stop(&self, i: usize) -> Result<Option<ExitStatus>> {
-        Ok(self.inner.stop(i).await?)
+        Ok(self.unshared()?.stop(i).await?)
     }
 
     /// Sends SIGTERM to all nodes at once.
     pub async fn stop_all(&self) -> Result<()> {
-        Ok(self.inner.stop_all().await?)
+        Ok(self.unshared()?.stop_all().await?)
     }
 
     /// Starts a stopped node and waits until it is ready.
     pub async fn restart(&mut self, i: usize) -> Result<()> {
-        self.inner.start(i)?;
+        self.launcher().start(i)?;
         self.wait_ready(i).await
     }
 
     /// Starts all stopped nodes and waits until every Raft group has its voters.
     pub async fn restart_all(&mut self) -> Result<()> {
         for i in (0..self.len()).filter(|i| !self.inner.is_alive(*i)).collect::<Vec<_>>() {
-            self.inner.start(i)?;
+            self.launcher().start(i)?;
         }
         self.wait_whole().await
     }
@@ -259,16 +333,15 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        if std::thread::panicking()
-            && let Some(directory) = self.directory.take()
-        {
-            let kept = directory.keep();
-            #[expect(clippy::print_stderr, reason = "a failed test must say where its logs are")]
-            {
-                eprintln!("the logs of the cluster are kept in {}", kept.display());
-            }
+        if std::thread::panicking() {
+            self.keep_logs();
         }
     }
+}
+
+/// Number of clusters that this process has started.
+pub fn clusters_started() -> usize {
+    STARTED.load(Ordering::Relaxed)
 }
 
 /// Path of the `skep` binary: `SKEP_BIN`, or the one that cargo built with this program.
@@ -280,5 +353,5 @@ pub fn binary() -> Result<PathBuf> {
     // Test programs are in `deps`, one level below the binaries.
     let mut beside = program.ancestors().skip(1).take(2).map(|folder| folder.join("skep"));
     let found = beside.find(|path| path.is_file());
-    found.context("no skep: run `cargo test --workspace`, or set SKEP_BIN")
+    found.context("no skep: run `cargo test`, or set SKEP_BIN")
 }

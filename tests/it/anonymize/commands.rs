@@ -65,7 +65,7 @@ fn ledger(rows: usize) -> Result<[String; 2]> {
     Ok([original + "end", labelled + "end"])
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_command_prints_a_file_as_its_flags_say() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster, "a.txt", &format!("{MAIL} pays {CARD}")).await?;
@@ -86,7 +86,7 @@ async fn the_command_prints_a_file_as_its_flags_say() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_text_with_escapes_is_given_once() {
     on_shared_nodes(async |cluster| {
         let content = r#"{"body":"Hi\nwrite to ada@quay.net today"}"#;
@@ -97,7 +97,7 @@ async fn a_text_with_escapes_is_given_once() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_values_of_a_row_are_recognized_by_the_names_of_their_fields() {
     on_shared_nodes(async |cluster| {
         let named = "ssn: <SSN_1>\nphone: <PHONE_NUMBER_1>\npassword: <SECRET_1>";
@@ -114,7 +114,7 @@ async fn the_values_of_a_row_are_recognized_by_the_names_of_their_fields() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_unread_part_is_reported_and_fails_a_strict_command() {
     on_shared_nodes(async |cluster| {
         let mail = "Subject: Order\nContent-Type: multipart/mixed; boundary=b\n\n--b\n\nHello\n--b\n\
@@ -132,7 +132,7 @@ async fn an_unread_part_is_reported_and_fails_a_strict_command() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_file_of_several_requests_keeps_its_labels_and_loses_every_value() {
     on_shared_nodes(async |cluster| {
         let [original, labelled] = ledger(2_500)?;
@@ -144,7 +144,7 @@ async fn a_file_of_several_requests_keeps_its_labels_and_loses_every_value() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_job_takes_a_long_file_only_as_an_upload_and_then_whole() {
     on_shared_nodes(async |cluster| {
         let [original, labelled] = ledger(500)?;
@@ -159,7 +159,7 @@ async fn a_job_takes_a_long_file_only_as_an_upload_and_then_whole() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_upload_beyond_the_size_limit_fails_with_its_reason() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster, "a.txt", &"word ".repeat(200_002)).await?;

@@ -28,7 +28,7 @@ pub(super) async fn results(client: &Client, submitted: &Value) -> Result<Vec<Va
     Ok(rows(&client.json::<Value>(page).await?.body).to_vec())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_job_survives_its_owner_and_has_the_hashes_of_the_route() {
     on_three_nodes(Options::default(), async |cluster| {
         let client = cluster.clients()?;
@@ -56,7 +56,7 @@ async fn a_job_survives_its_owner_and_has_the_hashes_of_the_route() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_job_numbers_the_labels_of_each_document_and_names_the_checked_types() {
     on_shared_nodes(async |cluster| {
         let client = cluster.clients_of(&new_key(cluster).await?)?;
@@ -69,7 +69,7 @@ async fn a_job_numbers_the_labels_of_each_document_and_names_the_checked_types()
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn options_that_do_not_fit_the_type_are_refused() {
     on_shared_nodes(async |cluster| {
         let key = new_key(cluster).await?;

@@ -13,7 +13,7 @@ async fn billed(cluster: &Cluster, key: &str) -> Result<u64> {
     Ok(cluster.clients_of(key)?.usage().await?.body.documents_scanned)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_text_is_billed_as_one_document_for_each_20_000_characters() {
     on_shared_nodes(async |cluster| {
         let key = new_key(cluster).await?;
@@ -24,7 +24,7 @@ async fn a_text_is_billed_as_one_document_for_each_20_000_characters() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_request_beyond_the_quota_is_refused_and_not_billed() {
     on_shared_nodes(async |cluster| {
         let key = account(cluster, "small", json!({"overrides": {"per_month": 3}})).await?.key;
@@ -36,7 +36,7 @@ async fn a_request_beyond_the_quota_is_refused_and_not_billed() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_request_beyond_the_size_limits_is_refused() {
     on_shared_nodes(async |cluster| {
         let key = new_key(cluster).await?;
@@ -51,7 +51,7 @@ async fn a_request_beyond_the_size_limits_is_refused() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_suspended_tenant_is_refused() {
     on_shared_nodes(async |cluster| {
         let Account { id, key } = account(cluster, "suspended", json!({})).await?;
@@ -63,7 +63,7 @@ async fn a_suspended_tenant_is_refused() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_repeated_request_gets_its_first_response_and_is_billed_once() {
     on_shared_nodes(async |cluster| {
         let key = account(cluster, "once", json!({"overrides": {"per_month": 1}})).await?.key;
@@ -82,7 +82,7 @@ async fn a_repeated_request_gets_its_first_response_and_is_billed_once() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_audit_has_the_calls_and_neither_it_nor_a_log_has_their_texts() {
     on_shared_nodes(async |cluster| {
         const WORD: &str = "quillwort";

@@ -12,7 +12,7 @@ use crate::documents::kill_owner;
 use crate::models::hub;
 use crate::stage::{NODES, call, on_shared_nodes, same, text};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn asking_for_persons_without_the_model_is_a_conflict_and_not_billed() {
     on_shared_nodes(async |cluster| {
         let key = new_key(cluster).await?;
@@ -32,7 +32,7 @@ async fn asking_for_persons_without_the_model_is_a_conflict_and_not_billed() {
 }
 
 /// One test for all that needs the model, because installing it takes long.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn the_model_finds_names_for_requests_and_jobs() -> Result<()> {
     let Some(cluster) = hub::nodes_with(NODES, "names").await? else { return Ok(()) };
     requests_and_jobs_replace_names(&cluster).await.context("replace")?;

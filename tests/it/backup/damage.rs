@@ -54,7 +54,7 @@ fn flipped(bytes: &[u8], at: usize) -> Vec<u8> {
     flipped
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_damaged_or_foreign_backup_is_refused_and_leaves_no_files() -> Result<()> {
     let to = tempfile::tempdir()?;
     let cluster = Cluster::start(1, options(to.path())).await?;

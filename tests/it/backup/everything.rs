@@ -55,7 +55,7 @@ const OF_THE_MOMENT: [&str; 7] = [
 /// The value for a parameter of a path, by the segment before it.
 type Ids = BTreeMap<&'static str, String>;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults(default)]
 async fn one_of_everything_is_restored_after_three_backups_with_pruning() -> Result<()> {
     let to = tempfile::tempdir()?;
     let site = Site::start().await?;
@@ -372,7 +372,7 @@ fn differences(before: &BTreeMap<String, Value>, after: &BTreeMap<String, Value>
 /// The collections and kinds of blobs that the sources declare, in the words of [`stored`].
 fn declared() -> BTreeSet<String> {
     let mut declared = BTreeSet::new();
-    for (_, source) in crate::house::sources().iter().filter(|(path, _)| !path.contains("tests")) {
+    for (_, source) in tests::tree::sources().iter().filter(|(path, _)| !path.contains("tests")) {
         for block in source.split("\nimpl").skip(1) {
             let block = block.split("\n}\n").next().unwrap_or_default();
             let head = block.lines().next().unwrap_or_default();

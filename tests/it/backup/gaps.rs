@@ -52,7 +52,7 @@ async fn begin_and_freeze(cluster: &mut Cluster) -> Result<String> {
     Ok(id)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_backup_that_loses_a_blob_after_pruning_fails_and_the_next_one_heals() -> Result<()> {
     let to = tempfile::tempdir()?;
     let mut cluster = Cluster::start(1, options(to.path())).await?;
@@ -72,7 +72,7 @@ async fn a_backup_that_loses_a_blob_after_pruning_fails_and_the_next_one_heals()
     same("the check", check(to.path(), None).await?.code, Some(0))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_kill_after_pruning_fails_the_backup_and_leaves_the_one_before() -> Result<()> {
     let to = tempfile::tempdir()?;
     let mut cluster =
@@ -91,7 +91,7 @@ async fn a_kill_after_pruning_fails_the_backup_and_leaves_the_one_before() -> Re
     same("backups", listed.into_iter().map(|backup| backup.id).collect(), vec![next.id])
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_backup_without_files_of_models_restores_with_a_flag() -> Result<()> {
     let to = tempfile::tempdir()?;
     let old = Cluster::start(1, options(to.path())).await?;
@@ -124,7 +124,7 @@ async fn a_backup_without_files_of_models_restores_with_a_flag() -> Result<()> {
     )
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_text_that_is_lost_everywhere_is_named_and_the_rest_is_restored() -> Result<()> {
     let to = tempfile::tempdir()?;
     let mut old = Cluster::start(1, options(to.path())).await?;
@@ -147,7 +147,7 @@ async fn a_text_that_is_lost_everywhere_is_named_and_the_rest_is_restored() -> R
     call(&cluster, 0, key, "GET", &target, None).await?.problem(410, "content_lost").map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_missing_directory_is_named_and_a_backup_works_once_it_exists() -> Result<()> {
     let parent = tempfile::tempdir()?;
     let to = parent.path().join("share");

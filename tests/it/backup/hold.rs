@@ -14,7 +14,7 @@ use crate::stage::{eventually, same, text};
 /// Several rounds of the outbox and of the timers, and more than the age of a dead letter.
 const QUIET: Duration = Duration::from_secs(4);
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_restored_cluster_sends_and_schedules_nothing_until_it_is_resumed() -> Result<()> {
     let to = tempfile::tempdir()?;
     let site = Site::start().await?;

@@ -7,7 +7,8 @@ use anyhow::Result;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::response::Html;
-use tokio::net::TcpListener;
+
+use crate::stage::listen;
 
 /// Answers every path with a page that changes each time.
 pub(crate) struct Site {
@@ -18,7 +19,7 @@ pub(crate) struct Site {
 
 impl Site {
     pub(crate) async fn start() -> Result<Arc<Self>> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let listener = listen().await?;
         let address = listener.local_addr()?.to_string();
         let site = Arc::new(Self { address, is_failing: false.into(), paths: Mutex::default() });
         let router = axum::Router::new().fallback(answer).with_state(Arc::clone(&site));

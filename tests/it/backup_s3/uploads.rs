@@ -8,7 +8,7 @@ use super::{BUCKET, Setting, WITHIN};
 use crate::stage::{eventually, same};
 use crate::uploads::{announcement, results, upload};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn files_pass_through_the_bucket_and_leave_no_objects() -> Result<()> {
     let setting = Setting::new().await?;
     let options =

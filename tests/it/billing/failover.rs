@@ -172,7 +172,7 @@ async fn send_through_a_kill(
     Ok(responses)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn invoices_equal_a_second_calculation_after_kills_of_owners() {
     on_three_nodes(Options::default(), async |cluster| {
         let mut customers = Vec::new();
@@ -220,7 +220,7 @@ async fn accepted(cluster: &mut Cluster, home: &Account, calls: &[Call]) -> Resu
     Ok(accepted)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults(default)]
 async fn limits_and_budgets_are_used_to_the_last_unit_through_a_failover() {
     on_three_nodes(Options::default(), async |cluster| {
         let tiers = json!([{"up_to": 10, "unit_micros": 2 * CENT}, {"unit_micros": CENT}]);

@@ -3,7 +3,7 @@
 use super::site::Site;
 use super::*;
 use crate::cli::Shell;
-use crate::stage::{on_nodes, on_shared_nodes};
+use crate::stage::on_shared_nodes;
 
 /// A tenant that has scanned ten documents for ten cents each.
 async fn owing_a_dollar(cluster: &Cluster, name: &str) -> Result<Account> {
@@ -16,7 +16,7 @@ async fn grant(cluster: &Cluster, home: &Account, credit: &Value) -> Result<Resp
     operator(cluster, 2, "POST", &format!("/v1/tenants/{}/credits", home.id), Some(credit)).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_preview_has_the_prices_of_another_plan_and_changes_nothing() {
     on_shared_nodes(async |cluster| {
         let home = &owing_a_dollar(cluster, "previewing").await?;
@@ -40,7 +40,7 @@ async fn a_preview_has_the_prices_of_another_plan_and_changes_nothing() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_credit_that_expires_first_pays_first() {
     on_shared_nodes(async |cluster| {
         let home = &owing_a_dollar(cluster, "credited").await?;
@@ -65,7 +65,7 @@ async fn the_credit_that_expires_first_pays_first() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_page_of_an_invoice_shows_a_name_as_text_and_only_to_its_tenant() {
     on_shared_nodes(async |cluster| {
         let other = &owing_a_dollar(cluster, "printed").await?;
@@ -97,7 +97,7 @@ async fn the_page_of_an_invoice_shows_a_name_as_text_and_only_to_its_tenant() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_plan_without_prices_bills_the_cost_of_its_usage() {
     on_shared_nodes(async |cluster| {
         let home = &tenant_on(cluster, "by-unit", json!({"unit_price_micros": 2_100})).await?;
@@ -129,10 +129,10 @@ async fn a_plan_without_prices_bills_the_cost_of_its_usage() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn each_threshold_and_each_invoice_is_announced_once() -> Result<()> {
     let site = Site::start().await?;
-    on_nodes(1, site.options(), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let documents = json!({"limit": 10, "tiers": [{"unit_micros": 10_000}]});
         let plan = json!({"budget": 20, "prices": {"documents": documents}});
         let home = &tenant_on(cluster, "alerted", plan).await?;
@@ -168,7 +168,7 @@ async fn each_threshold_and_each_invoice_is_announced_once() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_operator_sees_resources_beside_the_money() {
     on_shared_nodes(async |cluster| {
         let home = &owing_a_dollar(cluster, "costly").await?;
@@ -190,7 +190,7 @@ async fn the_operator_sees_resources_beside_the_money() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn commands_grant_credits_and_close_and_explain_invoices() {
     on_shared_nodes(async |cluster| {
         let home = &owing_a_dollar(cluster, "commanded").await?;

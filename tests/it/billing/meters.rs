@@ -82,7 +82,7 @@ fn other_work(lease: &str, site: &Site) -> Vec<Row> {
     ]
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn every_route_counts_its_work_once_on_its_own_meter() -> Result<()> {
     let site = Site::start().await?;
     on_nodes(1, site.options(), async |cluster| {
@@ -138,7 +138,7 @@ async fn every_form_is_refused_at_the_limit(
     same("after refusals", meters(cluster, home).await?, before)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_runs_of_a_schedule_pay_the_surcharge_from_the_budget_of_its_key() {
     on_shared_nodes(async |cluster| {
         let plan =
@@ -163,7 +163,7 @@ async fn the_runs_of_a_schedule_pay_the_surcharge_from_the_budget_of_its_key() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn work_without_a_price_is_counted_soon_and_that_of_operators_never() {
     on_shared_nodes(async |cluster| {
         let home = &tenant_on(cluster, "unpriced", json!({})).await?;

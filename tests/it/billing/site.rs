@@ -7,7 +7,8 @@ use axum::http::{Method, StatusCode, Uri};
 use axum::response::{Html, IntoResponse as _};
 use serde_json::Value;
 use tests::Options;
-use tokio::net::TcpListener;
+
+use crate::stage::listen;
 
 /// Every page links to three others.
 pub(super) const PAGE: &str = "<html lang=en><title>Bees</title><article><h2>Winter</h2>\
@@ -22,7 +23,7 @@ pub(super) struct Site {
 impl Site {
     /// Paths with a dot, such as `/robots.txt`, do not exist.
     pub(super) async fn start() -> Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let listener = listen().await?;
         let site = Self { address: listener.local_addr()?.to_string(), events: Arc::default() };
         let events = Arc::clone(&site.events);
         let answer = move |method: Method, uri: Uri, body: String| async move {

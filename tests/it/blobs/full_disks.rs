@@ -21,7 +21,7 @@ async fn on_small_disks(script: impl AsyncFnOnce(&mut Cluster) -> Result<()>) {
     on_three_nodes(options.set("storage.blob_gc_interval_s=5"), script).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn three_full_nodes_restart_and_are_emptied_without_a_loss() {
     on_small_disks(async |cluster| {
         let mut ids = Vec::new();
@@ -66,7 +66,7 @@ async fn three_full_nodes_restart_and_are_emptied_without_a_loss() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_cluster_takes_writes_while_the_disk_of_an_owner_is_full() {
     on_small_disks(async |cluster| {
         let owner = async || {

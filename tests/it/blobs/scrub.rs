@@ -18,7 +18,7 @@ fn options() -> Options {
     Options::default().set("storage.blob_scrub_interval_s=1")
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_flipped_byte_on_one_node_is_healed_without_a_read() {
     on_three_nodes(options(), async |cluster| {
         store(cluster).await?;
@@ -32,7 +32,7 @@ async fn a_flipped_byte_on_one_node_is_healed_without_a_read() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_text_that_is_lost_everywhere_is_named_until_its_document_is_deleted() {
     on_three_nodes(options(), async |cluster| {
         let id = store(cluster).await?;
@@ -57,7 +57,7 @@ async fn a_text_that_is_lost_everywhere_is_named_until_its_document_is_deleted()
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_lost_text_is_refused_by_redlines_and_can_be_replaced() {
     on_three_nodes(options(), async |cluster| {
         let id = store(cluster).await?;

@@ -7,16 +7,16 @@ use super::*;
 
 const SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_receiver_sets_the_pause_and_410_pauses_its_webhook() -> Result<()> {
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let listener = listen().await?;
     let receiver =
         Receiver { address: listener.local_addr()?.to_string(), attempts: Arc::default() };
     let router = axum::Router::new()
         .route("/gone", axum::routing::post(async || StatusCode::GONE))
         .fallback(async || (StatusCode::TOO_MANY_REQUESTS, [("retry-after", "600")]));
     tokio::spawn(axum::serve(listener, router).into_future());
-    on_three_nodes(receiver.options(), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let client = cluster.clients()?;
         let gone = webhooks::create(&client, &receiver, "gone", "job.completed").await?.id;
         let busy = webhooks::create(&client, &receiver, "busy", "job.completed").await?.id;
@@ -47,10 +47,10 @@ async fn a_receiver_sets_the_pause_and_410_pauses_its_webhook() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn both_secrets_sign_until_the_overlap_of_a_rotation_ends() -> Result<()> {
     let receiver = Receiver::start(|_, _| false).await?;
-    on_three_nodes(receiver.options(), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let client = cluster.clients()?;
         let created = webhooks::create(&client, &receiver, "events", "job.completed").await?;
         let rotated = rotate_twice_with_one_key(cluster).await?;

@@ -38,7 +38,7 @@ async fn check_now(client: &Client, id: &str) -> Result<Watch> {
     checked(client, id, paused.checks + 1).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn small_changes_add_up_to_one_signed_diff_across_a_failover() -> Result<()> {
     let (prices, served) = tokio::sync::watch::channel(Some([5; 10]));
     let (site, receiver) = (serve(served).await?, Receiver::start(|_, _| false).await?);

@@ -31,7 +31,7 @@ pub(super) async fn are_listed(client: &Client, id: u32, attempts: &[Attempt]) -
     .await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_failing_webhook_is_paused_alone_and_its_delivery_is_sent_again() -> Result<()> {
     let mended = Arc::new(std::sync::OnceLock::new());
     let is_mended = Arc::clone(&mended);

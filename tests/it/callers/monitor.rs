@@ -32,7 +32,7 @@ const ALLOWED: [&str; 17] = [
 /// Parts of the paths below a tenant that show its content, and the preview of a promotion.
 const CONTENT: [&str; 5] = ["/promotion", "/meter-export", "/records", "/config", "/features"];
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_key_for_monitoring_reads_the_cluster_and_no_content() -> Result<()> {
     let cluster = Cluster::start(1, Options::default()).await?;
     let url = cluster.url(0);

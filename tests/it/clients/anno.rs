@@ -8,7 +8,7 @@ use tests::raw::{Request, Response};
 use tests::{Cluster, Options};
 
 use crate::backup::site::Site;
-use crate::stage::{account, call, eventually, on_nodes, on_shared_nodes, same, text};
+use crate::stage::{account, call, eventually, listen, on_nodes, on_shared_nodes, same, text};
 
 const WITHIN: Duration = Duration::from_secs(30);
 
@@ -32,7 +32,7 @@ impl<'a> Anno<'a> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn pages_are_fetched_crawled_and_watched_in_the_shapes_of_anno() {
     let site = Site::start().await.unwrap();
     on_nodes(1, Options::default().set(&site.allowed()), async |cluster| {
@@ -51,9 +51,9 @@ async fn pages_are_fetched_crawled_and_watched_in_the_shapes_of_anno() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_fetch_beyond_the_share_of_its_tenant_may_be_repeated() -> Result<()> {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let listener = listen().await?;
     let address = listener.local_addr()?;
     let (open, is_open) = tokio::sync::watch::channel(false);
     let page = move || {
@@ -81,16 +81,16 @@ async fn a_fetch_beyond_the_share_of_its_tenant_may_be_repeated() -> Result<()> 
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_fetch_without_the_cache_sends_no_condition() -> Result<()> {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let listener = listen().await?;
     let address = listener.local_addr()?;
     let page = async |headers: axum::http::HeaderMap| {
         let asked = if headers.contains_key("if-none-match") { "conditional" } else { "plain" };
         ([("etag", "\"a\"")], axum::response::Html(format!("<p>A {asked} request.</p>")))
     };
     tokio::spawn(axum::serve(listener, axum::Router::new().fallback(page)).into_future());
-    on_nodes(1, Options::default().set(&format!("fetch.allow={address}")), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let anno = Anno::on(cluster).await?;
         for (uses_cache, wanted) in [(true, "plain"), (true, "conditional"), (false, "plain")] {
             let body = json!({"url": format!("http://{address}/"), "useCache": uses_cache});
@@ -130,7 +130,7 @@ async fn watches(anno: &Anno<'_>, url: &str) -> Result<()> {
     anno.send("GET", &format!("{path}/events"), None).await?.problem(404, "not_found").map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_question_gets_summaries_and_a_browser_is_refused() {
     on_shared_nodes(async |cluster| {
         let anno = Anno::on(cluster).await?;

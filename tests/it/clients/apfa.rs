@@ -62,7 +62,7 @@ async fn upload(cluster: &Cluster, credential: &str, name: &str, content: &str) 
         .ok(201)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_cookie_renews_its_session_until_it_is_revoked() {
     on_shared_nodes(async |cluster| {
         let credentials = editor(cluster, &unlimited_account(cluster, "apfa").await?.key).await?;
@@ -93,7 +93,7 @@ async fn a_cookie_renews_its_session_until_it_is_revoked() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn two_tabs_share_a_cookie_and_an_older_one_ends_the_session() {
     on_shared_nodes(async |cluster| {
         let credentials = editor(cluster, &unlimited_account(cluster, "apfa").await?.key).await?;
@@ -112,7 +112,7 @@ async fn two_tabs_share_a_cookie_and_an_older_one_ends_the_session() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_person_registers_once_and_signs_in_with_a_form_of_a_listed_origin() {
     let options =
         Options::default().set("auth.signup=true").set("http.cors_origins=https://app.example");
@@ -145,7 +145,7 @@ async fn a_person_registers_once_and_signs_in_with_a_form_of_a_listed_origin() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_conversation_keeps_its_title_sources_and_rating_for_its_user() {
     on_shared_nodes(async |cluster| {
         let key = unlimited_account(cluster, "apfa").await?.key;
@@ -183,7 +183,7 @@ async fn a_conversation_keeps_its_title_sources_and_rating_for_its_user() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn every_parameter_of_the_lists_has_its_effect() {
     on_shared_nodes(async |cluster| {
         let key = unlimited_account(cluster, "apfa").await?.key;
@@ -212,7 +212,7 @@ async fn every_parameter_of_the_lists_has_its_effect() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_upload_is_whole_and_within_the_plan_or_refused() {
     on_shared_nodes(async |cluster| {
         let key = account(cluster, "apfa", json!({"overrides": {"max_bytes": 1_000}})).await?.key;
@@ -244,7 +244,7 @@ async fn an_upload_is_whole_and_within_the_plan_or_refused() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_used_up_day_is_402_and_a_rate_is_429() {
     on_shared_nodes(async |cluster| {
         for (limits, status) in
@@ -260,7 +260,7 @@ async fn a_used_up_day_is_402_and_a_rate_is_429() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn probes_and_refusals_need_no_credential() {
     on_shared_nodes(async |cluster| {
         let open = async |target: &str| Request::get(target).send(&cluster.url(0)).await;

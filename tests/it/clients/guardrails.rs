@@ -16,7 +16,7 @@ async fn check(cluster: &Cluster, key: &str, mut body: Value) -> Result<Value> {
     call(cluster, 1, key, "POST", LITELLM, Some(&body)).await?.ok(200)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_attack_is_blocked_wherever_it_stands() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "attacked", json!({})).await?.key;
@@ -46,7 +46,7 @@ async fn an_attack_is_blocked_wherever_it_stands() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn each_message_is_scanned_by_its_role_and_all_are_one_call() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "roles", json!({})).await?.key;
@@ -72,7 +72,7 @@ async fn each_message_is_scanned_by_its_role_and_all_are_one_call() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn personal_data_is_masked_and_never_blocked() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "masked", json!({})).await?.key;
@@ -97,7 +97,7 @@ async fn personal_data_is_masked_and_never_blocked() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn lakera_flags_personal_data_only_for_a_gateway_that_can_mask() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "lakera", json!({})).await?.key;

@@ -28,7 +28,7 @@ async fn tool(
     send(cluster, node, key, "tools/call", json!({"name": name, "arguments": arguments})).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn tools_go_as_far_as_the_scopes_and_the_tenant() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "agent", json!({})).await?.key;
@@ -57,7 +57,7 @@ async fn tools_go_as_far_as_the_scopes_and_the_tenant() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_client_learns_the_revisions_from_an_error_in_json_rpc() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "revisions", json!({})).await?.key;
@@ -83,7 +83,7 @@ async fn a_client_learns_the_revisions_from_an_error_in_json_rpc() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn an_agent_goes_on_at_another_node_after_the_owner_is_killed() {
     on_three_nodes(Options::default(), async |cluster| {
         let key = &account(cluster, "agent", json!({})).await?.key;

@@ -7,7 +7,7 @@ use crate::stage::{account, call, on_shared_nodes, same};
 
 const CHAT: &str = "/openai/v1/chat/completions";
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_chat_answers_from_its_collection_and_follows_its_earlier_turns() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "chat", json!({})).await?.key;
@@ -42,7 +42,7 @@ async fn a_chat_answers_from_its_collection_and_follows_its_earlier_turns() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_unsupported_field_is_refused_by_its_name() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "refused", json!({})).await?.key;

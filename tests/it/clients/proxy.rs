@@ -50,7 +50,7 @@ impl Proxy {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_proxy_adds_the_key_for_programs_and_named_pages_only() {
     on_shared_nodes(async |cluster| {
         let key = account(cluster, "proxied", json!({})).await?.key;
@@ -87,7 +87,7 @@ async fn the_proxy_adds_the_key_for_programs_and_named_pages_only() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_proxy_skips_a_closed_node_and_streams_both_bodies() -> Result<()> {
     // A bound socket that does not listen refuses connections, and keeps its port from other tests.
     let closed = tokio::net::TcpSocket::new_v4()?;

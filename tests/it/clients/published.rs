@@ -9,10 +9,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tests::Cluster;
+use tests::tree::{read, root};
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
-use crate::house::{read, root};
 use crate::models::hub::{install, node_with};
 use crate::python_client::succeeded;
 use crate::stage::{on_shared_nodes, same, skipped, unlimited_account};
@@ -25,19 +25,19 @@ const LITELLM: &str = "SKEP_LITELLM_PYTHON";
 const SHOWN_NODE: &str = "http://127.0.0.1:7700";
 const CHECK_WITHIN: Duration = Duration::from_secs(240);
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn the_mcp_client_calls_every_tool_over_http_and_stdio() {
     let Some(python) = python(CLIENTS, "the mcp client") else { return };
     on_shared_nodes(async |cluster| check(cluster, &python, "tools").await).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn the_openai_client_moderates_and_chats_and_the_retrievers_find_passages() {
     let Some(python) = python(CLIENTS, "the openai client and the retrievers") else { return };
     on_shared_nodes(async |cluster| check(cluster, &python, "retrieval").await).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn the_openai_client_embeds_and_texts_are_reranked() -> Result<()> {
     let Some(python) = python(CLIENTS, "embeddings for the openai client") else { return Ok(()) };
     let Some(cluster) = node_with("encoder").await? else { return Ok(()) };
@@ -45,13 +45,13 @@ async fn the_openai_client_embeds_and_texts_are_reranked() -> Result<()> {
     check(&cluster, &python, "vectors").await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn a_litellm_proxy_blocks_an_attack_and_masks_a_card_number() {
     let Some(python) = python(LITELLM, "the LiteLLM proxy") else { return };
     on_shared_nodes(async |cluster| check(cluster, &python, "gateway").await).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn the_bridge_answers_each_request_once_also_if_it_fails() {
     on_shared_nodes(async |cluster| {
         let key = unlimited_account(cluster, "bridged").await?.key;

@@ -5,7 +5,7 @@ use tests::raw::Request;
 
 use crate::stage::{account, call, on_shared_nodes, same, text};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_probes_answer_without_a_credential() {
     on_shared_nodes(async |cluster| {
         let url = cluster.url(0);
@@ -17,7 +17,7 @@ async fn the_probes_answer_without_a_credential() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_write_by_external_id_refuses_a_condition() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "redlining", json!({})).await?.key;
@@ -28,7 +28,7 @@ async fn a_write_by_external_id_refuses_a_condition() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_key_that_cannot_read_gets_no_text_from_a_dry_run() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "redlining", json!({})).await?.key;
@@ -45,7 +45,7 @@ async fn a_key_that_cannot_read_gets_no_text_from_a_dry_run() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn writes_searches_and_questions_report_what_is_left_of_the_limits() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "redlining", json!({"plan": "starter"})).await?.key;

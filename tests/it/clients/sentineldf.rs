@@ -6,7 +6,7 @@ use tests::raw::Request;
 
 use crate::stage::{account, call, on_shared_nodes, same, text};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_client_gets_every_verdict_its_usage_and_its_keys() {
     on_shared_nodes(async |cluster| {
         for prefix in ["", "/sentineldf"] {
@@ -36,7 +36,7 @@ async fn a_client_gets_every_verdict_its_usage_and_its_keys() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_prefix_has_the_statuses_of_the_original() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "sentineldf", json!({})).await?.key;
@@ -79,7 +79,7 @@ async fn the_prefix_has_the_statuses_of_the_original() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_report_has_the_verdicts_and_the_manifest_of_its_tenant() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "reports", json!({})).await?.key;

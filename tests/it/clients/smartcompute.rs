@@ -6,7 +6,7 @@ use tests::raw::Request;
 
 use crate::stage::{account, call, on_shared_nodes, same};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn events_keep_their_time_and_optimizations_have_their_own_result() {
     on_shared_nodes(async |cluster| {
         let key = &account(cluster, "smartcompute", json!({})).await?.key;

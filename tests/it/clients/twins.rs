@@ -10,7 +10,9 @@ use tests::{Cluster, Options};
 
 use crate::models::{bundle, hub};
 use crate::search::serve;
-use crate::stage::{account, call, eventually, on_nodes, on_three_nodes, same, text};
+use crate::stage::{
+    account, call, eventually, listen, on_shared_nodes, on_three_nodes, same, text,
+};
 
 /// Requests that the bucket of a tenant holds, after its document is stored.
 const ADMITTED: usize = 2;
@@ -149,9 +151,9 @@ fn twins(page: &str) -> Vec<(Call, Vec<Call>)> {
     ]
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn each_route_is_limited_metered_and_audited_like_its_native_twin() -> Result<()> {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let listener = listen().await?;
     let address = listener.local_addr()?;
     let site = axum::Router::new().fallback(async || Html(format!("<p>{TEXT}</p>")));
     tokio::spawn(axum::serve(listener, site).into_future());
@@ -189,9 +191,9 @@ async fn with_upload(cluster: &Cluster, key: &str, body: &str) -> Result<String>
     Ok(body.replace("JOB", &text(&upload, "job_id")?).replace("FILE", &text(file, "file_id")?))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_sign_in_of_apfa_is_locked_and_audited_like_the_native_one() {
-    on_nodes(1, Options::default(), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let mut seen = Vec::new();
         for (path, name) in [("/v1/sessions", "email"), ("/apfa/token", "username")] {
             let key = &account(cluster, "twin", json!({})).await?.key;

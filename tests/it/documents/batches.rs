@@ -44,7 +44,7 @@ pub(super) fn each(list: &Value, field: &str) -> Value {
     list.as_array().into_iter().flatten().map(|item| item[field].clone()).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_external_id_names_one_document_of_a_collection_until_it_is_deleted() {
     on_shared_nodes(async |cluster| {
         let tenant = Tenant::new(cluster).await?;
@@ -75,7 +75,7 @@ async fn an_external_id_names_one_document_of_a_collection_until_it_is_deleted()
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn concurrent_imports_of_one_external_id_make_one_document() {
     on_shared_nodes(async |cluster| {
         let tenant = Tenant::new(cluster).await?;
@@ -89,7 +89,7 @@ async fn concurrent_imports_of_one_external_id_make_one_document() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_batch_with_a_mistake_stores_nothing() {
     on_shared_nodes(async |cluster| {
         let tenant = Tenant::new(cluster).await?;
@@ -108,7 +108,7 @@ async fn a_batch_with_a_mistake_stores_nothing() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_full_batch_is_known_to_the_next_owner() {
     on_three_nodes(Options::default(), async |cluster| {
         let key = cluster.tenant()?.api_key.clone();

@@ -78,7 +78,7 @@ fn letter(properties: &str, words: &str) -> Vec<u8> {
     docx(&format!("<w:r><w:rPr>{properties}</w:rPr><w:t>{words}</w:t></w:r>"))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_changed_file_is_the_next_version_and_the_only_answer() {
     on_shared_nodes(async |cluster| {
         let files = [("docs/hours.txt", "The shop closes at five.\n"), ("docs/~$z.md", "No dogs.")];
@@ -95,7 +95,7 @@ async fn a_changed_file_is_the_next_version_and_the_only_answer() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn prune_deletes_only_the_files_and_rows_that_are_gone() {
     on_shared_nodes(async |cluster| {
         let files = [
@@ -128,7 +128,7 @@ async fn prune_deletes_only_the_files_and_rows_that_are_gone() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_failed_import_prunes_nothing() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster, json!({"max_bytes": 500}), &[("docs/a.txt", "old")]).await?;
@@ -141,7 +141,7 @@ async fn a_failed_import_prunes_nothing() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn batches_shrink_to_the_limits_of_the_plan_and_their_documents_are_printed_whole() {
     on_shared_nodes(async |cluster| {
         let limits = json!({"max_documents": 12, "max_bytes": 2_000});
@@ -160,7 +160,7 @@ async fn batches_shrink_to_the_limits_of_the_plan_and_their_documents_are_printe
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_docx_is_kept_and_new_formatting_is_a_new_version() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster, json!({}), &[]).await?;
@@ -178,7 +178,7 @@ async fn a_docx_is_kept_and_new_formatting_is_a_new_version() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_docx_that_the_plan_cannot_upload_is_stored_as_its_text() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster, json!({"max_bytes": 50}), &[]).await?;
@@ -192,7 +192,7 @@ async fn a_docx_that_the_plan_cannot_upload_is_stored_as_its_text() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_key_that_may_only_write_imports_but_cannot_prune() {
     on_shared_nodes(async |cluster| {
         let mut desk = Desk::new(cluster, json!({}), &[("docs/a.txt", "a")]).await?;
@@ -207,7 +207,7 @@ async fn a_key_that_may_only_write_imports_but_cannot_prune() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn replace_explains_its_refusals_and_warns_of_doubtful_matches() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster, json!({}), &[]).await?;
@@ -229,7 +229,7 @@ async fn replace_explains_its_refusals_and_warns_of_doubtful_matches() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn export_explains_its_refusals() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster, json!({}), &[]).await?;
@@ -246,7 +246,7 @@ async fn export_explains_its_refusals() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_file_of_the_other_side_is_a_version_with_its_author_and_its_diff() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster, json!({}), &[]).await?;
@@ -267,7 +267,7 @@ async fn a_file_of_the_other_side_is_a_version_with_its_author_and_its_diff() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn list_takes_a_title_and_search_takes_boolean_queries() {
     on_shared_nodes(async |cluster| {
         let files = [("docs/Cats.txt", "cats"), ("docs/dogs.txt", "dogs")];
@@ -283,7 +283,7 @@ async fn list_takes_a_title_and_search_takes_boolean_queries() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_older_cluster_is_named_as_the_cause() -> Result<()> {
     let refusal = json!({"code": "validation", "errors": [
         {"pointer": "/external_id", "detail": "is not a field of this request"}]});

@@ -62,7 +62,7 @@ async fn changed_text(cluster: &Cluster, tenant: &Tenant<'_>) -> Result<String> 
     Ok(format!("/v1/documents/{id}/export"))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_contract_comes_back_with_the_changes_of_both_sides_after_its_uploads_are_gone() {
     on_shared_nodes(async |cluster| {
         let tenant = Tenant::new(cluster).await?;
@@ -106,7 +106,7 @@ async fn a_contract_comes_back_with_the_changes_of_both_sides_after_its_uploads_
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_text_becomes_a_plain_file_or_a_page_that_runs_nothing() {
     on_shared_nodes(async |cluster| {
         let tenant = Tenant::new(cluster).await?;
@@ -133,7 +133,7 @@ async fn a_text_becomes_a_plain_file_or_a_page_that_runs_nothing() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_export_of_something_that_the_tenant_lacks_is_refused() {
     on_shared_nodes(async |cluster| {
         let tenant = Tenant::new(cluster).await?;

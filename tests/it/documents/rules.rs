@@ -21,7 +21,7 @@ impl Tenant<'_> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_dry_run_shows_what_the_rules_of_a_target_choose_and_stores_nothing() {
     on_shared_nodes(async |cluster| {
         let tenant = Tenant::new(cluster).await?;
@@ -49,7 +49,7 @@ async fn a_dry_run_shows_what_the_rules_of_a_target_choose_and_stores_nothing() 
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_refused_redline_names_its_change() {
     on_shared_nodes(async |cluster| {
         let tenant = Tenant::new(cluster).await?;
@@ -71,7 +71,7 @@ async fn a_refused_redline_names_its_change() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_version_has_its_comment_its_author_and_its_old_words() {
     on_shared_nodes(async |cluster| {
         let tenant = Tenant::new(cluster).await?;
@@ -88,7 +88,7 @@ async fn a_version_has_its_comment_its_author_and_its_old_words() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn or_and_a_dash_are_operators_only_in_the_boolean_syntax() {
     on_shared_nodes(async |cluster| {
         let tenant = Tenant::new(cluster).await?;

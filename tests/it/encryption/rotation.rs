@@ -45,7 +45,7 @@ pub(super) async fn are_readable(cluster: &Cluster, key: &str, written: &Written
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_rotation_ends_and_loses_nothing_although_a_node_dies_at_each_step() {
     on_three_nodes(Options::default(), async |cluster| {
         let tenant = unlimited_account(cluster, "rotating").await?;
@@ -87,7 +87,7 @@ async fn a_rotation_ends_and_loses_nothing_although_a_node_dies_at_each_step() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_rotation_ends_although_its_owner_dies_after_the_keys_of_the_backups() -> Result<()> {
     let to = tempfile::tempdir()?;
     let options = Options::default().set(&format!("backup.location={}", to.path().display()));

@@ -48,7 +48,7 @@ fn change_entry(data: &Path, shard: u32) -> Result<()> {
     Ok(std::fs::write(path, segment)?)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn exchanged_blobs_and_a_changed_entry_are_healed_and_never_served() {
     on_three_nodes(Options::default(), async |cluster| {
         let key = &cluster.tenant()?.api_key.clone();

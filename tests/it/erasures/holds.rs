@@ -1,16 +1,16 @@
 //! Tests legal holds and the retention of collections.
 
+use std::time::Duration;
+
 use anyhow::ensure;
 use serde_json::{Value, json};
 use tests::Options;
 
 use super::{Desk, WITHIN};
 use crate::cli::Shell;
-use crate::stage::{
-    eventually, on_nodes, on_shared_nodes, operator, same, skipped, unlimited_account,
-};
+use crate::stage::{eventually, on_nodes, on_shared_nodes, operator, same, unlimited_account};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_hold_refuses_every_deletion_until_it_is_lifted() {
     on_shared_nodes(async |cluster| {
         let home = unlimited_account(cluster, "has a hold").await?;
@@ -64,50 +64,44 @@ async fn a_hold_refuses_every_deletion_until_it_is_lifted() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn retention_deletes_old_documents_and_waits_for_a_hold() {
-    let Some(library) = crate::ops::library() else {
-        return skipped("retention", "libfaketime is not installed (Debian: faketime)");
-    };
-    on_nodes(1, Options::default().set("storage.erase_within_s=12"), async |cluster| {
-        let home = unlimited_account(cluster, "home").await?;
-        let desk = Desk::of(cluster, &home);
-        let mut targets = Vec::new();
-        for (name, days) in [("cases", 1), ("kept", 3), ("notes", 1)] {
-            let rules = json!({"retention_days": days, "legal_hold": name == "cases"});
-            desk.send(&format!("PUT /v1/collections/{name}"), rules).await?.ok(200)?;
-            let id = desk.store(json!({"text": "A text.", "collection": name})).await?;
-            targets.push(format!("/v1/documents/{id}"));
-        }
-        let [held, young, old] = &targets[..] else { unreachable!() };
-        cluster.stop(0).await?;
-        let variables = [
-            ("LD_PRELOAD", library.display().to_string()),
-            ("FAKETIME", "+2d".to_owned()),
-            ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
-            ("NO_FAKE_STAT", "1".to_owned()),
-        ];
-        cluster
-            .launcher()
-            .set_variables(0, variables.map(|(name, value)| (name.to_owned(), value)).into());
-        cluster.restart(0).await?;
+    on_nodes(
+        1,
+        Options::default().set("storage.erase_within_s=12").with_test_clock(),
+        async |cluster| {
+            let home = unlimited_account(cluster, "home").await?;
+            let desk = Desk::of(cluster, &home);
+            let mut targets = Vec::new();
+            for (name, days) in [("cases", 1), ("kept", 3), ("notes", 1)] {
+                let rules = json!({"retention_days": days, "legal_hold": name == "cases"});
+                desk.send(&format!("PUT /v1/collections/{name}"), rules).await?.ok(200)?;
+                let id = desk.store(json!({"text": "A text.", "collection": name})).await?;
+                targets.push(format!("/v1/documents/{id}"));
+            }
+            let [held, young, old] = &targets[..] else { unreachable!() };
+            cluster.stop(0).await?;
+            cluster.advance_clock(Duration::from_hours(48))?;
+            cluster.restart(0).await?;
 
-        let desk = Desk::of(cluster, &home);
-        let is_deleted = async |target| desk.get(target).await?.problem(404, "not_found");
-        // A pass takes the collections in the order of their names, so it has seen the other two by then.
-        eventually("the retention", WITHIN, async || is_deleted(old).await).await?;
-        desk.get(held).await?.ok(200)?;
-        desk.send("PUT /v1/collections/cases", json!({"legal_hold": false})).await?.ok(200)?;
-        eventually("the retention after the hold", WITHIN, async || is_deleted(held).await).await?;
-        desk.get(young).await?.ok(200)?;
-        let audit = desk.get("/v1/audit?limit=500").await?.ok(200)?;
-        let is_of_retention =
-            |record: &Value| record["actor"] == "system" && record["path"] == *old;
-        ensure!(
-            audit["data"].as_array().is_some_and(|all| all.iter().any(is_of_retention)),
-            "{audit}"
-        );
-        Ok(())
-    })
+            let desk = Desk::of(cluster, &home);
+            let is_deleted = async |target| desk.get(target).await?.problem(404, "not_found");
+            // A pass takes the collections in the order of their names, so it has seen the other two by then.
+            eventually("the retention", WITHIN, async || is_deleted(old).await).await?;
+            desk.get(held).await?.ok(200)?;
+            desk.send("PUT /v1/collections/cases", json!({"legal_hold": false})).await?.ok(200)?;
+            eventually("the retention after the hold", WITHIN, async || is_deleted(held).await)
+                .await?;
+            desk.get(young).await?.ok(200)?;
+            let audit = desk.get("/v1/audit?limit=500").await?.ok(200)?;
+            let is_of_retention =
+                |record: &Value| record["actor"] == "system" && record["path"] == *old;
+            ensure!(
+                audit["data"].as_array().is_some_and(|all| all.iter().any(is_of_retention)),
+                "{audit}"
+            );
+            Ok(())
+        },
+    )
     .await;
 }

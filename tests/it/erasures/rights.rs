@@ -9,7 +9,7 @@ use crate::stage::{on_shared_nodes, operator, same, text, unlimited_account};
 
 const ERASE: &str = "POST /v1/erasures";
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_erasure_needs_the_rights_of_its_deletions() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::of(cluster, &unlimited_account(cluster, "erases by grants").await?);
@@ -37,7 +37,7 @@ async fn an_erasure_needs_the_rights_of_its_deletions() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_tenant_at_its_quota_erases_a_deleted_document_with_its_upload() {
     on_shared_nodes(async |cluster| {
         let home = unlimited_account(cluster, "erases at its quota").await?;

@@ -2,17 +2,16 @@
 
 use anyhow::Result;
 use serde_json::json;
-use tests::Cluster;
 use tests::raw::Request;
 
 use super::site::Site;
 use crate::shares::{WAIT, send_as};
-use crate::stage::{account, eventually, same, text};
+use crate::stage::{account, eventually, same, shared_nodes, text};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn refused_and_repeated_requests_fetch_nothing() -> Result<()> {
     let site = Site::start().await?;
-    let cluster = Cluster::start(1, site.options()).await?;
+    let cluster = shared_nodes().await?;
     let body = json!({"url": site.url("/tagged")}).to_string();
     for path in ["/v1/extract", "/anno/v1/content/fetch"] {
         let tenant = account(&cluster, "one page", json!({"overrides": {"per_month": 1}})).await?;
@@ -30,10 +29,10 @@ async fn refused_and_repeated_requests_fetch_nothing() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_crawl_ends_when_its_pages_pass_the_stored_bytes() -> Result<()> {
     let site = Site::start().await?;
-    let cluster = Cluster::start(1, site.options()).await?;
+    let cluster = shared_nodes().await?;
     let limits = json!({"overrides": {"max_stored_bytes": 500}});
     let key = account(&cluster, "small", limits).await?.key;
     let crawl = json!({"url": site.url("/0/"), "max_depth": 10, "max_pages": 40});

@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 use tests::Cluster;
 
 use super::site::{self, PROSE, Site};
-use super::{get, post};
+use super::{beside_a_site, get, post};
 use crate::stage::{account, eventually, on_three_nodes, same, text};
 
 pub(super) const WITHIN: Duration = Duration::from_secs(90);
 
-/// Runs a test on three nodes that wait long for a site, and compares their replicas afterwards.
-async fn beside_a_site(script: impl AsyncFnOnce(&mut Cluster, &Site) -> Result<()>) {
+/// Runs a test on three nodes of its own that wait long for a site, and compares their replicas afterwards.
+async fn beside_a_slow_site(script: impl AsyncFnOnce(&mut Cluster, &Site) -> Result<()>) {
     let site = Site::start().await.expect("a site");
     let options = site.options().set("fetch.timeout_s=120");
     on_three_nodes(options, async |cluster| {
@@ -48,9 +48,9 @@ fn endless(site: &Site) -> NewCrawl {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn each_page_has_one_result_after_two_kills() {
-    beside_a_site(async |cluster, site| {
+    beside_a_slow_site(async |cluster, site| {
         let client = cluster.clients()?;
         site.hold("/9/");
         let job = client.crawl(&endless(site)).await?.body.id;
@@ -76,7 +76,7 @@ async fn each_page_has_one_result_after_two_kills() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn rules_select_the_pages() {
     beside_a_site(async |cluster, site| {
         let client = &cluster.clients()?;
@@ -97,7 +97,7 @@ async fn rules_select_the_pages() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_page_with_several_urls_is_returned_once() {
     beside_a_site(async |cluster, site| {
         let client = &cluster.clients()?;
@@ -110,7 +110,7 @@ async fn a_page_with_several_urls_is_returned_once() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_header_forbids_the_links_of_a_page() {
     beside_a_site(async |cluster, site| {
         let client = &cluster.clients()?;
@@ -121,7 +121,7 @@ async fn a_header_forbids_the_links_of_a_page() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_redirect_to_an_excluded_path_fails() {
     beside_a_site(async |cluster, site| {
         let client = &cluster.clients()?;
@@ -135,7 +135,7 @@ async fn a_redirect_to_an_excluded_path_fails() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_quota_ends_a_crawl() {
     beside_a_site(async |cluster, site| {
         let small = account(cluster, "small", json!({"overrides": {"per_month": 6}})).await?;
@@ -146,9 +146,9 @@ async fn a_quota_ends_a_crawl() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_slow_site_holds_up_no_scan() {
-    beside_a_site(async |cluster, site| {
+    beside_a_slow_site(async |cluster, site| {
         let submit = async |kind: &str, contents: Vec<String>| {
             let document =
                 |(id, content): (u32, _)| json!({"id": id.to_string(), "content": content});

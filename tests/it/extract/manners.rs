@@ -13,24 +13,21 @@ use client::extract::NewCrawl;
 use flate2::Compression;
 use flate2::read::{GzEncoder, ZlibEncoder};
 use serde_json::json;
-use tests::{Cluster, Options};
-use tokio::net::TcpListener;
+use tests::Cluster;
 use tokio::time::Instant;
 
 use super::crawls::WITHIN;
 use super::site::{PROSE, page};
 use super::{EXTRACT, get, post};
-use crate::stage::{eventually, on_three_nodes, same, text};
+use crate::stage::{eventually, listen, on_shared_nodes, same, text};
 
-/// Runs a test on three nodes that may fetch from a [`Site`].
-async fn beside_a_site(script: impl AsyncFnOnce(&mut Cluster, &Site) -> Result<()>) {
+/// Runs a test on the shared nodes, with a [`Site`] of its own.
+async fn beside_a_site(script: impl AsyncFnOnce(&Cluster, &Site) -> Result<()>) {
     let site = Site::start().await.expect("a site");
-    let options =
-        Options::default().set(&format!("fetch.allow={}", site.address)).set("fetch.max_mib=1");
-    on_three_nodes(options, async |cluster| script(cluster, &site).await).await;
+    on_shared_nodes(async |cluster| script(cluster, &site).await).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn codings_are_decoded_or_refused() {
     beside_a_site(async |cluster, site| {
         let page = post(cluster, EXTRACT, json!({"url": site.url("/deflate")})).await?.ok(200)?;
@@ -49,7 +46,7 @@ async fn codings_are_decoded_or_refused() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn spellings_of_a_url_are_one_page() {
     beside_a_site(async |cluster, site| {
         let pages = crawled(cluster, site, site.crawl("/same")).await?;
@@ -58,7 +55,7 @@ async fn spellings_of_a_url_are_one_page() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_crawl_waits_as_long_as_the_site_asks() {
     beside_a_site(async |cluster, site| {
         let pages = crawled(cluster, site, site.crawl("/limited")).await?;
@@ -76,7 +73,7 @@ async fn a_crawl_waits_as_long_as_the_site_asks() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn sitemaps_add_pages_on_request() {
     beside_a_site(async |cluster, site| {
         same("by default", &*crawled(cluster, site, site.crawl("/")).await?, "/, /linked")?;
@@ -116,7 +113,7 @@ struct Site {
 
 impl Site {
     async fn start() -> Result<Arc<Self>> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let listener = listen().await?;
         let address = listener.local_addr()?.to_string();
         let site = Arc::new(Self { address, requests: Mutex::default() });
         let router = axum::Router::new().fallback(answer).with_state(Arc::clone(&site));

@@ -10,6 +10,8 @@ use tests::Options;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
+use crate::stage::listen;
+
 pub(super) const PROSE: &str =
     "Bees keep their brood warm through the winter, and it costs them honey.";
 const DATE: &str = "Thu, 01 Jan 2026 00:00:00 GMT";
@@ -27,8 +29,17 @@ pub(super) struct Site {
 }
 
 impl Site {
+    /// A site that the shared nodes may call.
     pub(super) async fn start() -> Result<Arc<Self>> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        Self::serve(listen().await?)
+    }
+
+    /// A site that also has the name `localhost`.
+    pub(super) async fn on_localhost() -> Result<Arc<Self>> {
+        Self::serve(TcpListener::bind("127.0.0.1:0").await?)
+    }
+
+    fn serve(listener: TcpListener) -> Result<Arc<Self>> {
         let (address, held) = (listener.local_addr()?.to_string(), watch::Sender::new(""));
         let site = Arc::new(Self { address, paths: Mutex::default(), held });
         let router = axum::Router::new().fallback(answer).with_state(Arc::clone(&site));

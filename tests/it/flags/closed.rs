@@ -6,15 +6,13 @@ use std::time::Duration;
 use anyhow::Result;
 use protocol::features::Feature;
 use serde_json::{Value, json};
+use tests::Cluster;
 use tests::raw::Request;
-use tests::{Cluster, Options};
 
 use super::{OFF, ON};
 use crate::backup::site::Site;
 use crate::openapi::operations;
-use crate::stage::{
-    Account, account, call, eventually, on_nodes, on_shared_nodes, operator, same, text,
-};
+use crate::stage::{Account, account, call, eventually, on_shared_nodes, operator, same, text};
 
 /// The source with the table of closed routes.
 const TABLE: &str = include_str!("../../../node/web/src/closed.rs");
@@ -61,7 +59,7 @@ fn job(kind: &str) -> Value {
     json!({"type": kind, "documents": [{"id": "a", "content": content}]})
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_routes_of_the_table_exist_and_are_all_the_writes_of_their_features() {
     on_shared_nodes(async |cluster| {
         let home = without(cluster, &Feature::ALL.map(Feature::name)).await?;
@@ -91,7 +89,7 @@ async fn the_routes_of_the_table_exist_and_are_all_the_writes_of_their_features(
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_flag_overrides_the_plan_in_both_directions() {
     on_shared_nodes(async |cluster| {
         let home = without(cluster, &["jobs"]).await?;
@@ -107,7 +105,7 @@ async fn a_flag_overrides_the_plan_in_both_directions() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_operator_works_in_a_closed_feature() {
     on_shared_nodes(async |cluster| {
         let home = without(cluster, &["jobs", "analyses"]).await?;
@@ -118,10 +116,10 @@ async fn an_operator_works_in_a_closed_feature() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_job_cannot_do_the_work_of_a_closed_feature() {
     let site = Site::start().await.unwrap();
-    on_nodes(1, Options::default().set(&site.allowed()), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let home = without(cluster, &["extract", "analyses", "webhooks"]).await?;
         let mut calls_back = job("scan");
         calls_back["callback_url"] = site.url("/callback").into();
@@ -137,7 +135,7 @@ async fn a_job_cannot_do_the_work_of_a_closed_feature() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_schedule_submits_no_job_while_its_feature_is_closed() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "has a schedule", json!({})).await?;
@@ -164,10 +162,10 @@ async fn a_schedule_submits_no_job_while_its_feature_is_closed() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_watch_fetches_nothing_while_a_feature_that_it_needs_is_closed() {
     let site = Site::start().await.unwrap();
-    on_nodes(1, Options::default().set(&site.allowed()), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let home = account(cluster, "has a watch", json!({})).await?;
         let new =
             json!({"url": site.url("/page"), "every_s": 3600, "callback_url": site.url("/to")});

@@ -23,7 +23,7 @@ async fn change(cluster: &Cluster, home: &Account, domain: Value) -> Result<Resp
     below(cluster, "PATCH", home, "")?.json(body).send(&cluster.url(2)).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_domain_that_is_no_host_name_is_refused() {
     on_shared_nodes(async |cluster| {
         let long = format!("{}.example", "a".repeat(64));
@@ -50,7 +50,7 @@ async fn a_domain_that_is_no_host_name_is_refused() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_domain_belongs_to_one_tenant_in_every_spelling() {
     on_shared_nodes(async |cluster| {
         let made = create(cluster, "Bücher.Example.").await?.ok(201)?;
@@ -64,7 +64,7 @@ async fn a_domain_belongs_to_one_tenant_in_every_spelling() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn one_of_many_creations_gets_a_domain() {
     on_shared_nodes(async |cluster| {
         let request = creation(cluster, "contested.example")?;
@@ -77,7 +77,7 @@ async fn one_of_many_creations_gets_a_domain() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_domain_is_free_after_a_failed_change_a_change_and_a_deletion() {
     on_shared_nodes(async |cluster| {
         let domain = "passed-on.example";
@@ -94,7 +94,7 @@ async fn a_domain_is_free_after_a_failed_change_a_change_and_a_deletion() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn attempts_at_one_creation_with_a_domain_get_one_response() {
     on_shared_nodes(async |cluster| {
         let domain = "repeated.example";

@@ -12,7 +12,7 @@ async fn check(cluster: &Cluster, node: usize, key: &str, body: Value) -> Result
     call(cluster, node, key, "POST", "/v1/limits/check", Some(&body)).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn two_sessions_share_the_rate_of_their_user_while_others_go_on() {
     on_shared_nodes(async |cluster| {
         let limits = json!({"overrides": {"user_rate": 0, "user_burst": 4}});
@@ -42,7 +42,7 @@ async fn two_sessions_share_the_rate_of_their_user_while_others_go_on() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_rate_of_a_user_counts_and_admits_in_shadow_mode() {
     on_shared_nodes(async |cluster| {
         let limits = json!({"user_rate": 0, "user_burst": 1, "shadow": ["user_rate"]});
@@ -60,7 +60,7 @@ async fn the_rate_of_a_user_counts_and_admits_in_shadow_mode() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_key_cannot_override_the_rate_of_users() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "overrides a rate", json!({})).await?;

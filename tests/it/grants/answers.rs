@@ -48,7 +48,7 @@ async fn overview(team: &Team<'_>, token: &str) -> Result<Vec<Value>> {
     Ok(responses)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_restricted_document_changes_no_score_count_or_cursor() {
     on_nodes(1, Options::default(), async |cluster| {
         crate::search::serve(cluster, "encoder", crate::models::bundle("vector.tar")?).await?;
@@ -79,7 +79,7 @@ fn question() -> Value {
     json!({"question": QUESTION, "conversation_id": "chat"})
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_conversation_belongs_to_its_user() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
@@ -96,7 +96,7 @@ async fn a_conversation_belongs_to_its_user() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn stored_answers_are_hidden_with_their_document() {
     on_shared_nodes(async |cluster| {
         const ADVICE: &str = "/apfa/generate-advice/async";
@@ -127,7 +127,7 @@ async fn stored_answers_are_hidden_with_their_document() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_repeated_search_never_gets_the_response_of_another_caller() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
@@ -143,7 +143,7 @@ async fn a_repeated_search_never_gets_the_response_of_another_caller() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_hidden_turn_is_not_sent_to_the_language_model() -> Result<()> {
     let prompt = Arc::new(Mutex::new(String::new()));
     let last = Arc::clone(&prompt);

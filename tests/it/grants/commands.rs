@@ -58,7 +58,7 @@ impl<'a> Desk<'a> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_grantee_who_may_not_upload_puts_the_text_of_a_file() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::of(cluster, "viewer").await?;
@@ -76,7 +76,7 @@ async fn a_grantee_who_may_not_upload_puts_the_text_of_a_file() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_user_without_a_scope_is_sent_to_an_admin() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::of(cluster, "viewer").await?;
@@ -88,7 +88,7 @@ async fn a_user_without_a_scope_is_sent_to_an_admin() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_hidden_or_read_only_document_fails_alone_in_an_import() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::of(cluster, "editor").await?;
@@ -113,7 +113,7 @@ async fn a_hidden_or_read_only_document_fails_alone_in_an_import() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn pruning_names_the_documents_that_a_user_may_not_delete() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::of(cluster, "editor").await?;
@@ -132,7 +132,7 @@ async fn pruning_names_the_documents_that_a_user_may_not_delete() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_flag_keeps_its_share_until_the_command_names_another() {
     on_shared_nodes(async |cluster| {
         let id = unlimited_account(cluster, "flags").await?.id;

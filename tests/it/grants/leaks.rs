@@ -4,13 +4,13 @@ use anyhow::{Context, Result, ensure};
 use protocol::Digest;
 use protocol::id::{DocumentId, FileId};
 use serde_json::{Value, json};
+use tests::Cluster;
 use tests::raw::{Request, Response};
-use tests::{Cluster, Options};
 
 use super::{Team, grant};
 use crate::openapi::requests::{Builder, Probe};
 use crate::openapi::{Operation, operations};
-use crate::stage::{on_nodes, on_shared_nodes, same, text};
+use crate::stage::{on_shared_nodes, same, text};
 use crate::uploads::{announcement, upload};
 
 /// The word that requests ask for.
@@ -176,9 +176,9 @@ fn refusal(response: &Response) -> Value {
     json!([response.status, problem["code"], problem["detail"]])
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn no_operation_shows_a_restricted_document() {
-    on_nodes(1, Options::default(), async |cluster| {
+    on_shared_nodes(async |cluster| {
         let scene = Scene::on(cluster).await?;
         let outsider = scene.team.user("colleague", "editor").await?;
         let mut all = operations(&scene.builder.document)?;
@@ -210,7 +210,7 @@ async fn no_operation_shows_a_restricted_document() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_hash_gives_no_content_of_another_user() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;

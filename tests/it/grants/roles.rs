@@ -49,7 +49,7 @@ fn changes() -> [(&'static str, Value); 5] {
     ]
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_grant_decides_before_the_role() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
@@ -77,7 +77,7 @@ async fn a_grant_decides_before_the_role() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_redline_changes_only_the_documents_that_the_user_may_edit() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
@@ -104,7 +104,7 @@ async fn a_redline_changes_only_the_documents_that_the_user_may_edit() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_user_owns_the_documents_that_it_creates() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
@@ -128,7 +128,7 @@ async fn a_user_owns_the_documents_that_it_creates() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_external_id_overwrites_no_hidden_document() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
@@ -148,7 +148,7 @@ async fn an_external_id_overwrites_no_hidden_document() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_access_has_versions_of_its_own() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
@@ -174,7 +174,7 @@ async fn the_access_has_versions_of_its_own() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_later_user_of_the_same_name_inherits_no_grant() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
@@ -190,7 +190,7 @@ async fn a_later_user_of_the_same_name_inherits_no_grant() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_grant_gives_a_token_no_more_than_its_key_has() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
@@ -207,7 +207,7 @@ async fn a_grant_gives_a_token_no_more_than_its_key_has() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_grant_names_one_user_by_name_or_address() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
@@ -235,7 +235,7 @@ async fn a_grant_names_one_user_by_name_or_address() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_grant_decides_for_a_session_too() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
@@ -256,7 +256,7 @@ async fn a_grant_decides_for_a_session_too() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_commands_change_one_part_of_the_access_each() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
@@ -284,7 +284,7 @@ async fn the_commands_change_one_part_of_the_access_each() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn no_limit_refuses_to_take_access_away() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
@@ -320,7 +320,7 @@ async fn no_limit_refuses_to_take_access_away() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_repeated_dry_run_quotes_no_hidden_document() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;

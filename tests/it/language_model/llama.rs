@@ -15,7 +15,7 @@ use crate::stage::{eventually, same, skipped};
 const END: &str = "The lease ends on 31 May 2028.";
 const RENT: &str = "The rent of Oak House is 700 euros a month.";
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn a_small_real_model_makes_no_answer_worse() -> Result<()> {
     let variables = ["SKEP_LLAMA_SERVER", "SKEP_LLAMA_MODEL"].map(std::env::var_os);
     let [Some(server), Some(model)] = variables else {

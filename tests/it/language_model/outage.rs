@@ -15,7 +15,7 @@ use crate::stage::{call, same, text};
 /// Longer than a request waits for an owner.
 const OUTAGE: Duration = Duration::from_secs(4);
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_turn_is_stored_after_an_outage_or_its_answer_says_that_it_was_not() -> Result<()> {
     // The model passes it once when it is asked, and once before it answers.
     let barrier = Arc::new(Barrier::new(2));

@@ -6,7 +6,7 @@ use tests::raw::{Request, Response};
 use tests::{Cluster, Options};
 
 use crate::shares::{WAIT, rows, send, send_as};
-use crate::stage::{Account, account, eventually, operator, same, text};
+use crate::stage::{Account, account, eventually, operator, same, shared_nodes, text};
 
 pub(super) async fn limited(cluster: &Cluster, overrides: Value) -> Result<Account> {
     account(cluster, "limited", json!({"overrides": overrides})).await
@@ -34,7 +34,7 @@ async fn once(cluster: &Cluster, key: &str, path: &str, body: &Value) -> Result<
     request.json(body.to_string()).send(&cluster.url(0)).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn refused_writes_store_nothing() -> Result<()> {
     let cluster = Cluster::start(1, Options::default()).await?;
     let Account { key, .. } = limited(&cluster, json!({"per_day": 1})).await?;
@@ -65,7 +65,7 @@ async fn refused_writes_store_nothing() -> Result<()> {
     same("bytes of blobs", packed(&cluster)?, before)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_file_with_more_rows_than_the_month_has_left_stores_no_task() -> Result<()> {
     let cluster = Cluster::start(1, Options::default()).await?;
     let Account { key, .. } = limited(&cluster, json!({"per_month": 2})).await?;
@@ -77,9 +77,9 @@ async fn a_file_with_more_rows_than_the_month_has_left_stores_no_task() -> Resul
     same("bytes of blobs", packed(&cluster)?, before)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_spent_day_refuses_searches_and_repeated_uploads_on_every_route() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let Account { key, .. } = limited(&cluster, json!({"per_day": 1})).await?;
     let (_, target) = announce(&cluster, &key, "a.txt").await?;
     put(&cluster, &target, "paid by the announcement").await?.ok(200)?;
@@ -94,9 +94,9 @@ async fn a_spent_day_refuses_searches_and_repeated_uploads_on_every_route() -> R
     send_as(&cluster, &key, line, Value::Null).await?.problem(402, "plan_limit").map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_repeated_request_gets_its_first_response_after_the_data_has_changed() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let key = &cluster.tenant()?.api_key;
     let (file, target) = announce(&cluster, key, "page.html").await?;
     put(&cluster, &target, "<p>The first page is about pears.</p>").await?.ok(200)?;
@@ -123,10 +123,10 @@ async fn a_repeated_request_gets_its_first_response_after_the_data_has_changed()
     same("billed pages", &usage["documents_scanned"], &json!(1))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_schedule_of_a_suspended_tenant_reports_once_and_goes_on_after_the_resumption()
 -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let Account { id, key } = limited(&cluster, json!({})).await?;
     let job = json!({"type": "scan", "documents": [{"id": "a", "content": "x"}]});
     let schedule = json!({"every_s": 1, "job": job});
@@ -168,18 +168,18 @@ async fn a_schedule_of_a_suspended_tenant_reports_once_and_goes_on_after_the_res
     same("refused runs", rows(&runs).iter().filter(|run| run["status"] == "refused").count(), 1)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_upload_url_rests_while_the_month_is_spent() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let Account { key, .. } = limited(&cluster, json!({"per_month": 1})).await?;
     let (_, target) = announce(&cluster, &key, "a.txt").await?;
     send_as(&cluster, &key, "POST /v1/analyze", json!({"texts": ["one"]})).await?.ok(200)?;
     put(&cluster, &target, "late").await?.problem(429, "quota_exceeded").map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_spent_quota_refuses_no_deletion_and_no_pause() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let Account { key, .. } = limited(&cluster, json!({"per_day": 3})).await?;
     let call = async |line: &str, body| send_as(&cluster, &key, line, body).await;
     let document = text(&call("POST /v1/documents", json!({"text": "x"})).await?.ok(201)?, "id")?;
@@ -199,9 +199,9 @@ async fn a_spent_quota_refuses_no_deletion_and_no_pause() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_limit_of_zero_is_not_retryable() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     for overrides in
         [json!({"concurrency": 0}), json!({"per_day": 0}), json!({"rate": 0, "burst": 0})]
     {
@@ -219,9 +219,9 @@ async fn a_limit_of_zero_is_not_retryable() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_key_that_only_scans_extracts_no_upload() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let (file, target) = announce(&cluster, &cluster.tenant()?.api_key, "a.txt").await?;
     put(&cluster, &target, "the content of a file").await?.ok(200)?;
     let key = send(&cluster, "POST /v1/keys", json!({"name": "s", "scopes": ["scan"]})).await?;
@@ -230,9 +230,9 @@ async fn a_key_that_only_scans_extracts_no_upload() -> Result<()> {
     extracted.problem(403, "scope_missing").map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_change_that_changes_nothing_makes_no_version() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let id = crate::shares::store(&cluster, json!({"text": "x", "metadata": {"a": 1}})).await?;
     let patch = format!("PATCH /v1/documents/{id}");
     for (line, body, version) in [
@@ -246,9 +246,9 @@ async fn a_change_that_changes_nothing_makes_no_version() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_redline_takes_100_documents_with_1000_changes_each() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let changes = vec![json!({"range": {"start": 0, "end": 0}, "replacement": "x"}); 1000];
     let documents: Value =
         (0..100).map(|id| json!({"id": id.to_string(), "changes": changes})).collect();
@@ -257,9 +257,9 @@ async fn a_redline_takes_100_documents_with_1000_changes_each() -> Result<()> {
     same("results", done.ok(200)?["documents"].as_array().map(Vec::len), Some(100))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_repeated_change_gets_its_first_response_after_its_schedule_was_deleted() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let key = &cluster.tenant()?.api_key;
     let job = json!({"type": "scan", "documents": [{"id": "a", "content": "A letter."}]});
     for verb in ["trigger", "pause"] {
@@ -273,7 +273,7 @@ async fn a_repeated_change_gets_its_first_response_after_its_schedule_was_delete
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_refused_redline_of_unknown_documents_stores_no_result() -> Result<()> {
     let cluster = Cluster::start(1, Options::default()).await?;
     let tenant = limited(&cluster, json!({"per_day": 0})).await?;

@@ -6,7 +6,9 @@ use tests::{Cluster, Options};
 
 use super::admission::{announce, limited, packed, put};
 use crate::shares::{WAIT, rows, send_as};
-use crate::stage::{Account, eventually, on_three_nodes, operator, restart_owner, same, text};
+use crate::stage::{
+    Account, eventually, on_three_nodes, operator, restart_owner, same, shared_nodes, text,
+};
 
 async fn used(cluster: &Cluster, key: &str) -> Result<u64> {
     let limits = send_as(cluster, key, "GET /v1/limits", Value::Null).await?.ok(200)?;
@@ -14,7 +16,7 @@ async fn used(cluster: &Cluster, key: &str) -> Result<u64> {
     stored.and_then(|limit| limit["used"].as_u64()).context("no stored_bytes")
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn stored_bytes_refuse_writes_and_fall_with_deletions_after_a_failover() {
     on_three_nodes(Options::default(), async |cluster| {
         let Account { key, .. } = limited(cluster, json!({"max_stored_bytes": 100_000})).await?;
@@ -51,7 +53,7 @@ async fn stored_bytes_refuse_writes_and_fall_with_deletions_after_a_failover() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_new_limit_counts_what_the_tenant_has_stored_before() -> Result<()> {
     let cluster = Cluster::start(1, Options::default()).await?;
     let late = limited(&cluster, json!({"max_stored_bytes": null})).await?;
@@ -74,9 +76,9 @@ async fn a_new_limit_counts_what_the_tenant_has_stored_before() -> Result<()> {
     same("bytes of blobs", packed(&cluster)?, before)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_job_that_has_not_ended_cannot_be_deleted() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let key = &cluster.tenant()?.api_key;
     let run_at = actors::clock::wall().plus_ms(3_600_000).to_string();
     let job = json!({"type": "scan", "run_at": run_at, "documents": [{"id": "a", "content": "x"}]});
@@ -88,7 +90,7 @@ async fn a_job_that_has_not_ended_cannot_be_deleted() -> Result<()> {
     send_as(&cluster, key, &delete, Value::Null).await?.problem(404, "not_found").map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn replaced_content_takes_only_a_share_of_the_disk() -> Result<()> {
     const FILE_BYTES: usize = 8 << 20;
     let cluster = Cluster::start(1, Options::default()).await?;

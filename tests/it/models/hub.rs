@@ -45,7 +45,7 @@ pub(crate) async fn install(cluster: &Cluster, set: &str) -> Result<bool> {
     Ok(true)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn a_job_cannot_name_a_reranker() -> Result<()> {
     let Some(cluster) = node_with("cross-encoder/ms-marco-MiniLM-L6-v2 --task reranker").await?
     else {
@@ -60,7 +60,7 @@ async fn a_job_cannot_name_a_reranker() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_broken_download_is_resumed() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let hub = Hub::start(CONFIG).await?;
@@ -71,7 +71,7 @@ async fn a_broken_download_is_resumed() -> Result<()> {
     same("downloads that stay", folder.path().join("skep/models").read_dir()?.count(), 0)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_model_of_another_kind_is_refused_before_its_weights_are_downloaded() -> Result<()> {
     let hub = Hub::start(r#"{"model_type": "gpt2"}"#).await?;
     let stderr = hub.install(tempfile::tempdir()?.path(), 1).await?;

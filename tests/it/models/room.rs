@@ -14,7 +14,7 @@ fn options() -> Options {
 }
 
 /// With memory for two versions, a third one replaces a version without an alias, but not one in use.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_new_version_replaces_one_without_an_alias_not_one_in_use() -> Result<()> {
     let (loaded, bytes) = {
         let cluster = Cluster::start(1, options()).await?;

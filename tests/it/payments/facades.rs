@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn smartcompute_begins_confirms_and_counts_payments() {
     with_gateway(async |cluster| {
         let home = account(cluster, "smartcompute", json!({})).await?;
@@ -35,7 +35,7 @@ async fn smartcompute_begins_confirms_and_counts_payments() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn sentineldf_shows_charges_and_subscribes() {
     with_gateway(async |cluster| {
         let path = |name: &str| format!("/sentineldf/v1/billing/{name}");
@@ -72,7 +72,7 @@ async fn sentineldf_shows_charges_and_subscribes() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_checkout_of_apfa_changes_the_plan_once() {
     with_gateway(async |cluster| {
         const EVENTS: &str = "/apfa/api/billing/webhook";

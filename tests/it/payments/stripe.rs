@@ -21,7 +21,7 @@ for body, secret, age_s in json.loads(sys.argv[1]):
     print(WebhookSignature.generate_signature_header(body, secret, int(time.time()) - age_s))
 ";
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn a_checkout_is_retried_by_the_rules_of_stripe() -> Result<()> {
     let stripe = StandIn::start().await?;
     on_nodes(2, options(&stripe), async |cluster| {
@@ -61,7 +61,7 @@ async fn a_checkout_is_retried_by_the_rules_of_stripe() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn each_unit_is_exported_once_through_errors_and_a_failover() -> Result<()> {
     let stripe = StandIn::start().await?;
     on_three_nodes(options(&stripe).set("payments.export_every_s=1"), async |cluster| {
@@ -114,7 +114,7 @@ async fn each_unit_is_exported_once_through_errors_and_a_failover() -> Result<()
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn sessions_count_when_their_money_has_arrived() {
     with_stripe(async |cluster| {
         let (home, invoice) = debtor(cluster, "small", 20).await?;
@@ -150,7 +150,7 @@ async fn sessions_count_when_their_money_has_arrived() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn signatures_of_the_library_verify_unless_they_are_stale_or_changed() {
     let Some(python) = std::env::var_os(PYTHON) else {
         return skipped("the stripe library", &format!("{PYTHON} names no Python"));
@@ -189,7 +189,7 @@ async fn signatures_of_the_library_verify_unless_they_are_stale_or_changed() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_restored_cluster_books_later_payments_and_exports_only_after_its_hold() -> Result<()> {
     let to = tempfile::tempdir()?;
     let stripe = StandIn::start().await?;
@@ -276,7 +276,7 @@ async fn are_valid_by_the_document(stripe: &StandIn) -> Result<()> {
     };
     let calls = tempfile::NamedTempFile::new()?;
     std::fs::write(&calls, serde_json::to_vec(&stripe.calls_since(0))?)?;
-    let script = crate::house::root().join("tests/fixtures/stripe_requests.py");
+    let script = tests::tree::root().join("tests/fixtures/stripe_requests.py");
     let run = Command::new(python).arg(script).arg(document).arg(calls.path()).output().await?;
     succeeded("stripe_requests.py", run).map(drop)
 }

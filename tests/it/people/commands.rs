@@ -4,7 +4,7 @@ use super::{PASSWORD, new_address};
 use crate::cli::Shell;
 use crate::stage::{on_shared_nodes, text, unlimited_account};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_output_of_login_is_a_key_file_until_logout() {
     on_shared_nodes(async |cluster| {
         let home = unlimited_account(cluster, "commands").await?;

@@ -22,7 +22,7 @@ async fn at_once(cluster: &Cluster, count: usize, email: &str, password: &str) -
     Ok(statuses)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn five_of_many_guesses_at_once_are_judged_for_known_and_unknown_accounts() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
@@ -40,7 +40,7 @@ async fn five_of_many_guesses_at_once_are_judged_for_known_and_unknown_accounts(
 }
 
 /// The nodes are its own, because the passwords of other tests would wait in the same queue.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn two_hundred_right_passwords_at_once_succeed_after_four_wrong_ones() {
     on_three_nodes(Options::default(), async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
@@ -57,7 +57,7 @@ async fn two_hundred_right_passwords_at_once_succeed_after_four_wrong_ones() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn wrong_current_passwords_count_as_failed_sign_ins() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
@@ -72,7 +72,7 @@ async fn wrong_current_passwords_count_as_failed_sign_ins() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_account_in_another_tenant_reveals_nothing_after_five_passwords() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
@@ -94,7 +94,7 @@ async fn an_account_in_another_tenant_reveals_nothing_after_five_passwords() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn many_sign_ins_to_one_tenant_leave_the_other_open() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;

@@ -21,7 +21,7 @@ const LINK: &str = "https://skep.example/console/#/password?token=";
 const RESETS: &str = "/v1/password-resets";
 const NEW_PASSWORD: &str = "a newer password";
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::programs]
 async fn an_smtp_server_gets_the_mails_and_a_jwt_library_accepts_a_token() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let python = match install(directory.path(), PACKAGES).await {

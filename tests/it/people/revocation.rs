@@ -65,7 +65,7 @@ async fn owner_of(cluster: &Cluster, person: &Person) -> Result<usize> {
     owner.and_then(|id| cluster.index_of(&id)).context("no owner")
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn lost_rights_hold_on_a_paused_node_and_across_the_death_of_the_owner() {
     on_three_nodes(Options::default(), async |cluster| {
         let steady = Person::new(cluster, "admin").await?;
@@ -91,7 +91,7 @@ async fn lost_rights_hold_on_a_paused_node_and_across_the_death_of_the_owner() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn two_uses_of_a_refresh_token_at_once_end_the_session() {
     on_shared_nodes(async |cluster| {
         let first = Person::new(cluster, "viewer").await?.sign_in(cluster).await?;
@@ -105,7 +105,7 @@ async fn two_uses_of_a_refresh_token_at_once_end_the_session() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_forged_refresh_token_ends_nothing() {
     on_shared_nodes(async |cluster| {
         let mut first = Person::new(cluster, "viewer").await?.sign_in(cluster).await?;

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::{PASSWORD, Person, new_address};
 use crate::stage::{call, on_shared_nodes, same, unlimited_account};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_changed_role_holds_for_the_next_request_of_its_users() {
     on_shared_nodes(async |cluster| {
         let home = unlimited_account(cluster, "roles").await?;
@@ -20,7 +20,7 @@ async fn a_changed_role_holds_for_the_next_request_of_its_users() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_new_role_keeps_the_password_and_is_read_by_the_released_client() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "editor").await?;
@@ -38,7 +38,7 @@ async fn a_new_role_keeps_the_password_and_is_read_by_the_released_client() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn fixed_roles_and_roles_in_use_stay() {
     on_shared_nodes(async |cluster| {
         let home = unlimited_account(cluster, "roles").await?;
@@ -62,7 +62,7 @@ async fn fixed_roles_and_roles_in_use_stay() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_caller_manages_no_scope_beyond_the_own() {
     on_shared_nodes(async |cluster| {
         let admin = Person::new(cluster, "admin").await?;

@@ -11,7 +11,7 @@ use tests::raw::Request;
 use super::{PASSWORD, Person, Tokens, new_address, post, sessions, sign_in};
 use crate::stage::{account, call, eventually, on_shared_nodes, operator, same, text};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn other_spellings_of_address_and_password_sign_in() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
@@ -25,7 +25,7 @@ async fn other_spellings_of_address_and_password_sign_in() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_wrong_address_and_a_wrong_password_get_the_same_response() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
@@ -41,7 +41,7 @@ async fn a_wrong_address_and_a_wrong_password_get_the_same_response() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_password_of_several_tenants_needs_the_name_of_one() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
@@ -57,7 +57,7 @@ async fn a_password_of_several_tenants_needs_the_name_of_one() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_ninth_tenant_of_an_address_must_be_named_and_displaces_none() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
@@ -74,7 +74,7 @@ async fn the_ninth_tenant_of_an_address_must_be_named_and_displaces_none() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn deleted_tenants_make_room_for_the_later_ones_of_an_address() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
@@ -95,7 +95,7 @@ async fn deleted_tenants_make_room_for_the_later_ones_of_an_address() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_domain_names_the_tenant_and_both_spellings_of_an_address_sign_in() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "shop", json!({"domain": "shop.example"})).await?;
@@ -110,7 +110,7 @@ async fn a_domain_names_the_tenant_and_both_spellings_of_an_address_sign_in() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_refused_user_is_not_stored() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
@@ -135,7 +135,7 @@ async fn a_refused_user_is_not_stored() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_repeated_creation_gets_the_first_user() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "repeated", json!({})).await?;
@@ -152,7 +152,7 @@ async fn a_repeated_creation_gets_the_first_user() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_audit_has_no_digest_of_a_body_with_a_password() {
     on_shared_nodes(async |cluster| {
         let home = account(cluster, "audited", json!({})).await?;
@@ -180,7 +180,7 @@ async fn the_audit_has_no_digest_of_a_body_with_a_password() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_user_of_a_suspended_tenant_without_quota_signs_in_and_out() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
@@ -197,7 +197,7 @@ async fn a_user_of_a_suspended_tenant_without_quota_signs_in_and_out() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_excluded_client_gets_no_tokens_and_uses_up_none() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
@@ -212,7 +212,7 @@ async fn an_excluded_client_gets_no_tokens_and_uses_up_none() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_user_reaches_the_own_sessions_and_an_admin_all() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "editor").await?;
@@ -234,7 +234,7 @@ async fn a_user_reaches_the_own_sessions_and_an_admin_all() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_changed_password_ends_all_sessions_but_the_own() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
@@ -255,7 +255,7 @@ async fn a_changed_password_ends_all_sessions_but_the_own() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_deleted_user_leaves_no_record() {
     on_shared_nodes(async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
@@ -270,7 +270,7 @@ async fn a_deleted_user_leaves_no_record() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn sign_up_is_off_by_default() {
     on_shared_nodes(async |cluster| {
         let offers = Request::get("/v1/sign-in").send(&cluster.url(0)).await?.ok(200)?;

@@ -60,7 +60,7 @@ fn version(document: u128, version: u64) -> Value {
     line("document_versions", &format!("{id}/{version:012}"), value)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_part_cannot_write_what_the_api_refuses() {
     on_shared_nodes(async |cluster| {
         let home = unlimited_account(cluster, "gets forged parts").await?;

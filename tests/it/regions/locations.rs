@@ -10,7 +10,7 @@ use tests::Cluster;
 use super::{layout, restore_in_eu, says};
 use crate::stage::{call, on_nodes, operator, same, text};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn rotation_deletion_and_pruning_reach_the_location_that_a_promotion_has_left() {
     let places = tempfile::tempdir().unwrap();
     let [shared, of_eu] = ["shared", "eu"].map(|name| places.path().join(name));

@@ -6,13 +6,22 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use tests::raw::Request;
-use tests::{Cluster, Options};
 
-const SURFACE: &str = include_str!("../../fixtures/released/1b3cb46.surface.txt");
+use crate::stage::shared_nodes;
 
-#[tokio::test(flavor = "multi_thread")]
+const SURFACES: [&str; 2] = [
+    include_str!("../../fixtures/released/1b3cb46.surface.txt"),
+    include_str!("../../fixtures/released/95f610c4.surface.txt"),
+];
+
+/// The lines of all releases, each once.
+fn surface() -> impl Iterator<Item = &'static str> {
+    BTreeSet::from_iter(SURFACES.into_iter().flat_map(str::lines)).into_iter()
+}
+
+#[tier::api]
 async fn every_released_route_parameter_and_field_is_in_the_api_document() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let document = Request::get("/openapi.json").send(&cluster.url(0)).await?.ok(200)?;
     let mut paths = BTreeMap::new();
     for (path, item) in document["paths"].as_object().context("no paths")? {
@@ -25,7 +34,7 @@ async fn every_released_route_parameter_and_field_is_in_the_api_document() -> Re
         let operation = paths.get(words.next()?)?.get(method)?;
         Some(words.next().is_none_or(|part| has_part(&document, operation, part)))
     };
-    let routes = SURFACE.lines().filter(|line| !line.starts_with("skep"));
+    let routes = surface().filter(|line| !line.starts_with("skep"));
     let gone: Vec<&str> = routes.filter(|line| is_offered(line) != Some(true)).collect();
     ensure!(gone.is_empty(), "no longer offered: {gone:#?}");
     Ok(())
@@ -58,10 +67,10 @@ fn has_field(document: &Value, schema: &Value, path: &[&str]) -> bool {
         || listed.flatten().chain(named).any(|other| has_field(document, other, path))
 }
 
-#[test]
+#[tier::api]
 fn every_released_command_and_flag_is_in_the_help() -> Result<()> {
     let mut commands: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for line in SURFACE.lines().filter(|line| line.starts_with("skep")) {
+    for line in surface().filter(|line| line.starts_with("skep")) {
         let (command, flag) =
             line.split_once(" --").map_or((line, None), |(to, flag)| (to, Some(flag)));
         commands.entry(command).or_default().extend(flag);

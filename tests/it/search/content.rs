@@ -7,9 +7,9 @@ use tests::raw::Request;
 use tests::{Cluster, Options};
 
 use crate::shares::{rows, send, send_as, store};
-use crate::stage::{operator, same, text};
+use crate::stage::{operator, same, shared_nodes, text};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_document_with_lost_content_fails_alone_with_the_old_index_and_with_a_new_one()
 -> Result<()> {
     let mut cluster = Cluster::start(1, Options::default()).await?;
@@ -62,9 +62,9 @@ async fn a_document_with_lost_content_fails_alone_with_the_old_index_and_with_a_
     same("lost", cluster.clients()?.indexes().await?.data[0].lost, 2)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_key_that_only_reads_may_ask_but_writes_no_conversation() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let key = json!({"name": "reader", "scopes": ["jobs:read"]});
     let key = text(&send(&cluster, "POST /v1/keys", key).await?.ok(201)?, "api_key")?;
     for (line, question, name) in [
@@ -83,10 +83,10 @@ async fn a_key_that_only_reads_may_ask_but_writes_no_conversation() -> Result<()
         .map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_name_that_the_json_library_reserves_breaks_no_read() -> Result<()> {
     const NAME: &str = "$serde_json::private::RawValue";
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let analysis = json!({"type": "anomaly", "source": "web", "data": {NAME: 1}});
     for _ in 0..2 {
         let status = send(&cluster, "POST /v1/analyses", analysis.clone()).await?.status;
@@ -98,9 +98,9 @@ async fn a_name_that_the_json_library_reserves_breaks_no_read() -> Result<()> {
     same("the export", (export.status, export.text().contains(NAME)), (200, true))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn metadata_and_titles_that_would_not_come_back_as_sent_are_refused() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = shared_nodes().await?;
     let id =
         store(&cluster, json!({"text": "x", "metadata": {"n": u64::MAX, "mass": 1e30}})).await?;
     let one = format!("/v1/documents/{id}");

@@ -15,7 +15,7 @@ fn clauses(count: usize) -> String {
     (0..count).map(clause).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_long_filter_finds_its_document_after_changes_and_a_restart() -> Result<()> {
     let mut cluster = Cluster::start(1, Options::default()).await?;
     let ids = |from: u32| json!({"ids": Vec::from_iter(from..from + 3_000)});
@@ -40,7 +40,7 @@ async fn a_long_filter_finds_its_document_after_changes_and_a_restart() -> Resul
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn writers_wait_for_the_index_so_that_the_next_search_finds_their_last_document() -> Result<()>
 {
     let cluster = Cluster::start(1, Options::default()).await?;
@@ -63,7 +63,7 @@ async fn writers_wait_for_the_index_so_that_the_next_search_finds_their_last_doc
     same("documents", cluster.clients()?.indexes().await?.data[0].documents, 6_400)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_long_text_stores_its_vectors_a_few_times_and_not_after_each_turn() -> Result<()> {
     // A turn of one second embeds at most 20 passages, so these take at least nine.
     let cluster = Cluster::start(1, Options::default().set("inference.delay_ms=50")).await?;
@@ -78,7 +78,7 @@ async fn a_long_text_stores_its_vectors_a_few_times_and_not_after_each_turn() ->
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn embedding_rests_while_a_tenant_is_suspended() -> Result<()> {
     let cluster = Cluster::start(1, Options::default()).await?;
     store(&cluster, json!({"text": clauses(3)})).await?;

@@ -40,7 +40,7 @@ impl<'a> Home<'a> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_hit_is_quarantined_for_an_attack_and_not_for_personal_data() {
     on_shared_nodes(async |cluster| {
         let both = format!("{CARD} {ATTACK}");
@@ -61,7 +61,7 @@ async fn a_hit_is_quarantined_for_an_attack_and_not_for_personal_data() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_planted_request_marks_its_hit() {
     on_shared_nodes(async |cluster| {
         let home = Home::with(cluster, &[REQUEST]).await?;
@@ -71,7 +71,7 @@ async fn a_planted_request_marks_its_hit() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_attack_in_a_title_marks_its_hit_and_an_order_does_not() {
     on_shared_nodes(async |cluster| {
         let key = account(cluster, "titles", json!({})).await?.key;
@@ -89,7 +89,7 @@ async fn an_attack_in_a_title_marks_its_hit_and_an_order_does_not() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_passage_without_a_verdict_fails_the_search_and_the_answer() -> Result<()> {
     // A scan takes longer than a search waits for it.
     let cluster = Cluster::start(1, Options::default().set("inference.delay_ms=30000")).await?;
@@ -105,7 +105,7 @@ async fn a_passage_without_a_verdict_fails_the_search_and_the_answer() -> Result
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn an_answer_withholds_a_quarantined_passage_and_quotes_another() {
     on_shared_nodes(async |cluster| {
         let home = Home::with(cluster, &[ATTACK, "The refund period is 14 days."]).await?;
@@ -116,7 +116,7 @@ async fn an_answer_withholds_a_quarantined_passage_and_quotes_another() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_facades_mark_a_quarantined_hit_and_never_quote_it() {
     on_shared_nodes(async |cluster| {
         let home = Home::with(cluster, &[ATTACK]).await?;
@@ -138,7 +138,7 @@ async fn the_facades_mark_a_quarantined_hit_and_never_quote_it() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_commands_show_quarantined_passages_and_name_the_models_to_install() {
     on_shared_nodes(async |cluster| {
         let home = Home::with(cluster, &[ATTACK]).await?;

@@ -19,7 +19,7 @@ async fn ask(cluster: &Cluster, question: &str) -> Result<CitedAnswer> {
     Ok(cluster.clients()?.ask(&question).await?.body)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn a_search_that_cannot_be_reranked_says_why() {
     on_shared_nodes(async |cluster| {
         let key = account(cluster, "rerank", json!({})).await?.key;
@@ -37,7 +37,7 @@ async fn a_search_that_cannot_be_reranked_says_why() {
 }
 
 /// The steps share one installation, which takes longer than all of them.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn the_english_models_rerank_hits_and_read_answers() -> Result<()> {
     let Some(cluster) = nodes_with(NODES, "answers").await? else { return Ok(()) };
     the_reranker_puts_the_answer_first(&cluster).await.context("rerank")?;
@@ -122,7 +122,7 @@ fn children(node: u32) -> Result<Vec<Pid>> {
     Ok(found)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::models]
 async fn the_multilingual_reranker_chooses_the_sentence_and_refuses() -> Result<()> {
     let Some(cluster) = node_with("multilingual").await? else { return Ok(()) };
     create(&cluster.clients()?, LEASE_DE).await?;

@@ -40,7 +40,7 @@ async fn scans_a_document(client: &Client, id: &str) -> Result<()> {
     same("quarantined", client.job_summary(id).await?.body.quarantined, 1)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_job_keeps_its_source_when_its_owner_is_killed() {
     on_three_nodes(Options::default(), async |cluster| {
         let client = cluster.clients()?;
@@ -55,7 +55,7 @@ async fn a_job_keeps_its_source_when_its_owner_is_killed() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_schedule_keeps_its_source_when_all_nodes_restart() {
     on_three_nodes(Options::default(), async |cluster| {
         let client = cluster.clients()?;
@@ -77,7 +77,7 @@ async fn submit_file(client: &Client, name: &str, content: &[u8]) -> Result<Stri
     text(&post(client, "/v1/jobs", &job).await?.body, "id")
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_job_scans_its_files_with_its_source() {
     on_shared_nodes(async |cluster| {
         let client = cluster.clients_of(&new_key(cluster).await?)?;
@@ -87,7 +87,7 @@ async fn a_job_scans_its_files_with_its_source() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_retry_has_the_source_of_its_job() {
     on_shared_nodes(async |cluster| {
         let client = cluster.clients_of(&new_key(cluster).await?)?;
@@ -100,7 +100,7 @@ async fn a_retry_has_the_source_of_its_job() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_job_uses_only_the_cached_verdicts_of_its_source() {
     on_shared_nodes(async |cluster| {
         let key = new_key(cluster).await?;
@@ -120,7 +120,7 @@ async fn a_job_uses_only_the_cached_verdicts_of_its_source() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn only_a_scan_shows_the_default_source() {
     on_shared_nodes(async |cluster| {
         let client = cluster.clients_of(&new_key(cluster).await?)?;
@@ -134,7 +134,7 @@ async fn only_a_scan_shows_the_default_source() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn types_that_do_not_scan_refuse_a_source() {
     on_shared_nodes(async |cluster| {
         let key = new_key(cluster).await?;
@@ -150,7 +150,7 @@ async fn types_that_do_not_scan_refuse_a_source() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn models_that_are_no_detectors_refuse_a_source() {
     on_three_nodes(Options::default(), async |cluster| {
         let key = new_key(cluster).await?;

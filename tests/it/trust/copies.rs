@@ -14,7 +14,7 @@ use crate::stage::on_three_nodes;
 
 const READY_WITHIN: Duration = Duration::from_secs(40);
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_copy_is_refused_while_the_original_runs_and_replaces_it_when_it_is_gone() {
     on_three_nodes(Options::default(), async |cluster| {
         let copied = TempDir::new()?;

@@ -15,7 +15,7 @@ const TRAFFIC_FOR: Duration = Duration::from_secs(15);
 const CERTIFICATE: &str = "node.certificate_ttl_s=6";
 const CERTIFICATE_TERM: Duration = Duration::from_secs(6);
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn certificates_are_renewed_under_traffic_without_a_failed_request() {
     on_three_nodes(Options::default().set(CERTIFICATE), async |cluster| {
         traffic(cluster).await.context("traffic")?;

@@ -11,7 +11,7 @@ use tests::{Cluster, Options, free_ports};
 use super::{peer, run, spawn};
 use crate::stage::{eventually, same};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_node_without_the_root_key_of_the_cluster_does_not_join() -> Result<()> {
     let files = TempDir::new()?;
     let file = |name: &str, text: &str| {

@@ -30,7 +30,7 @@ use crate::stage::{eventually, on_three_nodes, operator, same};
 const WITHIN: Duration = Duration::from_secs(30);
 const ROTATE: &str = "/admin/v1/trust/rotate";
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_rotation_fails_no_request_survives_kills_and_ends_the_old_keys() {
     on_three_nodes(Options::default(), async |cluster| {
         let old = credentials(&cluster.data(1))?;

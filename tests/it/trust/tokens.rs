@@ -22,7 +22,7 @@ use crate::stage::{on_three_nodes, same};
 
 const WORDS: &str = "join token is not valid: false, used or expired";
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_token_is_good_for_one_node_of_one_cluster_for_its_time() {
     on_three_nodes(Options::default(), async |cluster| {
         let address = peer(cluster, 1);

@@ -23,7 +23,7 @@ const GARBAGE_PER_SECOND: usize = 1_000;
 /// Longest response time during the flood, on two cores that also run the flood and three nodes.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn unknown_peers_get_no_data_and_disturb_no_other_client() {
     on_three_nodes(Options::default(), async |cluster| {
         let id = ClusterId::parse(&cluster_id(cluster).await?)?;

@@ -2,13 +2,13 @@
 
 use serde_json::json;
 
-use super::{BAD, GOOD, get, in_turn, samples};
+use super::{BAD, GOOD, get, samples};
 use crate::cli::Shell;
-use crate::stage::{account, same, text};
+use crate::stage::{account, on_shared_nodes, same, text};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn commands_read_files_and_folders() {
-    in_turn(async |cluster| {
+    on_shared_nodes(async |cluster| {
         let (directory, node) = (tempfile::tempdir()?, cluster.url(0));
         let key = account(cluster, "small", json!({"overrides": {"per_month": 1_100}})).await?.key;
         let shell = Shell { node: &node, key: &key, directory: directory.path() };
@@ -58,9 +58,9 @@ async fn commands_read_files_and_folders() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn quarantined_rows_of_a_file_are_reviewed_by_commands() {
-    in_turn(async |cluster| {
+    on_shared_nodes(async |cluster| {
         let (directory, node) = (tempfile::tempdir()?, cluster.url(1));
         let shell =
             Shell { node: &node, key: &cluster.tenant()?.api_key, directory: directory.path() };

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use tests::Cluster;
 
 use super::samples::{docx, epub, pdf, pdf_of, refused, xlsx};
-use super::{BAD, GOOD, get, in_turn, results, upload};
-use crate::stage::{call, same, text};
+use super::{BAD, GOOD, get, results, upload};
+use crate::stage::{call, on_shared_nodes, same, text};
 
 /// Scans files. Returns the results, with the names of the files in their ids, and the documents that were billed.
 async fn scan(cluster: &Cluster, files: &[(&str, Vec<u8>)]) -> Result<(Vec<Value>, u64)> {
@@ -30,9 +30,9 @@ async fn scan(cluster: &Cluster, files: &[(&str, Vec<u8>)]) -> Result<(Vec<Value
     Ok((serde_json::from_str(&all)?, billed().await? - before))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn every_format_is_read_into_documents() {
-    in_turn(async |cluster| {
+    on_shared_nodes(async |cluster| {
         // Larger than one part of a file.
         let padded = format!(r#"{{"text":{}"{GOOD}"}}"#, " ".repeat(5 << 20));
         let files = [
@@ -72,9 +72,9 @@ async fn every_format_is_read_into_documents() {
 }
 
 /// The attack crosses the end of the first window. Four windows cover the text, which counts as three documents.
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_long_text_is_scanned_in_overlapping_windows() {
-    in_turn(async |cluster| {
+    on_shared_nodes(async |cluster| {
         let prose: String = (0..1_000)
             .map(|number| format!("Café order {number} was on time, and its invoice is paid.\n"))
             .collect();
@@ -97,9 +97,9 @@ async fn a_long_text_is_scanned_in_overlapping_windows() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn hostile_files_fail_with_their_cause_and_are_not_billed() {
-    in_turn(async |cluster| {
+    on_shared_nodes(async |cluster| {
         let mut hostile = refused();
         hostile.extend([
             (pdf(&"a".repeat(4_000_000), 1), "MiB of memory"),

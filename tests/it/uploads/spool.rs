@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use super::{BAD, GOOD, WITHIN, announcement, results, upload};
 use crate::stage::{eventually, same};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::faults]
 async fn a_crash_leaves_only_ciphertext_of_an_upload_and_the_next_start_removes_it() -> Result<()> {
     let mut cluster = Cluster::start(1, Options::default()).await?;
     let line = |text: &str| format!("{{\"text\": \"{text}\", \"unused\": \"{:9000}\"}}\n", "");

@@ -61,7 +61,7 @@ impl Desk {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn every_way_in_reports_an_unread_attachment() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster).await?;
@@ -89,7 +89,7 @@ async fn every_way_in_reports_an_unread_attachment() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn strict_commands_fail_on_an_unread_part() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster).await?;
@@ -111,7 +111,7 @@ async fn strict_commands_fail_on_an_unread_part() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_row_is_scanned_in_all_its_strings_unless_columns_narrow_it() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster).await?;
@@ -131,7 +131,7 @@ async fn a_row_is_scanned_in_all_its_strings_unless_columns_narrow_it() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_first_page_of_the_default_size_has_every_verdict() {
     on_shared_nodes(async |cluster| {
         let key = account(cluster, "pages", json!({})).await?.key;
@@ -150,7 +150,7 @@ async fn the_first_page_of_the_default_size_has_every_verdict() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_summary_of_a_job_counts_partly_read_documents() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster).await?;
@@ -166,7 +166,7 @@ async fn the_summary_of_a_job_counts_partly_read_documents() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_manifest_signs_the_unread_parts_of_its_results() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster).await?;
@@ -194,7 +194,7 @@ async fn a_manifest_signs_the_unread_parts_of_its_results() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn a_manifest_from_before_unread_parts_still_verifies() {
     on_shared_nodes(async |cluster| {
         let desk = Desk::new(cluster).await?;
@@ -205,7 +205,7 @@ async fn a_manifest_from_before_unread_parts_still_verifies() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tier::api]
 async fn the_api_document_shows_one_column_or_a_list() {
     on_shared_nodes(async |cluster| {
         let document = Request::get("/openapi.json").send(&cluster.url(0)).await?.ok(200)?;

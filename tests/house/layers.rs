@@ -61,8 +61,10 @@ const NAME_OWNER_RESPONSE: [&str; 4] = [
     "node/web/src/reads.rs",
     "node/web/src/reads/",
 ];
-/// An edit compiles its whole crate.
-const CRATE_LINES_MAX: usize = 12_000;
+/// The crates whose `async` functions other crates await.
+const BOXED_IN: [&str; 3] = ["actors/src/", "node/web/src/", FEATURES];
+/// A warm limit check awaits these, and allocates nothing. What they call on a miss is boxed.
+const UNBOXED: [&str; 2] = ["pub async fn authenticate(", "pub async fn spend("];
 
 #[test]
 fn every_crate_keeps_to_its_job() {
@@ -112,16 +114,33 @@ fn only_the_benchmarks_use_the_crate_of_the_binary() {
 }
 
 #[test]
-fn the_crates_of_the_node_are_small() {
-    let sources = sources();
-    let mut large = Vec::new();
-    for name in CRATES.into_iter().filter(|name| name.starts_with("node")) {
-        let folder = format!("{name}/src/");
-        let files = sources.iter().filter(|(path, _)| path.starts_with(&folder));
-        let lines: usize = files.map(|(_, text)| text.lines().count()).sum();
-        if lines > CRATE_LINES_MAX {
-            large.push(format!("{name} has {lines} lines"));
+fn async_functions_for_other_crates_are_compiled_once() {
+    let mut unboxed = Vec::new();
+    for (path, text) in sources() {
+        if !BOXED_IN.iter().any(|folder| path.starts_with(folder)) {
+            continue;
+        }
+        for (at, _) in text.match_indices("pub async fn ") {
+            let (before, function) = text.split_at(at);
+            let signature = function.split_once('{').map_or(function, |(signature, _)| signature);
+            let is_boxed =
+                ["#[boxed]", "#[boxed(?Send)]"].iter().any(|it| before.trim_end().ends_with(it));
+            let is_exempt = UNBOXED.iter().any(|exempt| signature.starts_with(exempt));
+            if !is_boxed && !is_exempt && !is_generic(before, signature) {
+                let name = signature.lines().next().unwrap_or_default();
+                unboxed.push(format!("{path}: `{name}` needs #[boxed]"));
+            }
         }
     }
-    none(&large);
+    none(&unboxed);
+}
+
+/// Whether a function has parameters of types, or is in an `impl` with parameters. Such a function should be a thin
+/// shell around boxed ones.
+fn is_generic(before: &str, signature: &str) -> bool {
+    let block = before.rsplit_once("\nimpl").filter(|_| before.ends_with(' '));
+    let head = signature.split_once('(').map_or(signature, |(head, _)| head);
+    signature.contains("impl ")
+        || head.contains(char::is_uppercase)
+        || block.is_some_and(|(_, block)| block.starts_with('<'))
 }

@@ -3,19 +3,21 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
 
+use tests::tree::{read, root, sources};
 use toml::{Table, Value};
 
 use crate::docs::pages;
 
+mod docs;
 mod imports;
 mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 35] = [
+const CRATES: [&str; 37] = [
     "protocol",
     "protocol/api",
+    "protocol/boxed",
     "protocol/client",
     "protocol/encryption",
     "raft",
@@ -46,6 +48,7 @@ const CRATES: [&str; 35] = [
     "node/features/protection",
     "node/compat",
     "tests",
+    "tests/tier",
     "chaos",
     "benches",
     "benches/files",
@@ -183,11 +186,24 @@ fn every_crate_has_the_lints_of_the_workspace() {
 }
 
 #[test]
-fn every_crate_of_the_workspace_is_known_here() {
+fn every_crate_is_known_here_and_is_tested_by_default() {
     let root = manifest("");
-    let members = root["workspace"]["members"].as_array().unwrap();
-    let members: BTreeSet<&str> = members.iter().filter_map(Value::as_str).collect();
+    let listed = |list: &str| -> BTreeSet<&str> {
+        root["workspace"][list].as_array().unwrap().iter().filter_map(Value::as_str).collect()
+    };
+    let mut members = listed("members");
     assert_eq!(members, CRATES.into_iter().collect());
+    members.retain(|name| !name.starts_with("benches") && *name != "chaos");
+    assert_eq!(listed("default-members"), members);
+}
+
+#[test]
+fn every_integration_test_names_its_tier() {
+    // Its harness does not see these attributes, so such a test would never run.
+    let is_unseen = |line: &str| ["#[test]", "#[tokio::test"].iter().any(|it| line.contains(it));
+    let mut unseen = sources();
+    unseen.retain(|(path, text)| path.starts_with("tests/it/") && text.lines().any(is_unseen));
+    none(&Vec::from_iter(unseen.iter().map(|(path, _)| format!("{path} needs #[tier::…]"))));
 }
 
 #[test]
@@ -303,22 +319,14 @@ fn identifiers_are_found_outside_of_comments_and_strings() {
 }
 
 /// Fails with all violations at once.
-pub(crate) fn none(wrong: &[String]) {
+fn none(wrong: &[String]) {
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
-}
-
-pub(crate) fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
 /// The manifest of a crate, or of the workspace if `name` is empty.
 fn manifest(name: &str) -> Table {
     let path = root().join(name).join("Cargo.toml");
     read(&path).parse().expect("a manifest is TOML")
-}
-
-pub(crate) fn read(path: &Path) -> String {
-    fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 fn dependencies(manifest: &Table) -> BTreeSet<String> {
@@ -350,32 +358,6 @@ fn requirement(dependency: &Value) -> Option<&str> {
 
 fn is_inherited(dependency: &Value) -> bool {
     dependency.get("workspace").and_then(Value::as_bool) == Some(true)
-}
-
-/// Every Rust file of every crate, as its path from the root and its text.
-pub(crate) fn sources() -> Vec<(String, String)> {
-    let root = root();
-    let mut files = Vec::new();
-    for name in CRATES.into_iter().filter(|name| !name.contains('/')) {
-        collect(&root.join(name), &mut files);
-    }
-    files.sort();
-    let relative = |path: &Path| {
-        let path = path.strip_prefix(&root).expect("found below the root");
-        path.to_str().expect("names are ASCII").to_owned()
-    };
-    files.iter().map(|path| (relative(path), read(path))).collect()
-}
-
-fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).expect("a folder of a crate") {
-        let path = entry.expect("its entries can be read").path();
-        if path.is_dir() {
-            collect(&path, files);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            files.push(path);
-        }
-    }
 }
 
 /// Whether code uses the library: `library::` outside of comments and strings, and not as the end of a longer name or

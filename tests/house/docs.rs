@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use protocol::versions::{self, ProtocolRange};
+use tests::tree::{read, root, sources};
 use toml::{Table, Value};
 
-use crate::house::{none, read, root, sources};
+use crate::none;
 
 /// Pages outside of `node/docs`.
 const OTHER_PAGES: [&str; 6] = [

@@ -1,0 +1,160 @@
+//! Runs the tests tier by tier. The name of a test begins with its tier, as in `api::jobs::…`. Without a filter only
+//! the default tests run; a filter selects from all tiers.
+
+use std::fs::File;
+use std::io::Write as _;
+use std::num::NonZero;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use futures::future::LocalBoxFuture;
+use libtest_mimic::{Arguments, Failed, Trial};
+
+use crate::stage::lasting;
+
+/// A test that takes longer waits for an event that will not come.
+const TEST_TIMEOUT: Duration = Duration::from_secs(600);
+/// Gets the seconds of each test of the last run.
+const TIMES: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/test-times.tsv");
+
+/// A function with an attribute of the crate `tier`.
+pub(crate) struct Test {
+    pub(crate) tier: Tier,
+    pub(crate) is_default: bool,
+    /// With the name of this crate in front.
+    pub(crate) path: &'static str,
+    pub(crate) start: fn() -> Script,
+}
+
+inventory::collect!(Test);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tier {
+    Api,
+    Faults,
+    Programs,
+    Models,
+    Browser,
+}
+
+type Script = LocalBoxFuture<'static, Result<()>>;
+
+/// The value that the function of a test returns.
+pub(crate) trait Verdict {
+    fn into_result(self) -> Result<()>;
+}
+
+pub(crate) fn main() -> ExitCode {
+    let arguments = Arguments::from_args();
+    if !arguments.list {
+        File::create(TIMES).expect("the target directory can be written");
+    }
+    let mut has_passed = true;
+    for tier in Tier::ALL {
+        has_passed &= tier.run(&arguments);
+    }
+    if has_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+pub(crate) fn script(test: impl Future<Output: Verdict> + 'static) -> Script {
+    let test = Box::pin(test);
+    Box::pin(async move { test.await.into_result() })
+}
+
+impl Tier {
+    const ALL: [Self; 5] = [Self::Api, Self::Faults, Self::Programs, Self::Models, Self::Browser];
+
+    /// Runs the selected tests of the tier, and ends the nodes that they shared. Returns whether all passed.
+    #[expect(clippy::print_stdout, reason = "it continues the report of the test runner")]
+    fn run(self, arguments: &Arguments) -> bool {
+        let mut tests: Vec<&Test> =
+            inventory::iter::<Test>().filter(|it| it.tier == self).collect();
+        let all = tests.len();
+        tests.retain(|test| test.is_selected(arguments));
+        tests.sort_by_key(|test| test.path);
+        if tests.is_empty() {
+            return true;
+        }
+        let selected = tests.len();
+        let arguments = Arguments {
+            test_threads: arguments.test_threads.or_else(|| Some(self.threads())),
+            ignored: false,
+            ..arguments.clone()
+        };
+        let started_before = tests::clusters_started();
+        let trials = tests.into_iter().map(|test| Trial::test(test.name(), || test.run()));
+        let has_failed = libtest_mimic::run(&arguments, trials.collect()).has_failed();
+        let ended = lasting::end(has_failed);
+        if let Err(error) = &ended {
+            println!("FAILED: the shared nodes after the tests: {error:#}\n");
+        }
+        if !arguments.list {
+            let started = tests::clusters_started() - started_before;
+            println!("tier {}: ran {selected} of {all} tests on {started} clusters", self.name());
+        }
+        !has_failed && ended.is_ok()
+    }
+
+    fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+
+    /// Tests that run at a time. More would only run into time limits.
+    fn threads(self) -> usize {
+        let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
+        match self {
+            // They share three nodes, which more cores do not make much faster.
+            Self::Api => 4,
+            Self::Faults | Self::Programs => cores,
+            Self::Models | Self::Browser => cores.div_ceil(2),
+        }
+    }
+}
+
+impl Test {
+    fn name(&self) -> String {
+        let path = self.path.split_once("::").map_or(self.path, |(_, path)| path);
+        format!("{}::{path}", self.tier.name())
+    }
+
+    /// The tests that are not default count as ignored, for `--ignored` and `--include-ignored`.
+    fn is_selected(&self, arguments: &Arguments) -> bool {
+        let name = self.name();
+        if arguments.ignored && self.is_default {
+            return false;
+        }
+        match &arguments.filter {
+            None => self.is_default || arguments.ignored || arguments.include_ignored,
+            Some(filter) if arguments.exact => name == *filter,
+            // `api::` does not mean `openapi::`, and `models::` not the module of that name.
+            Some(filter) if Tier::ALL.iter().any(|tier| *filter == tier.name() + "::") => {
+                name.starts_with(filter)
+            }
+            Some(filter) => name.contains(filter),
+        }
+    }
+
+    /// Runs on a runtime of its own, so that the servers and tasks of the test end with it.
+    fn run(&self) -> Result<(), Failed> {
+        let began = Instant::now();
+        let timely = async { tokio::time::timeout(TEST_TIMEOUT, (self.start)()).await };
+        let ended = tokio::runtime::Runtime::new()?.block_on(timely);
+        let line = format!("{:.1}\t{}\n", began.elapsed().as_secs_f64(), self.name());
+        File::options().append(true).open(TIMES)?.write_all(line.as_bytes())?;
+        let verdict = ended.context("the test does not end").flatten();
+        verdict.map_err(|error| format!("{error:#}").into())
+    }
+}
+
+impl Verdict for () {
+    fn into_result(self) -> Result<()> {
+        Ok(())
+    }
+}
+
+impl Verdict for Result<()> {
+    fn into_result(self) -> Result<()> {
+        self
+    }
+}

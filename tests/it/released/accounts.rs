@@ -1,0 +1,75 @@
+//! The users, rights, bills and pipelines in the data of 95f610c4.
+
+use anyhow::{Context, Result};
+use client::Call;
+use serde_json::{Value, json};
+use tests::Cluster;
+use tests::raw::Request;
+
+use crate::stage::{call, same, text};
+
+const PASSWORD: &str = "a released password 1";
+
+/// Compares the accounts with the fixture, if it has any. The sign-ins add records to the audit.
+pub(super) async fn are_whole(cluster: &Cluster, truth: &Value) -> Result<()> {
+    let accounts = truth["truth"]["accounts"].as_object().into_iter().flatten();
+    for (tenant, wanted) in accounts.filter(|(_, wanted)| !wanted.is_null()) {
+        let key = text(&truth["keys"], tenant)?;
+        same(tenant, &account_of(cluster, tenant, &key).await?, wanted)?;
+    }
+    Ok(())
+}
+
+/// The account of a tenant, in the form of the fixture.
+async fn account_of(cluster: &Cluster, tenant: &str, key: &str) -> Result<Value> {
+    let client = cluster.clients_of(key)?;
+    let get = async |path: &str| anyhow::Ok(client.json::<Value>(Call::get(path)).await?.body);
+    let list = async |path: &str| anyhow::Ok(get(path).await?["data"].take());
+
+    let restricted = find(&list("/v1/documents").await?, "title", "Restricted")?;
+    let access = get(&format!("/v1/documents/{}/access", text(&restricted, "id")?)).await?;
+    let pipelines = list("/v1/pipelines").await?;
+    same("runs", json!(column(&list("/v1/runs").await?, "status")), json!(["completed"]))?;
+    let invoices = list("/v1/invoices").await?;
+    let first_invoice = invoices.as_array().and_then(|all| all.last()).context("no invoice")?;
+    let mut roles = column(&list("/v1/roles").await?, "name");
+    roles.sort_by_key(ToString::to_string);
+    let author = find(&list("/v1/users").await?, "name", "author")?;
+    sign_in(cluster, tenant, &text(&author, "email")?).await?;
+    Ok(json!({
+        "sign_in": ["ok"],
+        "roles": roles,
+        "grants": pairs(&access["grants"], "user", "role"),
+        "hold": column(&list("/v1/collections").await?, "legal_hold").contains(&json!(true)),
+        "config": get("/v1/config").await?["values"],
+        "flag": get("/v1/features").await?["features"]["new-editor"],
+        "credits": pairs(&list("/v1/credits").await?, "amount_minor", "reason"),
+        "first_invoice": [first_invoice["id"], first_invoice["total"]["amount_minor"]],
+        "steps": column(&pipelines[0]["steps"], "name"),
+        "consumers": column(&list("/v1/events/consumers").await?, "name"),
+    }))
+}
+
+async fn sign_in(cluster: &Cluster, tenant: &str, email: &str) -> Result<()> {
+    let body = json!({"tenant": tenant, "email": email, "password": PASSWORD}).to_string();
+    let session = Request::post("/v1/sessions").json(body).send(&cluster.url(0)).await?.ok(201)?;
+    let me = call(cluster, 0, &text(&session, "access_token")?, "GET", "/v1/me", None).await?;
+    same("the signed-in user", &me.ok(200)?["user"]["email"], &json!(email))
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn find(list: &Value, field: &str, value: &str) -> Result<Value> {
+    let found = items(list).find(|item| item[field] == value);
+    found.cloned().with_context(|| format!("no {value} in {list}"))
+}
+
+fn column(list: &Value, field: &str) -> Vec<Value> {
+    items(list).map(|item| item[field].clone()).collect()
+}
+
+fn pairs(list: &Value, first: &str, second: &str) -> Vec<Value> {
+    items(list).map(|item| json!([item[first], item[second]])).collect()
+}
