@@ -15,7 +15,8 @@ concurrency:
 jobs:
   run:
     runs-on: ubuntu-24.04
-    timeout-minutes: 25
+    # Without a cache, the dependencies are built first.
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
       - name: Rust
