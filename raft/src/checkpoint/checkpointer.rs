@@ -143,6 +143,8 @@ impl Checkpointer {
             _ if self.checkpoint.is_retired() => return Ok(()),
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => error.to_string(),
+            // The runtime is shutting down, and drops this task next.
+            Err(cancelled) if cancelled.is_cancelled() => return std::future::pending().await,
             Err(panicked) => panicked.to_string(),
         };
         // After a failure the next checkpoint is written completely.
