@@ -11,7 +11,6 @@ mod claims;
 mod cpu;
 mod cpu_partition;
 mod documents;
-mod earlier;
 mod elastic;
 mod etcd;
 mod extract;
@@ -89,8 +88,6 @@ enum Command {
     Limits(limits::Plan),
     /// Requests with an access token beside those with a key, and latency while 200 users sign in
     Sessions(sessions::Plan),
-    /// Writes, scans, searches and limit checks, compared with an earlier build
-    Earlier(earlier::Plan),
     /// Guardrail calls for a short prompt, compared with a scan
     Guardrail(guardrail::Plan),
     /// Documents that were scored before: in scans, in jobs, and for other tenants
@@ -171,7 +168,6 @@ async fn run(command: Command) -> Result<()> {
         Command::Elastic(plan) => Box::pin(elastic::run(&plan)).await,
         Command::Http(plan) => http::run(&plan).await,
         Command::Limits(plan) => limits::run(&plan).await,
-        Command::Earlier(plan) => earlier::run(&plan).await,
         Command::Guardrail(plan) => guardrail::run(&plan).await,
         Command::Sessions(plan) => sessions::run(&plan).await,
         Command::Cache(plan) => cache::run(&plan).await,
