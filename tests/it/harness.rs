@@ -1,10 +1,9 @@
 //! Runs the tests tier by tier. The name of a test begins with its tier, as in `api::jobs::…`. Without a filter only
 //! the default tests run; a filter selects from all tiers.
 
-use std::fs::File;
-use std::io::Write as _;
 use std::num::NonZero;
 use std::process::ExitCode;
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -15,8 +14,10 @@ use crate::stage::lasting;
 
 /// A test that takes longer waits for an event that will not come.
 const TEST_TIMEOUT: Duration = Duration::from_secs(600);
-/// Gets the seconds of each test of the last run.
-const TIMES: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/test-times.tsv");
+const TIMES_FILE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/test-times.tsv");
+
+/// A line for each test that has ended, with its seconds.
+static TIMES: Mutex<String> = Mutex::new(String::new());
 
 /// A function with an attribute of the crate `tier`.
 pub(crate) struct Test {
@@ -47,12 +48,13 @@ pub(crate) trait Verdict {
 
 pub(crate) fn main() -> ExitCode {
     let arguments = Arguments::from_args();
-    if !arguments.list {
-        File::create(TIMES).expect("the target directory can be written");
-    }
     let mut has_passed = true;
     for tier in Tier::ALL {
         has_passed &= tier.run(&arguments);
+    }
+    if !arguments.list {
+        std::fs::write(TIMES_FILE, &*TIMES.lock().unwrap())
+            .expect("the target directory can be written");
     }
     if has_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
@@ -141,7 +143,7 @@ impl Test {
         let timely = async { tokio::time::timeout(TEST_TIMEOUT, (self.start)()).await };
         let ended = tokio::runtime::Runtime::new()?.block_on(timely);
         let line = format!("{:.1}\t{}\n", began.elapsed().as_secs_f64(), self.name());
-        File::options().append(true).open(TIMES)?.write_all(line.as_bytes())?;
+        TIMES.lock().unwrap().push_str(&line);
         let verdict = ended.context("the test does not end").flatten();
         verdict.map_err(|error| format!("{error:#}").into())
     }

@@ -34,10 +34,8 @@ async fn limits_are_reported_and_enforced_alike_on_every_node_and_survive_its_lo
     let options = Options::default()
         .set("inference.slots=2")
         .set("inference.delay_ms=10")
-        .set("cache.memory_mib=0")
-        .with_test_clock();
+        .set("cache.memory_mib=0");
     on_three_nodes(options, async |cluster| {
-        let minute = refusals::a_minute_is_used_up(cluster).await.context("a minute")?;
         headers::every_route_reports_the_remaining_quota(cluster).await.context("headers")?;
         headers::a_node_with_a_quota_batch_reports_the_same(cluster)
             .await
@@ -68,13 +66,21 @@ async fn limits_are_reported_and_enforced_alike_on_every_node_and_survive_its_lo
         slots::a_disconnected_client_holds_no_slot_after_the_work(cluster)
             .await
             .context("hanging up")?;
-        refusals::a_new_minute_admits(cluster, &minute).await.context("a new minute")?;
         once::a_unit_of_a_month_is_spent_once_through_a_kill(cluster).await.context("a month")?;
         once::an_operators_key_is_for_one_request(cluster).await.context("operators' keys")?;
         slots::a_live_node_keeps_its_slots_when_the_owner_dies(cluster)
             .await
             .context("slots of a node that lives")?;
         slots::a_killed_node_holds_no_slot(cluster).await.context("slots of a killed node")
+    })
+    .await;
+}
+
+#[tier::faults]
+async fn a_used_up_minute_refuses_on_every_node_until_the_reported_time() {
+    on_three_nodes(Options::default().with_test_clock(), async |cluster| {
+        let minute = refusals::a_minute_is_used_up(cluster).await?;
+        refusals::a_new_minute_admits(cluster, &minute).await
     })
     .await;
 }

@@ -81,6 +81,7 @@ mod sso;
 mod stage;
 mod tenants_keys;
 mod tenants_list;
+mod tiers;
 mod tls;
 mod traces;
 mod trust;

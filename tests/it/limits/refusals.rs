@@ -14,7 +14,6 @@ use super::{
 };
 use crate::stage::{Account, call, same, text};
 
-const MINUTE: Duration = Duration::from_secs(60);
 const DAY_MS: u64 = 86_400_000;
 /// Largest difference between shard time and the test's clock, on one host.
 const CLOCKS_APART_MS: u64 = 3_000;
@@ -133,14 +132,12 @@ async fn use_a_minute_up(cluster: &Cluster) -> Result<Minute> {
 pub(super) async fn a_new_minute_admits(cluster: &Cluster, minute: &Minute) -> Result<()> {
     let left = minute.ends.saturating_duration_since(Instant::now());
     // The clock moves in whole milliseconds.
-    let left = Duration::from_millis(left.as_millis() as u64 + 1).min(MINUTE);
-    cluster.advance_clock(left)?;
+    cluster.advance_clock(left + Duration::from_millis(1))?;
     for node in [1, 2] {
         admitted(&spend(cluster, node, &minute.home.key, CHECK, 1).await?)
             .with_context(|| format!("at the time that node 2 said, node {node}"))?;
     }
-    // The minutes of the nodes begin with those of this host again.
-    cluster.advance_clock(MINUTE - left)
+    Ok(())
 }
 
 /// After the reported time, and not before, other nodes than the one that refused admit a request.

@@ -64,9 +64,14 @@ impl Lasting {
     }
 }
 
+/// The names of the models that have a version.
 async fn models_of(cluster: &Cluster) -> Result<Value> {
     let models = cluster.admins()?.models().await?.body.data;
-    Ok(models.into_iter().map(|model| model.name).collect())
+    Ok(models
+        .into_iter()
+        .filter(|model| !model.versions.is_empty())
+        .map(|model| model.name)
+        .collect())
 }
 
 fn lock() -> MutexGuard<'static, Option<Result<Lasting>>> {
