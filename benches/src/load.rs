@@ -206,7 +206,8 @@ impl FixedLoad<'_> {
         let begin = Instant::now();
         let mut tasks = JoinSet::new();
         for mut connection in connections {
-            let (cycle, taken) = (Arc::clone(&self.cycle), Arc::clone(&taken));
+            let cycle = Arc::clone(&self.cycle);
+            let taken = Arc::clone(&taken);
             tasks.spawn(async move {
                 loop {
                     let number = taken.fetch_add(1, Ordering::Relaxed);

@@ -94,11 +94,13 @@ async fn pass(binaries: &Pair<PathBuf>, script: &Script, results: &mut Compariso
     tokio::try_join!(Box::pin(kept.prepare(script)), Box::pin(this.prepare(script)))?;
     let [first_round, second_round] = &script.rounds;
     for step in first_round {
-        let (kept, this) = (kept.measure(step).await?, this.measure(step).await?);
+        let kept = kept.measure(step).await?;
+        let this = this.measure(step).await?;
         results.add_work(step.work, Pair { kept, this });
     }
     for step in second_round {
-        let (this, kept) = (this.measure(step).await?, kept.measure(step).await?);
+        let this = this.measure(step).await?;
+        let kept = kept.measure(step).await?;
         results.add_work(step.work, Pair { kept, this });
     }
     kept.stop().await?;
