@@ -15,6 +15,7 @@ mod dev;
 mod doctor;
 mod help;
 mod launched;
+mod readmit;
 mod recover;
 mod regions;
 mod restore;

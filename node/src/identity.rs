@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use protocol::nodes::{NodeStart, StartId};
+use protocol::nodes::{Directory, NodeStart, Registration, StartId};
 use protocol::versions::{NODE_FILE as FORMAT, ProtocolRange};
 use protocol::{ClusterId, Digest, NodeId, ReplicaId};
 use raft::network::Identity;
@@ -13,8 +13,8 @@ mod keys;
 
 pub(crate) use keys::{credentials, node_key, save_authority, save_credentials, signing_secret};
 
-/// Maximum number of earlier start ids in the file. Above it, the second oldest is dropped: the oldest is the only one
-/// that the cluster has confirmed.
+/// Maximum number of earlier start ids in the file. Above it one is dropped, but neither the oldest, which the cluster has
+/// confirmed, nor the one in the saved cluster map.
 const START_IDS_MAX: usize = 64;
 
 /// The identity of a node, which it keeps across restarts.
@@ -73,16 +73,37 @@ impl NodeFile {
         }
     }
 
-    /// The node with its next incarnation, which is not yet on disk.
+    /// The node with its next incarnation, which is not yet on disk. `saved` is the directory of peers beside the file.
     #[must_use]
-    pub(crate) fn next_start(mut self, start_id: StartId) -> Self {
+    pub(crate) fn next_start(mut self, start_id: StartId, saved: &Directory) -> Self {
         self.incarnation += 1;
         let before = std::mem::replace(&mut self.start_id, start_id.to_string());
         self.before.push(before);
         if self.before.len() > START_IDS_MAX {
-            self.before.remove(1);
+            let registered = self.registration(saved).map(|known| known.start_id.to_string());
+            let is_registered = registered.as_ref() == self.before.get(1);
+            self.before.remove(1 + usize::from(is_registered));
         }
         self
+    }
+
+    /// The start that the cluster knows, if this file may have dropped it after many failed starts. Any other start
+    /// that the file lacks was one of another directory.
+    #[must_use]
+    pub(crate) fn dropped_start(&self, saved: &Directory) -> Option<StartId> {
+        let known = self.registration(saved)?;
+        let is_long_ago = known.incarnation + START_IDS_MAX as u64 <= self.incarnation;
+        let is_listed = self.before.contains(&known.start_id.to_string());
+        (is_long_ago && !is_listed && self.before.len() == START_IDS_MAX).then_some(known.start_id)
+    }
+
+    /// Makes the file follow a start that it has dropped.
+    pub(crate) fn readmit(&mut self, dropped: StartId) {
+        self.before = vec![dropped.to_string()];
+    }
+
+    fn registration<'a>(&self, saved: &'a Directory) -> Option<&'a Registration> {
+        Some(&saved.nodes.get(&NodeId::parse(&self.node).ok()?)?.registration)
     }
 
     /// Forgets the earlier starts, because the cluster now knows this one.
@@ -174,20 +195,59 @@ fn path(data: &Path) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
+    use protocol::Time;
+    use protocol::nodes::{Node, State};
+
     use super::*;
 
+    /// A directory of peers that knows the start with this number, which is also its id.
+    fn knowing(start: u64) -> Directory {
+        let registration = Registration {
+            incarnation: start,
+            start_id: StartId(start.into()),
+            pin: Digest([0; 32]),
+            http: String::new(),
+            peer: String::new(),
+            version: String::new(),
+            protocol: ProtocolRange::SUPPORTED,
+            labels: [].into(),
+            weight: 1,
+            key: [0; 32],
+        };
+        let id = NodeId(1);
+        let node = Node { id, registration, joined_at: Time(0), state: State::Active, lost: false };
+        Directory { nodes: [(id, node)].into(), ..Directory::default() }
+    }
+
+    fn after_starts(last: u128, saved: &Directory) -> NodeFile {
+        let first = (NodeId(1), StartId(1));
+        let file = NodeFile::new(ClusterId(1), first, ReplicaId(1), [0; 32], true);
+        (2..=last).fold(file, |file, start| file.next_start(StartId(start), saved))
+    }
+
+    fn before(file: &NodeFile) -> Vec<u128> {
+        file.identity().unwrap().start.before.iter().map(|start| start.0).collect()
+    }
+
     #[test]
-    fn the_life_that_the_cluster_knows_is_never_forgotten() {
-        let new = (NodeId(1), StartId(0));
-        let mut file = NodeFile::new(ClusterId(1), new, ReplicaId(1), [0; 32], true);
-        for start_id in 1..=200 {
-            file = file.next_start(StartId(start_id));
-        }
-        let NodeStart { incarnation, start_id, before } = file.identity().unwrap().start;
-        assert_eq!((incarnation, start_id), (201, StartId(200)));
-        assert_eq!(before.len(), START_IDS_MAX);
-        assert_eq!((before[0], before[START_IDS_MAX - 1]), (StartId(0), StartId(199)));
+    fn a_thousand_failed_starts_keep_the_confirmed_start_and_the_registered_one() {
+        let mut file = after_starts(1_000, &knowing(7));
+        assert_eq!(file.incarnation(), 1_000);
+        assert_eq!(before(&file), Vec::from_iter([1, 7].into_iter().chain(938..1_000)));
+        assert_eq!(file.dropped_start(&knowing(7)), None);
         file.confirm_start();
-        assert_eq!(file.next_start(StartId(201)).identity().unwrap().start.before, [StartId(200)]);
+        assert_eq!(before(&file.next_start(StartId(1_001), &knowing(7))), [1_000]);
+    }
+
+    #[test]
+    fn only_a_start_that_the_file_may_have_dropped_is_readmitted() {
+        let mut file = after_starts(70, &Directory::default());
+        assert_eq!(file.dropped_start(&knowing(2)), Some(StartId(2)));
+        assert_eq!(file.dropped_start(&knowing(71)), None, "an old state");
+        let mut of_a_copy = knowing(20);
+        of_a_copy.nodes.values_mut().for_each(|node| node.registration.start_id = StartId(99));
+        assert_eq!(file.dropped_start(&of_a_copy), None, "the file has another start 20");
+        file.readmit(StartId(2));
+        assert_eq!(before(&file.next_start(StartId(71), &knowing(2))), [2, 70]);
     }
 }

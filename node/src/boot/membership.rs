@@ -2,7 +2,7 @@
 //! joins with a token; or the first node of a new cluster.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -78,14 +78,13 @@ pub(super) async fn resume(
         }
         return Ok(None);
     };
-    let file = file.next_start(StartId(rand::random()));
+    let saved = raft::node::saved_directory(data).await.map_err(unusable)?;
+    let file = file.next_start(StartId(rand::random()), &saved);
     let credentials = identity::credentials(data).map_err(refused)?;
     let credentials = credentials
         .ok_or_else(|| refused(format!("{} has no tls/authority.key", data.display())))?;
     let member = member(file, credentials, term)?;
     belongs(asked, &member.trust)?;
-    let saved = raft::node::saved_directory(data).await;
-    let saved = saved.map_err(unusable)?;
     understood(data, &member.trust, &saved)?;
     member.trust.update_directory(saved);
     claim(data, &member.trust, dial, candidates).await?;
@@ -224,30 +223,30 @@ pub(super) async fn finish_joining(
         file.write(data).map_err(refused)?;
     }
     tokio::spawn(super::rotation::follow(Arc::clone(host), data.to_owned()));
-    let host = Arc::clone(host);
-    let registration = registration.clone();
-    let data = data.to_owned();
-    tokio::spawn(async move {
-        register(&host, registration).await;
-        until_in_map(&host).await;
-        let actual = host.map().borrow().as_ref().map(|map| map.shards().count() as u32);
-        if shards != SHARDS && actual != Some(shards) {
-            warn!(shards = actual, "cluster.shards is ignored: the cluster exists already");
-        }
-        host.peers().forget_candidates();
-        file.confirm_start();
-        // If this fails, the next start only lists more earlier starts than necessary.
-        if let Err(error) = file.write(&data) {
-            warn!(%error, "node.json not written");
-        }
-    });
+    tokio::spawn(register(Arc::clone(host), registration.clone()));
+    tokio::spawn(confirm_start(Arc::clone(host), file, data.to_owned(), shards));
     Ok(())
+}
+
+/// Drops what a start needs only until the cluster knows it.
+async fn confirm_start(host: Arc<NodeHost>, mut file: NodeFile, data: PathBuf, shards: u32) {
+    until_in_map(&host).await;
+    let actual = host.map().borrow().as_ref().map(|map| map.shards().count() as u32);
+    if shards != SHARDS && actual != Some(shards) {
+        warn!(shards = actual, "cluster.shards is ignored: the cluster exists already");
+    }
+    host.peers().forget_candidates();
+    file.confirm_start();
+    // If this fails, the next start only lists more earlier starts than necessary.
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || file.write(&data)).await {
+        warn!(%error, "node.json not written");
+    }
 }
 
 /// Registers the addresses of this node in the cluster map; retries until the cluster has a leader. Registers
 /// again after a long time without a leader, because the node may have been removed while it was partitioned. If
 /// the cluster rejects the node, the process ends.
-async fn register(host: &NodeHost, registration: Registration) {
+async fn register(host: Arc<NodeHost>, registration: Registration) {
     let trust = host.peers().trust();
     let before = trust.identity().start.before.clone();
     let mut known = false;
@@ -260,7 +259,7 @@ async fn register(host: &NodeHost, registration: Registration) {
             Ok(applied) => match applied.outcome {
                 Ok(_) => {
                     known = true;
-                    until_leader_lost(host).await;
+                    until_leader_lost(&host).await;
                 }
                 // A rotation has replaced the key meanwhile.
                 Err(Refusal::Exists) if pin != trust.pin() => {}
@@ -271,12 +270,25 @@ async fn register(host: &NodeHost, registration: Registration) {
                 }
                 Err(refusal) => {
                     info!(%refusal, "not registered");
+                    save_newest_directory(&host).await;
                     return trust.terminate(Reason::Superseded);
                 }
             },
             Err(error) => tracing::debug!(%error, "not registered yet"),
         }
         tokio::time::sleep(REGISTER_PAUSE).await;
+    }
+}
+
+/// `skep cluster readmit` finds there the start that the cluster knows.
+async fn save_newest_directory(host: &NodeHost) {
+    // Without an answer, the directory is as new as this node can have it.
+    let _ = host.sync_map().await;
+    let map = host.map().borrow().clone();
+    if let Some(map) = map
+        && let Err(error) = host.save_directory(&map.directory()).await
+    {
+        warn!(%error, "directory of peers not saved");
     }
 }
 

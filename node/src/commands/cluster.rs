@@ -3,7 +3,7 @@
 use cli::Context;
 use cli::failure::Failure;
 
-use super::{recover, regions, restore};
+use super::{readmit, recover, regions, restore};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
@@ -15,6 +15,8 @@ pub(super) enum Command {
     Restore(restore::Args),
     /// Recover shards that have lost most of their replicas for good, on stopped nodes. Offline.
     Recover(recover::Args),
+    /// Let a node in again that the cluster refuses after many failed starts. Offline.
+    Readmit(readmit::Args),
 }
 
 pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failure> {
@@ -23,5 +25,6 @@ pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failu
         Command::Regions(command) => regions::run(command, context).await,
         Command::Restore(args) => restore::run(args, context.output).await,
         Command::Recover(args) => recover::run(args, context.output).await,
+        Command::Readmit(args) => readmit::run(args, context.output).await,
     }
 }

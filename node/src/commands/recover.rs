@@ -60,11 +60,7 @@ impl From<Copy> for Row {
 
 pub(super) async fn run(args: Args, output: Output) -> Result<(), Failure> {
     let Args { data, settings, mut shards, give_up, yes } = args;
-    let file =
-        NodeFile::read(&data).map_err(|error| Failure::new(Exit::Refused, error.to_string()))?;
-    let file = file.ok_or_else(|| {
-        Failure::new(Exit::Refused, format!("{} is no data directory of a node", data.display()))
-    })?;
+    let file = node_file(&data)?;
     let recovery = open(&data, &settings).await?;
     if shards.is_empty() {
         let copies = recovery.copies().map_err(failure)?;
@@ -85,6 +81,12 @@ pub(super) async fn run(args: Args, output: Output) -> Result<(), Failure> {
     }
     output.note(if give_up { "given up:" } else { "these copies are the shards now:" });
     show(done, output)
+}
+
+pub(super) fn node_file(data: &Path) -> Result<NodeFile, Failure> {
+    let refused = |why: String| Failure::new(Exit::Refused, why);
+    let file = NodeFile::read(data).map_err(|error| refused(error.to_string()))?;
+    file.ok_or_else(|| refused(format!("{} is no data directory of a node", data.display())))
 }
 
 async fn open(data: &Path, settings: &Settings) -> Result<Recovery, Failure> {

@@ -31,6 +31,7 @@ use web::restart::RestartSignal;
 
 use super::settings::{Settings, shard_count};
 use crate::boot::{self, BootError, Join, StartOptions};
+use crate::identity::NodeFile;
 use crate::{front_door, log_filter, routes};
 
 /// How long a stopping node tries to write its last audit records.
@@ -386,9 +387,14 @@ fn not_the_node(node: &boot::Node, data: &Path, reason: Reason) -> Result<End, F
         node.host.mark_removed();
         return Ok(End::Removed);
     }
+    let saved = node.host.map().borrow().as_ref().map(|map| map.directory()).unwrap_or_default();
+    let file = NodeFile::read(data).ok().flatten();
+    let is_locked_out = file.is_some_and(|file| file.dropped_start(&saved).is_some());
     let data = data.display();
     let node = node.host.node();
-    Err(Failure::new(Exit::Refused, format!("refused: {data} is {node}: {reason}")))
+    let failure = Failure::new(Exit::Refused, format!("refused: {data} is {node}: {reason}"));
+    let hint = "if this is the only directory of the node, and many starts have failed: skep cluster readmit --data DIR";
+    Err(if is_locked_out { failure.with_hint(hint) } else { failure })
 }
 
 fn metrics_of(
