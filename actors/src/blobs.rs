@@ -26,6 +26,7 @@ mod disk;
 mod erasure;
 mod error;
 mod gc;
+mod handover;
 mod index;
 mod lost;
 mod messages;
@@ -237,7 +238,7 @@ impl Blobs {
     /// Serves the blobs of this node to other nodes.
     #[must_use]
     pub fn service(&self) -> Arc<dyn Service> {
-        Arc::new(BlobService(self.disk.clone()))
+        Arc::new(BlobService(self.clone()))
     }
 
     fn map(&self) -> Result<Arc<ClusterMap>, BlobError> {

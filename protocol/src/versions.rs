@@ -35,7 +35,7 @@ pub struct ProtocolRange {
 
 impl ProtocolRange {
     /// Versions that this build supports.
-    pub const SUPPORTED: Self = Self { min: 1, max: 16 };
+    pub const SUPPORTED: Self = Self { min: 1, max: 17 };
     /// First version in which jobs have more options than a priority, and plans a weight.
     pub const JOB_LIFECYCLE: u16 = 2;
     /// First version in which an operator's idempotency key is valid for the whole cluster.
@@ -90,6 +90,9 @@ impl ProtocolRange {
     pub const FEED: u16 = 15;
     /// First version with regions.
     pub const REGIONS: u16 = 16;
+    /// First version in which nodes exchange their health, replicas list the blobs that they lack, and the meta group
+    /// records the time.
+    pub const HEALTH: u16 = 17;
 
     /// Whether this version is supported.
     #[must_use]

@@ -102,6 +102,8 @@ pub enum Kind {
     BlobGet = 21,
     /// Stores several blobs.
     BlobBatch = 22,
+    /// Makes a replica fetch the blobs that it lacks, and asks which ones it still lacks.
+    BlobsMissing = 23,
 }
 
 impl Kind {
@@ -125,6 +127,7 @@ impl Kind {
             Self::BlobPut,
             Self::BlobGet,
             Self::BlobBatch,
+            Self::BlobsMissing,
         ]
         .into_iter()
         .find(|&kind| kind as u8 == number)

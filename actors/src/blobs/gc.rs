@@ -3,7 +3,7 @@
 //!
 //! In each round, this node marks all blobs that its states reference as used. An unmarked blob was stored in an
 //! earlier round and is deleted, because its log entry would have arrived long ago. Invariant: if a state may lack
-//! such an entry, all blobs of its group are kept.
+//! such an entry, all blobs of its group are kept. So are those of a shard that has left, until its replicas have them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -57,6 +57,7 @@ impl Blobs {
     /// Ends a round, and deletes the blobs that were unused for `kept`.
     async fn sweep(&self, round: Duration, kept: Duration) -> Result<usize, BlobError> {
         let _turn = self.removal_turn.lock().await;
+        let released = self.left_shards(&*self.map()?, |_| true).await?.released;
         let mut marked = BTreeSet::new();
         for group in self.host.groups() {
             if self.mark_all_used(&group, kept / 2).await {
@@ -68,7 +69,7 @@ impl Blobs {
             let is_models = tenant == TenantId::CLUSTER;
             let group = map.group_of_blobs(tenant);
             let is_here = map.groups.get(&group)?.replicas.values().any(|&node| node == me);
-            let is_known = marked.contains(&group) || !is_here;
+            let is_known = marked.contains(&group) || !is_here && released.contains(&group);
             is_known.then_some(if is_models { ORPHAN_AGE } else { kept }.as_secs() as u32)
         };
         Ok(self.disk.sweep(round.as_secs() as u32, kept_s).await?)

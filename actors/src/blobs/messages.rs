@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 use protocol::{Digest, GroupId, TenantId};
 use raft::network::{Kind, Peer, Service};
 
+use super::Blobs;
 use super::disk::Disk;
 use super::writer::NewBlob;
 
@@ -22,17 +23,21 @@ const NAME_BYTES: usize = 16 + 32;
 const MALFORMED: &str = "not a blob message";
 
 /// Handles the requests of other nodes to store or read blobs.
-pub(super) struct BlobService(pub(super) Disk);
+pub(super) struct BlobService(pub(super) Blobs);
 
 impl Service for BlobService {
     fn call(
         &self,
         _from: Peer,
         kind: Kind,
-        _group: GroupId,
+        group: GroupId,
         body: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, String>> {
-        let disk = self.0.clone();
+        if kind == Kind::BlobsMissing {
+            let blobs = self.0.clone();
+            return Box::pin(async move { blobs.list_missing(group).await });
+        }
+        let disk = self.0.disk.clone();
         Box::pin(async move { serve(&disk, kind, body).await })
     }
 }

@@ -38,6 +38,8 @@ pub(super) enum FileError {
     Behind(GroupId),
     #[error("the replicas of this node have changed")]
     Moved,
+    #[error("this node may have the last copy of content of shard {0}, and waits until its replicas have fetched it")]
+    LastCopy(GroupId),
     #[error(transparent)]
     State(#[from] RewriteError),
     #[error("index: {0}")]
@@ -156,11 +158,17 @@ impl Erasure {
         for group in groups.iter().chain(groups) {
             erasure.claim(group.clone()).await?;
         }
+        // Only an order removes the blobs of a shard that this node has left.
+        if let Some(ordered) = &tenants {
+            let left = self.deps.blobs.left_shards(map, |it| ordered.contains(&it)).await?;
+            if let Some(&group) = left.needed.first() {
+                return Err(FileError::LastCopy(group));
+            }
+        }
         let replicas = |groups: &[Group]| Vec::from_iter(groups.iter().map(Group::replica));
         if replicas(&self.groups_of(&*self.current_map().await?, &tenants)?) != replicas(groups) {
             return Err(FileError::Moved);
         }
-        // A node that was lost may have the last copy of a blob of another shard, so only an order removes those.
         let map = Arc::clone(map);
         let local: BTreeSet<GroupId> = groups.iter().map(Group::id).collect();
         let is_covered = move |tenant| match &tenants {

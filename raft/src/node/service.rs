@@ -232,7 +232,9 @@ async fn serve(
             write(&join(host, root_key, request, Some(proof)).await)
         }
         Kind::ReplaceMetaReplica => write(&host.replace_meta_replica(from, read(body)?).await),
-        Kind::BlobPut | Kind::BlobGet | Kind::BlobBatch => Err("not on this connection".to_owned()),
+        Kind::BlobPut | Kind::BlobGet | Kind::BlobBatch | Kind::BlobsMissing => {
+            Err("not on this connection".to_owned())
+        }
     }
 }
 

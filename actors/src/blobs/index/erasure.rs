@@ -38,6 +38,17 @@ impl Index {
         })
     }
 
+    /// The tenants that have blobs here. Blocks.
+    pub(in crate::blobs) fn tenants(&self) -> io::Result<BTreeSet<TenantId>> {
+        let mut tenants = BTreeSet::new();
+        self.for_each(|((_, tenant), location)| {
+            if !tenants.contains(&tenant) && self.state().pack_of(location).is_some() {
+                tenants.insert(tenant);
+            }
+        })?;
+        Ok(tenants)
+    }
+
     /// The packs that have or had blobs of these tenants. Blocks.
     pub(in crate::blobs) fn packs_of(
         &self,
