@@ -18,6 +18,7 @@ use protocol::nodes::ClusterMap;
 use protocol::{Digest, GroupId, NodeId, TenantId};
 use raft::NodeHost;
 use raft::boxed;
+use raft::health::syncs;
 use raft::network::{CallError, Class, Kind, Service};
 use tracing::{debug, warn};
 
@@ -57,6 +58,8 @@ use writer::NewBlob;
 
 /// Maximum size of a blob: one frame between nodes, less the blob's name.
 pub const BLOB_BYTES_MAX: usize = raft::network::FRAME_BYTES_MAX - 1024;
+/// A read does not queue its copy behind a write that has taken this long.
+const WRITE_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The blobs of this node, and access to those of other nodes.
 #[derive(Clone, Debug)]
@@ -154,7 +157,9 @@ impl Blobs {
                 return Err(BlobError::Missing(blob.digest));
             }
         };
-        if self.nodes(group)?.contains(&self.host.node()) {
+        // The repair stores it later on a disk that does not answer now.
+        let is_writable = syncs::BLOBS.running() < WRITE_WAIT_MAX;
+        if is_writable && self.nodes(group)?.contains(&self.host.node()) {
             match self.disk.write(tenant, blob.digest, content.clone()).await {
                 Ok(()) => debug!(blob = %blob.digest, "missing blob restored"),
                 Err(error) => debug!(%error, blob = %blob.digest, "blob still missing"),
@@ -173,7 +178,8 @@ impl Blobs {
     ) -> Result<PeerLookup, BlobError> {
         let (map, peers) = (self.map()?, self.host.peers());
         let message = messages::get(tenant, blob.digest);
-        let replicas = self.nodes(group)?;
+        let mut replicas = self.nodes(group)?;
+        replicas.sort_by_key(|&node| self.host.health().is_unreached(node));
         let others = map.nodes.keys().filter(|node| !replicas.contains(node));
         let mut lookup = PeerLookup::Nowhere;
         for &node in replicas.iter().chain(others) {

@@ -11,12 +11,13 @@ use protocol::jobs::NodeInstance;
 use protocol::nodes::{Command, State};
 use protocol::{GroupId, NodeId, codec};
 use raft::members::PeerHealth;
+use raft::network::trust::CLOCK_SKEW_MAX;
 use raft::{Group, NodeHost};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
 use crate::blobs::BlobWatermarks;
-use crate::idle;
+use crate::{clock, idle};
 use crate::jobs::workers::{KIND_DISK_FULL, KIND_LOAD};
 use crate::jobs::{WorkerLoad, WorkerState, Workers};
 use crate::remote::{Envelope, PeerState, PeerTransport};
@@ -86,7 +87,7 @@ impl StatusReporter {
         let Inner { host, local_worker, blob_watermarks, .. } = &*self.inner;
         let blobs = blob_watermarks.lock().unwrap_or_else(|_| std::process::abort()).clone();
         WorkerLoad {
-            wall: crate::clock::wall(),
+            wall: clock::wall(),
             state: self.state(),
             blobs,
             leads: host.groups().iter().filter(|group| group.is_owner()).map(Group::id).collect(),
@@ -99,6 +100,9 @@ impl StatusReporter {
             return WorkerState::Stopping;
         }
         if self.inner.finishing.load(Ordering::Acquire) {
+            return WorkerState::Draining;
+        }
+        if self.inner.host.health().ailment().is_some() {
             return WorkerState::Draining;
         }
         let map = self.inner.host.map().borrow().clone();
@@ -246,10 +250,22 @@ impl PeerHealth for PeerHealthView {
         if node == self.me {
             return true;
         }
-        let Some(transport) = &self.transport else { return false };
-        let up = matches!(transport.states().borrow().get(&node.0), Some(PeerState::Up { .. }));
         let status = self.workers.last_report(node, |load| load.state);
-        up && status != Some(WorkerState::Stopping)
+        self.is_connected(node) && status != Some(WorkerState::Stopping)
+    }
+
+    fn is_connected(&self, node: NodeId) -> bool {
+        let Some(transport) = &self.transport else { return false };
+        matches!(transport.states().borrow().get(&node.0), Some(PeerState::Up { .. }))
+    }
+
+    fn has_wrong_clock(&self) -> bool {
+        let apart_ms = clock::wall().0.abs_diff(clock::median_wall_clock().0);
+        Duration::from_millis(apart_ms) > CLOCK_SKEW_MAX
+    }
+
+    fn idle_factor(&self) -> u32 {
+        idle::factor()
     }
 
     fn is_full(&self, node: NodeId) -> bool {

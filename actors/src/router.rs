@@ -229,6 +229,10 @@ impl Router {
         {
             return Ok(OwnerResponse::Tasks(Vec::new(), ShardBacklog::default()));
         }
+        // A replica whose log is stalled may not even learn that it has been replaced.
+        if self.inner.host.health().is_stalled_alone() {
+            return Err(OwnerError::NotOwner { group, leader: None });
+        }
         let owner = {
             let owned = self.inner.owned.read().unwrap_or_else(|_| std::process::abort());
             owned.get(&group).cloned()

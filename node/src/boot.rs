@@ -25,6 +25,7 @@ use protocol::jobs::NodeInstance;
 use protocol::nodes::{ClusterMap, LABEL_CHARS_MAX, LABELS_MAX, Registration, StartId, WEIGHT_MAX};
 use protocol::{ClusterId, Digest, GroupId, Name, NodeId};
 use raft::NodeHost;
+use raft::members::PeerHealth;
 use raft::network::{Class, Listener, Peers, Services};
 use raft::node::{Damage, HostError, Storage};
 use raft::space::Space;
@@ -225,11 +226,9 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let transport = connect(&host, &system, &peer_services, me, cookie).await?;
     let replace_after = Some(config.cluster.replace_after_s).filter(|&seconds| seconds > 0);
     let replace_after = replace_after.map(|seconds| Duration::from_secs(u64::from(seconds)));
-    raft.handle().spawn(raft::members::run(
-        Arc::clone(&host),
-        Arc::new(system.peer_health()),
-        replace_after,
-    ));
+    let peer_health: Arc<dyn PeerHealth> = Arc::new(system.peer_health());
+    raft.handle().spawn(raft::health::run(Arc::clone(&host), Arc::clone(&peer_health)));
+    raft.handle().spawn(raft::members::run(Arc::clone(&host), peer_health, replace_after));
     let relayed = peer_services.relayed;
     info!(node = %identity.node, incarnation = me.incarnation, "node started");
     Ok(Node {

@@ -58,6 +58,21 @@ pub trait PeerHealth: Send + Sync + 'static {
     /// Whether a node answers and is not about to stop.
     fn is_up(&self, node: NodeId) -> bool;
 
+    /// Whether the actors of this node have a session with another, even one that is about to stop.
+    fn is_connected(&self, node: NodeId) -> bool {
+        self.is_up(node)
+    }
+
+    /// Whether the clock of this node is so far from those of most others that they refuse its certificate.
+    fn has_wrong_clock(&self) -> bool {
+        false
+    }
+
+    /// How many times less often than in a small cluster an unchanged report is repeated.
+    fn idle_factor(&self) -> u32 {
+        1
+    }
+
     /// Whether another node has reported that its disk is full.
     fn is_full(&self, _node: NodeId) -> bool {
         false
@@ -190,7 +205,10 @@ impl MembershipController {
     /// Starts leadership transfers to preferred nodes, a few at a time; `true` if any are due.
     fn transfer_leaderships(&mut self, map: &ClusterMap) -> bool {
         let led = self.led();
-        let free = HANDOVERS_MAX.saturating_sub(self.handovers.len());
+        // A node that cannot serve interrupts nothing, and one that is cut off waits out each transfer.
+        let is_ailing = self.host.health().ailment().is_some();
+        let most = if is_ailing { led.len() } else { HANDOVERS_MAX };
+        let free = most.saturating_sub(self.handovers.len());
         let due = led.into_iter().filter(|group| !self.is_in_progress(group.id()));
         let due = due.filter_map(|group| {
             self.transfer_target(map, &group).map(|transfer_target| (group, transfer_target))
@@ -289,8 +307,8 @@ impl MembershipController {
         changed.map(|node| Command::SetLost { node: node.id, lost: !node.lost }).collect()
     }
 
-    /// The replica that should take over leadership of a group now: on the preferred node, or on any node if this
-    /// one may not keep it.
+    /// The replica that should take over leadership of a group now: on a healthier node, on the preferred node, or on
+    /// any node if this one may not keep it.
     fn transfer_target(&self, map: &ClusterMap, group: &Group) -> Option<MemberView> {
         let placement = map.groups.get(&group.id())?;
         let me = self.host.node();
@@ -302,16 +320,28 @@ impl MembershipController {
         // An owner with a full disk would refuse the content of its tenants, for which the other replicas have room.
         let is_full = !group.id().is_meta() && self.host.space().is_full();
         let wanted = wanted || is_full;
-        if paused || (settling && !must) || !(must || wanted) || !group.is_membership_committed() {
+        if paused || !group.is_membership_committed() {
             return None;
         }
-        let is_up = |node| self.health.is_up(node);
+        let health = self.host.health();
+        if health.is_troubled(me)
+            && let Some(target) = self.host.transfer_target(group, |it| health.is_healthier(it, me))
+        {
+            return Some(target);
+        }
+        if (settling && !must) || !(must || wanted) {
+            return None;
+        }
+        let is_leaving = placement.leaving.contains(&group.replica());
+        let is_up = |node| {
+            self.health.is_up(node) && (is_leaving || health.rank(node) <= health.rank(me))
+        };
         let has_room = |node| is_up(node) && (group.id().is_meta() || !self.health.is_full(node));
         let transfer_target = self.host.transfer_target(group, has_room);
         let transfer_target =
             transfer_target.or_else(|| self.host.transfer_target(group, is_up).filter(|_| must))?;
         // A transfer from one drained node to another gains nothing.
-        let gains = takes(transfer_target.node) || placement.leaving.contains(&group.replica());
+        let gains = takes(transfer_target.node) || is_leaving;
         (gains && (must || is_full || transfer_target.node == placement.preferred))
             .then_some(transfer_target)
     }

@@ -98,6 +98,8 @@ pub enum Kind {
     SnapshotRows = 14,
     /// A join with the proof that the new node has the root key.
     JoinWithProof = 15,
+    /// Exchanges the reports of two nodes about their health.
+    Health = 16,
     BlobPut = 20,
     BlobGet = 21,
     /// Stores several blobs.
@@ -124,6 +126,7 @@ impl Kind {
             Self::TakeSnapshot,
             Self::SnapshotRows,
             Self::JoinWithProof,
+            Self::Health,
             Self::BlobPut,
             Self::BlobGet,
             Self::BlobBatch,

@@ -28,6 +28,7 @@ use crate::checkpoint::staging::IncomingSnapshots;
 use crate::checkpoint::stream::SendLimiter;
 use crate::checkpoint::{Checkpoint, CheckpointError, FileOptions};
 use crate::group::{Group, LocalNode};
+use crate::health::Health;
 use crate::leader_contact::LeaderContact;
 use crate::log::Log;
 use crate::members::MembershipCounters;
@@ -121,6 +122,7 @@ pub struct NodeHost {
     failed_group: watch::Sender<Option<GroupId>>,
     damage: Mutex<Vec<Damage>>,
     votes: Mutex<Votes>,
+    health: Health,
     /// Whether this node was removed from the cluster.
     removed: watch::Sender<bool>,
     /// Whether this node is about to stop; then it accepts no leadership.
@@ -172,6 +174,7 @@ impl NodeHost {
             failed_group: watch::Sender::new(None),
             damage: Mutex::default(),
             votes: Mutex::new(Votes::Unknown),
+            health: Health::default(),
             removed: watch::Sender::new(false),
             is_shutting_down: AtomicBool::new(false),
             moves: MembershipCounters::default(),

@@ -15,9 +15,12 @@ use rustix::fs::FallocateFlags;
 use tracing::{debug, error, info, warn};
 
 use crate::boxed;
+use crate::faults::{self, FaultKind};
 
 /// The reserve is at most this part of the disk.
 const DISK_PARTS: u64 = 10;
+/// A disk with less room than so many reserves is reported as filling.
+const FILLING_RESERVES: u64 = 4;
 /// The ballast is half as large as the reserve, and at most this.
 const BALLAST_BYTES_MAX: u64 = 16 << 20;
 /// Ballast that is given up at a time. A program that still fills the disk gets no more than this.
@@ -137,6 +140,12 @@ impl Space {
                 (true, true) | (false, false) => {}
             }
             was_full = is_full;
+            let is_filling = !is_full && free < FILLING_RESERVES * reserve;
+            let filling = is_filling.then(|| {
+                let (free_mib, reserve_mib) = (free >> 20, reserve >> 20);
+                format!("its disk has {free_mib} MiB free, and is full at {reserve_mib} MiB")
+            });
+            faults::set(FaultKind::DiskFilling, filling);
             if let Err(error) = self.restore_ballast(&data) {
                 debug!(%error, "ballast not allocated");
             }

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use encryption::Keyring;
 use protocol::{Digest, TenantId};
 use raft::failpoint;
+use raft::health::syncs;
 use raft::space::{Space, no_room};
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
@@ -238,7 +239,7 @@ impl Packer {
             None => self.begin()?,
         };
         let durable = pack.bytes;
-        let offsets = match pack.append(&new) {
+        let offsets = match syncs::BLOBS.time(|| pack.append(&new)) {
             Ok(offsets) => offsets,
             Err(error) => {
                 self.cut(pack, durable);

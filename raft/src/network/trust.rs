@@ -38,8 +38,9 @@ const ALPN_RAFT: &[u8] = b"skep-raft/1";
 const ALPN_ACTOR: &[u8] = b"skep-actor/1";
 /// Application protocol of a node that is not a member yet.
 const ALPN_JOIN: &[u8] = b"skep-join/1";
-/// Interval between two checks of the certificate; at least twenty checks per validity period.
-const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// Interval between two checks of the certificate; at least twenty checks per validity period. It is short, because peers
+/// refuse a node whose clock was corrected until it has a new certificate.
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Time for the running requests of a connection whose key a rotation has replaced. New ones use a new connection.
 const OLD_KEY_GRACE: Duration = Duration::from_secs(5);
 
@@ -224,8 +225,9 @@ impl Trust {
     pub async fn keep_renewed(self: Arc<Self>) {
         let term = self.term;
         let third = term.as_millis() as u64 / 3;
+        let mut checks = crate::ticks::ticks(CERTIFICATE_CHECK_INTERVAL.min(term / 20));
         loop {
-            tokio::time::sleep(CERTIFICATE_CHECK_INTERVAL.min(term / 20)).await;
+            checks.tick().await;
             let now = (self.clock)();
             let left = self.expires_at().0.saturating_sub(now.0);
             // If the clock was set back, the certificate is not valid yet and is renewed too.

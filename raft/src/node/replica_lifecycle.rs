@@ -16,6 +16,7 @@ use super::{HostError, NodeHost};
 use crate::boxed;
 use crate::checkpoint::Checkpoint;
 use crate::group::{Group, MemberView};
+use crate::health::Health;
 
 /// Leadership transfers that run at the same time. A group accepts no proposals during its transfer, and each
 /// transfer takes longer when more run at once.
@@ -130,8 +131,14 @@ impl NodeHost {
         }
     }
 
-    /// The best replica to take over leadership of a group now: a node that is not drained first, then the
-    /// preferred node, then the smallest lag.
+    /// The health of this node and of its peers.
+    #[must_use]
+    pub fn health(&self) -> &Health {
+        &self.health
+    }
+
+    /// The best replica to take over leadership of a group now: the healthiest node, then one that is not drained, then
+    /// the preferred node, then the smallest lag.
     pub(crate) fn transfer_target(
         &self,
         group: &Group,
@@ -153,6 +160,7 @@ impl NodeHost {
         });
         candidates.min_by_key(|member| {
             (
+                self.health.rank(member.node),
                 is_drained(&member.node),
                 member.node != placement.preferred,
                 member.lag,

@@ -192,6 +192,7 @@ async fn serve(
             write(&here.read_index().await.map_err(text)?)
         }
         Kind::Directory => write(&*host.peers.trust().directory()),
+        Kind::Health => write(&host.health().exchange(from, read(body)?)),
         Kind::SnapshotBegin | Kind::SnapshotPart if !host.space().has_room_in_reserve(0) => {
             Err(text(crate::space::no_room()))
         }

@@ -18,6 +18,7 @@ use super::{
     segment::{HEADER_BYTES, Segment},
     trim,
 };
+use crate::health::syncs;
 
 /// While the disk is low, a segment ends at this part of the reserve, so that old records can be deleted sooner.
 const RESERVE_PARTS: u64 = 16;
@@ -113,7 +114,10 @@ impl Tail {
 
     /// Writes all encoded records and, with `sync`, makes them durable.
     pub(super) fn flush(&mut self, sync: bool) {
-        if let Err(error) = self.try_flush(sync) {
+        let is_synced = sync && self.synced < self.offset;
+        let flushed =
+            if is_synced { syncs::LOG.time(|| self.try_flush(sync)) } else { self.try_flush(sync) };
+        if let Err(error) = flushed {
             abort_process("writing the log", &error);
         }
         self.request_segments();
