@@ -138,7 +138,7 @@ pub(crate) async fn decide(owned: &OwnedShard, tenant: TenantId, demand: &Demand
 
 /// Admits work that no request has asked for, by [`StateMachine::may_work`] at the present time.
 pub fn may_work(view: &StateMachine, tenant: TenantId) -> Result<Grant, Refusal> {
-    let time = clock::median_wall_clock().max(view.time);
+    let time = clock::now().max(view.time);
     let now = CommandTime { time, monotonic: view.monotonic, ..CommandTime::default() };
     view.may_work(tenant, state_query::stamp(view, tenant, now))?;
     Ok(Grant::unlimited(tenant))

@@ -14,7 +14,7 @@ use protocol::{BackupId, ClusterId, GroupId, Name, NodeId, TenantId, codec};
 use raft::NodeHost;
 use raft::boxed;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 mod check;
@@ -24,10 +24,12 @@ mod leftovers;
 mod location;
 mod manifest;
 mod names;
+mod order;
 mod prune;
 mod reader;
 mod regions;
 mod run;
+mod schedule;
 mod store;
 mod uploads;
 
@@ -48,6 +50,7 @@ use crate::remote::{Envelope, PeerTransport, ReplyFrame};
 use crate::root_key::RootKeys;
 use crate::router::Router;
 use keys::KeyFile;
+use order::Order;
 use reader::Stage;
 use run::{RunError, Scope};
 use store::Store;
@@ -62,11 +65,6 @@ pub const LISTED_MAX: usize = 1_000;
 const REASON_BYTES_MAX: u64 = 4 << 10;
 /// The reason of a backup that has a manifest, no passed check and no stored reason.
 const UNCHECKED: &str = "its node stopped before the check after pruning had passed";
-/// Number of checks of the schedule in one backup interval. The time between two checks stays within the limits
-/// below.
-const CHECKS_PER_INTERVAL: u32 = 10;
-const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
-const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
 /// Settings of backups.
 #[derive(Debug, Clone, Default)]
@@ -89,6 +87,8 @@ pub enum BackupError {
     NoLocation,
     #[error("backup.location: the directory {} does not exist on this node: create or mount it", .0.display())]
     NoDirectory(PathBuf),
+    #[error("backup.location is not shared: the node that makes the backups has others there than this node")]
+    NotShared,
     #[error("{0} is being made")]
     Busy(BackupId),
     #[error("no node leads the cluster map, or it does not answer")]
@@ -131,6 +131,7 @@ pub(crate) struct Inner {
     settings: Settings,
     transport: OnceLock<Arc<dyn PeerTransport>>,
     running: Mutex<Option<BackupId>>,
+    order: tokio::sync::Mutex<Order>,
 }
 
 impl std::fmt::Debug for Inner {
@@ -139,11 +140,12 @@ impl std::fmt::Debug for Inner {
     }
 }
 
-/// Asks the leader of the meta group to start a backup, or which backup is running.
+/// Asks the leader of the meta group to start a backup, which backup is running, or which is the newest.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 enum LeaderRequest {
     Start(BackupId),
     Running,
+    Newest,
 }
 
 /// The meta leader's reply to a [`LeaderRequest`].
@@ -153,15 +155,17 @@ enum LeaderResponse {
     Running(Option<BackupId>),
     NoLocation,
     NotLeader,
+    Newest(Option<BackupId>),
 }
 
 impl Backups {
     /// Creates the component. Backups are made only after [`Self::schedule`] or [`Self::start`].
     #[must_use]
     pub fn new(host: Arc<NodeHost>, router: Router, blobs: Blobs, settings: Settings) -> Self {
-        let (transport, running) = (OnceLock::new(), Mutex::default());
+        let (transport, running, order) = Default::default();
         let parts = regions::Parts::default();
-        Self { inner: Arc::new(Inner { host, router, blobs, parts, settings, transport, running }) }
+        let inner = Inner { host, router, blobs, parts, settings, transport, running, order };
+        Self { inner: Arc::new(inner) }
     }
 
     /// Whether the settings name a place.
@@ -182,7 +186,7 @@ impl Backups {
             LeaderResponse::Running(Some(running)) if running == backup => Ok(()),
             LeaderResponse::Running(Some(other)) => Err(BackupError::Busy(other)),
             LeaderResponse::NoLocation => Err(BackupError::NoLocation),
-            LeaderResponse::Running(None) | LeaderResponse::NotLeader => Err(BackupError::NoLeader),
+            LeaderResponse::Running(None) | LeaderResponse::NotLeader | LeaderResponse::Newest(_) => Err(BackupError::NoLeader),
         }
     }
 
@@ -192,7 +196,7 @@ impl Backups {
         match self.to_leader(LeaderRequest::Running).await? {
             LeaderResponse::Running(running) => Ok(running),
             LeaderResponse::NoLocation => Err(BackupError::NoLocation),
-            LeaderResponse::NotLeader => Err(BackupError::NoLeader),
+            LeaderResponse::NotLeader | LeaderResponse::Newest(_) => Err(BackupError::NoLeader),
         }
     }
 
@@ -201,7 +205,8 @@ impl Backups {
     pub async fn all(&self) -> Result<Vec<(BackupId, BackupStatus)>, BackupError> {
         let (store, cluster) = (self.store().await?, self.cluster()?);
         let running = self.running().await?;
-        let mut found = reader::backups(&store, cluster).await?;
+        self.shared_newest().await?;
+        let mut found = self.inner.order.lock().await.backups(&store, cluster).await?;
         found.extend(running.filter(|running| !found.contains(running)));
         let mut all = Vec::new();
         for backup in found.into_iter().rev().take(LISTED_MAX) {
@@ -218,7 +223,11 @@ impl Backups {
         let (store, cluster) = (self.store().await?, self.cluster()?);
         // Requested before the location is read: a backup that ends in between has its final state by then.
         let running = self.running().await?;
-        Ok(status(&store, cluster, backup, running).await?)
+        let status = status(&store, cluster, backup, running).await?;
+        if status.is_none() {
+            self.shared_newest().await?;
+        }
+        Ok(status)
     }
 
     /// Wraps the keys of the backups again. With a tenant, it also gets a new key, which the next backup uses.
@@ -257,7 +266,7 @@ impl Backups {
         let meta = self.inner.host.group(GroupId::META).ok_or(BackupError::NoLeader)?;
         let leader = meta.leader().ok_or(BackupError::NoLeader)?;
         if leader == self.inner.host.node() {
-            return Ok(self.answer(request));
+            return self.answer(request).await.ok_or(BackupError::NoLeader);
         }
         self.request_from(leader, request).await.ok_or(BackupError::NoLeader)
     }
@@ -273,15 +282,17 @@ impl Backups {
     }
 
     /// Answers a request of another node.
-    pub(crate) fn serve(&self, payload: &[u8]) -> Option<Vec<u8>> {
-        codec::encode(&self.answer(codec::decode(payload).ok()?)).ok()
+    pub(crate) async fn serve(&self, payload: &[u8]) -> Option<Vec<u8>> {
+        codec::encode(&self.answer(codec::decode(payload).ok()?).await?).ok()
     }
 
-    fn answer(&self, request: LeaderRequest) -> LeaderResponse {
+    /// `None` if the location cannot be read.
+    async fn answer(&self, request: LeaderRequest) -> Option<LeaderResponse> {
         if !self.leads() {
-            return LeaderResponse::NotLeader;
+            return Some(LeaderResponse::NotLeader);
         }
-        match request {
+        Some(match request {
+            LeaderRequest::Newest => LeaderResponse::Newest(self.newest().await.ok()?),
             LeaderRequest::Start(backup) if self.inner.settings.to.is_some() => {
                 LeaderResponse::Running(Some(self.begin(backup)))
             }
@@ -289,7 +300,7 @@ impl Backups {
                 LeaderResponse::Running(*self.inner.running())
             }
             LeaderRequest::Start(_) | LeaderRequest::Running => LeaderResponse::NoLocation,
-        }
+        })
     }
 
     fn leads(&self) -> bool {
@@ -378,47 +389,6 @@ impl Backups {
             warn!(%backup, %error, "failure reason not written");
         }
     }
-
-    /// Makes backups at the configured interval while this node leads the meta group.
-    #[boxed]
-    pub async fn schedule(self, new_id: fn() -> BackupId) {
-        let Some(every) = self.inner.settings.every.filter(|_| self.inner.settings.to.is_some())
-        else {
-            return;
-        };
-        let mut looks = tokio::time::interval(
-            (every / CHECKS_PER_INTERVAL).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX),
-        );
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            looks.tick().await;
-            if !self.leads() || self.inner.running().is_some() {
-                continue;
-            }
-            match self.newest().await {
-                Ok(Some(began_ms)) if wall_ms() < began_ms + every.as_millis() as u64 => {}
-                Ok(_) => drop(self.begin(new_id())),
-                Err(error) => {
-                    // It is unknown whether a backup is due, but none can be made now.
-                    metrics().backup.failures.inc();
-                    warn!(%error, "backup location cannot be read");
-                }
-            }
-        }
-    }
-
-    /// When the newest complete backup was started.
-    async fn newest(&self) -> Result<Option<u64>, BackupError> {
-        let (store, cluster) = (self.store().await?, self.cluster()?);
-        for backup in reader::backups(&store, cluster).await?.into_iter().rev() {
-            if reader::stage(&store, cluster, backup).await? == Stage::Complete {
-                let began_ms = began_ms(backup);
-                metrics().backup.seen(began_ms);
-                return Ok(Some(began_ms));
-            }
-        }
-        Ok(None)
-    }
 }
 
 impl Inner {
@@ -433,8 +403,10 @@ pub fn began_ms(backup: BackupId) -> u64 {
     (backup.0 >> 80) as u64
 }
 
-fn wall_ms() -> u64 {
-    clock::wall().0
+/// An id for a backup that begins now.
+#[must_use]
+pub fn new_id() -> BackupId {
+    BackupId(clock::new_id().as_u128())
 }
 
 async fn status(

@@ -1,23 +1,41 @@
-//! Wall clocks of the nodes, and the shard time that owners write into commands.
+//! Wall clocks of the nodes, the cluster's time, and the shard time that owners write into commands.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use protocol::{CommandTime, MonotonicTime, NodeId, Time};
 use raft::failpoint::clock_ahead;
 use rustix::time::{ClockId, clock_gettime};
+use uuid::{ContextV7, Timestamp, Uuid};
+
+mod cluster;
+
+pub use cluster::{follow, is_jump_unconfirmed, now};
 
 /// Shard time runs faster or slower than real time by at most one part in this number.
 const SLEW_DIVISOR: u64 = 20;
 /// Older reports of the clocks of other nodes are ignored.
 const PEER_CLOCK_AGE_MAX_US: u64 = 5_000_000;
 
-/// The wall clock of this node, which may jump. Commands of shards take their time from [`ShardClock`] instead.
+/// The wall clock of this node, which may be wrong. Only what concerns this machine, such as its certificate, goes by it;
+/// all else by [`now`].
 #[must_use]
 pub fn wall() -> Time {
+    Time(wall_us() / 1000)
+}
+
+fn wall_us() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Time((since + clock_ahead()).as_millis() as u64)
+    (since + clock_ahead()).as_micros() as u64
+}
+
+/// A UUID of version 7 with the cluster's time. Those of one node are in the order in which they were made.
+#[must_use]
+pub fn new_id() -> Uuid {
+    static CONTEXT: Mutex<ContextV7> = Mutex::new(ContextV7::new());
+    let since = Duration::from_millis(now().0);
+    Uuid::new_v7(Timestamp::from_unix(&CONTEXT, since.as_secs(), since.subsec_nanos()))
 }
 
 /// For each peer: its wall clock minus the boot clock of this node in milliseconds, and the boot time in microseconds
@@ -58,7 +76,7 @@ fn median_wall(boot_us: u64) -> Time {
     Time((boot_ms + median).max(0) as u64)
 }
 
-/// Median of the wall clocks of the nodes.
+/// Median of the wall clocks of the nodes, also after a jump. It is for times that other systems compare with theirs.
 #[must_use]
 pub fn median_wall_clock() -> Time {
     median_wall(boot_us())
@@ -71,7 +89,7 @@ pub(crate) fn boot_us() -> u64 {
 }
 
 /// The clock of a shard for one owner epoch. It never runs back; a jump of the wall clock changes its rate by at most
-/// a twentieth, and never its value.
+/// a twentieth. Its value steps only when an operator confirms a jump.
 #[derive(Debug)]
 pub struct ShardClock {
     state: Mutex<State>,
@@ -83,17 +101,19 @@ struct State {
     shard_us: u64,
     monotonic_us: u64,
     boot_us: u64,
+    ended_jumps: u64,
 }
 
 impl ShardClock {
-    /// Starts the clock of a new owner. Shard time begins at the later of the last applied time and the median wall
-    /// clock, so that a cluster that was stopped does not date new work to the time before. Monotonic shard time
+    /// Starts the clock of a new owner. Shard time begins at the later of the last applied time and the cluster's
+    /// time, so that a cluster that was stopped does not date new work to the time before. Monotonic shard time
     /// continues at the last applied value.
     #[must_use]
     pub fn open(applied: Time, monotonic: MonotonicTime) -> Self {
-        let start = applied.max(median_wall(boot_us()));
+        let ended_jumps = cluster::ended_jumps();
+        let start = applied.max(now());
         let (shard_us, monotonic_us) = (start.0 * 1000, monotonic.0 * 1000);
-        Self { state: Mutex::new(State { shard_us, monotonic_us, boot_us: boot_us() }) }
+        Self { state: Mutex::new(State { shard_us, monotonic_us, boot_us: boot_us(), ended_jumps }) }
     }
 
     /// The shard time now.
@@ -106,8 +126,12 @@ impl ShardClock {
     #[must_use]
     pub fn stamp(&self) -> CommandTime {
         let mut state = self.state.lock().unwrap_or_else(|_| std::process::abort());
-        let boot_us = boot_us();
-        state.advance(boot_us, median_wall(boot_us).0 * 1000);
+        let ended_jumps = cluster::ended_jumps();
+        let now_us = now().0 * 1000;
+        state.advance(boot_us(), now_us);
+        if std::mem::replace(&mut state.ended_jumps, ended_jumps) != ended_jumps {
+            state.shard_us = state.shard_us.max(now_us);
+        }
         let (time, monotonic) =
             (Time(state.shard_us / 1000), MonotonicTime(state.monotonic_us / 1000));
         CommandTime { time, monotonic, ..CommandTime::default() }
@@ -132,7 +156,7 @@ mod tests {
     #[test]
     fn a_wall_clock_that_jumps_moves_shard_time_by_a_twentieth_of_the_time_passed() {
         let hour = 3_600_000_000;
-        let mut state = State { shard_us: 10 * hour, monotonic_us: 7, boot_us: 0 };
+        let mut state = State { shard_us: 10 * hour, monotonic_us: 7, boot_us: 0, ended_jumps: 0 };
         state.advance(1_000_000, 20 * hour);
         assert_eq!(state.shard_us, 10 * hour + 1_050_000);
         state.advance(2_000_000, hour);
@@ -158,7 +182,7 @@ mod tests {
 
     #[test]
     fn a_steady_wall_clock_is_followed_exactly() {
-        let mut state = State { shard_us: 500, monotonic_us: 0, boot_us: 0 };
+        let mut state = State { shard_us: 500, monotonic_us: 0, boot_us: 0, ended_jumps: 0 };
         state.advance(1_000_000, 1_000_600);
         assert_eq!(state.shard_us, 1_000_600);
     }

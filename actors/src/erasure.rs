@@ -210,7 +210,7 @@ impl Erasure {
             let mut report = Report {
                 node,
                 replica: replica_on(map, order, node),
-                at: crate::clock::wall(),
+                at: crate::clock::now(),
                 stores: stores.iter().map(ToString::to_string).collect(),
                 key_id: String::new(),
                 sig: Vec::new(),

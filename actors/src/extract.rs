@@ -135,7 +135,7 @@ impl Extractor {
             url: Some(url.to_owned()),
             final_url: Some(page.url.into()),
             content_type: page.content_type,
-            fetched_at: Some(clock::wall().to_string()),
+            fetched_at: Some(clock::now().to_string()),
             not_modified: page.not_modified,
             ..PageSource::default()
         };

@@ -50,7 +50,7 @@ impl OperatorKeys {
     #[must_use]
     pub fn find_here(&self, digest: Digest) -> Option<OperatorKey> {
         let meta = self.host.group(GroupId::META)?;
-        meta.view().find_operator_key(digest, clock::median_wall_clock())
+        meta.view().find_operator_key(digest, clock::now())
     }
 
     /// All keys, also those that another node has just made.

@@ -362,7 +362,7 @@ fn read_replica(here: &Group, request: &OwnerRequest) -> Option<StaleRead> {
     let age = here.age();
     let applied = here.applied();
     let view = here.view();
-    let time = clock::median_wall_clock().max(view.time);
+    let time = clock::now().max(view.time);
     let now = CommandTime { time, monotonic: view.monotonic, ..CommandTime::default() };
     let response = StateQuery { view: &view, now, applied }.answer(request)?;
     // A replica that has not heard from a leader is as old as the last entry that it has.

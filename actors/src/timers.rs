@@ -9,6 +9,7 @@ use protocol::records::timers::TimerId;
 use protocol::{Command, TenantId};
 use tracing::debug;
 
+use crate::clock;
 use crate::jobs::answers::note_end_of;
 use crate::owned_shard::OwnedShard;
 
@@ -24,10 +25,15 @@ pub(crate) async fn run(owned: Arc<OwnedShard>) {
     // The shards of an idle node wake up together.
     let mut ticks = raft::ticks::ticks(INTERVAL);
     loop {
-        let due: Vec<_> =
-            owned.group.view().timers.due(owned.clock.now()).take(BATCH_MAX).collect();
+        let is_held = clock::is_jump_unconfirmed();
+        let due: Vec<_> = {
+            let view = owned.group.view();
+            let due = view.timers.due(owned.clock.now());
+            due.filter(|(_, id)| !is_held || !is_irreversible(id)).take(BATCH_MAX).collect()
+        };
         let fired = join_all(due.into_iter().map(|(tenant, id)| fire(&owned, tenant, id))).await;
-        let next = owned.group.view().timers.next_due().filter(|_| !fired.contains(&false));
+        let may_hurry = !is_held && !fired.contains(&false);
+        let next = owned.group.view().timers.next_due().filter(|_| may_hurry);
         let wait =
             next.map_or(INTERVAL, |due| Duration::from_millis(due.ms_since(owned.clock.now())));
         if wait < INTERVAL {
@@ -36,6 +42,11 @@ pub(crate) async fn run(owned: Arc<OwnedShard>) {
             ticks.tick().await;
         }
     }
+}
+
+/// Whether a timer deletes, invoices or ends without an order. It waits during a jump of the clocks.
+fn is_irreversible(id: &TimerId) -> bool {
+    matches!(id, TimerId::Retention | TimerId::Billing | TimerId::TrialEnd)
 }
 
 /// Returns whether the proposal was committed.

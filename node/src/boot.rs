@@ -50,7 +50,7 @@ use membership::{EntryRequest, Member};
 use peer_services::PeerServices;
 use settings::{
     backup_settings, blob_settings, cache_settings, erasure_settings, model_settings, outbox,
-    storage,
+    storage, unless_zero,
 };
 
 /// Most threads of the runtime for Raft and the peer port. It has one thread per two cores.
@@ -212,6 +212,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     tokio::spawn(space.clone().watch(data.clone()));
     let storage = storage(&config, &data, &space, &keys);
     let host = open_host(storage, &data, log, lost, &mut file, peers, raft.handle()).await?;
+    actors::clock::follow(Arc::clone(&host), unless_zero(config.cluster.clock_jump_max_s));
     peer_services.raft.set(Arc::clone(&host));
     let cookie = file.cookie().ok_or_else(|| failed("node.json has no cookie"))?;
     let was_member = membership::watch_membership(&host);
@@ -224,8 +225,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let signer = Signer::new(identity.node, identity.cluster, &secret);
     let system = start_actors(&config, &data, keys, &host, blobs, signer, me).await?;
     let transport = connect(&host, &system, &peer_services, me, cookie).await?;
-    let replace_after = Some(config.cluster.replace_after_s).filter(|&seconds| seconds > 0);
-    let replace_after = replace_after.map(|seconds| Duration::from_secs(u64::from(seconds)));
+    let replace_after = unless_zero(config.cluster.replace_after_s);
     let peer_health: Arc<dyn PeerHealth> = Arc::new(system.peer_health());
     raft.handle().spawn(raft::health::run(Arc::clone(&host), Arc::clone(&peer_health)));
     raft.handle().spawn(raft::members::run(Arc::clone(&host), peer_health, replace_after));
@@ -260,7 +260,8 @@ async fn start_actors(
     let router = Router::new(Arc::clone(host));
     let backups =
         Backups::new(Arc::clone(host), router.clone(), blobs.clone(), backup_settings(config));
-    tokio::spawn(backups.clone().schedule(cluster::backups::backup_id));
+    tokio::spawn(backups.clone().schedule());
+    tokio::spawn(backups.clone().watch_location());
     let workers = Workers::new(me);
     let cache = ResultCache::start(me.node, cache_settings(config, data, host), workers.clone());
     let cache = cache.map_err(|cause| BootError::Io { what: "cache".to_owned(), cause })?;
@@ -304,7 +305,7 @@ async fn open_host(
             log
         }
     };
-    let clock = actors::clock::wall;
+    let clock = actors::clock::now;
     let host = NodeHost::open(wal, found.groups, Arc::clone(&peers), runtime, storage, clock);
     let host = host.await.map_err(not_hosted)?;
     let meta = host.damage().into_iter().find(|damage| damage.group == Some(GroupId::META));

@@ -448,7 +448,8 @@ pub enum Command {
     /// Stores events that a node has noticed. Those that are stored already are ignored.
     ReportEvents(Vec<Event>),
     Operator(operators::Command),
-    /// Ends the [`Hold`] of a restored cluster, if it has one.
+    /// Ends the [`Hold`] of a restored cluster, if it has one, and deletes the recorded time. That confirms a jump of
+    /// the clocks.
     Resume,
     Trust(crate::trust::Command),
     /// Like [`Self::Bootstrap`], with more than [`SHARDS`] shards.
@@ -459,6 +460,11 @@ pub enum Command {
         shards: u32,
     },
     Region(RegionCommand),
+    /// Records the cluster's time. Rejected unless the last record is `previous`, so that it cannot undo a `Resume`.
+    RecordTime {
+        previous: Option<Time>,
+        now: Time,
+    },
 }
 
 #[cfg(test)]

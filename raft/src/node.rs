@@ -114,7 +114,7 @@ pub struct NodeHost {
     streams: Arc<SendLimiter>,
     arrivals: Arc<IncomingSnapshots>,
     held_snapshots: HeldSnapshots,
-    /// Wall clock, for commands of the meta group: they have no time from an owner.
+    /// The cluster's time, for commands of the meta group: they have no time from an owner.
     clock: fn() -> Time,
     groups: RwLock<BTreeMap<GroupId, Group>>,
     hosting: tokio::sync::Mutex<()>,

@@ -9,6 +9,7 @@ use tracing::{info, warn};
 
 use super::manifest::Manifest;
 use super::names;
+use super::order::Order;
 use super::reader::{self, BackupReadError, BackupReader, Stage};
 use super::store::Store;
 
@@ -56,8 +57,8 @@ pub(super) async fn retire(
     keep: Keep<'_>,
 ) -> Result<Vec<BackupId>, BackupReadError> {
     let mut kept = vec![new];
-    let others = reader::backups(store, cluster).await?.into_iter().filter(|&backup| backup != new);
-    for backup in others.rev() {
+    let all = Order::default().backups(store, cluster).await?;
+    for backup in all.into_iter().rev().filter(|&backup| backup != new) {
         let is_wanted = match keep {
             Keep::Newest(most) => most == 0 || kept.len() < most,
             Keep::Listed(listed) => listed.contains(&backup),

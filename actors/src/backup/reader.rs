@@ -16,6 +16,7 @@ use super::keys::KeyFile;
 use super::location::BackupLocation;
 use super::manifest::{self, Manifest, ManifestError};
 use super::names;
+use super::order::Order;
 use super::store::{Store, StoreError};
 use crate::blobs::BLOB_BYTES_MAX;
 use crate::root_key::{RootKeyError, RootKeys};
@@ -109,7 +110,7 @@ impl BackupReader {
             if cluster.is_some_and(|cluster| cluster != id) {
                 continue;
             }
-            for made in backups(&store, id).await? {
+            for made in Order::default().backups(&store, id).await? {
                 if backup.is_some_and(|backup| backup != made) {
                     continue;
                 }
@@ -128,7 +129,8 @@ impl BackupReader {
                 all.join(", ")
             )));
         }
-        let Some(&(_, made, id)) = found.iter().max() else {
+        // Of those in the best stage, the last.
+        let Some(&(_, made, id)) = found.iter().max_by_key(|(stage, ..)| *stage) else {
             let what = backup.map_or_else(|| "backup".to_owned(), |id| format!("backup {id}"));
             return Err(BackupReadError::None(format!(
                 "{location} has no complete {what}; backups are in its folders named clu_…"
@@ -241,7 +243,7 @@ impl BackupReader {
     }
 }
 
-/// Backups of a cluster, complete or not, oldest first.
+/// Backups of a cluster, complete or not, by their ids.
 pub(super) async fn backups(
     store: &Store,
     cluster: ClusterId,

@@ -253,7 +253,7 @@ async fn write(
     backup: BackupId,
     scope: &Scope,
 ) -> Result<Manifest, RunError> {
-    let started_at = clock::wall();
+    let started_at = clock::now();
     let mut groups = Vec::new();
     let parts = if let Scope::Cluster { parts } = scope { parts.as_slice() } else { &[] };
     let lost_in_parts = parts.iter().flat_map(|saved| saved.lost.iter().cloned());
@@ -276,7 +276,7 @@ async fn write(
         node: inner.host.node(),
         release: env!("CARGO_PKG_VERSION").to_owned(),
         started_at: started_at.to_string(),
-        finished_at: clock::wall().to_string(),
+        finished_at: clock::now().to_string(),
         groups,
         lost,
         parts: parts.iter().map(|saved| saved.part.clone()).collect(),

@@ -77,7 +77,7 @@ impl UploadBucket {
         loop {
             tokio::time::sleep(interval).await;
             if let Err(error) =
-                Self::sweep(&location, crate::clock::wall().0.saturating_sub(age_ms)).await
+                Self::sweep(&location, crate::clock::now().0.saturating_sub(age_ms)).await
             {
                 warn!(%error, "abandoned uploads not removed");
             }

@@ -44,7 +44,7 @@ impl ResultCache {
     /// Looks up keys in the memory of this node.
     pub(super) fn get_local(&self, named: &[Key]) -> Vec<Option<CachedResult>> {
         let Some(memory) = &self.inner.memory else { return vec![None; named.len()] };
-        let now = clock::wall();
+        let now = clock::now();
         let found: Vec<_> = named.iter().map(|key| memory.get(key, now)).collect();
         metrics().cache.memory.inc_by(found.iter().flatten().count() as u64);
         found
@@ -194,7 +194,7 @@ impl ResultCache {
     /// Looks up keys on the disk of this node, and copies the results that it finds into memory.
     pub(super) async fn get_from_disk(&self, keys: Vec<Key>) -> Vec<Option<CachedResult>> {
         let Some(disk) = &self.inner.disk else { return vec![None; keys.len()] };
-        let now = clock::wall();
+        let now = clock::now();
         let found = disk.get(keys.clone(), DISK_TIMEOUT).await;
         let fresh = |entry: &CachedResult| entry.is_fresh(now, self.inner.ttl);
         let found: Vec<_> = found.into_iter().map(|entry| entry.filter(fresh)).collect();
@@ -223,7 +223,7 @@ impl ResultCache {
     }
 
     pub(super) fn get_from_memory(&self, key: &Key) -> Option<CachedResult> {
-        self.inner.memory.as_ref()?.get(key, clock::wall())
+        self.inner.memory.as_ref()?.get(key, clock::now())
     }
 
     /// The nodes that share the keys: those that accept work, as this node sees them.

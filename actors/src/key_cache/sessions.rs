@@ -92,7 +92,7 @@ impl KeyCache {
         let session = self.inner.tokens.get(token)?;
         let key = self.inner.table.get(&session.key_digest)?;
         let is_confirmed = std::ptr::eq(Arc::as_ptr(&key), session.key.as_ptr());
-        let is_current = clock::wall() < session.claims.expires_at;
+        let is_current = clock::now() < session.claims.expires_at;
         (is_confirmed && is_current).then_some(SignedIn { session, key })
     }
 }

@@ -77,7 +77,7 @@ impl KeyCache {
         if map.is_none_or(|map| map.protocol_version < ProtocolRange::CALLERS) {
             return;
         }
-        let (now_us, now) = (clock::boot_us(), clock::median_wall_clock());
+        let (now_us, now) = (clock::boot_us(), clock::now());
         for key in self.inner.table.find(|key| key.has_new_use(now_us, now)) {
             let at = key.take_use(now_us, now);
             let used = UsedKey { tenant: key.tenant.id, key: key.key, at };

@@ -137,7 +137,7 @@ impl Inbound for PeerRequestHandler {
                     }
                     Err(_) => ReplyFrame::Internal,
                 },
-                KIND_BACKUP => match handler.backups.serve(&envelope.payload) {
+                KIND_BACKUP => match handler.backups.serve(&envelope.payload).await {
                     Some(answer) => ReplyFrame::Ok(Bytes::from(answer)),
                     None => ReplyFrame::Internal,
                 },

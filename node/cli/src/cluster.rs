@@ -60,7 +60,7 @@ pub enum Command {
     Backup(backup::Args),
     /// List the newest backups
     Backups,
-    /// Let a restored cluster send webhooks and callbacks and run schedules and watches
+    /// Let a restored cluster send webhooks and run schedules, and confirm a jump of the clocks
     Resume,
     /// Show the root key of each node, its unencrypted bytes and its last periodic erasing
     Encryption,

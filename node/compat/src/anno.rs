@@ -140,7 +140,7 @@ impl Batch {
             uses_cache: self.uses_cache,
         };
         let pages = futures::stream::iter(self.urls.clone()).map(|url| async move {
-            let began = actors::clock::wall().0;
+            let began = actors::clock::now().0;
             let page = app.system.extractor.url(grant, &url, options).await;
             (page.as_ref().map_or_else(failure, |page| events(page, began)), page)
         });
@@ -259,7 +259,7 @@ fn events(page: &Extraction, began_ms: u64) -> Vec<Value> {
     let nodes = page.nodes.as_deref().unwrap_or_default();
     let metadata = json!({
         "url": source.url, "finalUrl": source.final_url, "status": 200, "contentType": source.content_type,
-        "fetchTimestamp": began_ms, "durationMs": actors::clock::wall().0.saturating_sub(began_ms),
+        "fetchTimestamp": began_ms, "durationMs": actors::clock::now().0.saturating_sub(began_ms),
         "fromCache": source.not_modified, "rendered": false, "title": page.title,
     });
     let confidence = json!({"overallConfidence": page.confidence});

@@ -102,6 +102,7 @@ pub struct Node {
 pub struct Cluster {
     pub shards: u32,
     pub replace_after_s: u32,
+    pub clock_jump_max_s: u32,
 }
 
 /// The settings `inference.*`: how this node runs models.

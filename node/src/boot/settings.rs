@@ -60,12 +60,16 @@ pub(super) fn erasure_settings(config: &Config, data: &Path, keys: NodeKeys) -> 
     erasure::Settings { data: data.to_owned(), keys, within }
 }
 
+/// A time that 0 turns off.
+pub(super) fn unless_zero(seconds: u32) -> Option<Duration> {
+    (seconds > 0).then(|| Duration::from_secs(seconds.into()))
+}
+
 pub(super) fn blob_settings(config: &Config) -> blobs::Settings {
     let config::Storage { blob_gc_interval_s, blob_scrub_interval_s, .. } = config.storage;
-    let scrub_every = Duration::from_secs(blob_scrub_interval_s.into());
     blobs::Settings {
         sweep_every: Duration::from_secs(blob_gc_interval_s.max(1).into()),
-        scrub_every: Some(scrub_every).filter(|every| !every.is_zero()),
+        scrub_every: unless_zero(blob_scrub_interval_s),
     }
 }
 
@@ -78,7 +82,7 @@ pub(super) fn backup_settings(config: &Config) -> backup::Settings {
     backup::Settings {
         to: parsed_location.clone(),
         region_to: config.backup.parsed_region_location.clone(),
-        every: Some(Duration::from_secs(u64::from(*interval_s))).filter(|every| !every.is_zero()),
+        every: unless_zero(*interval_s),
         keep: *retained_backups as usize,
         root: config.encryption.root_keys.clone(),
     }

@@ -120,7 +120,9 @@ fn spec(args: Args, certificate: Option<&LocalCertificate>) -> Result<Spec, Fail
         Some(Ports { http, peer: args.peer_port.checked_add(i)? })
     });
     let ports: Option<Vec<_>> = ports.collect();
-    let mut settings = from_environment(super::variables::of_flags());
+    // A developer's cluster is often off for days.
+    let mut settings = vec!["cluster.clock_jump_max_s=0".to_owned()];
+    settings.extend(from_environment(super::variables::of_flags()));
     settings.extend(args.shards.map(|shards| format!("cluster.shards={shards}")));
     settings.extend(certificate.map(LocalCertificate::setting));
     Ok(Spec {

@@ -184,7 +184,7 @@ pub fn layered(router: Router, http_state: HttpState) -> Router {
 /// A new request id: time-ordered, so that logs of several nodes sort.
 pub fn request_id() -> String {
     // Uses the random numbers of this thread: `Uuid::now_v7` asks the kernel each time.
-    let id = uuid::Builder::from_unix_timestamp_millis(actors::clock::wall().0, &rand::random());
+    let id = uuid::Builder::from_unix_timestamp_millis(actors::clock::now().0, &rand::random());
     ["req_", &base62_of_u128(id.into_uuid().as_u128())].concat()
 }
 

@@ -54,7 +54,7 @@ pub async fn assign(
     let Some(domain) = Domain::of(app, domain.map_or("", Name::as_str))? else {
         return proposal.await?.written();
     };
-    let until = actors::clock::median_wall_clock().plus_ms(PENDING_MS);
+    let until = actors::clock::now().plus_ms(PENDING_MS);
     let request = app.idempotency_record(write, None)?.map(|record| record.key);
     let claim = Claim { tenant, pending: Some(Pending { until, request }) };
     if let Err(problem) = domain.update(None, Some(claim)).await {
@@ -178,7 +178,7 @@ impl<'a> Domain<'a> {
     /// The claims that count. The time is taken first, so a claim that has expired has no change after the read of its
     /// tenant.
     async fn counting(&self, claims: Vec<Claim>) -> Result<Vec<Claim>, Problem> {
-        let now = actors::clock::median_wall_clock();
+        let now = actors::clock::now();
         let mut counting = Vec::new();
         for claim in claims {
             let settled = Claim { pending: None, ..claim };

@@ -72,7 +72,7 @@ impl Tightest<'_> {
             headers.insert(RATELIMIT_POLICY, policies);
             headers.insert(RATELIMIT, state);
         }
-        let reset_at = actors::clock::wall().0 / 1000 + reset_s;
+        let reset_at = actors::clock::now().0 / 1000 + reset_s;
         for (name, value) in OLDER.into_iter().zip([limit, remaining, reset_at]) {
             headers.insert(name, HeaderValue::from(value));
         }

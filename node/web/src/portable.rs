@@ -248,7 +248,7 @@ pub fn invalid(field: &str) -> Problem {
 /// Whether a time lies at most `ahead_ms` in the future.
 #[must_use]
 pub fn is_within(time: Time, ahead_ms: u64) -> bool {
-    time <= actors::clock::wall().plus_ms(ahead_ms + SKEW_MS)
+    time <= actors::clock::now().plus_ms(ahead_ms + SKEW_MS)
 }
 
 /// Whether a text is absent or has at most so many characters.

@@ -335,7 +335,7 @@ impl Keeper {
         let tenant = grant.tenant();
         let kept = async {
             let body = Some(app.system.blobs.put(grant, body).await?);
-            let expires_at = actors::clock::wall().plus_ms(RETENTION_MS);
+            let expires_at = actors::clock::now().plus_ms(RETENTION_MS);
             let mut checks = quoted.checks(user.as_ref());
             checks.extend(source.clone().map(|id| (id, Check::Exists)));
             let kept = KeptReply { key, body, expires_at, quoted, user, source, is_traced: true };

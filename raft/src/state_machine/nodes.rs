@@ -32,6 +32,8 @@ pub struct Tables {
     pub(super) hold: Table<(), Hold>,
     /// One row after the first rotation of certificates has begun.
     pub(super) rotation: Table<(), Rotation>,
+    /// The cluster's time a few minutes ago. Unlike the time of the group, it can go back.
+    pub(super) time: Table<(), Time>,
 }
 
 impl Tables {
@@ -45,6 +47,12 @@ impl Tables {
     #[must_use]
     pub fn hold(&self) -> Option<Hold> {
         self.hold.get(&()).copied()
+    }
+
+    /// The recorded time, unless an operator has just confirmed the clocks.
+    #[must_use]
+    pub fn time(&self) -> Option<Time> {
+        self.time.get(&()).copied()
     }
 
     /// The newest rotation of certificates.
@@ -84,6 +92,7 @@ impl Tables {
         let node = Node { id, registration, joined_at: at, state: State::Active, lost: false };
         self.hold.insert((), Hold::Since(at));
         self.rotation.remove(&());
+        self.time.remove(&());
         map.models.remove_versions_with(&plan.missing_parts);
         map.cluster = cluster;
         map.revision += 1;
@@ -118,6 +127,14 @@ pub(super) fn apply(tables: &mut Tables, now: Time, mut command: Command) -> Out
         if let Some(Hold::Since(_)) = tables.hold() {
             tables.hold.insert((), Hold::Ended(now));
         }
+        tables.time.remove(&());
+        return Ok(Reply::Done);
+    }
+    if let Command::RecordTime { previous, now } = command {
+        if tables.time() != previous {
+            return Err(Refusal::Exists);
+        }
+        tables.time.insert((), now);
         return Ok(Reply::Done);
     }
     if let Command::Trust(command) = command {
@@ -141,6 +158,7 @@ fn change(map: &mut ClusterMap, now: Time, command: Command) -> Outcome {
         Command::Bootstrap { .. }
         | Command::BootstrapWithShards { .. }
         | Command::Resume
+        | Command::RecordTime { .. }
         | Command::Trust(_) => unreachable!("handled by the caller"),
         Command::Init { key } => {
             if !map.operators.is_empty() {

@@ -37,7 +37,7 @@ const TIMERS: u8 = 23;
 const OPEN_JOBS: u8 = FIRST_DERIVED;
 const OUTCOMES_BY_AGE: u8 = FIRST_DERIVED + 1;
 const TIMERS_BY_DUE: u8 = FIRST_DERIVED + 2;
-const TABLES: usize = 48;
+const TABLES: usize = 49;
 
 /// All tables with their numbers, which never change. The patterns name every field, so that a new one is an error
 /// until it is listed.
@@ -46,7 +46,7 @@ macro_rules! tables {
     ($machine:expr) => {{
         let StateMachine {
             group: _, time: _, monotonic: _, owner: _, markers: _, base: _,
-            nodes: nodes::Tables { map, hold, rotation },
+            nodes: nodes::Tables { map, hold, rotation, time: recorded_time },
             tenants: tenants::Tables { tenants, plans },
             keys: keys::Tables { keys, last, used },
             jobs: jobs::Tables { jobs, open, waiting: _, changes: _ },
@@ -79,6 +79,7 @@ macro_rules! tables {
             (31, rotation as _), (32, billing_began as _), (33, accounts as _), (34, figures as _), (35, ledger as _),
             (36, invoices as _), (37, credits as _), (38, wallets as _), (39, claims as _),
             (40, feed_began as _), (41, feed_heads as _), (42, feed_pages as _), (43, positions as _), (44, measures as _),
+            (45, recorded_time as _),
             (OPEN_JOBS, open as _), (OUTCOMES_BY_AGE, by_age as _), (TIMERS_BY_DUE, by_due as _),
         ]
     }};

@@ -142,7 +142,7 @@ impl Run<'_> {
         let lines = task_lines::lines(lines);
         counts.output = self.worker.store(self.group, self.task, lines.clone()).await?;
         let receipt =
-            Receipt { key, result: counts, expires_at: clock::wall().plus_ms(RECEIPT_MS) };
+            Receipt { key, result: counts, expires_at: clock::now().plus_ms(RECEIPT_MS) };
         Ok(self.commit(&receipt, sources).await?.then_some(Output { lines, counts, next: None }))
     }
 
@@ -215,7 +215,7 @@ fn parse(document: &Document) -> Result<(RecordKey, Observation), String> {
     }
     let Content { kind, source, data } = serde_json::from_str(&document.content)
         .map_err(|error| format!("the content must be JSON with type, source and data: {error}"))?;
-    let observation = Observation::read(kind, data, clock::wall());
+    let observation = Observation::read(kind, data, clock::now());
     Ok((source, observation.map_err(|mistakes| mistakes[0].to_string())?))
 }
 

@@ -1,5 +1,5 @@
 //! `skep cluster backup` starts a backup of the cluster; `skep cluster backups` lists the backups;
-//! `skep cluster resume` ends the hold after a restore.
+//! `skep cluster resume` ends the hold after a restore or a jump of the clocks.
 
 use std::time::{Duration, Instant};
 
@@ -81,7 +81,7 @@ pub(super) async fn resume(client: &Client, output: Output) -> Result<(), Failur
     if output.is_json() {
         return Ok(output.json(&resumed)?);
     }
-    Ok(output.line("webhooks, callbacks, schedules and watches run")?)
+    Ok(output.line("webhooks, callbacks, schedules and watches run, and time follows the clocks")?)
 }
 
 const HEADER: [&str; 7] = ["BACKUP", "STATE", "STARTED", "BYTES", "BLOBS", "NODE", "REASON"];

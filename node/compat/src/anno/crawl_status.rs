@@ -53,6 +53,6 @@ pub(super) fn is_blocked(record: &Record) -> bool {
 }
 
 fn elapsed_ms(job: &Job) -> u64 {
-    let end = if job.status.is_terminal() { job.updated_at } else { actors::clock::wall() };
+    let end = if job.status.is_terminal() { job.updated_at } else { actors::clock::now() };
     end.0.saturating_sub(job.created_at.0)
 }

@@ -90,7 +90,7 @@ pub(super) async fn start(
         let place = app.streams.enter(caller.tenant)?;
         let user = caller.viewpoint(&app).await?.user_id();
         let id = reply_key(&app, &caller, "advice", &idempotency, body.digests)?
-            .unwrap_or_else(|| RecordKey::of_id(uuid::Uuid::now_v7()));
+            .unwrap_or_else(|| RecordKey::of_id(clock::new_id()));
         let (admitted, draft) =
             body.value.0.retrieve(&app, &caller, grant, &idempotency, body.digests).await?;
         let shown = json!({"request_id": id.as_str(), "status_url": format!("/generate-advice/status/{id}"),
@@ -105,7 +105,7 @@ pub(super) async fn start(
                 (draft.finish(|_| {}).await, None)
             };
             let answer = app.system.blobs.put_json(grant, &advice_of(answer)).await?;
-            let now = clock::wall();
+            let now = clock::now();
             let awaits_model = pending.is_some();
             let quoted = admitted.quoted.clone();
             let request = AdviceRequest {
@@ -148,7 +148,7 @@ pub(super) async fn progress(
 ) -> Result<axum::Json<Value>, Problem> {
     let request = find(&app, &caller, key(path)?).await?;
     let blobs = app.system.blobs.of(caller.tenant);
-    let (status, percent, result) = if request.is_processing(clock::wall()) {
+    let (status, percent, result) = if request.is_processing(clock::now()) {
         ("processing", 0, Value::Null)
     } else {
         ("completed", 100, blobs.json::<Value>(request.answer).await?)
@@ -197,7 +197,7 @@ impl AdviceRequest {
         let advice = advice_of(answer.map_err(|_| Code::Deadline)?);
         self.answer = app.system.blobs.put_json(grant, &advice).await?;
         self.awaits_model = false;
-        self.updated_at = clock::wall();
+        self.updated_at = clock::now();
         self.store(app, grant.tenant()).await
     }
 

@@ -110,7 +110,7 @@ async fn create(
     let compute = async |grant| {
         let NewThread(title) = body.value;
         let (written, name) = Thread::create(&app, &caller, grant, title.clone(), &write).await?;
-        let now = actors::clock::wall();
+        let now = actors::clock::now();
         let thread = Thread { name, title, created_at: now, updated_at: now, turns: Vec::new() };
         let mut shown = summary(&thread);
         let stored = written.versioned()?;

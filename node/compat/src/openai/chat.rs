@@ -195,7 +195,7 @@ impl Chat {
         OpenAiCompletion {
             id: answer.id,
             object: "chat.completion",
-            created: actors::clock::wall().0 / 1_000,
+            created: actors::clock::now().0 / 1_000,
             model: (self.collection.as_ref())
                 .map_or_else(|| MODEL.to_owned(), |name| format!("{MODEL}:{name}")),
             choices: vec![OpenAiChoice { index: 0, message, finish_reason: "stop" }],

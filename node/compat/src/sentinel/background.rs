@@ -203,7 +203,7 @@ async fn status(
         Err(problem) if problem.code() == Code::NotFound => (1..=job.counts.total).collect(),
         found => found?.0.value::<JobFiles>().map_err(unread)?.ends,
     };
-    let until = actors::clock::wall().plus_ms(RESULT_URL_MS);
+    let until = actors::clock::now().plus_ms(RESULT_URL_MS);
     let result_url = origin.sign(
         &app,
         &Method::GET,

@@ -96,7 +96,7 @@ async fn summary(
     }
     Ok(axum::Json(
         json!({"total_payments": total, "status_breakdown": counts, "webhook_events": null,
-        "timestamp": clock::wall().to_string()}),
+        "timestamp": clock::now().to_string()}),
     ))
 }
 

@@ -144,7 +144,7 @@ fn with_addresses(
 /// A new id. With an Idempotency-Key its random half is derived from the key, so that a repeated request reaches
 /// the shard that has the first response.
 fn new_tenant_id(app: &App, write: &IdempotentWrite) -> Result<TenantId, Problem> {
-    let id = uuid::Uuid::now_v7().as_u128();
+    let id = actors::clock::new_id().as_u128();
     let Some(key) = &write.key else { return Ok(TenantId(id)) };
     const RANDOM: u128 = 0x3fff_ffff_ffff_ffff;
     let digest = app.digest("tenant", &[key.as_bytes()])?.0;
@@ -360,7 +360,7 @@ async fn delete(
 
 async fn announce_deletion(app: &App, tenant: TenantId) -> Result<(), Problem> {
     let (part, id) = TenantDeletion::place(tenant);
-    let deletion = TenantDeletion { tenant: id.key, at: actors::clock::median_wall_clock() };
+    let deletion = TenantDeletion { tenant: id.key, at: actors::clock::now() };
     let writes = vec![Write::put(&deletion).map_err(internal)?];
     let transaction = Transaction { writes, ..Transaction::default() };
     app.propose_transaction(part, transaction).await?.written().map(drop)

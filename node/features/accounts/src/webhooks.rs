@@ -300,7 +300,7 @@ async fn rotate(
         let found = app.find::<Webhook>(caller.tenant, record.clone()).await?;
         let (mut webhook, version) = found.ok_or_else(Problem::not_found)?;
         let sealed_secret = std::mem::replace(&mut webhook.sealed_secret, new.sealed.clone());
-        let expires_at = clock::median_wall_clock().plus_ms(overlap_s * 1000);
+        let expires_at = clock::now().plus_ms(overlap_s * 1000);
         webhook.previous = (overlap_s > 0).then_some(PreviousSecret { sealed_secret, expires_at });
         Ok((replacing(&webhook, version)?, (webhook, new.text.clone())))
     };

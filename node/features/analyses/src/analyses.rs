@@ -153,7 +153,7 @@ impl Analyze {
         status: StatusCode,
     ) -> Result<(CommittedWrite, api::analyses::Analysis), Problem> {
         let (Self { kind, source: name, data, priority }, began, now) =
-            (self, Instant::now(), clock::wall());
+            (self, Instant::now(), clock::now());
         let observation = Observation::read(kind, data, now).map_err(invalid)?;
         let turn =
             &TURNS[TURN_HASHER.hash_one((caller.tenant, name.as_str())) as usize % TURNS.len()];
@@ -220,7 +220,7 @@ impl Optimize {
         write: &IdempotentWrite,
     ) -> Result<CommittedWrite, Problem> {
         let began = Instant::now();
-        let now = clock::wall();
+        let now = clock::now();
         let tuning = self.preferences.tuning(app, caller.key().map(|key| &key.tenant)).await?;
         let verdict = "normal".to_owned();
         let analysis = api::analyses::Analysis {
@@ -284,7 +284,7 @@ async fn create(
     body: Json<Analyze>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let key = RecordKey::of_id(AnalysisId(uuid::Uuid::now_v7().as_u128()));
+    let key = RecordKey::of_id(AnalysisId(clock::new_id().as_u128()));
     let (written, analysis) =
         body.value.run(&app, &caller, key, &write, StatusCode::CREATED).await?;
     Ok(written.respond(StatusCode::CREATED, &analysis))

@@ -1,6 +1,6 @@
 //! `/v1/tenants/{id}/meter-export`: sends the meters of a tenant to those of its customer at Stripe.
 
-use actors::clock::median_wall_clock;
+use actors::clock;
 use api::billing::{MeterExport, meters};
 use api::records::DeletedRecord;
 use axum::extract::State;
@@ -174,7 +174,7 @@ async fn put(
             events: Vec::new(),
             meters: meters.clone(),
             error: None,
-            next_at: median_wall_clock(),
+            next_at: clock::now(),
         };
         let earlier = Export::find(&app, tenant).await?;
         let version = earlier.as_ref().map_or(0, |(_, version)| *version);

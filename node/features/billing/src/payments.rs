@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use actors::clock::median_wall_clock;
+use actors::clock;
 use api::List;
 use api::records::{Resource, Versioned};
 use axum::extract::State;
@@ -111,7 +111,7 @@ impl Payment {
     #[must_use]
     pub fn shown(self) -> api::billing::Payment {
         let expires_at = self.expires_at();
-        let is_over = self.status == Status::Pending && median_wall_clock() >= expires_at;
+        let is_over = self.status == Status::Pending && clock::now() >= expires_at;
         api::billing::Payment {
             id: self.id.to_string(),
             status: if is_over { Status::Expired } else { self.status }.name().to_owned(),
@@ -235,7 +235,7 @@ impl Order {
     }
 
     fn pending(self, provider: &Provider, tenant: TenantId, return_url: String) -> Payment {
-        let own = PaymentId(uuid::Uuid::now_v7().as_u128());
+        let own = PaymentId(clock::new_id().as_u128());
         let id = RecordKey::of_id(format_args!("{own}{}", base62_of_u128(tenant.0)));
         let page = provider.checkout_url.clone().filter(|_| provider.stripe.is_none());
         let url = page.map(|mut url| {
@@ -244,7 +244,7 @@ impl Order {
             query.append_pair("amount_minor", &self.amount_minor.to_string());
             query.finish().to_string()
         });
-        let created_at = median_wall_clock();
+        let created_at = clock::now();
         Payment {
             id,
             status: Status::Pending,
@@ -269,7 +269,7 @@ async fn check_rate(app: &App, tenant: TenantId) -> Result<(), Problem> {
     };
     let newest = app.fetch(reads::records(tenant, query)).await?.value.records;
     let Some((_, oldest)) = newest.get(HOURLY_MAX as usize - 1) else { return Ok(()) };
-    let retry_after_ms = oldest.created_at.plus_ms(HOUR_MS).ms_since(median_wall_clock());
+    let retry_after_ms = oldest.created_at.plus_ms(HOUR_MS).ms_since(clock::now());
     if retry_after_ms == 0 {
         return Ok(());
     }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use actors::clock::median_wall_clock;
+use actors::clock;
 use api::billing::PaymentEventReceipt;
 use axum::Extension;
 use axum::extract::{Request, State};
@@ -72,7 +72,7 @@ pub async fn handle(
     let body = body::read(TenantId::CLUSTER, &head.headers, body, BODY_BYTES_MAX).await?.bytes;
     let secret = &provider.webhook_secret;
     let notice = match provider.stripe {
-        Some(_) => stripe::notice(secret, &head.headers, &body, median_wall_clock())?,
+        Some(_) => stripe::notice(secret, &head.headers, &body, clock::median_wall_clock())?,
         None => Some(gateway::notice(secret, &head.headers, &body)?),
     };
     let Some(notice) = notice else { return Ok(false) };
@@ -146,13 +146,13 @@ fn forgotten(notice: &Notice) -> Option<Payment> {
         order: Order { amount_minor, order_id: "unknown".to_owned(), invoice: None, plan: None },
         url: None,
         return_url: String::new(),
-        created_at: median_wall_clock(),
+        created_at: clock::now(),
         confirmed_at: None,
     })
 }
 
 fn confirmation(tenant: TenantId, payment: Payment, version: u64) -> Result<Transaction, Problem> {
-    let confirmed_at = Some(median_wall_clock());
+    let confirmed_at = Some(clock::now());
     let payment = Payment { status: Status::Confirmed, confirmed_at, ..payment };
     let mut transaction = replacing(&payment, version)?;
     let deposit = Deposit {

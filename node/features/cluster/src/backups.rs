@@ -1,4 +1,4 @@
-//! `/admin/v1/backups`: backups of the whole cluster, and the end of the hold after a restore, for operators.
+//! `/admin/v1/backups`: backups of the whole cluster, and the end of the hold after a restore or a jump of the clocks, for operators.
 
 use actors::backup::{BackupError, BackupStatus, Manifest, Part, began_ms};
 use api::List;
@@ -39,7 +39,7 @@ async fn begin(
 ) -> Result<Response, Problem> {
     let write = operator.idempotent_write(&idempotency, body.digests);
     app.system.backups.check_directory().map_err(not_now)?;
-    let new = backup_id();
+    let new = actors::backup::new_id();
     let running = app.system.backups.running().await.map_err(not_now)?;
     // A repeated request may find the backup that the first one began.
     if let Some(running) = running.filter(|_| idempotency.key().is_none()) {
@@ -102,7 +102,7 @@ async fn one(
     Ok(axum::Json(show(id, status)).into_response())
 }
 
-/// Let a restored cluster send webhooks and callbacks and run schedules and watches
+/// End the hold of a restored cluster, and confirm a jump of the clocks
 #[utoipa::path(post, path = "/admin/v1/cluster/resume", tag = "cluster",
     operation_id = "cluster_resume",
     responses((status = 200, description = "The cluster is not held, or not any more",
@@ -122,7 +122,7 @@ async fn resume(
 
 fn not_now(error: BackupError) -> Problem {
     let code = match &error {
-        BackupError::NoLocation | BackupError::NoDirectory(_) | BackupError::Busy(_) => {
+        BackupError::NoLocation | BackupError::NoDirectory(_) | BackupError::NotShared | BackupError::Busy(_) => {
             Code::Conflict
         }
         BackupError::NoLeader => Code::NoLeader,
@@ -178,10 +178,4 @@ fn groups(manifest: &Manifest) -> Vec<api::backups::BackupGroup> {
         blob_bytes: group.blobs.bytes,
     };
     manifest.groups.iter().map(show).collect()
-}
-
-/// An id for a backup that begins now.
-#[must_use]
-pub fn backup_id() -> BackupId {
-    BackupId(uuid::Uuid::now_v7().as_u128())
 }

@@ -105,7 +105,7 @@ async fn issue_token(
 ) -> Result<Response, Problem> {
     let authority = app.system.host.peers().trust().authority().digest();
     let token = JoinToken::new(&rand::random(), authority);
-    let expires_at = actors::clock::wall().plus_ms(body.value.ttl_s * 1000);
+    let expires_at = actors::clock::now().plus_ms(body.value.ttl_s * 1000);
     let command = nodes::Command::IssueToken { token: token_digest(&token.secret), expires_at };
     let token = token.to_string();
     let write = operator.idempotent_write(&idempotency, body.digests);

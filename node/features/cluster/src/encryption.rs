@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use actors::clock::median_wall_clock;
+use actors::clock;
 use actors::system::SupervisedTask;
 use api::encryption::{Encryption, KeyRotation, KeyRotationStatus, NodeEncryption};
 use axum::extract::State;
@@ -166,7 +166,7 @@ async fn rotate(
         subject = Digest::parse(&app.unseal(&write, sealed)?).map_err(internal)?;
     }
     let tenant = tenant.map(|tenant| tenant.to_string());
-    let new = Rotation { tenant, subject, started_at: median_wall_clock(), completed_at: None };
+    let new = Rotation { tenant, subject, started_at: clock::now(), completed_at: None };
     let stored = app.find::<Rotation>(directory(), new.key()).await?;
     if let Some((first, _)) = stored.filter(|(stored, _)| stored.subject == subject) {
         return Ok(written.respond(accepted, &first.shown()));
@@ -231,7 +231,7 @@ async fn advance(
         return Err(Code::NotReady.into());
     }
     raft::failpoint::hit("rotate-backups");
-    rotation.completed_at = Some(median_wall_clock());
+    rotation.completed_at = Some(clock::now());
     app.propose_transaction(directory(), replacing(&rotation, version)?).await?.written()?;
     info!(tenant = rotation.tenant, "keys rotated");
     Ok(())

@@ -263,7 +263,7 @@ impl Ask {
     ) -> Result<(CommittedWrite, Draft), Problem> {
         let Self { search, conversation } = self;
         let began = Instant::now();
-        let asked_at = actors::clock::wall();
+        let asked_at = actors::clock::now();
         let id = feedback::new_id(app, caller.tenant, asked_at)?;
         let viewpoint = caller.viewpoint(app).await?;
         let turns = match &conversation {
@@ -334,7 +334,7 @@ impl Draft {
                 question: self.question.clone(),
                 answer: answer.answer.clone(),
                 id: Some(answer.id.clone()),
-                at: Some(actors::clock::wall()),
+                at: Some(actors::clock::now()),
                 citations: answer.citations.clone(),
                 quoted: self.quoted_by(&answer),
             };

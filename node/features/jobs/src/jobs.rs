@@ -205,5 +205,5 @@ async fn get(
 /// The end of a record that belongs to a job. The additional day is for the job to run.
 pub fn kept_until<const S: u8>(caller: &Caller<S>) -> Option<Time> {
     let days = caller.key()?.tenant.limits().retention_days?;
-    Some(actors::clock::wall().plus_ms(days.saturating_add(1).saturating_mul(86_400_000)))
+    Some(actors::clock::now().plus_ms(days.saturating_add(1).saturating_mul(86_400_000)))
 }

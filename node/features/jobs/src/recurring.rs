@@ -247,7 +247,7 @@ impl<R: Routine> Recurring<R> {
         self.key = caller.key().map(|key| key.key).or(self.key);
         self.rest = None;
         if std::mem::take(&mut self.is_paused) {
-            self.due = self.routine.start(actors::clock::median_wall_clock());
+            self.due = self.routine.start(actors::clock::now());
         }
     }
 

@@ -93,9 +93,9 @@ impl Run {
     /// A run that is due at once. `date` replaces `{date}` in its URLs.
     #[must_use]
     pub fn new(pipeline: Pipeline, input: Input, key: Option<KeyId>, date: String) -> Self {
-        let now = actors::clock::median_wall_clock();
+        let now = actors::clock::now();
         Self {
-            id: RecordKey::of_id(RunId(uuid::Uuid::now_v7().as_u128())),
+            id: RecordKey::of_id(RunId(actors::clock::new_id().as_u128())),
             pipeline: pipeline.name,
             schedule: None,
             key,

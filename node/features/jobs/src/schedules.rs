@@ -111,7 +111,7 @@ async fn create(
     let (tenant, _) = app.fetch(reads::tenant(caller.tenant)).await?.value;
     let time_zone = time_zone.or(tenant.time_zone).as_ref().map_or("UTC", Name::as_str).to_owned();
     let timetable = Timetable { rhythm, time_zone, catch_up };
-    if timetable.after(clock::wall()).next().is_none() {
+    if timetable.after(clock::now()).next().is_none() {
         return Err(Problem::invalid("/cron", "matches no time in the future"));
     }
     let callback_secret = app.callback_secret(caller.tenant, work.callback_url())?;
@@ -129,7 +129,7 @@ async fn create(
         }
     };
     let schedule = work.store(&app, &caller, grant, timetable).await?;
-    let id = RecordKey::of_id(ScheduleId(uuid::Uuid::now_v7().as_u128()));
+    let id = RecordKey::of_id(ScheduleId(clock::new_id().as_u128()));
     let (written, shown) = Stored::create(&app, &caller, &write, id, schedule).await?;
     Ok(written.respond(StatusCode::CREATED, &api::schedules::Schedule { callback_secret, ..shown }))
 }
@@ -150,7 +150,7 @@ async fn trigger(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
     let key = key(path)?;
-    let now = clock::wall();
+    let now = clock::now();
     let billing = BillingContext { key: caller.key().map(|key| key.key), slot: None };
     let decide = || async {
         let found = app.find::<Stored>(caller.tenant, key.clone()).await?;

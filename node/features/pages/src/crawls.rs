@@ -116,6 +116,6 @@ pub async fn submit(
         let checked = app.system.outbound.check(&document.id).await;
         checked.map_err(|error| problem_at("/url")(error.into()))?;
     }
-    let id = JobId(uuid::Uuid::now_v7().as_u128());
+    let id = JobId(actors::clock::new_id().as_u128());
     job.prepare(app, caller, grant).await?.propose(app, caller, id, &write).await
 }

@@ -120,7 +120,7 @@ pub async fn add(
         app.check_url(callback_pointer, url).await?;
     }
     let callback_secret = app.callback_secret(caller.tenant, watch.callback_url.as_deref())?;
-    let id = RecordKey::of_id(WatchId(uuid::Uuid::now_v7().as_u128()));
+    let id = RecordKey::of_id(WatchId(actors::clock::new_id().as_u128()));
     let (written, shown) = Stored::create(app, caller, write, id, watch).await?;
     Ok((written, api::watches::Watch { callback_secret, ..shown }))
 }

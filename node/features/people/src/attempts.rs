@@ -106,7 +106,7 @@ impl Counter {
     /// 429 while the counter is locked.
     pub(crate) async fn check(&self, app: &App) -> Result<(), Problem> {
         let (attempts, _) = self.read(app).await?;
-        if attempts.is_locked(self.limit, clock::wall()) {
+        if attempts.is_locked(self.limit, clock::now()) {
             return Err(self.refusal(&attempts));
         }
         Ok(())
@@ -128,7 +128,7 @@ impl Counter {
     ) -> Result<Option<Attempts>, Problem> {
         for _ in 0..ATTEMPTS_MAX {
             let (mut attempts, version) = self.read(app).await?;
-            let now = clock::wall();
+            let now = clock::now();
             if attempts.is_locked(self.limit, now) {
                 return Ok(Some(attempts));
             }
@@ -163,7 +163,7 @@ impl Counter {
     }
 
     fn refusal(&self, locked: &Attempts) -> Problem {
-        let retry_after_ms = locked.ends_at.ms_since(clock::wall());
+        let retry_after_ms = locked.ends_at.ms_since(clock::now());
         let limited = Limited {
             policy: self.limit.policy.to_owned(),
             limit: self.limit.most as u64,

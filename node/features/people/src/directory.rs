@@ -103,7 +103,7 @@ pub(crate) async fn add(app: &App, address: AddressKey, tenant: TenantId) -> Res
         if listing.tenants.entries.len() >= TENANTS_MAX {
             return Ok(());
         }
-        let entry = Entry { tenant: tenant.to_string(), written_at: clock::wall() };
+        let entry = Entry { tenant: tenant.to_string(), written_at: clock::now() };
         listing.tenants.entries.push(entry);
         let proposed = app.propose_transaction(listing.part(), listing.transaction()?).await?;
         if !proposed.is_changed() {
@@ -179,7 +179,7 @@ impl Listing {
         for entry in std::mem::take(&mut self.tenants.entries) {
             let tenant = TenantId::parse(&entry.tenant).map_err(internal)?;
             let account = Account::with_address(app, tenant, self.address).await?;
-            let is_recent = clock::wall().ms_since(entry.written_at) < GRACE_MS;
+            let is_recent = clock::now().ms_since(entry.written_at) < GRACE_MS;
             if account.is_some() || (is_recent && exists(app, tenant).await?) {
                 self.tenants.entries.push(entry);
             }

@@ -39,7 +39,7 @@ impl UserErasure {
                     "must be the name of the user, not the address",
                 ));
             }
-            let user = ErasedUser { name, created: Time(0)..=actors::clock::wall() };
+            let user = ErasedUser { name, created: Time(0)..=actors::clock::now() };
             return Ok(Self { user, address: None, transaction: Transaction::default() });
         };
         let Account { user, stored, .. } = account;

@@ -19,7 +19,7 @@ const HOUR_MS: u64 = 3_600_000;
 const WEEK_MS: u64 = 7 * 24 * HOUR_MS;
 
 pub(crate) fn invitation(app: &App, tenant: &Tenant, user: &User) -> Result<Mail, Problem> {
-    let expires_at = clock::wall().plus_ms(WEEK_MS);
+    let expires_at = clock::now().plus_ms(WEEK_MS);
     let link = link(app, tenant.id, user, expires_at)?;
     let text = format!(
         "You are invited to \"{}\" ({}) on skep.\n\nChoose your password here:\n\n{link}\n\n\
@@ -32,7 +32,7 @@ pub(crate) fn invitation(app: &App, tenant: &Tenant, user: &User) -> Result<Mail
 
 /// One mail with a link for each account of an address.
 pub(crate) fn reset(app: &App, accounts: &[(Tenant, User)]) -> Result<Mail, Problem> {
-    let expires_at = clock::wall().plus_ms(HOUR_MS);
+    let expires_at = clock::now().plus_ms(HOUR_MS);
     let mut text = "Somebody has asked for a new password for this address on skep.\n\n".to_owned();
     for (tenant, user) in accounts {
         let link = link(app, tenant.id, user, expires_at)?;
@@ -51,13 +51,13 @@ pub(crate) fn welcome(app: &App, tenant: &Tenant, user: &User) -> Result<Mail, P
         tenant.name, tenant.id
     );
     let subject = "Welcome to skep".to_owned();
-    let expires_at = clock::wall().plus_ms(WEEK_MS);
+    let expires_at = clock::now().plus_ms(WEEK_MS);
     Ok(Mail { kind: "mail.welcome".to_owned(), to: address(user)?, subject, text, expires_at })
 }
 
 /// The write that adds a mail to the outbox of a tenant.
 pub(crate) fn send(app: &App, tenant: TenantId, mail: &Mail) -> Result<Write, Problem> {
-    let id = MessageId(uuid::Uuid::now_v7().as_u128());
+    let id = MessageId(clock::new_id().as_u128());
     mail.message(&app.pepper()?, tenant, id).map(Write::Send).ok_or_else(|| internal(()))
 }
 

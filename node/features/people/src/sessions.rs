@@ -61,12 +61,12 @@ pub(crate) async fn start(
     app.check_protocol(ProtocolRange::PEOPLE)?;
     anonymous::admit(app, context, tenant, user).await?;
     let session = Session {
-        id: RecordKey::of_id(SessionId(uuid::Uuid::now_v7().as_u128())),
+        id: RecordKey::of_id(SessionId(clock::new_id().as_u128())),
         user: user.name.clone(),
         generation: user.session_generation,
         method,
         refreshes: 0,
-        expires_at: clock::wall(),
+        expires_at: clock::now(),
         address: String::new(),
         user_agent: String::new(),
     };
@@ -151,7 +151,7 @@ fn evictions<T>(sessions: Vec<(RecordId, T)>) -> Vec<Write> {
 fn renewed(session: Session, context: &Context) -> Session {
     let client = context.client();
     Session {
-        expires_at: clock::wall().plus_ms(IDLE_MS),
+        expires_at: clock::now().plus_ms(IDLE_MS),
         address: client.address.map(|address| address.to_string()).unwrap_or_default(),
         user_agent: client.user_agent.clone(),
         ..session

@@ -4,7 +4,7 @@
 //! an earlier owner still works on it.
 
 use actors::admission::Grant;
-use actors::clock::median_wall_clock;
+use actors::clock;
 use actors::task_lines::{self, Document};
 use api::pipelines::{RejectedDocument, RunStatus, StepType};
 use jobs::recurring::tenant_rests;
@@ -85,7 +85,7 @@ impl Driver {
 
     /// A step that has work now.
     async fn next_step(&self) -> Result<Option<usize>, Problem> {
-        let now = median_wall_clock();
+        let now = clock::now();
         for (at, step) in self.run.steps.iter().enumerate() {
             if !self.is_open(at) || step.not_before > now {
                 continue;
@@ -124,7 +124,7 @@ impl Driver {
             step.not_before = Queue::RESTING;
         } else if meaning.retryable && !problem.is_used_up() {
             step.not_before =
-                median_wall_clock().plus_ms((1_000 << step.waits.min(6)).min(WAIT_MS_MAX));
+                clock::now().plus_ms((1_000 << step.waits.min(6)).min(WAIT_MS_MAX));
             step.waits += 1;
         } else {
             fail(&mut step, false);
@@ -135,7 +135,7 @@ impl Driver {
     /// A copy of a step that is running from now on.
     fn begun(&self, at: usize) -> Step {
         let step = self.run.steps[at].clone();
-        let started_at = Some(step.started_at.unwrap_or_else(median_wall_clock));
+        let started_at = Some(step.started_at.unwrap_or_else(clock::now));
         Step { status: RunStatus::Running, error: None, waits: 0, started_at, ..step }
     }
 
@@ -175,7 +175,7 @@ impl Driver {
         let mut run = self.run.clone();
         run.steps[at] = step;
         // If this node fails now, the next owner goes on.
-        run.due = Some(median_wall_clock());
+        run.due = Some(clock::now());
         self.commit(&run, transaction).await
     }
 
@@ -252,13 +252,13 @@ fn gate(step: &Step, rejected: &[RejectedDocument]) -> Option<String> {
 fn complete(step: &mut Step) {
     step.attempts += 1;
     step.status = RunStatus::Completed;
-    step.ended_at = Some(median_wall_clock());
+    step.ended_at = Some(clock::now());
 }
 
 /// Ends an attempt with the error of the step. The step fails unless it has a retry left.
 fn fail(step: &mut Step, is_by_gate: bool) {
     let options = &step.definition.options;
-    let now = median_wall_clock();
+    let now = clock::now();
     step.attempts += 1;
     step.waits = 0;
     step.is_stopped_by_gate = is_by_gate;

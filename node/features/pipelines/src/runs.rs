@@ -1,6 +1,6 @@
 //! `/v1/runs`: starts, shows, cancels and retries the runs of pipelines.
 
-use actors::clock::median_wall_clock;
+use actors::clock;
 use api::List;
 use api::pipelines::{PipelineRun, RejectedDocument, RunStatus};
 use api::records::DeletedRecord;
@@ -101,7 +101,7 @@ async fn start(
                 let (pipeline, _) = found.ok_or_else(Problem::not_found)?;
                 pipeline.check_input(input.kind())?;
                 let input = input.store(&app, &caller, grant, &pipeline).await?;
-                let today = protocol::time::date(median_wall_clock().day());
+                let today = protocol::time::date(clock::now().day());
                 let run = Run::new(pipeline, input, caller.key().map(|key| key.key), today);
                 let decide = || async { Ok((replacing(&run, 0)?, run.shown())) };
                 let terms = (StatusCode::ACCEPTED, Cost::Units(0));
@@ -275,7 +275,7 @@ async fn change(
     let id = key(path)?;
     let decide = || async {
         let (mut run, version) = find(app, caller.tenant, &id).await?;
-        let now = median_wall_clock();
+        let now = clock::now();
         change(&mut run, now)?;
         run.due = Some(now);
         Ok((replacing(&run, version)?, run.shown()))

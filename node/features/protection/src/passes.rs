@@ -82,8 +82,9 @@ impl Shard {
 
     async fn pass_tenant(&mut self, sweep: &Sweep, facades: Sweeper) -> Result<(), Problem> {
         // A restored cluster may lack a later hold, so retention waits until the operator resumes the cluster.
-        if sweep.app.system.host.active_since().is_some() {
-            let now = actors::clock::median_wall_clock();
+        let is_active = sweep.app.system.host.active_since().is_some();
+        if is_active && !actors::clock::is_jump_unconfirmed() {
+            let now = actors::clock::now();
             retention::apply(sweep, now).await?;
             documents::answers::log::expire(sweep, now).await?;
         }

@@ -18,7 +18,7 @@ pub fn future(text: &str) -> Result<Time, &'static str> {
     let at: jiff::Timestamp =
         text.parse().map_err(|_| "must be a time like 2027-01-31T12:00:00Z")?;
     let at = u64::try_from(at.as_millisecond()).map_or_else(|_| Time::default(), Time);
-    if at > actors::clock::wall() { Ok(at) } else { Err("must be in the future") }
+    if at > actors::clock::now() { Ok(at) } else { Err("must be in the future") }
 }
 
 /// A list of addresses and ranges from which requests are allowed.

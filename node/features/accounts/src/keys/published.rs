@@ -30,7 +30,7 @@ pub(super) async fn list_bare(
 fn published(used: &UsedKey) -> PublishedKey {
     PublishedKey {
         id: used.key.id.0,
-        is_active: used.key.expires_at.is_none_or(|at| at > clock::wall()),
+        is_active: used.key.expires_at.is_none_or(|at| at > clock::now()),
         rate_limit_per_minute: used.key.overrides.per_minute.over(None),
         key: used.shown(),
     }

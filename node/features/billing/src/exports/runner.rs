@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use actors::clock::median_wall_clock;
+use actors::clock;
 use futures::{StreamExt as _, stream};
 use protocol::TenantId;
 use protocol::prices::Counts;
@@ -52,7 +52,7 @@ fn due(app: &App) -> Vec<TenantId> {
     let mut found = Vec::new();
     for group in app.system.host.groups().iter().filter(|group| group.is_owner()) {
         let view = group.view();
-        let woken = view.timers.woken(Queue::MeterExports, median_wall_clock()).take(DUE_MAX);
+        let woken = view.timers.woken(Queue::MeterExports, clock::now()).take(DUE_MAX);
         found.extend(woken.map(|(tenant, _)| tenant));
     }
     found
@@ -66,7 +66,7 @@ async fn round(app: &App, stripe: &Stripe, tenant: TenantId, every_ms: u64) -> R
     }
     let wait = send_events(app, stripe, &mut export).await.min(WAIT_MAX);
     let pause_ms = if export.events.is_empty() { every_ms } else { every_ms.min(RETRY_MS) };
-    export.next_at = median_wall_clock().plus_ms(pause_ms.max(wait.as_millis() as u64));
+    export.next_at = clock::now().plus_ms(pause_ms.max(wait.as_millis() as u64));
     app.propose_transaction(tenant, replacing(&export, version)?).await?.written().map(drop)
 }
 
@@ -107,7 +107,7 @@ fn add_events(export: &mut Export, tenant: TenantId, totals: &Counts) -> bool {
             // A cluster that is restored from a backup makes the same identifier for units that it has sent since.
             let identifier = format!("{tenant}-{meter}-{reached}");
             *reached += value;
-            export.events.push(Event { identifier, meter, value, at: median_wall_clock() });
+            export.events.push(Event { identifier, meter, value, at: clock::now() });
         }
     }
     export.events.len() > before

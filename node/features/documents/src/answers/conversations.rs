@@ -202,7 +202,7 @@ async fn try_append(
         turns.push(turn.clone());
         let kept = &turns[turns.len().saturating_sub(TURNS_KEPT)..];
         let turns = app.system.blobs.put_json(grant, &kept).await?;
-        let until = actors::clock::wall().plus_ms(KEPT_MS);
+        let until = actors::clock::now().plus_ms(KEPT_MS);
         let user = viewpoint.user_id();
         let checks = turn.quoted.checks(user.as_ref());
         let mut transaction =

@@ -50,7 +50,7 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 pub(super) fn new_id(app: &App, tenant: TenantId, now: Time) -> Result<AnswerId, Problem> {
     let seconds = now.0 / 1_000;
     // The last bits of a version 7 UUID are random.
-    let random = uuid::Uuid::now_v7().as_u128() as u32;
+    let random = actors::clock::new_id().as_u128() as u32;
     signed(app, tenant, (seconds << 32) | u64::from(random))
 }
 
@@ -63,7 +63,7 @@ fn signed(app: &App, tenant: TenantId, serial: u64) -> Result<AnswerId, Problem>
 fn expiry(app: &App, tenant: TenantId, id: AnswerId) -> Result<Time, Problem> {
     let serial = (id.0 >> 64) as u64;
     let expires_at = Time((serial >> 32) * 1_000).plus_ms(KEPT_MS);
-    let is_valid = signed(app, tenant, serial)? == id && expires_at > actors::clock::wall();
+    let is_valid = signed(app, tenant, serial)? == id && expires_at > actors::clock::now();
     is_valid.then_some(expires_at).ok_or_else(Problem::not_found)
 }
 

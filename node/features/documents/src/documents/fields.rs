@@ -186,7 +186,7 @@ impl FromShape for NewText {
 }
 
 pub fn new_id() -> DocumentId {
-    DocumentId(uuid::Uuid::now_v7().as_u128())
+    DocumentId(actors::clock::new_id().as_u128())
 }
 
 /// Checks a field that is shown on one line, such as a title.

@@ -32,7 +32,7 @@ impl Estimate {
     /// The estimate for a job with its events.
     #[boxed]
     pub async fn of(app: &App, tenant: TenantId, job: &Job) -> Result<Self, Problem> {
-        let now = actors::clock::wall();
+        let now = actors::clock::now();
         let kind = job.lifecycle.profile().kind;
         let counts = job.counts;
         let left = u64::from(counts.total - counts.done - counts.failed);

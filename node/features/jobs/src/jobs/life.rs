@@ -148,7 +148,7 @@ pub(super) async fn retry(
         Vec::new()
     };
     let (billing, _held) = caller.billing(&app);
-    let retry_spec = RetrySpec { id: JobId(uuid::Uuid::now_v7().as_u128()), tasks };
+    let retry_spec = RetrySpec { id: JobId(actors::clock::new_id().as_u128()), tasks };
     let command = protocol::Command::Job(
         caller.tenant,
         Command::Retry { job: of, retry: retry_spec, billing },

@@ -88,7 +88,7 @@ pub async fn submit(
         Ok(prepared) => prepared,
         Err(problem) => return replayed(&app, caller.tenant, &write, problem).await,
     };
-    let id = JobId(uuid::Uuid::now_v7().as_u128());
+    let id = JobId(actors::clock::new_id().as_u128());
     submitted(&app, caller.tenant, prepared.propose(&app, &caller, id, &write).await?)
 }
 

@@ -1,6 +1,6 @@
 //! One step of a schedule or a watch: it submits a job, for example, or fetches a page.
 
-use actors::clock::median_wall_clock;
+use actors::clock;
 use protocol::features::Features;
 use protocol::records::{Admission, RecordId, Transaction, Write};
 use protocol::{Outcome, Refusal, TenantId, Time};
@@ -24,7 +24,7 @@ pub(super) async fn wake<R: Routine>(
     // The transaction checks the version, so a stale read does no harm.
     let (stored, _) = app.record(tenant, id, Consistency::Stale).await?;
     let record = stored.value::<Recurring<R>>().map_err(internal)?;
-    let now = median_wall_clock();
+    let now = clock::now();
     let Some(due) = record.next().filter(|&due| due <= now) else { return Ok(()) };
     R::step(Step { app: &app, tenant, due, now, version: stored.version }, record).await
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use actors::admission::may_work;
-use actors::clock::median_wall_clock;
+use actors::clock;
 use actors::system::SupervisedTask;
 use futures::future::BoxFuture;
 use protocol::TenantId;
@@ -83,7 +83,7 @@ fn due(app: &App, waker: Waker, running: &Running) -> Vec<(TenantId, RecordId)> 
     for (tenant, _) in &running {
         *counts.entry(*tenant).or_insert(0) += 1;
     }
-    let now = median_wall_clock();
+    let now = clock::now();
     let mut found = Vec::new();
     for group in app.system.host.groups().iter().filter(|group| group.is_owner()) {
         let view = group.view();

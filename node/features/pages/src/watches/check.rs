@@ -208,7 +208,7 @@ fn report(
     callback_url: Option<String>,
 ) -> Result<Vec<Write>, Problem> {
     let event = Event::new(&entry.kind, &entry).map_err(internal)?;
-    let id = MessageId(uuid::Uuid::now_v7().as_u128());
+    let id = MessageId(actors::clock::new_id().as_u128());
     let mut writes = record.log(entry)?;
     writes.extend(callback_url.map(|url| Write::Send(Message { id, url, event: event.clone() })));
     writes.push(Write::Publish(event));

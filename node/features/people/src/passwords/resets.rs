@@ -175,7 +175,7 @@ pub(super) async fn confirm(
 /// The account of a link that is still good; otherwise 401.
 async fn account_of(app: &App, text: &str) -> Result<Account, Problem> {
     let pepper = app.pepper()?;
-    let token = LinkToken::read(text, clock::wall()).ok_or_else(Problem::unauthenticated)?;
+    let token = LinkToken::read(text, clock::now()).ok_or_else(Problem::unauthenticated)?;
     let found = Account::named(app, token.tenant, token.user.clone()).await?;
     let found = found.filter(|account| token.is_of(&pepper, &account.user, text));
     found.ok_or_else(Problem::unauthenticated)

@@ -97,7 +97,7 @@ async fn exchange(
 ) -> Result<Option<Renewal>, Problem> {
     let tenant = token.tenant;
     let found = app.find::<Session>(tenant, token.session.clone()).await?;
-    let found = found.filter(|(session, _)| clock::wall() < session.expires_at);
+    let found = found.filter(|(session, _)| clock::now() < session.expires_at);
     let (session, version) = found.ok_or_else(Problem::unauthenticated)?;
     let is_shared = is_just_exchanged(token, &session);
     if session.refreshes != token.number && !is_shared {
@@ -136,5 +136,5 @@ fn is_just_exchanged(token: &RefreshToken, session: &Session) -> bool {
     let refreshed_at_ms = session.expires_at.0.saturating_sub(super::IDLE_MS);
     token.carrier == Carrier::Cookie
         && session.refreshes.checked_sub(1) == Some(token.number)
-        && clock::wall().0 < refreshed_at_ms + SHARED_COOKIE_MS
+        && clock::now().0 < refreshed_at_ms + SHARED_COOKIE_MS
 }

@@ -143,7 +143,7 @@ async fn begin(app: &App, context: &Context, named: &str) -> Result<Response, Pr
         }
     };
     let public_url = app.feature::<Settings>()?.public_url(app)?;
-    let sign_in = SignIn::begin(tenant, of.version, clock::median_wall_clock());
+    let sign_in = SignIn::begin(tenant, of.version, clock::now());
     let flow =
         CodeFlow { app, of: &of, discovered, sign_in, redirect_uri: redirect_uri(&public_url) };
     let secure = if public_url.starts_with("https:") { "; Secure" } else { "" };
@@ -164,7 +164,7 @@ struct Finished {
 
 async fn finish(app: &App, context: &Context, callback: Callback) -> Result<Finished, Problem> {
     app.check_protocol(ProtocolRange::PEOPLE)?;
-    let sign_in = SignIn::of_state(&app.pepper()?, &callback.state, clock::median_wall_clock());
+    let sign_in = SignIn::of_state(&app.pepper()?, &callback.state, clock::now());
     let sign_in =
         sign_in.ok_or_else(|| refusal("the state is unknown or has expired: sign in again"))?;
     let of = identities::provider_of(app, &sign_in).await?;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use actors::admission::Grant;
-use actors::clock::median_wall_clock;
+use actors::clock;
 use actors::metrics::metrics;
 use actors::task_lines::Document;
 use api::pipelines::RunStatus;
@@ -29,7 +29,7 @@ const RETRY_WITHIN_MS: u64 = 7 * 86_400_000;
 impl Driver {
     /// Ends a run without an open step, or erases the inputs of one that has ended.
     pub(super) async fn end(&mut self) -> Result<(), Problem> {
-        let now = median_wall_clock();
+        let now = clock::now();
         let run = self.run.clone();
         if run.status != RunStatus::Running {
             if run.input.is_none() || (run.status == RunStatus::Failed && run.due > Some(now)) {
@@ -58,7 +58,7 @@ impl Driver {
                 Run { status: RunStatus::Failed, due: Some(now.plus_ms(RETRY_WITHIN_MS)), ..run },
             )
         };
-        let run = Run { ended_at: Some(median_wall_clock()), ..run };
+        let run = Run { ended_at: Some(clock::now()), ..run };
         let writes = vec![Write::Publish(Event::new(kind, &run.shown()).map_err(internal)?)];
         self.commit(&run, Transaction { writes, ..Transaction::default() }).await?;
         metrics().runs.with_label_values(&[outcome]).inc();

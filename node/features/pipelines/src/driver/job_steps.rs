@@ -62,7 +62,7 @@ impl Driver {
             idempotency: None,
         };
         let tasks = tasks.store(app.grant(self.tenant, demand).await?).await?;
-        let id = JobId(uuid::Uuid::now_v7().as_u128());
+        let id = JobId(actors::clock::new_id().as_u128());
         let command = match retried {
             Some(job) => Command::Retry { job: job.id, retry: RetrySpec { id, tasks }, billing },
             None => Command::EnqueueWithDetails { id, profile, spec, tasks, billing },

@@ -44,7 +44,7 @@ impl Draft {
         tenant: TenantId,
         erasure: &Erasure,
     ) -> Result<Self, Problem> {
-        let deleted_at = actors::clock::median_wall_clock();
+        let deleted_at = actors::clock::now();
         let shown = erasure.shown();
         let of_user = REMAINS_OF_USER.into_iter().filter(|_| shown.user.is_some());
         let backups = backups_until(app, deleted_at).await?;

@@ -52,12 +52,12 @@ impl Request {
         let viewpoint = caller.viewpoint(app).await?;
         let mut transaction = Transaction::default();
         let mut erasure = Erasure {
-            id: RecordKey::of_id(format!("era_{}", base62_of_u128(uuid::Uuid::now_v7().as_u128()))),
+            id: RecordKey::of_id(format!("era_{}", base62_of_u128(actors::clock::new_id().as_u128()))),
             erased: Erased::default(),
             more_documents: 0,
             address: None,
             requested_by: viewpoint.user_id(),
-            requested_at: actors::clock::median_wall_clock(),
+            requested_at: actors::clock::now(),
             stage: Stage::Clearing,
         };
         if let Some(name) = &self.user {

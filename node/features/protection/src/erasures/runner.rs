@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use actors::admission::Grant;
-use actors::clock::median_wall_clock;
+use actors::clock;
 use protocol::TenantId;
 use protocol::jobs::Blob;
 use protocol::records::timers::Queue;
@@ -80,7 +80,7 @@ fn due(app: &App) -> Vec<(Due, Group)> {
         let view = group.view();
         // Without any timer, the disk is not read.
         if view.timers.next_due().is_some() {
-            let woken = view.timers.woken(Queue::Erasures, median_wall_clock()).take(DUE_MAX);
+            let woken = view.timers.woken(Queue::Erasures, clock::now()).take(DUE_MAX);
             found.extend(woken.map(|(tenant, id)| (Due { tenant, id: id.key }, group.clone())));
         }
     }
@@ -170,7 +170,7 @@ async fn collect(running: &mut Running, draft: Blob) -> Result<Stage, Problem> {
         return Ok(Stage::Clearing);
     }
     let certificate = app.system.blobs.put_json(Grant::of_erasure(tenant), &certificate).await?;
-    Ok(Stage::Completed { certificate, at: median_wall_clock() })
+    Ok(Stage::Completed { certificate, at: clock::now() })
 }
 
 async fn ordered(sweep: &Sweep, draft: &Draft) -> Result<Stage, Problem> {

@@ -31,8 +31,8 @@ impl Archive {
     pub(super) fn begin() -> (Self, Body) {
         let (out, mut pieces) = mpsc::channel(QUEUED_MAX);
         let archive = Self {
-            folder: format!("export-{}", uuid::Uuid::now_v7().simple()),
-            created_at: actors::clock::wall(),
+            folder: format!("export-{}", actors::clock::new_id().simple()),
+            created_at: actors::clock::now(),
             out,
             piece: Vec::new(),
             hasher: Sha256::new(),

@@ -72,11 +72,11 @@ impl Thread {
         write: &IdempotentWrite,
     ) -> Result<(CommittedWrite, RecordKey), Problem> {
         let conversation = Conversation {
-            name: RecordKey::of_id(uuid::Uuid::now_v7()),
+            name: RecordKey::of_id(actors::clock::new_id()),
             user: caller.viewpoint(app).await?.user_id(),
             title,
             turns: app.system.blobs.put_json(grant, &Vec::<Turn>::new()).await?,
-            until: actors::clock::wall().plus_ms(KEPT_MS),
+            until: actors::clock::now().plus_ms(KEPT_MS),
         };
         let decide = || async { Ok((replacing(&conversation, 0)?, conversation.name.clone())) };
         app.commit_decision(caller, write, (StatusCode::CREATED, Cost::Units(0)), decide).await

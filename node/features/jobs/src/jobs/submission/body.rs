@@ -163,6 +163,6 @@ fn options(object: &mut Object<'_, '_>) -> Option<Options> {
 /// A time within a year. A time in the past means at once.
 fn ahead(text: &str) -> Result<Time, &'static str> {
     let at = time(text)?;
-    let ahead = at.ms_since(actors::clock::wall());
+    let ahead = at.ms_since(actors::clock::now());
     if ahead <= AHEAD_MS_MAX { Ok(at) } else { Err("must be within a year") }
 }
