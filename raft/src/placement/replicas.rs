@@ -1,5 +1,6 @@
 //! Placement of the replicas of shards: enough replicas, none on nodes that are being removed, in different
-//! zones, and evenly distributed.
+//! zones, and evenly distributed. Among equal choices, two nodes share as few shards as possible, so that their loss
+//! stops few.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,6 +13,8 @@ use super::loads::NodeLoads;
 const REPAIRS_MAX: usize = 16;
 /// Most shards that move at the same time to balance the load.
 const MOVES_MAX: usize = 4;
+/// A move that leaves the loads as they are must take this many shards from pairs of nodes that share too many.
+const SPREAD_MIN: i64 = 3;
 
 pub(super) fn changes(map: &ClusterMap, up: &BTreeSet<NodeId>) -> Vec<Command> {
     let mut changes: Vec<Command> = map.shards().flat_map(|(id, at)| vain(map, id, at)).collect();
@@ -20,7 +23,7 @@ pub(super) fn changes(map: &ClusterMap, up: &BTreeSet<NodeId>) -> Vec<Command> {
     let moving = map.shards().filter(|(_, placement)| placement.is_moving()).count();
     changes.extend(look.repairs(REPAIRS_MAX.saturating_sub(moving)));
     if changes.is_empty() {
-        changes = look.moves(MOVES_MAX.saturating_sub(moving));
+        changes = look.moves(moving);
     }
     changes
 }
@@ -44,6 +47,8 @@ struct ReplicaPlan<'a> {
     hosts: BTreeMap<GroupId, BTreeSet<NodeId>>,
     /// Surplus replicas that will be removed.
     victims: BTreeMap<GroupId, NodeId>,
+    /// Number of shards on both nodes of a pair, in either order.
+    pairs: BTreeMap<(NodeId, NodeId), i64>,
 }
 
 impl<'a> ReplicaPlan<'a> {
@@ -52,16 +57,40 @@ impl<'a> ReplicaPlan<'a> {
             loads: NodeLoads::new(map, up),
             hosts: BTreeMap::new(),
             victims: BTreeMap::new(),
+            pairs: BTreeMap::new(),
         };
         for (group, placement) in map.shards() {
             let hosts = placement.serving().filter(|(id, _)| !placement.leaving.contains(id));
-            let hosts: BTreeSet<NodeId> = hosts.map(|(_, node)| node).collect();
-            hosts.iter().for_each(|&node| look.loads.take(node));
-            look.hosts.insert(group, hosts);
+            look.hosts.insert(group, BTreeSet::new());
+            hosts.for_each(|(_, node)| look.add(group, node));
         }
         let groups: Vec<GroupId> = look.hosts.keys().copied().collect();
         groups.into_iter().for_each(|group| look.choose_victim(group));
         look
+    }
+
+    fn add(&mut self, group: GroupId, node: NodeId) {
+        self.count_pairs(group, node, 1);
+        self.hosts.entry(group).or_default().insert(node);
+        self.loads.take(node);
+    }
+
+    fn remove(&mut self, group: GroupId, node: NodeId) {
+        self.count_pairs(group, node, -1);
+        self.hosts.entry(group).or_default().remove(&node);
+        self.loads.give(node);
+    }
+
+    fn count_pairs(&mut self, group: GroupId, node: NodeId, change: i64) {
+        for &other in self.hosts[&group].iter().filter(|&&other| other != node) {
+            *self.pairs.entry((node, other)).or_default() += change;
+            *self.pairs.entry((other, node)).or_default() += change;
+        }
+    }
+
+    /// The shards that a node shares with each of the others, summed up.
+    fn shared(&self, node: NodeId, others: impl IntoIterator<Item = NodeId>) -> i64 {
+        others.into_iter().filter_map(|other| self.pairs.get(&(node, other))).sum()
     }
 
     /// Selects the replica to remove from a shard that has too many.
@@ -72,12 +101,13 @@ impl<'a> ReplicaPlan<'a> {
         }
         let worth = |&&node: &&NodeId| {
             let zones = self.loads.zones(hosts.iter().copied().filter(|at| *at != node));
-            (self.loads.eviction_priority(group, node), zones, self.loads.cost_decrease(node), node)
+            let urgency = self.loads.eviction_priority(group, node);
+            let shared = self.shared(node, hosts.iter().copied());
+            (urgency, zones, self.loads.cost_decrease(node), shared, node)
         };
         let Some(&victim) = hosts.iter().max_by_key(worth) else { return };
-        self.loads.give(victim);
+        self.remove(group, victim);
         self.victims.insert(group, victim);
-        self.hosts.entry(group).or_default().remove(&victim);
     }
 
     fn target_voters(&self, group: GroupId) -> usize {
@@ -109,13 +139,14 @@ impl<'a> ReplicaPlan<'a> {
             let free = self.loads.candidates().filter(|&node| self.is_free(group, node));
             let worth = |&node: &NodeId| {
                 let zones = self.loads.zones(lasting.iter().copied().chain([node]));
-                (std::cmp::Reverse(zones), self.loads.cost_increase(node), node)
+                let shared = self.shared(node, lasting.iter().copied());
+                (std::cmp::Reverse(zones), self.loads.cost_increase(node), shared, node)
             };
             let Some(node) = free.min_by_key(worth) else { continue };
             if self.is_moving(group) {
                 continue;
             }
-            self.loads.take(node);
+            self.add(group, node);
             changes.push(Command::AddReplica { group, node });
         }
         changes
@@ -126,14 +157,20 @@ impl<'a> ReplicaPlan<'a> {
     }
 
     /// The moves that improve the balance most; each is evaluated after the previous ones.
-    fn moves(&mut self, most: usize) -> Vec<Command> {
+    fn moves(&mut self, moving: usize) -> Vec<Command> {
         let mut changes = Vec::new();
         let mut moved = BTreeSet::new();
-        while changes.len() < most {
-            let Some(Step { group, from, to, .. }) = self.best_move(&moved) else { break };
+        while moving + changes.len() < MOVES_MAX {
+            let Some(Step { group, from, to, zones, gain, .. }) = self.best_move(&moved) else {
+                break;
+            };
+            // A move for the spread alone has no other beside it, which could make it useless.
+            if (zones, gain) == (0, 0) && moving + changes.len() > 0 {
+                break;
+            }
             moved.insert(group);
-            self.loads.give(from);
-            self.loads.take(to);
+            self.remove(group, from);
+            self.add(group, to);
             changes.push(Command::AddReplica { group, node: to });
         }
         changes
@@ -151,7 +188,7 @@ impl<'a> ReplicaPlan<'a> {
             for &to in takers.iter().filter(|to| self.is_free(group, **to)) {
                 for &from in hosts {
                     let step = self.weigh(group, hosts, from, to);
-                    let helps = step.zones > 0 || (step.zones == 0 && step.gain > 0);
+                    let helps = step.worth() >= (0, 0, SPREAD_MIN);
                     if helps && best.as_ref().is_none_or(|best| step.worth() > best.worth()) {
                         best = Some(step);
                     }
@@ -166,7 +203,10 @@ impl<'a> ReplicaPlan<'a> {
         let zones = self.loads.zones(after) as i64;
         let zones = zones - self.loads.zones(hosts.iter().copied()) as i64;
         let gain = self.loads.cost_decrease(from) as i64 - self.loads.cost_increase(to) as i64;
-        Step { group, from, to, zones, gain }
+        let staying = || hosts.iter().copied().filter(|at| *at != from);
+        let spread =
+            self.shared(from, staying()) - staying().count() as i64 - self.shared(to, staying());
+        Step { group, from, to, zones, gain, spread }
     }
 }
 
@@ -179,10 +219,12 @@ struct Step {
     zones: i64,
     /// Decrease of the load imbalance.
     gain: i64,
+    /// Decrease of the imbalance of the shards that pairs of nodes share.
+    spread: i64,
 }
 
 impl Step {
-    fn worth(&self) -> (i64, i64) {
-        (self.zones, self.gain)
+    fn worth(&self) -> (i64, i64, i64) {
+        (self.zones, self.gain, self.spread)
     }
 }

@@ -184,6 +184,28 @@ fn a_cluster_of_one_needs_nothing() {
 }
 
 #[test]
+fn two_nodes_share_hardly_more_shards_than_an_even_spread_gives_them() {
+    let most_shared = |meta: &Meta| {
+        let mut pairs: BTreeMap<_, usize> = BTreeMap::new();
+        for (_, placement) in meta.map().shards() {
+            let nodes = || placement.replicas.values();
+            let all = nodes().flat_map(|one| nodes().map(move |other| (one, other)));
+            all.filter(|(one, other)| one < other).for_each(|it| *pairs.entry(it).or_default() += 1);
+        }
+        pairs.into_values().max().unwrap()
+    };
+    let mut grown = Meta::of(3, None);
+    for nodes in 4..=9 {
+        grown.join(None, 1);
+        grown.settle();
+        let even = (SHARDS as usize * REPLICAS).div_ceil(nodes * (nodes - 1) / 2);
+        for most in [most_shared(&grown), most_shared(&Meta::of(nodes, None))] {
+            assert!(most <= even + 1, "{most} shards on two of {nodes} nodes");
+        }
+    }
+}
+
+#[test]
 fn twice_the_weight_gets_twice_as_much() {
     let mut meta = Meta::of(5, None);
     meta.join(None, 2);
