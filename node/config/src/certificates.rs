@@ -4,6 +4,7 @@
 //! Invariant: connections only ever get a certificate and a key that belong together.
 
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -39,6 +40,8 @@ pub enum CertificateError {
     Mismatch { certificate: PathBuf, key: PathBuf },
     #[error("{}: {cause}", file.display())]
     Unusable { file: PathBuf, cause: String },
+    #[error("the new certificate is not valid now, but from {from} to {until}")]
+    Untimely { from: Time, until: Time },
 }
 
 /// The files that the settings name.
@@ -62,8 +65,7 @@ pub struct Contents {
 pub struct Loaded {
     pub server: Arc<ServerConfig>,
     pub digest: Digest,
-    /// When the certificate expires.
-    pub expires_at: Time,
+    pub valid: RangeInclusive<Time>,
 }
 
 impl Files {
@@ -99,8 +101,8 @@ impl Files {
     /// Makes the contents usable, if the key belongs to the certificate.
     pub fn check(&self, contents: &Contents) -> Result<Loaded, CertificateError> {
         let chain = certificates(&self.certificate, &contents.certificate)?;
-        let expires_at = chain.first().and_then(|first| validity::not_after(first));
-        let expires_at = expires_at.ok_or_else(|| CertificateError::Unusable {
+        let valid = chain.first().and_then(|first| validity::validity(first));
+        let valid = valid.ok_or_else(|| CertificateError::Unusable {
             file: self.certificate.clone(),
             cause: "the first certificate has no end".to_owned(),
         })?;
@@ -135,7 +137,7 @@ impl Files {
         server.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).into();
         // New for each certificate: a session from before a change of the authorities cannot be resumed.
         server.ticketer = Ticketer::new().map_err(|error| unusable(&self.certificate, &error))?;
-        Ok(Loaded { server: Arc::new(server), digest: contents.digest(), expires_at })
+        Ok(Loaded { server: Arc::new(server), digest: contents.digest(), valid })
     }
 }
 

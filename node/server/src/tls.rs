@@ -1,6 +1,7 @@
 //! TLS for clients: the certificate in use, its renewal, and the handshake.
 
 use std::io;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use config::certificates::{CertificateError, Files, Loaded};
 use config::{ClientAuth, PlainHttp};
 use prometheus::{IntCounterVec, IntGauge, Opts};
 use protocol::{Digest, Time};
+use raft::faults::{self, FaultKind};
 use rustls::ServerConfig;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -46,7 +48,7 @@ impl std::fmt::Debug for Inner {
 struct Current {
     server: Arc<ServerConfig>,
     digest: Digest,
-    expires_at: Time,
+    valid: RangeInclusive<Time>,
     /// Why the files have no certificate that could replace this one.
     problem: Option<CertificateError>,
 }
@@ -95,16 +97,16 @@ impl Tls {
     /// Loads the certificate that the settings name; `None` if they name none.
     pub fn start(settings: &config::Tls, metrics: &Metrics) -> Result<Option<Self>, TlsError> {
         let Some(files) = Files::of(settings) else { return Ok(None) };
-        let Loaded { server, digest, expires_at } = files.load()?;
+        let Loaded { server, digest, valid } = files.load()?;
         let metrics = TlsMetrics::register(metrics)?;
-        metrics.expires.set((expires_at.0 / 1000) as i64);
+        metrics.expires.set((valid.end().0 / 1000) as i64);
         let needs_certificate =
             !settings.client_ca.is_empty() && settings.client_auth == ClientAuth::Required;
         let inner = Inner {
             files,
             plain: settings.plain,
             needs_certificate,
-            current: RwLock::new(Current { server, digest, expires_at, problem: None }),
+            current: RwLock::new(Current { server, digest, valid, problem: None }),
             metrics,
         };
         Ok(Some(Self { inner: Arc::new(inner) }))
@@ -120,7 +122,7 @@ impl Tls {
     pub fn state(&self) -> CertificateState {
         let current = self.inner.current();
         let problem = current.problem.as_ref().map(ToString::to_string);
-        CertificateState { expires_at: current.expires_at, problem }
+        CertificateState { expires_at: *current.valid.end(), problem }
     }
 
     /// Reads the files again and again, and uses a new certificate for new connections.
@@ -180,15 +182,19 @@ impl Inner {
         self.current.read().unwrap_or_else(|_| std::process::abort())
     }
 
-    /// Replaces the certificate if the files have another one.
+    /// Replaces the certificate if the files have another one. One that is valid now gives way only to another such.
     fn read_new(&self) -> Result<(), CertificateError> {
         let contents = self.files.read()?;
         if contents.digest() == self.current().digest {
             return Ok(());
         }
-        let Loaded { server, digest, expires_at } = self.files.check(&contents)?;
+        let Loaded { server, digest, valid } = self.files.check(&contents)?;
+        let (now, expires_at) = (actors::clock::median_wall_clock(), *valid.end());
+        if !valid.contains(&now) && self.current().valid.contains(&now) {
+            return Err(CertificateError::Untimely { from: *valid.start(), until: expires_at });
+        }
         let mut current = self.current.write().unwrap_or_else(|_| std::process::abort());
-        *current = Current { server, digest, expires_at, problem: current.problem.take() };
+        *current = Current { server, digest, valid, problem: current.problem.take() };
         drop(current);
         self.metrics.expires.set((expires_at.0 / 1000) as i64);
         info!(%expires_at, "certificate of the client port replaced");
@@ -203,11 +209,13 @@ impl Inner {
         }
         match &problem {
             Some(why) => {
-                let expires_at = current.expires_at;
+                let expires_at = current.valid.end();
                 warn!(%why, %expires_at, "new certificate not usable; keeping the one from before");
             }
             None => info!("the files of http.tls are usable again"),
         }
+        let detail = |why| format!("it keeps its earlier certificate for clients: {why}");
+        faults::set(FaultKind::HttpCertificate, problem.as_ref().map(detail));
         self.metrics.unusable.set(i64::from(problem.is_some()));
         current.problem = problem;
     }

@@ -1,4 +1,6 @@
-//! Reads when a certificate expires. rustls checks certificates of peers and does not tell the dates of its own.
+//! Reads when a certificate is valid. rustls checks certificates of peers and does not tell the dates of its own.
+
+use std::ops::RangeInclusive;
 
 use jiff::civil;
 use jiff::tz::TimeZone;
@@ -10,8 +12,8 @@ const VERSION: u8 = 0xa0;
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
 
-/// `notAfter` of a certificate in DER (RFC 5280, section 4.1).
-pub(super) fn not_after(certificate: &[u8]) -> Option<Time> {
+/// `notBefore` and `notAfter` of a certificate in DER (RFC 5280, section 4.1).
+pub(super) fn validity(certificate: &[u8]) -> Option<RangeInclusive<Time>> {
     let (_, certificate, _) = value(certificate)?;
     let (_, fields, _) = value(certificate)?;
     let (tag, _, after_first) = value(fields)?;
@@ -21,12 +23,14 @@ pub(super) fn not_after(certificate: &[u8]) -> Option<Time> {
         (_, _, rest) = value(rest)?;
     }
     let (tag, validity, _) = value(rest)?;
-    let (_, _, rest) = value(validity)?;
-    let (kind, text, _) = value(rest)?;
+    let (first_kind, first, rest) = value(validity)?;
+    let (last_kind, last, _) = value(rest)?;
     if tag != SEQUENCE {
         return None;
     }
-    time(kind, std::str::from_utf8(text).ok()?)
+    let read = |kind, text| time(kind, std::str::from_utf8(text).ok()?);
+    // A start before 1970 has no value.
+    Some(read(first_kind, first).unwrap_or_default()..=read(last_kind, last)?)
 }
 
 /// The tag and the content of the first value, and what follows it.
@@ -80,7 +84,7 @@ mod tests {
             let mut params = CertificateParams::new(vec!["a.example".to_owned()]).unwrap();
             params.not_after = date_time_ymd(year, 12, 31);
             let certificate = params.self_signed(&key).unwrap();
-            assert_eq!(not_after(certificate.der()).unwrap().to_string(), wanted);
+            assert_eq!(validity(certificate.der()).unwrap().end().to_string(), wanted);
         }
     }
 
@@ -89,7 +93,7 @@ mod tests {
         for bytes in
             [&b""[..], b"0", b"\x30\x84\xff\xff\xff\xff", b"\x30\x03\x30\x01\x00", &[0; 99]]
         {
-            assert_eq!(not_after(bytes), None);
+            assert_eq!(validity(bytes), None);
         }
     }
 }

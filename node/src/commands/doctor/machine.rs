@@ -34,9 +34,9 @@ fn certificate(files: &Files) -> Finding {
     let check = "http.tls";
     match files.load() {
         Ok(loaded) => {
-            let left = loaded.expires_at.0.saturating_sub(actors::clock::wall().0);
+            let left = loaded.valid.end().0.saturating_sub(actors::clock::wall().0);
             let verdict = lacks(left, CERTIFICATE_LEFT_MS, 1);
-            Finding::new(check, verdict, format!("expires at {}", loaded.expires_at))
+            Finding::new(check, verdict, format!("expires at {}", loaded.valid.end()))
                 .bound("two weeks from now")
                 .advice("renew it; the node reads the files again by itself")
         }
