@@ -20,7 +20,7 @@ const UPLOAD_BYTES: usize = 8 << 20;
 /// The stores that hold nothing but the content of tenants, and of models.
 const STORES: [&str; 4] = ["blobs", "index", "cache", "uploads"];
 /// Routes about the node itself.
-const PROBES: [&str; 5] = ["/livez", "/readyz", "/health", "/version", "/metrics"];
+const PROBES: [&str; 6] = ["/livez", "/readyz", "/trafficz", "/health", "/version", "/metrics"];
 /// Metrics that grow when a node works for a tenant.
 const WORK: [&str; 3] = [
     "skep_inference_duration_seconds_count",

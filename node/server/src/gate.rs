@@ -14,7 +14,7 @@ use web::error::{Code, Problem};
 use crate::tls::Security;
 
 /// Paths without such a demand: probes, and the first operator key, which the node hands out on loopback only.
-const OPEN_PATHS: [&str; 4] = ["/livez", "/readyz", "/version", "/admin/v1/init"];
+const OPEN_PATHS: [&str; 5] = ["/livez", "/readyz", "/trafficz", "/version", "/admin/v1/init"];
 
 /// Whether every client may use this path.
 pub(super) fn is_open(path: &str) -> bool {

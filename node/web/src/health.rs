@@ -1,4 +1,4 @@
-//! Probes of a node: is it alive, is it ready, and which version is it. No credential, no secrets.
+//! Probes of a node: is it alive, is it ready, does it take traffic, and which version is it. No credential, no secrets.
 
 use axum::Json;
 use axum::extract::{FromRef, State};
@@ -83,6 +83,7 @@ where
     OpenApiRouter::new()
         .routes(routes!(livez))
         .routes(routes!(readyz))
+        .routes(routes!(trafficz))
         .routes(routes!(health))
         .routes(routes!(version))
         .routes(routes!(metrics))
@@ -107,19 +108,36 @@ async fn livez(_: NoQuery) -> &'static str {
     ))]
 async fn readyz(State(http_state): State<HttpState>, query: Query<Verbose>) -> Response {
     let checks = http_state.status.checks();
-    let missing: Vec<_> = checks.iter().filter(|check| !check.ok).collect();
     let Query(Verbose(verbose)) = query;
     let report = || http_state.status.report().filter(|_| verbose);
-    if !missing.is_empty() {
-        let missing: Vec<_> =
-            missing.iter().map(|check| format!("{}: {}", check.name, check.detail)).collect();
+    if let Err(problem) = all_hold(&checks) {
         // The report matters most when the node is not ready.
         let report = report().and_then(|report| serde_json::to_value(report).ok());
-        let problem = Problem::new(Code::NotReady).detail(missing.join("; ")).report(report);
-        return problem.into_response();
+        return problem.report(report).into_response();
     }
     let checks = verbose.then(|| under_all_names(checks));
     Json(Ready { status: "ready", checks, report: report() }).into_response()
+}
+
+/// Should a load balancer send requests to this node
+#[utoipa::path(get, path = "/trafficz", tag = "operations",
+    operation_id = "operations_trafficz",
+    responses(
+        (status = 200, description = "Yes, even if some shards lack a leader", body = String,
+            content_type = "text/plain"),
+        (status = 503, response = crate::openapi::ProblemResponse),
+    ))]
+async fn trafficz(State(http_state): State<HttpState>, _: NoQuery) -> Result<&'static str, Problem> {
+    all_hold(&http_state.status.traffic_checks()).map(|()| "ok\n")
+}
+
+fn all_hold(checks: &[Check]) -> Result<(), Problem> {
+    let failed = checks.iter().filter(|check| !check.ok);
+    let failed: Vec<_> = failed.map(|check| format!("{}: {}", check.name, check.detail)).collect();
+    if failed.is_empty() {
+        return Ok(());
+    }
+    Err(Problem::new(Code::NotReady).detail(failed.join("; ")))
 }
 
 fn under_all_names(mut checks: Vec<Check>) -> Vec<Check> {

@@ -13,6 +13,10 @@ pub trait Status: Send + Sync + 'static {
     fn node(&self) -> Option<HeaderValue>;
     /// The conditions of readiness. The node is ready when all of them hold.
     fn checks(&self) -> Vec<Check>;
+    /// The conditions under which a load balancer should send requests to this node.
+    fn traffic_checks(&self) -> Vec<Check> {
+        self.checks()
+    }
     /// The details that `/readyz?verbose` shows besides the checks.
     fn report(&self) -> Option<Report> {
         None

@@ -1,4 +1,5 @@
-//! Readiness of a node. It is ready when its groups have leaders and it has applied what was committed at its start.
+//! The probes of a node. It is ready when all groups have leaders and it has applied what was committed at its start. It
+//! takes traffic as long as it serves any shard, so that a partial outage does not become a total one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -139,8 +140,29 @@ impl NodeStatus {
         check("caught_up", behind.is_empty(), detail)
     }
 
-    fn votes(&self) -> Check {
-        match self.system.host.votes() {
+    /// The groups that have a leader, as far as this node can tell.
+    fn led(&self) -> BTreeSet<GroupId> {
+        let reported = self.reported_leaders();
+        let groups = self.map().map(|map| Vec::from_iter(map.groups.keys().copied()));
+        groups.into_iter().flatten().filter(|&group| self.is_led(group, &reported)).collect()
+    }
+
+    /// The checks of both probes.
+    fn own_checks(&self, votes: Votes) -> Vec<Check> {
+        let identity = self.system.slots.identity();
+        let model = format!("{} on {} {}", identity.name, identity.engine, identity.engine_version);
+        let stays = !self.system.host.is_shutting_down();
+        let detail = if stays { "serving" } else { "about to stop" };
+        let not_stopping = check("not_stopping", stays, detail);
+        let mut checks = vec![self.caught_up(), Self::votes(votes), self.model(model), not_stopping];
+        if self.system.host.space().is_log_waiting() {
+            checks.push(check("log", false, "the log waits for disk space"));
+        }
+        checks
+    }
+
+    fn votes(votes: Votes) -> Check {
+        match votes {
             Votes::Counted => check("votes", true, "no group waits for a vote of this node"),
             Votes::Unknown => check("votes", false, "the cluster map has not been confirmed yet"),
             Votes::Missing(groups) => {
@@ -168,16 +190,25 @@ impl Status for NodeStatus {
     }
 
     fn checks(&self) -> Vec<Check> {
-        let identity = self.system.slots.identity();
-        let model = format!("{} on {} {}", identity.name, identity.engine, identity.engine_version);
-        let stays = !self.system.host.is_shutting_down();
-        let detail = if stays { "serving" } else { "about to stop" };
-        let not_stopping = check("not_stopping", stays, detail);
-        let mut checks =
-            vec![self.leaders(), self.caught_up(), self.votes(), self.model(model), not_stopping];
-        if self.system.host.space().is_log_waiting() {
-            checks.push(check("log", false, "the log waits for disk space"));
+        let own = self.own_checks(self.system.host.votes());
+        std::iter::once(self.leaders()).chain(own).collect()
+    }
+
+    fn traffic_checks(&self) -> Vec<Check> {
+        let led = self.led();
+        // A rolling update goes by this probe too, so it waits for the votes that can come.
+        let votes = match self.system.host.votes() {
+            Votes::Unknown if led.contains(&GroupId::META) => Votes::Unknown,
+            Votes::Missing(groups) if groups.iter().any(|it| led.contains(it)) => {
+                Votes::Missing(groups)
+            }
+            Votes::Unknown | Votes::Missing(_) | Votes::Counted => Votes::Counted,
+        };
+        let mut checks = self.own_checks(votes);
+        if led.iter().all(|group| group.is_meta()) {
+            checks.push(check("leaders", false, "it reaches the leader of no shard"));
         }
+        checks.extend(self.system.host.health().ailment().map(|why| check("health", false, why)));
         checks
     }
 

@@ -9,7 +9,7 @@ use web::auth::Principal;
 use web::headers::{Credential, X_TENANT_ID};
 
 /// Routes about the node that is asked, whatever credential the client sends.
-const PROBES: [&str; 5] = ["/livez", "/readyz", "/health", "/version", "/metrics"];
+const PROBES: [&str; 6] = ["/livez", "/readyz", "/trafficz", "/health", "/version", "/metrics"];
 
 /// The tenant in the credential, the one that an operator names, or that of a signed URL.
 pub(super) fn of(app: &App, request: &Request) -> Option<TenantId> {
