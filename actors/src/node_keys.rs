@@ -7,6 +7,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -14,12 +15,16 @@ use encryption::{Key, Keyring};
 use protocol::versions::NODE_KEYS as FORMAT;
 use protocol::{Time, codec};
 use raft::boxed;
+use raft::faults::{self, FaultKind};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use crate::root_key::{RootKeyError, RootKeys};
 
 const PLACE: &[u8] = b"keys of a node";
+/// Each check is one request to the key service. One that the service does not answer is repeated once.
+const CHECK_INTERVAL: Duration = Duration::from_secs(20);
+const CHECK_RETRY: Duration = Duration::from_secs(5);
 
 /// Why the keys of a node cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -70,21 +75,30 @@ struct Stored {
     keys: String,
 }
 
+impl Stored {
+    async fn read(file: &Path) -> Result<Option<Self>, NodeKeysError> {
+        let file = file.to_owned();
+        let stored: Self = match tokio::fs::read(&file).await {
+            Ok(json) => {
+                serde_json::from_slice(&json).map_err(|_| NodeKeysError::Damaged(file.clone()))?
+            }
+            Err(cause) if cause.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(cause) => return Err(NodeKeysError::Io { file, cause }),
+        };
+        if stored.format != FORMAT {
+            return Err(NodeKeysError::Format { file, got: stored.format });
+        }
+        Ok(Some(stored))
+    }
+}
+
 impl NodeKeys {
     /// Reads the file of a data directory, if it has one, and wraps it again if its root key is not the current one.
     #[boxed]
     pub async fn open(data: &Path, root: &RootKeys) -> Result<Option<Self>, NodeKeysError> {
         let file = data.join("keys");
         let damaged = || NodeKeysError::Damaged(file.clone());
-        let stored: Stored = match tokio::fs::read(&file).await {
-            Ok(json) => serde_json::from_slice(&json).map_err(|_| damaged())?,
-            Err(cause) if cause.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(cause) => return Err(NodeKeysError::Io { file, cause }),
-        };
-        let Stored { format, wrapped, keys } = stored;
-        if format != FORMAT {
-            return Err(NodeKeysError::Format { file, got: format });
-        }
+        let Some(Stored { wrapped, keys, .. }) = Stored::read(&file).await? else { return Ok(None) };
         let unwrapped = match root.unwrap(&wrapped).await {
             Ok(unwrapped) => unwrapped,
             Err(cause) => return Err(NodeKeysError::Root { file, cause }),
@@ -100,6 +114,35 @@ impl NodeKeys {
             opened.wrap_again().await?;
         }
         Ok(Some(opened))
+    }
+
+    /// Checks that the root key opens the file of a data directory, and changes nothing. Returns whether there is one.
+    #[boxed]
+    pub async fn check(data: &Path, root: &RootKeys) -> Result<bool, NodeKeysError> {
+        let file = data.join("keys");
+        let Some(stored) = Stored::read(&file).await? else { return Ok(false) };
+        let unwrapped = root.unwrap(&stored.wrapped).await;
+        unwrapped.map(|_| true).map_err(|cause| NodeKeysError::Root { file, cause })
+    }
+
+    /// Reports a root key that would not open these keys at the next start, while they are still in memory.
+    #[boxed]
+    pub async fn watch_root_key(self) {
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let mut unwrapped = self.unwrap_again().await;
+            if matches!(unwrapped, Err(RootKeyError::Unavailable(_))) {
+                tokio::time::sleep(CHECK_RETRY).await;
+                unwrapped = self.unwrap_again().await;
+            }
+            let detail = unwrapped.err().map(|why| format!("it could not start now: {why}"));
+            faults::set(FaultKind::RootKey, detail);
+        }
+    }
+
+    async fn unwrap_again(&self) -> Result<(), RootKeyError> {
+        let wrapped = self.state.lock().await.wrapped.clone();
+        self.root.unwrap(&wrapped).await.map(drop)
     }
 
     /// Writes a file without keys, in place of any other.

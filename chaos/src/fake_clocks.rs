@@ -53,11 +53,9 @@ impl FakeClocks {
         let admin = cluster.admin_of(node)?;
         let what = format!("a clock of node {node} that is {offset_s} s ahead");
         until(&what, SEEN_WITHIN, async || {
-            // The node computes the expiry of a join token from its own clock.
-            let expires_at = admin.create_join_token(EXACT_S as u32).await?.body.expires_at;
-            let shown = offset_text(offset_s) <= expires_at
-                && expires_at <= offset_text(offset_s + 2 * EXACT_S);
-            Ok(if shown { Probe::Done(()) } else { Probe::NotYet(expires_at) })
+            let time = admin.cluster().await?.body.told_at;
+            let is_set = offset_text(offset_s - EXACT_S) <= time && time <= offset_text(offset_s + EXACT_S);
+            Ok(if is_set { Probe::Done(()) } else { Probe::NotYet(time) })
         })
         .await?;
         Ok(())

@@ -7,7 +7,8 @@ const CLOCK_APART_MS = 1_000;
 const CLOCK_WRONG_MS = 60_000;
 
 /** `{ title, advice, grave }` for each problem, the worst first. */
-export function problemsOf({ nodes, shards, reported_at: reported }) {
+export function problemsOf(cluster) {
+  const { nodes, shards, reported_at: reported } = cluster;
   const found = [];
   const add = (grave, title, advice) => found.push({ grave, title, advice });
   const up = nodes.filter(({ state }) => !isDown(state));
@@ -19,6 +20,8 @@ export function problemsOf({ nodes, shards, reported_at: reported }) {
           .slice(0, 20)
           .join(', ')}`;
 
+  for (const { severity, detail, hint } of cluster.faults ?? [])
+    add(severity === 'fail', `${detail.replace(/^the /, 'The ')}.`, `${hint[0].toUpperCase()}${hint.slice(1)}.`);
   for (const { id, state, last_seen_ms: heard } of nodes.filter((node) => !up.includes(node))) {
     add(
       true,
@@ -93,5 +96,15 @@ export function problemsOf({ nodes, shards, reported_at: reported }) {
   }
   const versions = [...new Set(nodes.map(({ version }) => version))];
   if (versions.length > 1) add(false, `The nodes run versions ${versions.join(' and ')}.`, 'Finish the upgrade.');
+  for (const id of cluster.full_nodes ?? [])
+    add(true, `The disk of ${id} is full, so it refuses new content.`, 'Delete some content, or enlarge the disk.');
+  if (cluster.lost_content?.length)
+    add(true, `Lost on every replica: ${cluster.lost_content[0]}.`, '“skep doctor” names all that is lost.');
+  if (cluster.held_since)
+    add(
+      false,
+      'Webhooks, callbacks, schedules and watches wait since a restore.',
+      'Stop the old cluster, then run “skep cluster resume”.',
+    );
   return found.sort((a, b) => b.grave - a.grave);
 }

@@ -262,6 +262,7 @@ async fn start_actors(
         Backups::new(Arc::clone(host), router.clone(), blobs.clone(), backup_settings(config));
     tokio::spawn(backups.clone().schedule());
     tokio::spawn(backups.clone().watch_location());
+    tokio::spawn(keys.clone().watch_root_key());
     let workers = Workers::new(me);
     let cache = ResultCache::start(me.node, cache_settings(config, data, host), workers.clone());
     let cache = cache.map_err(|cause| BootError::Io { what: "cache".to_owned(), cause })?;

@@ -62,7 +62,7 @@ impl Options {
     }
 
     pub fn with_test_clock(self) -> Options {
-        Options { has_test_clock: true, ..self }
+        Options { has_test_clock: true, ..self }.set("cluster.clock_jump_max_s=0")
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use protocol::erasure::{Order, Work};
 use protocol::versions::ProtocolRange;
+use raft::faults::{self, FaultKind};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
@@ -18,6 +19,8 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 /// A node rests after a pass for as long as it took, so that orders cannot keep its disk busy, but no longer than this.
 const REST_MAX: Duration = Duration::from_secs(60);
+/// Passes fail for a while when replicas move. Longer failures are reported.
+const FAILING_MAX: Duration = Duration::from_secs(120);
 
 impl Erasure {
     pub(super) async fn work(self) {
@@ -31,6 +34,7 @@ impl Erasure {
         }
         let mut with_new_key = BTreeSet::new();
         let mut failure_pause = FAILURE_PAUSE;
+        let mut failing_since: Option<Instant> = None;
         loop {
             let began = Instant::now();
             // One kind of work that fails must not hold up the others.
@@ -43,6 +47,10 @@ impl Erasure {
             ];
             let failure = outcomes.into_iter().find_map(Result::err).map(|why| why.to_string());
             let earlier = std::mem::replace(&mut self.state().failure, failure.clone());
+            failing_since = failure.as_ref().and(failing_since.or(Some(began)));
+            let is_lasting = failing_since.is_some_and(|since| since.elapsed() > FAILING_MAX);
+            let detail = |why| format!("its files are not erased or encrypted: {why}");
+            faults::set(FaultKind::Erasure, failure.as_ref().filter(|_| is_lasting).map(detail));
             if let Some(why) = &failure {
                 if failure != earlier {
                     warn!(why, "files not erased or encrypted yet");

@@ -1,6 +1,8 @@
 //! Mail in the outbox, and its delivery to the operator's SMTP server. The log has a mail only in encrypted form,
 //! because it may contain a token.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use lettre::message::header::ContentType;
@@ -10,6 +12,7 @@ use lettre::{Address, AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor};
 use protocol::id::MessageId;
 use protocol::outbox::{Event, Message};
 use protocol::{TenantId, Time};
+use raft::faults::{self, FaultKind};
 use serde::{Deserialize, Serialize};
 use url::Url;
 
@@ -18,6 +21,8 @@ use crate::pepper::Pepper;
 
 /// Longest time for one mail, from connecting to the server's last reply.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// One mail may have a wrong address. So many refusals in a row are rather about the sender.
+const REFUSED_MAX: u32 = 3;
 
 /// A mail in plain text to one address.
 #[derive(Debug, Serialize, Deserialize)]
@@ -64,6 +69,8 @@ pub(super) enum MailError {
 pub struct Mailer {
     transport: AsyncSmtpTransport<Tokio1Executor>,
     from: Mailbox,
+    /// Mails in a row that the server has refused for good.
+    refused: Arc<AtomicU32>,
 }
 
 impl std::fmt::Debug for Mailer {
@@ -85,7 +92,7 @@ impl Mailer {
             let tls = TlsParameters::new(host.to_owned()).map_err(|_| BAD_URL)?;
             builder = builder.tls(Tls::Opportunistic(tls));
         }
-        Ok(Self { transport: builder.build(), from })
+        Ok(Self { transport: builder.build(), from, refused: Arc::default() })
     }
 
     /// Every attempt has the same `Message-ID`, by which a mail program drops a second copy.
@@ -99,6 +106,26 @@ impl Mailer {
             .header(ContentType::TEXT_PLAIN)
             .body(mail.text)
             .map_err(|_| unwritable())?;
+        let sent = self.transmit(message).await;
+        faults::set(FaultKind::Mail, self.fault_in(&sent));
+        sent
+    }
+
+    fn fault_in(&self, sent: &Result<(), MailError>) -> Option<String> {
+        match sent {
+            Ok(()) => {
+                self.refused.store(0, Ordering::Relaxed);
+                None
+            }
+            Err(MailError::Temporary(why)) => Some(format!("mail waits: {why}")),
+            Err(MailError::Permanent(why)) => {
+                let refused = self.refused.fetch_add(1, Ordering::Relaxed).saturating_add(1);
+                (refused >= REFUSED_MAX).then(|| format!("{refused} mails in a row were refused: {why}"))
+            }
+        }
+    }
+
+    async fn transmit(&self, message: MimeMessage) -> Result<(), MailError> {
         let Ok(sent) = tokio::time::timeout(TIMEOUT, self.transport.send(message)).await else {
             return Err(MailError::Temporary("the mail server did not answer in time".to_owned()));
         };

@@ -121,7 +121,8 @@ pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     }
     findings.extend(clocks.check().await);
     findings.extend(machine::ports(&config, args.data.as_deref()).await);
-    findings.push(Box::pin(root_key::check(&config.encryption.root_keys, context)).await);
+    let root_keys = &config.encryption.root_keys;
+    findings.push(Box::pin(root_key::check(root_keys, args.data.as_deref(), context)).await);
     findings.extend(cluster::check(context).await);
     show(&findings, context.output)?;
     let failed = findings.iter().filter(|finding| finding.verdict == Verdict::Fail).count();

@@ -213,6 +213,26 @@ pub struct Cluster {
     #[serde(default)]
     #[schema(format = DateTime)]
     pub held_since: Option<String>,
+    /// The faults that the nodes have found, as far as the reporting node hears from them.
+    #[serde(default)]
+    pub faults: Vec<Fault>,
+}
+
+/// Something that an operator must put right.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Fault {
+    /// Such as `disk_stalled`; the label `kind` of the metric `skep_fault`.
+    pub kind: String,
+    /// The node that has it; `null` for a fault of the whole cluster.
+    pub node: Option<String>,
+    /// `fail` if something does not work, else `warn`.
+    pub severity: String,
+    /// The topic in `skep cluster status`, such as `disks`.
+    pub topic: String,
+    /// What is wrong, for people.
+    pub detail: String,
+    /// What to do.
+    pub hint: String,
 }
 
 /// Response of `POST /admin/v1/cluster/resume`.

@@ -1,6 +1,6 @@
 //! Calls for operators: nodes, shards, placement, join tokens, digests.
 
-pub use api::cluster::{NodeChange, Restart, WireRange};
+pub use api::cluster::{Fault, NodeChange, Restart, WireRange};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -35,6 +35,9 @@ pub struct ClusterView {
     /// When the cluster was restored, as long as it waits for [`Client::resume_cluster`].
     #[serde(default)]
     pub held_since: Option<String>,
+    /// The faults that the nodes have found.
+    #[serde(default)]
+    pub faults: Vec<Fault>,
 }
 
 impl ClusterView {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use client::cluster::{ClusterView, NodeView, ShardView};
+use client::cluster::{ClusterView, Fault, NodeView, ShardView};
 use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
@@ -37,7 +37,7 @@ pub struct Problem {
     pub grade: ProblemSeverity,
     pub about: ProblemTopic,
     pub detail: String,
-    pub advice: &'static str,
+    pub advice: String,
 }
 
 impl Serialize for Problem {
@@ -57,10 +57,10 @@ impl Serialize for Problem {
             severity: self.grade,
             topic: self.about,
             detail: &self.detail,
-            hint: self.advice,
+            hint: &self.advice,
             grade: self.grade,
             about: self.about,
-            advice: self.advice,
+            advice: &self.advice,
         };
         names.serialize(serializer)
     }
@@ -84,12 +84,18 @@ pub enum ProblemTopic {
     Disks,
     Content,
     Regions,
+    Network,
+    Time,
+    Encryption,
+    Mail,
+    Backups,
 }
 
 impl ProblemTopic {
     /// The topics of every cluster, in the order in which they are shown.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 18] = [
         Self::Nodes,
+        Self::Network,
         Self::Quorum,
         Self::Leaders,
         Self::Voters,
@@ -102,6 +108,10 @@ impl ProblemTopic {
         Self::Hold,
         Self::Disks,
         Self::Content,
+        Self::Time,
+        Self::Encryption,
+        Self::Mail,
+        Self::Backups,
     ];
 
     /// The name for people.
@@ -121,14 +131,19 @@ impl ProblemTopic {
             Self::Disks => "disks",
             Self::Content => "content",
             Self::Regions => "regions",
+            Self::Network => "network",
+            Self::Time => "time",
+            Self::Encryption => "encryption",
+            Self::Mail => "mail",
+            Self::Backups => "backups",
         }
     }
 }
 
 /// All problems, the worst first.
 pub fn problems(view: &ClusterView) -> Vec<Problem> {
-    let mut found = Vec::new();
-    found.extend(view.nodes.iter().filter_map(away));
+    let mut found = faults(view);
+    found.extend(view.nodes.iter().filter_map(|node| away(view, node)));
     found.extend(quorums(view));
     found.extend(leaders(view));
     found.extend(voters(view));
@@ -146,20 +161,32 @@ pub fn problems(view: &ClusterView) -> Vec<Problem> {
     found
 }
 
+/// The problems that the nodes have found themselves.
+pub fn faults(view: &ClusterView) -> Vec<Problem> {
+    let problem = |fault: &Fault| {
+        let grade =
+            if fault.severity == "warn" { ProblemSeverity::Warn } else { ProblemSeverity::Fail };
+        // A newer node may have more topics.
+        let about = ProblemTopic::ALL.into_iter().find(|topic| topic.name() == fault.topic);
+        problem(grade, about.unwrap_or(ProblemTopic::Nodes), fault.detail.clone(), &fault.hint)
+    };
+    view.faults.iter().map(problem).collect()
+}
+
 fn problem(
     grade: ProblemSeverity,
     about: ProblemTopic,
     detail: String,
-    advice: &'static str,
+    advice: &str,
 ) -> Problem {
-    Problem { grade, about, detail, advice }
+    Problem { grade, about, detail, advice: advice.to_owned() }
 }
 
 fn answers(node: &NodeView) -> bool {
     !["down", "lost"].contains(&node.state.as_str())
 }
 
-fn away(node: &NodeView) -> Option<Problem> {
+fn away(view: &ClusterView, node: &NodeView) -> Option<Problem> {
     if answers(node) {
         return None;
     }
@@ -168,7 +195,12 @@ fn away(node: &NodeView) -> Option<Problem> {
         None => "was not seen yet".to_owned(),
     };
     let detail = format!("{} is {}, {since}", node.id, node.state);
-    let advice = "start it again with its directory; if that is lost, remove the node";
+    let is_cut = |fault: &Fault| ["unreachable", "clock_refused"].contains(&&*fault.kind);
+    let advice = if view.faults.iter().any(is_cut) {
+        "if it runs, the cause is above; else start it again with its directory"
+    } else {
+        "start it again with its directory; if that is lost, remove the node"
+    };
     Some(problem(ProblemSeverity::Fail, ProblemTopic::Nodes, detail, advice))
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use cli::Context;
-use cli::cluster::problems::{self, ProblemSeverity, ProblemTopic};
+use cli::cluster::problems::{self, Problem, ProblemSeverity, ProblemTopic};
 use cli::failure::Failure;
 use client::cluster::{ClusterView, NodeView};
 use client::regions::Region;
@@ -78,8 +78,8 @@ fn is_away(node: &NodeView) -> bool {
     ["down", "lost"].contains(&node.state.as_str())
 }
 
-/// One finding per topic, with or without a problem. Clocks, disks and content are left out, because this command asks
-/// each node for them.
+/// One finding per topic, with or without a problem. Of clocks, disks and content only the faults are here, because
+/// this command asks each node for the rest.
 fn seen(view: &ClusterView, regions: &[Region]) -> Vec<Finding> {
     let problems = problems::regions::before(problems::problems(view), regions);
     let mut findings = Vec::new();
@@ -91,13 +91,16 @@ fn seen(view: &ClusterView, regions: &[Region]) -> Vec<Finding> {
         if wrong.peek().is_none() {
             findings.push(Finding::ok(about.name(), well(view, about)));
         }
-        findings.extend(wrong.map(|problem| {
-            let verdict =
-                if problem.grade == ProblemSeverity::Fail { Verdict::Fail } else { Verdict::Warn };
-            Finding::new(about.name(), verdict, &problem.detail).advice(problem.advice)
-        }));
+        findings.extend(wrong.map(finding));
     }
+    let faults = problems::faults(view);
+    findings.extend(faults.iter().filter(|fault| asked.contains(&fault.about)).map(finding));
     findings
+}
+
+fn finding(problem: &Problem) -> Finding {
+    let verdict = if problem.grade == ProblemSeverity::Fail { Verdict::Fail } else { Verdict::Warn };
+    Finding::new(problem.about.name(), verdict, &problem.detail).advice(&problem.advice)
 }
 
 /// The figure of a topic without a problem.
@@ -122,6 +125,11 @@ fn well(view: &ClusterView, about: ProblemTopic) -> String {
         ProblemTopic::Regions => "all are served, and their standbys follow".to_owned(),
         ProblemTopic::Hold => "webhooks, callbacks, schedules and watches run".to_owned(),
         ProblemTopic::Clocks | ProblemTopic::Disks | ProblemTopic::Content => String::new(),
+        ProblemTopic::Network
+        | ProblemTopic::Time
+        | ProblemTopic::Encryption
+        | ProblemTopic::Mail
+        | ProblemTopic::Backups => "no node reports a fault".to_owned(),
         ProblemTopic::Versions => {
             let version = view.nodes.first().map_or("none", |node| &node.version);
             format!("{version} everywhere, protocol version {}", view.wire)

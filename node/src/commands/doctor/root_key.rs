@@ -1,5 +1,8 @@
-//! Checks that a root key is set. A node runs without one, so no finding is a failure.
+//! Checks that a root key is set, and that it opens the keys of the data directory.
 
+use std::path::Path;
+
+use actors::node_keys::NodeKeys;
 use actors::root_key::{RootKeyError, RootKeys};
 use cli::Context;
 use client::Call;
@@ -11,9 +14,21 @@ use super::cluster::patient;
 const CHECK: &str = "root key";
 
 /// Tries the root key of the settings. Without one it asks the cluster, whose nodes may have other settings.
-pub(super) async fn check(keys: &RootKeys, context: &Context) -> Finding {
+pub(super) async fn check(keys: &RootKeys, data: Option<&Path>, context: &Context) -> Finding {
     let none = RootKeys::default().kind();
     if keys.kind() != none {
+        if let Some(data) = data {
+            match NodeKeys::check(data, keys).await {
+                Ok(true) => {
+                    return Finding::ok(CHECK, format!("{}: opens the keys of the node", keys.kind()));
+                }
+                Ok(false) => {}
+                Err(error) => {
+                    return Finding::fail(CHECK, error.to_string())
+                        .advice("this node cannot start: if it still runs, do not stop it");
+                }
+            }
+        }
         return match wrap_and_unwrap(keys).await {
             Ok(()) => Finding::ok(CHECK, format!("{}: wraps and unwraps", keys.kind())),
             Err(error) => Finding::warn(CHECK, error.to_string())

@@ -25,7 +25,7 @@ pub fn before(others: Vec<Problem>, regions: &[Region]) -> Vec<Problem> {
             .iter_mut()
             .filter(|it| it.about == ProblemTopic::Quorum && it.grade == ProblemSeverity::Fail)
         {
-            lost.advice = "bring nodes back, or promote the standby of their region";
+            "bring nodes back, or promote the standby of their region".clone_into(&mut lost.advice);
         }
     }
     all.sort_by_key(|problem| problem.grade);

@@ -18,7 +18,7 @@ fn healthy() -> Value {
             "replicas": [replica("n1"), replica("n2"), replica("n3")]})
     };
     json!({"cluster_id": "clu_1", "leader": "n1", "told_by": "n1",
-        "full_nodes": [], "lost_content": [],
+        "full_nodes": [], "lost_content": [], "faults": [],
         "told_at": "2026-11-21T08:00:00.000Z",
         "nodes": [node("n1"), node("n2"), node("n3")], "shards": [shard(0), shard(1)]})
 }
@@ -39,6 +39,18 @@ fn check(changes: &[(&str, Value)], expected: &[&str]) {
 #[test]
 fn a_healthy_cluster_has_no_problems() {
     check(&[], &[]);
+}
+
+#[test]
+fn the_faults_of_the_nodes_are_problems_also_under_an_unknown_topic() {
+    let fault = |severity: &str, topic: &str| {
+        json!({"kind": "k", "node": "n2", "severity": severity, "topic": topic,
+            "detail": "n2: it is ill", "hint": "cure it"})
+    };
+    check(
+        &[("/faults", json!([fault("warn", "mail"), fault("fail", "fans")]))],
+        &["fail nodes: n2: it is ill", "warn mail: n2: it is ill"],
+    );
 }
 
 #[test]

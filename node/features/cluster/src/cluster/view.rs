@@ -8,6 +8,7 @@ use actors::node_stats::NodeStats;
 use actors::remote::{PeerState, PeerTransport as _};
 use protocol::nodes::{self, ClusterMap, Placement};
 use protocol::{GroupId, NodeId, ReplicaId};
+use raft::faults::{self, Description, FaultKind, Severity};
 use raft::{Group, placement};
 use web::app::App;
 
@@ -61,7 +62,20 @@ impl<'a> ClusterSnapshot<'a> {
             full_nodes: self.full_nodes(),
             moves: self.map.shards().flat_map(|(id, at)| self.moves(id, at)).collect(),
             held_since: self.held_since(),
+            faults: self.faults(),
         }
+    }
+
+    fn faults(&self) -> Vec<api::cluster::Fault> {
+        let mut by_node = self.app.system.host.health().faults_of_peers();
+        by_node.insert(self.me, faults::own());
+        let mut all = BTreeMap::new();
+        for (node, faults) in by_node {
+            for (kind, detail) in faults {
+                all.entry((kind, (!kind.is_of_cluster()).then_some(node))).or_insert(detail);
+            }
+        }
+        all.into_iter().map(|((kind, node), detail)| fault(kind, node, detail)).collect()
     }
 
     fn held_since(&self) -> Option<String> {
@@ -256,6 +270,18 @@ impl<'a> ClusterSnapshot<'a> {
             (false, Some(lag)) if lag > CLOSE => "copies the log or the state",
             (false, Some(_)) => "copies blobs, then votes",
         }
+    }
+}
+
+fn fault(kind: FaultKind, node: Option<NodeId>, detail: String) -> api::cluster::Fault {
+    let Description { name, topic, severity, hint } = kind.description();
+    api::cluster::Fault {
+        kind: name.to_owned(),
+        node: node.map(|node| node.to_string()),
+        severity: if severity == Severity::Fail { "fail" } else { "warn" }.to_owned(),
+        topic: topic.to_owned(),
+        detail: node.map(|node| format!("{node}: {detail}")).unwrap_or(detail),
+        hint: hint.to_owned(),
     }
 }
 

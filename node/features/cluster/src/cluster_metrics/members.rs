@@ -1,4 +1,4 @@
-//! Metrics of nodes, replica moves and versions.
+//! Metrics of nodes, their faults, replica moves and versions.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +7,7 @@ use actors::remote::{PeerState, PeerTransport};
 use prometheus::core::Collector;
 use prometheus::{Gauge, IntCounterVec, IntGauge, IntGaugeVec, Opts};
 use protocol::nodes::{ClusterMap, Node, State};
+use raft::faults::FaultKind;
 
 /// Every state of a node, so that a state without nodes is shown as zero.
 const STATES: [&str; 6] = ["up", "draining", "drained", "removing", "down", "lost"];
@@ -23,6 +24,8 @@ pub(super) struct Members {
     protocol_version: IntGauge,
     clock_skew: Gauge,
     pressure: Gauge,
+    faults: IntGaugeVec,
+    held: IntGauge,
 }
 
 impl Members {
@@ -59,10 +62,15 @@ impl Members {
                 "queue_drain_seconds",
                 "Time until the queue of this node's inference slots is empty",
             )?,
+            faults: IntGaugeVec::new(
+                Opts::new("fault", "1 for each kind of fault that this node has found"),
+                &["kind"],
+            )?,
+            held: IntGauge::new("cluster_held", "1 while a restored cluster waits to be resumed")?,
         })
     }
 
-    pub(super) fn all(&self) -> [&dyn Collector; 9] {
+    pub(super) fn all(&self) -> [&dyn Collector; 11] {
         [
             &self.nodes,
             &self.groups,
@@ -73,6 +81,8 @@ impl Members {
             &self.protocol_version,
             &self.clock_skew,
             &self.pressure,
+            &self.faults,
+            &self.held,
         ]
     }
 
@@ -87,8 +97,14 @@ impl Members {
         self.clock_skew.set(apart_ms.unwrap_or(0) as f64 / 1_000.0);
         let load = system.workers.loads().remove(&system.host.node());
         self.pressure.set(load.map_or(0.0, |load| load.pressure_s()));
+        let faults = raft::faults::own();
+        for kind in FaultKind::ALL {
+            let gauge = self.faults.with_label_values(&[kind.description().name]);
+            gauge.set(faults.contains_key(&kind).into());
+        }
         let map = system.host.map().borrow().clone();
         if let Some(map) = map {
+            self.held.set(system.host.active_since().is_none().into());
             self.fill_nodes(&map, |node| {
                 let up = transport.states().borrow().get(&node.id.0).copied();
                 node.id == system.host.node() || matches!(up, Some(PeerState::Up { .. }))

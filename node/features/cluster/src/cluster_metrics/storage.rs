@@ -2,7 +2,8 @@
 
 use actors::System;
 use prometheus::core::Collector;
-use prometheus::{GaugeVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts};
+use prometheus::{Gauge, GaugeVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts};
+use raft::health::syncs;
 
 /// Metrics of checkpoints and blobs.
 #[derive(Debug)]
@@ -20,6 +21,7 @@ pub(super) struct Storage {
     lost: IntGauge,
     free: IntGauge,
     full: IntGauge,
+    sync: Gauge,
 }
 
 impl Storage {
@@ -50,10 +52,14 @@ impl Storage {
                 "Free space on the disk of the data directory",
             )?,
             full: IntGauge::new("storage_full", "1 while less than the reserve is free")?,
+            sync: Gauge::new(
+                "storage_sync_seconds",
+                "Median time of the last syncs of the log, or of the running one if it is longer",
+            )?,
         })
     }
 
-    pub(super) fn all(&self) -> [&dyn Collector; 13] {
+    pub(super) fn all(&self) -> [&dyn Collector; 14] {
         let Self {
             index,
             rows,
@@ -68,8 +74,9 @@ impl Storage {
             lost,
             free,
             full,
+            sync,
         } = self;
-        [index, rows, age, seconds, bytes, sent, taken, damage, blobs, blob_bytes, lost, free, full]
+        [index, rows, age, seconds, bytes, sent, taken, damage, blobs, blob_bytes, lost, free, full, sync]
     }
 
     pub(super) fn fill(&self, system: &System) {
@@ -77,6 +84,8 @@ impl Storage {
         self.lost.set(system.blobs.lost().len() as i64);
         self.free.set(system.host.space().free().try_into().unwrap_or(i64::MAX));
         self.full.set(system.host.space().is_full().into());
+        let median = syncs::LOG.median().unwrap_or_default();
+        self.sync.set(median.max(syncs::LOG.running()).as_secs_f64());
         let (blobs, bytes) = system.blobs.held();
         self.blobs.set(blobs as i64);
         self.blob_bytes.set(bytes as i64);
