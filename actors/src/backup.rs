@@ -87,7 +87,9 @@ pub enum BackupError {
     NoLocation,
     #[error("backup.location: the directory {} does not exist on this node: create or mount it", .0.display())]
     NoDirectory(PathBuf),
-    #[error("backup.location is not shared: the node that makes the backups has others there than this node")]
+    #[error(
+        "backup.location is not shared: the node that makes the backups has others there than this node"
+    )]
     NotShared,
     #[error("{0} is being made")]
     Busy(BackupId),
@@ -186,7 +188,9 @@ impl Backups {
             LeaderResponse::Running(Some(running)) if running == backup => Ok(()),
             LeaderResponse::Running(Some(other)) => Err(BackupError::Busy(other)),
             LeaderResponse::NoLocation => Err(BackupError::NoLocation),
-            LeaderResponse::Running(None) | LeaderResponse::NotLeader | LeaderResponse::Newest(_) => Err(BackupError::NoLeader),
+            LeaderResponse::Running(None)
+            | LeaderResponse::NotLeader
+            | LeaderResponse::Newest(_) => Err(BackupError::NoLeader),
         }
     }
 

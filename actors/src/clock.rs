@@ -113,7 +113,9 @@ impl ShardClock {
         let ended_jumps = cluster::ended_jumps();
         let start = applied.max(now());
         let (shard_us, monotonic_us) = (start.0 * 1000, monotonic.0 * 1000);
-        Self { state: Mutex::new(State { shard_us, monotonic_us, boot_us: boot_us(), ended_jumps }) }
+        Self {
+            state: Mutex::new(State { shard_us, monotonic_us, boot_us: boot_us(), ended_jumps }),
+        }
     }
 
     /// The shard time now.

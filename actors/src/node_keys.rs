@@ -98,7 +98,9 @@ impl NodeKeys {
     pub async fn open(data: &Path, root: &RootKeys) -> Result<Option<Self>, NodeKeysError> {
         let file = data.join("keys");
         let damaged = || NodeKeysError::Damaged(file.clone());
-        let Some(Stored { wrapped, keys, .. }) = Stored::read(&file).await? else { return Ok(None) };
+        let Some(Stored { wrapped, keys, .. }) = Stored::read(&file).await? else {
+            return Ok(None);
+        };
         let unwrapped = match root.unwrap(&wrapped).await {
             Ok(unwrapped) => unwrapped,
             Err(cause) => return Err(NodeKeysError::Root { file, cause }),

@@ -17,12 +17,12 @@ use tokio::time::Instant;
 use tracing::{debug, info};
 
 use crate::blobs::BlobWatermarks;
-use crate::{clock, idle};
 use crate::jobs::workers::{KIND_DISK_FULL, KIND_LOAD};
 use crate::jobs::{WorkerLoad, WorkerState, Workers};
 use crate::remote::{Envelope, PeerState, PeerTransport};
 use crate::slots::Slots;
 use crate::work::Worker;
+use crate::{clock, idle};
 
 /// Interval between two reports while the load changes.
 const INTERVAL: Duration = Duration::from_millis(100);

@@ -54,14 +54,16 @@ impl FakeClocks {
         let what = format!("a clock of node {node} that is {offset_s} s ahead");
         until(&what, SEEN_WITHIN, async || {
             let time = admin.cluster().await?.body.told_at;
-            let is_set = offset_text(offset_s - EXACT_S) <= time && time <= offset_text(offset_s + EXACT_S);
+            let is_set =
+                offset_text(offset_s - EXACT_S) <= time && time <= offset_text(offset_s + EXACT_S);
             Ok(if is_set { Probe::Done(()) } else { Probe::NotYet(time) })
         })
         .await?;
         Ok(())
     }
 
-    fn write(&self, node: usize, offset_s: i64) -> Result<()> {
+    /// Like [`Self::set`], also for a stopped node, without the wait.
+    pub(crate) fn write(&self, node: usize, offset_s: i64) -> Result<()> {
         // The file is replaced by a rename, because the node may read it at any moment.
         let file = self.file(node);
         let beside = file.with_extension("new");

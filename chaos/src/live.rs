@@ -66,14 +66,32 @@ impl Live {
     }
 
     /// Starts `n` nodes with a wall clock of their own, which the scenario can set.
-    pub(crate) async fn start_walled(n: usize, library: PathBuf) -> Result<Live> {
+    pub(crate) async fn start_walled(
+        n: usize,
+        settings: &[String],
+        library: PathBuf,
+    ) -> Result<Live> {
+        let hang = |cluster: &mut Cluster| {
+            let clocks = FakeClocks::hang(library, cluster.directory(), n)?;
+            (0..n).for_each(|i| cluster.set_variables(i, clocks.variables(i)));
+            Ok(clocks)
+        };
+        let (live, clocks) = Self::start_prepared(n, settings, hang).await?;
+        Ok(Live { clocks: Some(clocks), ..live })
+    }
+
+    /// Starts `n` nodes after `prepare` has set up their surroundings. Also returns its result.
+    pub(crate) async fn start_prepared<T>(
+        n: usize,
+        settings: &[String],
+        prepare: impl FnOnce(&mut Cluster) -> Result<T>,
+    ) -> Result<(Live, T)> {
         let directory = fresh_directory();
-        let mut cluster = Cluster::open(spec(&directory, free_ports(n)?, &[], Vec::new())?)?;
-        let clocks = FakeClocks::hang(library, &directory, n)?;
-        (0..n).for_each(|i| cluster.set_variables(i, clocks.variables(i)));
-        let mut live = Live { cluster, directory, proxies: None, clocks: Some(clocks) };
+        let mut cluster = Cluster::open(spec(&directory, free_ports(n)?, settings, Vec::new())?)?;
+        let prepared = prepare(&mut cluster)?;
+        let mut live = Live { cluster, directory, proxies: None, clocks: None };
         live.form().await?;
-        Ok(live)
+        Ok((live, prepared))
     }
 
     /// Starts nodes in network namespaces, with additional arguments for each of them.

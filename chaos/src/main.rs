@@ -2,10 +2,13 @@
 //! writes are there. A failed check ends the run and keeps its logs.
 
 mod audit;
+mod books;
 mod checks;
+mod disks;
 mod fake_clocks;
 mod history;
 mod live;
+mod pager;
 mod proxies;
 mod report;
 mod scenarios;
@@ -21,9 +24,9 @@ use launch::signals::stop_requested;
 
 use report::Report;
 use scenarios::{
-    Run, concurrency, crash_all, crash_one, damage, events, fair, fsync_order, greedy, grow,
-    job_owner, month, move_kills, once, partition, rate, regions, restart_all, revoke, rolling,
-    uneven,
+    Run, concurrency, crash_all, crash_one, damage, events, fair, fsync_order, give_way, greedy,
+    grow, job_owner, lasting, month, move_kills, once, partition, power_cut, rate, regions,
+    restart_all, revoke, rolling, uneven,
 };
 
 /// Number of rounds for CI, which has only minutes.
@@ -33,6 +36,9 @@ const SHORT: Rounds = Rounds {
     restart_all: 5,
     damage: 1,
     partition: 2,
+    one_way: 1,
+    power_cut: 1,
+    lasting: lasting::Size { failed_starts: 70, clock_faults: 1, wrong_s: 20 },
     job_owner: 1,
     rate_s: 8,
     month_units: 1_000,
@@ -60,6 +66,13 @@ const FULL: Rounds = Rounds {
     restart_all: 200,
     damage: 20,
     partition: 20,
+    one_way: give_way::CUTS,
+    power_cut: 10,
+    lasting: lasting::Size {
+        failed_starts: 1_000,
+        clock_faults: lasting::CLOCK_FAULTS,
+        wrong_s: 600,
+    },
     job_owner: 20,
     rate_s: 60,
     month_units: 10_000,
@@ -115,6 +128,28 @@ enum Command {
     Partition {
         #[arg(long, default_value_t = FULL.partition)]
         rounds: u32,
+    },
+    /// Cut the connections that one node opens to another: the owners give way within ten seconds
+    OneWay {
+        #[arg(long, default_value_t = FULL.one_way)]
+        cuts: usize,
+    },
+    /// Stall the disk of a node, then slow one down: the owner gives way within ten seconds
+    BadDisk,
+    /// Cut the power of one node and of all, which drops their unsynced writes; needs root
+    PowerCut {
+        #[arg(long, default_value_t = FULL.power_cut)]
+        rounds: u32,
+    },
+    /// Set clocks a year off, let starts fail, and stop for a week: documents, keys, invoices and backups stay right
+    Lasting {
+        #[arg(long, default_value_t = FULL.lasting.failed_starts)]
+        failed_starts: u32,
+        #[arg(long, default_value_t = FULL.lasting.clock_faults)]
+        clock_faults: usize,
+        /// Seconds for which the clocks stay wrong
+        #[arg(long, default_value_t = FULL.lasting.wrong_s)]
+        secs: u64,
     },
     /// Kill -9 of the owner of a job of 1,000 documents
     JobOwner {
@@ -222,6 +257,9 @@ struct Rounds {
     restart_all: u32,
     damage: u32,
     partition: u32,
+    one_way: usize,
+    power_cut: u32,
+    lasting: lasting::Size,
     job_owner: u32,
     rate_s: u64,
     month_units: u64,
@@ -280,6 +318,12 @@ async fn run_scenario(run: &Run, command: Command) -> Result<()> {
         Command::RestartAll { rounds } => restart_all::run(run, rounds).await,
         Command::Damage { rounds } => damage::run(run, rounds).await,
         Command::Partition { rounds } => partition::run(run, rounds).await,
+        Command::OneWay { cuts } => give_way::run_cuts(run, cuts).await,
+        Command::BadDisk => give_way::run_disks(run).await,
+        Command::PowerCut { rounds } => power_cut::run(run, rounds).await,
+        Command::Lasting { failed_starts, clock_faults, secs } => {
+            lasting::run(run, lasting::Size { failed_starts, clock_faults, wrong_s: secs }).await
+        }
         Command::JobOwner { rounds } => job_owner::run(run, rounds).await,
         Command::Rate { fault, secs } => rate::run(run, fault, secs).await,
         Command::Month { units } => month::run(run, units).await,
@@ -309,6 +353,10 @@ async fn all(run: &Run, rounds: Rounds) -> Result<()> {
     restart_all::run(run, rounds.restart_all).await?;
     damage::run(run, rounds.damage).await?;
     partition::run(run, rounds.partition).await?;
+    give_way::run_cuts(run, rounds.one_way).await?;
+    give_way::run_disks(run).await?;
+    power_cut::run(run, rounds.power_cut).await?;
+    lasting::run(run, rounds.lasting).await?;
     job_owner::run(run, rounds.job_owner).await?;
     rate::run(run, None, rounds.rate_s).await?;
     month::run(run, rounds.month_units).await?;

@@ -91,6 +91,14 @@ impl PeerProxies {
         self.set(node, Some(cut));
     }
 
+    /// Cuts the connections that one node, or any, opens to another; `None` heals them. Those that the other opens stay.
+    pub(crate) fn cut_one_way(&self, from: Option<usize>, to: usize, cut: Option<LinkFault>) {
+        let is_cut = |proxy: &&PeerProxy| proxy.to == to && from.is_none_or(|it| it == proxy.from);
+        for proxy in self.proxies.iter().filter(is_cut) {
+            proxy.state.send_replace(cut);
+        }
+    }
+
     /// Ends the partition. Fails if it stopped no traffic, because then nothing was tested.
     pub(crate) fn heal(&self, node: usize) -> Result<u64> {
         self.set(node, None);

@@ -7,13 +7,16 @@ pub(crate) mod damage;
 pub(crate) mod events;
 pub(crate) mod fair;
 pub(crate) mod fsync_order;
+pub(crate) mod give_way;
 pub(crate) mod greedy;
 pub(crate) mod grow;
 pub(crate) mod job_owner;
+pub(crate) mod lasting;
 pub(crate) mod month;
 pub(crate) mod move_kills;
 pub(crate) mod once;
 pub(crate) mod partition;
+pub(crate) mod power_cut;
 pub(crate) mod rate;
 pub(crate) mod regions;
 pub(crate) mod restart_all;
@@ -21,6 +24,7 @@ pub(crate) mod revoke;
 pub(crate) mod rolling;
 pub(crate) mod uneven;
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -28,10 +32,10 @@ use client::tenants::{NewTenant, Overrides, unlimited};
 use client::{Client, Credential};
 use serde_json::Value;
 
-use crate::history::ExpectedUsage;
+use crate::history::{ExpectedUsage, RoundStats};
 use crate::live::Live;
 use crate::report::Report;
-use crate::workloads::Working;
+use crate::workloads::{Working, Writers};
 use crate::{audit, checks};
 
 /// Options that all scenarios of a run share.
@@ -68,6 +72,28 @@ async fn written(
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
+}
+
+/// Starts the writers, and waits until each has had a write acknowledged.
+async fn begin_writes(writers: Writers, stats: &Arc<RoundStats>) -> Result<Working> {
+    const WITHIN: Duration = Duration::from_secs(30);
+    let shards = writers.shards();
+    let working = writers.begin(stats);
+    written("a round's first writes", WITHIN, &working, || stats.acks_min(&shards) >= 1).await?;
+    Ok(working)
+}
+
+/// Pauses the writers, and checks that their acknowledged writes are there and that all replicas are equal.
+async fn check_writes(
+    live: &Live,
+    working: Working,
+    stats: &RoundStats,
+) -> Result<(Writers, String)> {
+    let mut writers = working.rest().await?;
+    checks::ledgers(&mut writers).await?;
+    live.ensure_alive()?;
+    live.ensure_equal().await?;
+    Ok((writers, format!("{}, lost 0", stats.counts().summary())))
 }
 
 /// Creates or replaces a plan.

@@ -467,3 +467,54 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkepRedlinesRefused"}', value: 1}
           - {labels: '{alertname="SkepPipelinesFail"}', value: 1}
+
+  - name: each fault of a node has its alert within a minute
+    interval: 1m
+    input_series:
+      - {series: 'skep_build_info{job="skep", instance="a"}', values: '1x100'}
+      - {series: 'skep_cluster_held{job="skep", instance="a"}', values: '0 0 1x9'}
+      - {series: 'skep_fault{job="skep", instance="a", kind="unreachable"}', values: '0 0 1x9'}
+      - {series: 'skep_fault{job="skep", instance="a", kind="disk_stalled"}', values: '0 0 1x9'}
+      - {series: 'skep_fault{job="skep", instance="a", kind="disk_slow"}', values: '0 0 1x9'}
+      - {series: 'skep_fault{job="skep", instance="a", kind="disk_filling"}', values: '0 0 1x9'}
+      - {series: 'skep_fault{job="skep", instance="a", kind="clock_refused"}', values: '0 0 1x9'}
+      - {series: 'skep_fault{job="skep", instance="a", kind="clock_jump"}', values: '0 0 1x9'}
+      - {series: 'skep_fault{job="skep", instance="a", kind="time_ahead"}', values: '0 0 1x9'}
+      - {series: 'skep_fault{job="skep", instance="a", kind="replica_stuck"}', values: '0 0 1x9'}
+      - {series: 'skep_fault{job="skep", instance="a", kind="root_key"}', values: '0 0 1x9'}
+      - {series: 'skep_fault{job="skep", instance="a", kind="mail"}', values: '0 0 1x9'}
+      - {series: 'skep_fault{job="skep", instance="a", kind="backup_location"}', values: '0 0 1x9'}
+      - {series: 'skep_fault{job="skep", instance="a", kind="no_backup"}', values: '0 0 1x9'}
+      - {series: 'skep_fault{job="skep", instance="a", kind="erasure"}', values: '0 0 1x9'}
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="SkepClusterHeld"}', value: 1}
+          - {labels: '{alertname="SkepNodeUnreachable"}', value: 1}
+          - {labels: '{alertname="SkepDiskStalled"}', value: 1}
+          - {labels: '{alertname="SkepDiskSlow"}', value: 1}
+          - {labels: '{alertname="SkepDiskFilling"}', value: 1}
+          - {labels: '{alertname="SkepClockRefused"}', value: 1}
+          - {labels: '{alertname="SkepClockJump"}', value: 1}
+          - {labels: '{alertname="SkepTimeAhead"}', value: 1}
+          - {labels: '{alertname="SkepReplicaStuck"}', value: 1}
+          - {labels: '{alertname="SkepRootKeyUnusable"}', value: 1}
+          - {labels: '{alertname="SkepMailRefused"}', value: 1}
+          - {labels: '{alertname="SkepBackupLocationWrong"}', value: 1}
+          - {labels: '{alertname="SkepNoBackup"}', value: 1}
+          - {labels: '{alertname="SkepErasureFails"}', value: 1}
+
+  - name: a disk fills at a rate that uses it up within a day
+    interval: 10m
+    input_series:
+      - {series: 'skep_storage_free_bytes{job="skep", instance="a"}', values: '1000-10x30'}
+      - {series: 'skep_storage_free_bytes{job="skep", instance="b"}', values: '9000-10x30'}
+    promql_expr_test:
+      - expr: group by (instance) (ALERTS{alertname="SkepDiskFillsSoon", alertstate="firing"})
+        eval_time: 2h
+        exp_samples:
+          - {labels: '{instance="a"}', value: 1}

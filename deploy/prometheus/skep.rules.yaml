@@ -9,7 +9,7 @@ groups:
     rules:
       - alert: SkepAbsent
         expr: absent(skep_build_info)
-        for: 2m
+        for: 30s
         labels: {severity: critical}
         annotations:
           summary: Prometheus reads no skep node
@@ -18,7 +18,7 @@ groups:
       - alert: SkepNodeDown
         # The node that reaches the fewest others counts, so this also shows a partition between two nodes.
         expr: max by (job) (sum by (job, instance) (skep_nodes{state=~"down|lost"})) > 0
-        for: 2m
+        for: 30s
         labels: {severity: warning}
         annotations:
           summary: "A node of {{ $labels.job }} does not reach {{ $value }} others"
@@ -42,10 +42,10 @@ groups:
           description: Tenants of a shard without a leader get 503. Check that Prometheus reads every node.
           runbook_url: node/docs/operate/failures.md#no-majority
       - alert: SkepErrors
-        # A node that is not ready answers /readyz with 503.
+        # A node that is not ready answers its probes with 503.
         expr: |
-          sum by (job) (rate(skep_api_requests_total{status=~"5..", route!="/readyz"}[5m]))
-            / sum by (job) (rate(skep_api_requests_total{route!="/readyz"}[5m])) > 0.01
+          sum by (job) (rate(skep_api_requests_total{status=~"5..", route!~"/readyz|/trafficz"}[5m]))
+            / sum by (job) (rate(skep_api_requests_total{route!~"/readyz|/trafficz"}[5m])) > 0.01
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -60,6 +60,116 @@ groups:
           summary: "{{ $labels.instance }} refuses client connections"
           description: As many connections are open as http.connections_max allows.
           runbook_url: node/docs/operate/failures.md#overload
+
+  # The nodes confirm these faults themselves, so the alerts do not wait. `skep cluster status` has the details.
+  - name: skep-faults
+    rules:
+      - alert: SkepNodeUnreachable
+        expr: skep_fault{kind="unreachable"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach a node that runs"
+          description: "Shards have moved away from the broken link. One more failure may stop them."
+          runbook_url: node/docs/operate/paged.md#a-node-is-unreachable
+      - alert: SkepDiskStalled
+        expr: skep_fault{kind="disk_stalled"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} does not answer"
+          description: "Its shards have moved to other nodes, and it takes no traffic."
+          runbook_url: node/docs/operate/paged.md#a-disk-is-stalled-or-slow
+      - alert: SkepDiskSlow
+        expr: skep_fault{kind="disk_slow"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is far slower than those of the other nodes"
+          description: "Its shards have moved to other nodes, and it takes no traffic."
+          runbook_url: node/docs/operate/paged.md#a-disk-is-stalled-or-slow
+      - alert: SkepDiskFilling
+        expr: skep_fault{kind="disk_filling"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is nearly full"
+          description: "Enlarge the disk or delete content, before the node refuses new content."
+          runbook_url: node/docs/operate/paged.md#a-disk-is-filling
+      - alert: SkepDiskFillsSoon
+        expr: predict_linear(skep_storage_free_bytes[6h], 86400) < 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will be full within a day"
+          description: "That is at the rate of the last six hours. Enlarge the disk or delete content."
+          runbook_url: node/docs/operate/paged.md#a-disk-is-filling
+      - alert: SkepClockRefused
+        expr: skep_fault{kind="clock_refused"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} or one of its peers has a wrong clock"
+          description: "Nodes refuse new connections of a node whose clock is more than ten minutes off."
+          runbook_url: node/docs/operate/paged.md#one-clock-is-wrong
+      - alert: SkepClockJump
+        expr: max by (job) (skep_fault{kind="clock_jump"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "All clocks of {{ $labels.job }} have jumped, or it was off for days"
+          description: "The cluster serves at its earlier time. If the clocks are right, run `skep cluster resume`."
+          runbook_url: node/docs/operate/paged.md#all-clocks-have-jumped
+      - alert: SkepTimeAhead
+        expr: max by (job) (skep_fault{kind="time_ahead"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The time of a shard of {{ $labels.job }} is ahead of the clocks"
+          description: "Its keys, trials and months end early."
+          runbook_url: node/docs/operate/paged.md#all-clocks-have-jumped
+      - alert: SkepReplicaStuck
+        expr: skep_fault{kind="replica_stuck"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A replica on {{ $labels.instance }} applies no entries"
+          description: "Its shard has one working replica less."
+          runbook_url: node/docs/operate/paged.md#a-replica-is-stuck
+      - alert: SkepRootKeyUnusable
+        expr: skep_fault{kind="root_key"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot open its keys with the root key"
+          description: "It runs on the keys in its memory. Do not restart it."
+          runbook_url: node/docs/operate/paged.md#the-root-key-does-not-work
+      - alert: SkepMailRefused
+        expr: skep_fault{kind="mail"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The mail server refuses the mail of {{ $labels.instance }}"
+          description: "Invitations and resets of passwords do not arrive."
+          runbook_url: node/docs/operate/paged.md#the-mail-server-refuses
+      - alert: SkepBackupLocationWrong
+        expr: skep_fault{kind="backup_location"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read the backup location, or does not share it"
+          description: "A restore may not find the newest backup."
+          runbook_url: node/docs/operate/paged.md#backups-are-missing
+      - alert: SkepNoBackup
+        expr: max by (job) (skep_fault{kind="no_backup"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has no backup"
+          description: "Set backup.location on every node, and run `skep cluster backup --wait`."
+          runbook_url: node/docs/operate/paged.md#backups-are-missing
+      - alert: SkepErasureFails
+        expr: skep_fault{kind="erasure"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot erase or encrypt its files"
+          description: "Deleted content stays on its disk, and erasures wait for it."
+          runbook_url: node/docs/operate/paged.md#files-are-not-erased
+      - alert: SkepClusterHeld
+        expr: max by (job) (skep_cluster_held) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} is on hold since a restore"
+          description: "It sends no webhooks and runs no schedules until `skep cluster resume`."
+          runbook_url: node/docs/operate/paged.md#the-cluster-is-on-hold
 
   - name: skep-replication
     rules:
@@ -168,7 +278,7 @@ groups:
           description: It is {{ $value | humanizeDuration }} old, and entries were applied since. See the log of the node.
           runbook_url: node/docs/operate/metrics.md#alerts
       - alert: SkepBackupOld
-        # Two days: twice a backup.interval_s of 86400. Clusters without a backup are left out.
+        # Two days: twice a backup.interval_s of 86400. SkepNoBackup covers clusters without a backup.
         expr: time() - (max by (job) (skep_backup_last_success_timestamp_seconds) > 0) > 172800
         for: 10m
         labels: {severity: warning}
@@ -262,11 +372,11 @@ groups:
           runbook_url: node/docs/operate/tls.md#renewal
       - alert: SkepHttpCertificateUnusable
         expr: skep_http_certificate_files_unusable > 0
-        for: 5m
+        for: 30s
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot use its new certificate for clients"
-          description: It keeps the one from before. `/readyz?verbose` says what is wrong with the files.
+          description: It keeps the one from before. `skep cluster status` says what is wrong with the files.
           runbook_url: node/docs/operate/tls.md#renewal
       - alert: SkepInvalidationsSlow
         expr: |

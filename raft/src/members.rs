@@ -333,9 +333,8 @@ impl MembershipController {
             return None;
         }
         let is_leaving = placement.leaving.contains(&group.replica());
-        let is_up = |node| {
-            self.health.is_up(node) && (is_leaving || health.rank(node) <= health.rank(me))
-        };
+        let is_up =
+            |node| self.health.is_up(node) && (is_leaving || health.rank(node) <= health.rank(me));
         let has_room = |node| is_up(node) && (group.id().is_meta() || !self.health.is_full(node));
         let transfer_target = self.host.transfer_target(group, has_room);
         let transfer_target =

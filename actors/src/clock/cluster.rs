@@ -59,7 +59,13 @@ pub(super) fn ended_jumps() -> u64 {
 
 /// Sets the cluster's time from the open groups, and keeps it. Without `jump_max` it follows any jump.
 pub fn follow(host: Arc<NodeHost>, jump_max: Option<Duration>) {
-    let mut count = Count { jump_max, record: None, offset_us: 0 };
+    let record = host.group(GroupId::META).and_then(|meta| meta.view().nodes.time());
+    // The last entry of a shard is usually newer than the record. One that is much newer has a wrong time.
+    let is_near = |time: &Time| time.ms_since(record.unwrap_or_default()) < 2 * RECORD_EVERY_MS;
+    let times = host.groups().into_iter().map(|group| group.view().time);
+    let latest = times.filter(is_near).chain(record).max().unwrap_or_default();
+    let offset_us = (latest.0 * 1000) as i64 - boot_us() as i64;
+    let mut count = Count { jump_max, record, offset_us };
     update(&host, &mut count);
     tokio::spawn(async move {
         let mut ticks = raft::ticks::ticks(INTERVAL);
@@ -111,7 +117,8 @@ fn update(host: &NodeHost, count: &mut Count) {
     let boot_us = boot_us();
     let own_us = wall_us();
     let median_us = median_wall(boot_us).0 * 1000;
-    let clocks_us = if own_us.abs_diff(median_us) < OWN_CLOCK_WITHIN_US { own_us } else { median_us };
+    let clocks_us =
+        if own_us.abs_diff(median_us) < OWN_CLOCK_WITHIN_US { own_us } else { median_us };
     let counted_us = count.instead_of(clocks_us, record, boot_us);
     let offset_us = counted_us.unwrap_or(clocks_us) as i64 - boot_us as i64;
     OFFSET_US.store(offset_us, Ordering::Relaxed);
@@ -205,7 +212,10 @@ mod tests {
     fn a_record_that_arrives_late_does_not_set_the_count_back() {
         let mut count = count();
         count.instead_of(0, at(START), 0);
-        assert_eq!(count.instead_of(0, at(START + 9_000_000), 10_000_000), Some(START + 10_000_000));
+        assert_eq!(
+            count.instead_of(0, at(START + 9_000_000), 10_000_000),
+            Some(START + 10_000_000)
+        );
     }
 
     #[test]

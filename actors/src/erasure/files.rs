@@ -38,7 +38,9 @@ pub(super) enum FileError {
     Behind(GroupId),
     #[error("the replicas of this node have changed")]
     Moved,
-    #[error("this node may have the last copy of content of shard {0}, and waits until its replicas have fetched it")]
+    #[error(
+        "this node may have the last copy of content of shard {0}, and waits until its replicas have fetched it"
+    )]
     LastCopy(GroupId),
     #[error(transparent)]
     State(#[from] RewriteError),

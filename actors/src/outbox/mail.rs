@@ -120,7 +120,8 @@ impl Mailer {
             Err(MailError::Temporary(why)) => Some(format!("mail waits: {why}")),
             Err(MailError::Permanent(why)) => {
                 let refused = self.refused.fetch_add(1, Ordering::Relaxed).saturating_add(1);
-                (refused >= REFUSED_MAX).then(|| format!("{refused} mails in a row were refused: {why}"))
+                (refused >= REFUSED_MAX)
+                    .then(|| format!("{refused} mails in a row were refused: {why}"))
             }
         }
     }

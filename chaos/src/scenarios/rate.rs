@@ -80,7 +80,7 @@ pub(crate) async fn run(run: &Run, fault: Option<Fault>, secs: u64) -> Result<()
     if wanted(Fault::Clock) {
         match fake_clocks::library() {
             Ok(library) => {
-                let live = Live::start_walled(NODES, library).await?;
+                let live = Live::start_walled(NODES, &[], library).await?;
                 act(run, live, &[Fault::Clock], time).await?;
             }
             Err(error) => run.report.summary(&format!("SKIPPED rate, Clock: {error}")),
@@ -236,6 +236,10 @@ async fn trouble(
             Fault::Clock => {
                 let owner = tenant.owner(live).await?;
                 let offset_s = if times % 2 == 0 { HOUR_S } else { -HOUR_S };
+                // An owner with a wrong clock gives way, so this may be another one than before.
+                for node in (0..NODES).filter(|&node| node != owner) {
+                    live.clocks()?.set(&live.cluster, node, 0).await?;
+                }
                 live.clocks()?.set(&live.cluster, owner, offset_s).await?;
                 rest(SET_FOR).await;
                 ensure_dated(live, tenant).await?;

@@ -83,6 +83,11 @@ impl Writer {
         self.operator.remove(node);
     }
 
+    /// A client for one node with the tenant's API key, which does not retry.
+    pub(crate) fn client_at(&self, node: usize) -> &Client {
+        &self.tenant[node]
+    }
+
     /// A client for a random node with the tenant's API key, which retries for a long time.
     pub(crate) fn reader(&mut self) -> Client {
         let node = self.dice.random_range(0..self.tenant.len());

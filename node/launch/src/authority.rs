@@ -43,7 +43,8 @@ impl LocalCertificate {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();
         let needed = (now + LEFT_MIN).as_millis();
         let loaded = Files::together(&found.certificate).load();
-        if found.authority.exists() && loaded.is_ok_and(|it| u128::from(it.valid.end().0) > needed) {
+        if found.authority.exists() && loaded.is_ok_and(|it| u128::from(it.valid.end().0) > needed)
+        {
             return Ok(found);
         }
         let failed = |error| LaunchError::Refused(format!("certificate: {error}"));

@@ -127,7 +127,10 @@ async fn readyz(State(http_state): State<HttpState>, query: Query<Verbose>) -> R
             content_type = "text/plain"),
         (status = 503, response = crate::openapi::ProblemResponse),
     ))]
-async fn trafficz(State(http_state): State<HttpState>, _: NoQuery) -> Result<&'static str, Problem> {
+async fn trafficz(
+    State(http_state): State<HttpState>,
+    _: NoQuery,
+) -> Result<&'static str, Problem> {
     all_hold(&http_state.status.traffic_checks()).map(|()| "ok\n")
 }
 

@@ -196,7 +196,10 @@ impl Monitor {
         }
         let cuts = near.iter().filter(|&&node| confirmed.contains(&Trouble::cut(me, node))).count();
         let ailments = [
-            (cuts > near.len() / 2 && cuts > 1, "most nodes cannot reach it, or it cannot reach them"),
+            (
+                cuts > near.len() / 2 && cuts > 1,
+                "most nodes cannot reach it, or it cannot reach them",
+            ),
             (is_alone_with(Trouble::Clock), "its clock is wrong"),
             (is_alone_with(Trouble::Slow), "its disk is far slower than those of other nodes"),
         ];
@@ -209,7 +212,10 @@ impl Monitor {
         let has = |trouble| confirmed.contains(&trouble);
         let cut = own.unreached.iter().copied().filter(|&node| has(Trouble::cut(me, node)));
         let cut = list(cut.map(|node| format!("{node} ({})", self.why_unreached(node))));
-        faults::set(FaultKind::Unreachable, cut.map(|it| format!("it cannot reach these running nodes: {it}")));
+        faults::set(
+            FaultKind::Unreachable,
+            cut.map(|it| format!("it cannot reach these running nodes: {it}")),
+        );
 
         // A log that waits for space is reported as a full disk.
         let is_stalled = has(Trouble::Stalled(me)) && !self.host.space().is_log_waiting();
@@ -223,7 +229,8 @@ impl Monitor {
         });
         faults::set(FaultKind::DiskSlow, slow);
 
-        let wrong = "its clock is so far from the others that they refuse new connections".to_owned();
+        let wrong =
+            "its clock is so far from the others that they refuse new connections".to_owned();
         let untimely = list(own.unreached.iter()).filter(|_| has(Trouble::Untimely)).map(|peers| {
             format!("it refuses the certificate of {peers} as not valid now, so a clock is wrong")
         });

@@ -190,7 +190,8 @@ fn two_nodes_share_hardly_more_shards_than_an_even_spread_gives_them() {
         for (_, placement) in meta.map().shards() {
             let nodes = || placement.replicas.values();
             let all = nodes().flat_map(|one| nodes().map(move |other| (one, other)));
-            all.filter(|(one, other)| one < other).for_each(|it| *pairs.entry(it).or_default() += 1);
+            all.filter(|(one, other)| one < other)
+                .for_each(|it| *pairs.entry(it).or_default() += 1);
         }
         pairs.into_values().max().unwrap()
     };

@@ -141,8 +141,7 @@ impl Run<'_> {
         }
         let lines = task_lines::lines(lines);
         counts.output = self.worker.store(self.group, self.task, lines.clone()).await?;
-        let receipt =
-            Receipt { key, result: counts, expires_at: clock::now().plus_ms(RECEIPT_MS) };
+        let receipt = Receipt { key, result: counts, expires_at: clock::now().plus_ms(RECEIPT_MS) };
         Ok(self.commit(&receipt, sources).await?.then_some(Output { lines, counts, next: None }))
     }
 

@@ -166,8 +166,9 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # Not /readyz: it fails on every node while one shard lacks a leader, and the Service would have no node left.
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /trafficz, port: http}
             periodSeconds: 2
             timeoutSeconds: 3
             failureThreshold: 2

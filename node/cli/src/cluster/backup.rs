@@ -81,7 +81,8 @@ pub(super) async fn resume(client: &Client, output: Output) -> Result<(), Failur
     if output.is_json() {
         return Ok(output.json(&resumed)?);
     }
-    Ok(output.line("webhooks, callbacks, schedules and watches run, and time follows the clocks")?)
+    Ok(output
+        .line("webhooks, callbacks, schedules and watches run, and time follows the clocks")?)
 }
 
 const HEADER: [&str; 7] = ["BACKUP", "STATE", "STARTED", "BYTES", "BLOBS", "NODE", "REASON"];

@@ -173,12 +173,7 @@ pub fn faults(view: &ClusterView) -> Vec<Problem> {
     view.faults.iter().map(problem).collect()
 }
 
-fn problem(
-    grade: ProblemSeverity,
-    about: ProblemTopic,
-    detail: String,
-    advice: &str,
-) -> Problem {
+fn problem(grade: ProblemSeverity, about: ProblemTopic, detail: String, advice: &str) -> Problem {
     Problem { grade, about, detail, advice: advice.to_owned() }
 }
 

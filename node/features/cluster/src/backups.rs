@@ -122,9 +122,10 @@ async fn resume(
 
 fn not_now(error: BackupError) -> Problem {
     let code = match &error {
-        BackupError::NoLocation | BackupError::NoDirectory(_) | BackupError::NotShared | BackupError::Busy(_) => {
-            Code::Conflict
-        }
+        BackupError::NoLocation
+        | BackupError::NoDirectory(_)
+        | BackupError::NotShared
+        | BackupError::Busy(_) => Code::Conflict,
         BackupError::NoLeader => Code::NoLeader,
         // The location does not answer; that is no conflict with the state of the cluster.
         BackupError::Source(_) | BackupError::Region { .. } => Code::NotReady,

@@ -154,7 +154,8 @@ impl NodeStatus {
         let stays = !self.system.host.is_shutting_down();
         let detail = if stays { "serving" } else { "about to stop" };
         let not_stopping = check("not_stopping", stays, detail);
-        let mut checks = vec![self.caught_up(), Self::votes(votes), self.model(model), not_stopping];
+        let mut checks =
+            vec![self.caught_up(), Self::votes(votes), self.model(model), not_stopping];
         if self.system.host.space().is_log_waiting() {
             checks.push(check("log", false, "the log waits for disk space"));
         }

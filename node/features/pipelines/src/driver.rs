@@ -123,8 +123,7 @@ impl Driver {
         if is_of_limit && tenant_rests(&self.app, self.tenant) {
             step.not_before = Queue::RESTING;
         } else if meaning.retryable && !problem.is_used_up() {
-            step.not_before =
-                clock::now().plus_ms((1_000 << step.waits.min(6)).min(WAIT_MS_MAX));
+            step.not_before = clock::now().plus_ms((1_000 << step.waits.min(6)).min(WAIT_MS_MAX));
             step.waits += 1;
         } else {
             fail(&mut step, false);

@@ -99,7 +99,8 @@ fn seen(view: &ClusterView, regions: &[Region]) -> Vec<Finding> {
 }
 
 fn finding(problem: &Problem) -> Finding {
-    let verdict = if problem.grade == ProblemSeverity::Fail { Verdict::Fail } else { Verdict::Warn };
+    let verdict =
+        if problem.grade == ProblemSeverity::Fail { Verdict::Fail } else { Verdict::Warn };
     Finding::new(problem.about.name(), verdict, &problem.detail).advice(&problem.advice)
 }
 

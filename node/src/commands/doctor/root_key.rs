@@ -20,7 +20,10 @@ pub(super) async fn check(keys: &RootKeys, data: Option<&Path>, context: &Contex
         if let Some(data) = data {
             match NodeKeys::check(data, keys).await {
                 Ok(true) => {
-                    return Finding::ok(CHECK, format!("{}: opens the keys of the node", keys.kind()));
+                    return Finding::ok(
+                        CHECK,
+                        format!("{}: opens the keys of the node", keys.kind()),
+                    );
                 }
                 Ok(false) => {}
                 Err(error) => {

@@ -76,7 +76,10 @@ impl Storage {
             full,
             sync,
         } = self;
-        [index, rows, age, seconds, bytes, sent, taken, damage, blobs, blob_bytes, lost, free, full, sync]
+        [
+            index, rows, age, seconds, bytes, sent, taken, damage, blobs, blob_bytes, lost, free,
+            full, sync,
+        ]
     }
 
     pub(super) fn fill(&self, system: &System) {

@@ -52,7 +52,10 @@ impl Request {
         let viewpoint = caller.viewpoint(app).await?;
         let mut transaction = Transaction::default();
         let mut erasure = Erasure {
-            id: RecordKey::of_id(format!("era_{}", base62_of_u128(actors::clock::new_id().as_u128()))),
+            id: RecordKey::of_id(format!(
+                "era_{}",
+                base62_of_u128(actors::clock::new_id().as_u128())
+            )),
             erased: Erased::default(),
             more_documents: 0,
             address: None,
