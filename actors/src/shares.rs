@@ -13,8 +13,10 @@ use raft::boxed;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
+mod cpu;
 mod cpu_time;
 
+pub use cpu::{in_turns, over_bytes, step_aside};
 pub use cpu_time::CpuTime;
 pub(crate) use cpu_time::thread_time;
 

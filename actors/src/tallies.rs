@@ -41,19 +41,6 @@ pub fn timed<T>(tenant: TenantId, work: impl FnOnce() -> T) -> T {
     outcome
 }
 
-/// Runs a future, and also returns the time in which it was not waiting. That clock costs no system call.
-pub async fn busy<F: Future>(future: F) -> (F::Output, Duration) {
-    let mut future = std::pin::pin!(future);
-    let mut time = Duration::ZERO;
-    let output = std::future::poll_fn(|context| {
-        let began = std::time::Instant::now();
-        let polled = future.as_mut().poll(context);
-        time += began.elapsed();
-        polled
-    });
-    (output.await, time)
-}
-
 /// Takes the counts that are due for a report.
 pub(crate) fn take(is_due: impl Fn(&Tally) -> bool) -> Vec<(Tallied, Tally)> {
     waiting().extract_if(|_, tally| is_due(tally)).collect()

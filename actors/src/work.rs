@@ -157,7 +157,8 @@ impl Worker {
         self.running().insert(key, held);
         let local_worker = self.clone();
         tokio::spawn(async move {
-            crate::blobs::operation(local_worker.run(task)).await;
+            let run = crate::blobs::operation(local_worker.run(task));
+            crate::shares::in_turns(|| Some(task.tenant), run).await;
             let mut running = local_worker.running();
             if running.get(&key).is_some_and(|held| held.attempt == task.attempt) {
                 running.remove(&key);

@@ -17,6 +17,7 @@ use super::error::{BlobError, is_full};
 use super::messages::{self, PEER_TIMEOUT};
 use super::pending::Ticket;
 use super::writer::NewBlob;
+use crate::shares::over_bytes;
 
 /// A larger blob is sent alone and at once.
 const SMALL_BYTES_MAX: usize = 16 << 10;
@@ -68,7 +69,8 @@ impl Batches {
         let (done, synced) = oneshot::channel();
         let put = Put { blob, ticket, done };
         if !may_wait {
-            tokio::spawn(Arc::clone(self).send(group, vec![put]));
+            let (tenant, bytes) = (put.blob.tenant, put.blob.content.len());
+            tokio::spawn(over_bytes(Some(tenant), bytes, Arc::clone(self).send(group, vec![put])));
         } else if !self.join(group, put) {
             tokio::spawn(Arc::clone(self).send_queue(group));
         }

@@ -13,6 +13,7 @@ use raft::network::{Kind, Peer, Service};
 use super::Blobs;
 use super::disk::Disk;
 use super::writer::NewBlob;
+use crate::shares::over_bytes;
 
 /// Time limit for a peer to sync or send one blob.
 pub(super) const PEER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -48,7 +49,11 @@ async fn serve(disk: &Disk, kind: Kind, body: Bytes) -> Result<Bytes, String> {
         let content = disk.read_sound(tenant, digest).await.map_err(|error| error.to_string())?;
         return content.ok_or_else(|| NOT_HERE.to_owned());
     }
-    disk.write_all(&decode_put(kind, body)?).await.map_err(|error| error.to_string())?;
+    // Only a single blob is large, and its message begins with its tenant.
+    let tenant = body.first_chunk().filter(|_| kind == Kind::BlobPut);
+    let tenant = tenant.map(|&bytes| TenantId(u128::from_be_bytes(bytes)));
+    let blobs = over_bytes(tenant, body.len(), async { decode_put(kind, body) }).await?;
+    disk.write_all(&blobs).await.map_err(|error| error.to_string())?;
     Ok(Bytes::new())
 }
 

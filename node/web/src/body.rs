@@ -6,7 +6,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use actors::shares::{Permit, Pool};
+use actors::shares::{Permit, Pool, step_aside};
 use axum::body::Body;
 use axum::http::HeaderMap;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
@@ -128,6 +128,7 @@ async fn reserve(
     let reserved = match permit {
         Some(permit) => permit.resize(bytes * COPIES),
         None => {
+            step_aside().await;
             MEMORY.take(tenant, bytes * COPIES, MEMORY_WAIT).await.map(|new| *permit = Some(new))
         }
     };

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use actors::audit::Auditor;
 use actors::metrics::metrics;
+use actors::shares::{in_turns, over_bytes};
 use axum::Router;
 use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::extract::{MatchedPath, Request, State};
@@ -221,13 +222,14 @@ async fn around(
     let has_token = headers::has_bearer(request.headers());
     request.extensions_mut().insert(Arc::clone(&context));
 
+    let tenant = || context.caller().map(|caller| caller.tenant);
     let active = http_state.metrics.request_began();
     // A panic is a defect, but the client still gets a problem.
     let (answer, busy) = if let Some(preflight) = page_access.preflight(&request) {
         (Ok(preflight), Duration::ZERO)
     } else {
         let handler = RequestSpan::run(span.as_ref(), actors::blobs::operation(next.run(request)));
-        actors::tallies::busy(AssertUnwindSafe(handler).catch_unwind()).await
+        in_turns(tenant, AssertUnwindSafe(handler).catch_unwind()).await
     };
     drop(active);
     let response = answer.unwrap_or_else(|_panic| {
@@ -251,7 +253,8 @@ async fn around(
     if let Some(auditor) = &http_state.auditor
         && needs_audit(auditor, &context.line, &response)
     {
-        response = audit(auditor, &context, response).await;
+        let bytes = response.body().size_hint().lower() as usize;
+        response = over_bytes(tenant(), bytes, Box::pin(audit(auditor, &context, response))).await;
     }
     decorate(&mut response, &http_state, &context);
     if let Some(interface) = Interface::of(&path) {

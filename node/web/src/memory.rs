@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use actors::shares::{Permit, Pool};
+use actors::shares::{Permit, Pool, step_aside};
 use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::http::Method;
 use axum::response::{IntoResponse as _, Response};
@@ -54,6 +54,7 @@ pub async fn turn_of(tenant: TenantId, request: &OwnerRequest) -> Result<Option<
     if rows <= SHORT_PAGE_ROWS {
         return Ok(None);
     }
+    step_aside().await;
     Ok(Some(LONG_PAGES.take(tenant, 1, READ_WAIT).await?))
 }
 
@@ -63,6 +64,7 @@ pub async fn for_read(tenant: TenantId, bytes: usize) -> Result<Option<Permit>, 
     if bytes <= FREE_BYTES_MAX {
         return Ok(None);
     }
+    step_aside().await;
     Ok(Some(READS.take(tenant, bytes * COPIES, READ_WAIT).await?))
 }
 

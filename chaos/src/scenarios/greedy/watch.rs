@@ -61,10 +61,14 @@ impl Neighbour {
         };
         let request = request.bearer(&self.key);
         let url = self.urls[rand::random_range(0..self.urls.len())].clone();
-        // In a task of its own, so that the time does not include the making of the large requests.
-        let sent = tokio::spawn(async move {
+        // On a thread of its own, so that the time does not include the making of the large requests.
+        let sent = tokio::task::spawn_blocking(move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             let began = Instant::now();
-            (request.send(&url).await, began.elapsed())
+            (
+                runtime.map_err(Into::into).and_then(|it| it.block_on(request.send(&url))),
+                began.elapsed(),
+            )
         });
         match sent.await {
             Ok((response, took)) => {
