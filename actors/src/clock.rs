@@ -11,7 +11,7 @@ use uuid::{ContextV7, Timestamp, Uuid};
 
 mod cluster;
 
-pub use cluster::{follow, is_jump_unconfirmed, now};
+pub use cluster::{follow, is_jump_unconfirmed, now, recorded};
 
 /// Shard time runs faster or slower than real time by at most one part in this number.
 const SLEW_DIVISOR: u64 = 20;

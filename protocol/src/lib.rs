@@ -30,6 +30,7 @@ pub mod peer;
 pub mod people;
 pub mod plans;
 pub mod prices;
+pub mod recorded_time;
 pub mod records;
 pub mod runs;
 mod schemas;

@@ -464,6 +464,8 @@ pub enum Command {
     RecordTime {
         previous: Option<Time>,
         now: Time,
+        /// Set while a jump of the clocks waits for its confirmation.
+        held_since: Option<Time>,
     },
 }
 

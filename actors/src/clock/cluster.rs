@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use protocol::nodes::Command;
+use protocol::recorded_time::RecordedTime;
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, Time};
 use raft::faults::{self, FaultKind};
@@ -52,6 +53,12 @@ pub fn is_jump_unconfirmed() -> bool {
     IS_JUMP_UNCONFIRMED.load(Ordering::Relaxed)
 }
 
+/// The time that the meta group has recorded, as far as this node knows.
+#[must_use]
+pub fn recorded(host: &NodeHost) -> RecordedTime {
+    host.group(GroupId::META).map(|meta| meta.view().nodes.time()).unwrap_or_default()
+}
+
 /// The number of jumps that were confirmed or undone. [`now`] may have stepped with each.
 pub(super) fn ended_jumps() -> u64 {
     ENDED_JUMPS.load(Ordering::Acquire)
@@ -59,13 +66,13 @@ pub(super) fn ended_jumps() -> u64 {
 
 /// Sets the cluster's time from the open groups, and keeps it. Without `jump_max` it follows any jump.
 pub fn follow(host: Arc<NodeHost>, jump_max: Option<Duration>) {
-    let record = host.group(GroupId::META).and_then(|meta| meta.view().nodes.time());
+    let record = recorded(&host).last;
     // The last entry of a shard is usually newer than the record. One that is much newer has a wrong time.
     let is_near = |time: &Time| time.ms_since(record.unwrap_or_default()) < 2 * RECORD_EVERY_MS;
     let times = host.groups().into_iter().map(|group| group.view().time);
     let latest = times.filter(is_near).chain(record).max().unwrap_or_default();
     let offset_us = (latest.0 * 1000) as i64 - boot_us() as i64;
-    let mut count = Count { jump_max, record, offset_us };
+    let mut count = Count { jump_max, record, offset_us, held_since: None };
     update(&host, &mut count);
     tokio::spawn(async move {
         let mut ticks = raft::ticks::ticks(INTERVAL);
@@ -76,7 +83,7 @@ pub fn follow(host: Arc<NodeHost>, jump_max: Option<Duration>) {
             report_shards_ahead(&host);
             // In a task of its own, because a proposal may wait for seconds.
             if recording.as_ref().is_none_or(|task| task.is_finished()) {
-                let due = due_record(&host, count.record);
+                let due = due_record(&host, &count);
                 recording = due.map(|command| tokio::spawn(propose(Arc::clone(&host), command)));
             }
         }
@@ -90,6 +97,8 @@ struct Count {
     record: Option<Time>,
     /// The counted time minus the boot clock.
     offset_us: i64,
+    /// The counted time when the clocks jumped.
+    held_since: Option<Time>,
 }
 
 impl Count {
@@ -113,13 +122,14 @@ impl Count {
 
 fn update(host: &NodeHost, count: &mut Count) {
     let meta = host.group(GroupId::META);
-    let record = meta.as_ref().and_then(|meta| meta.view().nodes.time());
+    let record = recorded(host).last;
     let boot_us = boot_us();
     let own_us = wall_us();
     let median_us = median_wall(boot_us).0 * 1000;
     let clocks_us =
         if own_us.abs_diff(median_us) < OWN_CLOCK_WITHIN_US { own_us } else { median_us };
     let counted_us = count.instead_of(clocks_us, record, boot_us);
+    count.held_since = counted_us.map(|us| count.held_since.unwrap_or(Time(us / 1000)));
     let offset_us = counted_us.unwrap_or(clocks_us) as i64 - boot_us as i64;
     OFFSET_US.store(offset_us, Ordering::Relaxed);
     let was_unconfirmed = IS_JUMP_UNCONFIRMED.swap(counted_us.is_some(), Ordering::Relaxed);
@@ -150,14 +160,19 @@ fn report_shards_ahead(host: &NodeHost) {
 }
 
 /// The next record, if this node leads the meta group and one is due.
-fn due_record(host: &NodeHost, previous: Option<Time>) -> Option<Command> {
+fn due_record(host: &NodeHost, count: &Count) -> Option<Command> {
+    let Count { record: previous, held_since, .. } = *count;
     host.group(GroupId::META).filter(Group::is_owner)?;
     let protocol_version = host.map().borrow().as_ref()?.protocol_version;
     let every_ms = if is_jump_unconfirmed() { RECORD_IN_JUMP_EVERY_MS } else { RECORD_EVERY_MS };
     let now = now();
-    let is_due = previous.is_none_or(|previous| previous.0.abs_diff(now.0) >= every_ms);
-    (is_due && protocol_version >= ProtocolRange::HEALTH)
-        .then_some(Command::RecordTime { previous, now })
+    let is_due = previous.is_none_or(|previous| previous.0.abs_diff(now.0) >= every_ms)
+        || held_since.is_some() != recorded(host).held_since.is_some();
+    (is_due && protocol_version >= ProtocolRange::HEALTH).then_some(Command::RecordTime {
+        previous,
+        now,
+        held_since,
+    })
 }
 
 async fn propose(host: Arc<NodeHost>, command: Command) {
@@ -175,7 +190,12 @@ mod tests {
     const YEAR: u64 = 8_760 * HOUR;
 
     fn count() -> Count {
-        Count { jump_max: Some(Duration::from_hours(72)), record: None, offset_us: 0 }
+        Count {
+            jump_max: Some(Duration::from_hours(72)),
+            record: None,
+            offset_us: 0,
+            held_since: None,
+        }
     }
 
     fn at(us: u64) -> Option<Time> {

@@ -313,7 +313,8 @@ fn golden_bytes_stay() {
     let erased = crate::idempotency::OutcomeId { key: digest, at: Time(5) };
     let commands = commands.chain([Command::EraseOutcomes(vec![erased])]);
     let commands = commands.chain(commands_of_billing(tenant, first_key));
-    let time = nodes::Command::RecordTime { previous: Some(Time(5)), now: Time(6) };
+    let time =
+        nodes::Command::RecordTime { previous: Some(Time(5)), now: Time(6), held_since: None };
     let commands = commands.chain([Command::Node(time)]);
     let written: Vec<String> =
         commands.map(|command| hex(&encode(&entry(command)).unwrap())).collect();

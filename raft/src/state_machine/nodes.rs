@@ -7,6 +7,7 @@ use protocol::nodes::{
     SHARDS, Secrets, StartId, StartStatus, State, TOKENS_MAX, Token,
 };
 use protocol::plans::{BuiltInPlan, PLANS_MAX, Plan};
+use protocol::recorded_time::RecordedTime;
 use protocol::trust::{Progress, Rotation};
 use protocol::{ClusterId, Digest, GroupId, NodeId, Outcome, Refusal, ReplicaId, Reply, Time};
 
@@ -32,8 +33,7 @@ pub struct Tables {
     pub(super) hold: Table<(), Hold>,
     /// One row after the first rotation of certificates has begun.
     pub(super) rotation: Table<(), Rotation>,
-    /// The cluster's time a few minutes ago. Unlike the time of the group, it can go back.
-    pub(super) time: Table<(), Time>,
+    pub(super) time: Table<(), RecordedTime>,
 }
 
 impl Tables {
@@ -49,10 +49,18 @@ impl Tables {
         self.hold.get(&()).copied()
     }
 
-    /// The recorded time, unless an operator has just confirmed the clocks.
     #[must_use]
-    pub fn time(&self) -> Option<Time> {
-        self.time.get(&()).copied()
+    pub fn time(&self) -> RecordedTime {
+        self.time.get(&()).cloned().unwrap_or_default()
+    }
+
+    /// Makes the nodes take their clocks as right.
+    fn forget_time(&mut self) {
+        // Earlier protocol versions have no row.
+        if let Some(mut time) = self.time.get(&()).cloned() {
+            time.last = None;
+            self.time.insert((), time);
+        }
     }
 
     /// The newest rotation of certificates.
@@ -86,13 +94,13 @@ impl Tables {
     /// replicas, join tokens or other data of the old nodes. Plans, operator keys and the pepper stay, so
     /// existing keys remain valid.
     pub(crate) fn reset_for_restore(&mut self, plan: &RestorePlan) {
+        self.forget_time();
         let Some(map) = self.map.get_mut(&()) else { return };
         let &RestorePlan { cluster, cookie, node: id, at, .. } = plan;
         let registration = plan.registration.clone();
         let node = Node { id, registration, joined_at: at, state: State::Active, lost: false };
         self.hold.insert((), Hold::Since(at));
         self.rotation.remove(&());
-        self.time.remove(&());
         map.models.remove_versions_with(&plan.missing_parts);
         map.cluster = cluster;
         map.revision += 1;
@@ -127,14 +135,16 @@ pub(super) fn apply(tables: &mut Tables, now: Time, mut command: Command) -> Out
         if let Some(Hold::Since(_)) = tables.hold() {
             tables.hold.insert((), Hold::Ended(now));
         }
-        tables.time.remove(&());
+        tables.forget_time();
         return Ok(Reply::Done);
     }
-    if let Command::RecordTime { previous, now } = command {
-        if tables.time() != previous {
+    if let Command::RecordTime { previous, now, held_since } = command {
+        let mut time = tables.time();
+        if time.last != previous {
             return Err(Refusal::Exists);
         }
-        tables.time.insert((), now);
+        time.record(now, held_since);
+        tables.time.insert((), time);
         return Ok(Reply::Done);
     }
     if let Command::Trust(command) = command {

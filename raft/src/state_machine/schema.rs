@@ -238,6 +238,7 @@ values_without_blobs!(
     Event,
     Hold,
     protocol::trust::Rotation,
+    protocol::recorded_time::RecordedTime,
     StoredOutcome,
     limits::LimitCounters,
     limits::HeldQuota,

@@ -20,6 +20,7 @@ pub(crate) async fn apply(sweep: &Sweep, now: Time) -> Result<(), Problem> {
         for (id, record) in records {
             let policy: Policy = record.value().map_err(internal)?;
             if let Some(limit) = newest_expired(&policy, now) {
+                let limit = actors::clock::recorded(&sweep.app.system.host).written_until(limit);
                 delete_until(sweep, &policy, record.version, limit).await?;
             }
             after = Some(id);

@@ -230,3 +230,19 @@ fn a_restored_cluster_has_no_rotation() {
     tables.reset_for_restore(&plan);
     assert_eq!(tables.rotation(), None);
 }
+
+#[test]
+fn a_record_of_the_time_that_was_proposed_before_a_confirmation_does_not_undo_it() {
+    let mut tables = Tables::default();
+    let mut step = |command| (apply(&mut tables, Time(1), command).is_ok(), tables.time().last);
+    let record = |previous: Option<u64>, now| Command::RecordTime {
+        previous: previous.map(Time),
+        now: Time(now),
+        held_since: None,
+    };
+    assert_eq!(step(record(None, 50)), (true, Some(Time(50))));
+    assert_eq!(step(record(Some(50), 40)), (true, Some(Time(40))));
+    assert_eq!(step(Command::Resume), (true, None));
+    assert_eq!(step(record(Some(40), 41)), (false, None));
+    assert_eq!(step(record(None, 900)), (true, Some(Time(900))));
+}

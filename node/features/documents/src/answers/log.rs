@@ -162,7 +162,9 @@ pub(super) fn query<C: Collection>(after: &RecordKey) -> Query {
 pub async fn expire(sweep: &Sweep, now: Time) -> Result<(), Problem> {
     let limits = sweep.group.view().tenants.get(sweep.tenant).map(|tenant| tenant.limits());
     let days = limits.and_then(|limits| limits.questions_retention_days).unwrap_or(RETENTION_DAYS);
-    let kept_after = key_before(Time(now.0.saturating_sub(days * DAY_MS)));
+    let limit = Time(now.0.saturating_sub(days * DAY_MS));
+    let kept_after =
+        key_before(actors::clock::recorded(&sweep.app.system.host).written_until(limit));
     loop {
         let oldest = sweep.page::<Question>(None, None).records.into_iter().map(|(id, _)| id);
         let writes: Vec<_> =
