@@ -18,8 +18,8 @@ use protocol::nodes::ClusterMap;
 use protocol::{Digest, GroupId, NodeId, TenantId};
 use raft::NodeHost;
 use raft::boxed;
-use raft::health::syncs;
 use raft::network::{CallError, Class, Kind, Service};
+use raft::syncs;
 use tracing::{debug, warn};
 
 mod batches;

@@ -486,6 +486,7 @@ tests:
       - {series: 'skep_fault{job="skep", instance="a", kind="backup_location"}', values: '0 0 1x9'}
       - {series: 'skep_fault{job="skep", instance="a", kind="no_backup"}', values: '0 0 1x9'}
       - {series: 'skep_fault{job="skep", instance="a", kind="erasure"}', values: '0 0 1x9'}
+      - {series: 'skep_fault{job="skep", instance="a", kind="backup_keys"}', values: '0 0 1x9'}
     promql_expr_test:
       - expr: group by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 1m
@@ -507,6 +508,7 @@ tests:
           - {labels: '{alertname="SkepBackupLocationWrong"}', value: 1}
           - {labels: '{alertname="SkepNoBackup"}', value: 1}
           - {labels: '{alertname="SkepErasureFails"}', value: 1}
+          - {labels: '{alertname="SkepBackupsLocked"}', value: 1}
 
   - name: a disk fills at a rate that uses it up within a day
     interval: 10m

@@ -156,6 +156,13 @@ groups:
           summary: "{{ $labels.job }} has no backup"
           description: "Set backup.location on every node, and run `skep cluster backup --wait`."
           runbook_url: node/docs/operate/paged.md#backups-are-missing
+      - alert: SkepBackupsLocked
+        expr: max by (job) (skep_fault{kind="backup_keys"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The root key of {{ $labels.job }} does not open its backups"
+          description: "They cannot be restored, and no new one can be made."
+          runbook_url: node/docs/operate/paged.md#the-root-key-does-not-work
       - alert: SkepErasureFails
         expr: skep_fault{kind="erasure"} > 0
         labels: {severity: warning}
@@ -276,7 +283,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} on {{ $labels.instance }} has an old checkpoint"
           description: It is {{ $value | humanizeDuration }} old, and entries were applied since. See the log of the node.
-          runbook_url: node/docs/operate/metrics.md#alerts
+          runbook_url: node/docs/operate/paged.md
       - alert: SkepBackupOld
         # Two days: twice a backup.interval_s of 86400. SkepNoBackup covers clusters without a backup.
         expr: time() - (max by (job) (skep_backup_last_success_timestamp_seconds) > 0) > 172800
@@ -323,7 +330,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the scans in {{ $labels.job }} return from another node"
           description: Nodes that looked idle declined or were silent, so the scans take longer.
-          runbook_url: node/docs/operate/metrics.md#alerts
+          runbook_url: node/docs/operate/paged.md
       - alert: SkepModelProcessesFail
         expr: sum by (job, model, version) (increase(skep_model_process_failures_total[30m])) > 3
         labels: {severity: warning}
@@ -394,7 +401,7 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} requests per second to {{ $labels.job }} have no valid key"
           description: Unknown or expired keys are being tried. The audit of the cluster has the addresses.
-          runbook_url: node/docs/operate/metrics.md#alerts
+          runbook_url: node/docs/operate/paged.md
       - alert: SkepAuditRecordsDropped
         expr: sum by (job) (increase(skep_audit_calls_dropped_total[10m])) > 0
         labels: {severity: warning}

@@ -227,7 +227,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let transport = connect(&host, &system, &peer_services, me, cookie).await?;
     let replace_after = unless_zero(config.cluster.replace_after_s);
     let peer_health: Arc<dyn PeerHealth> = Arc::new(system.peer_health());
-    raft.handle().spawn(raft::health::run(Arc::clone(&host), Arc::clone(&peer_health)));
+    raft.handle().spawn(raft::monitor::run(Arc::clone(&host), Arc::clone(&peer_health)));
     raft.handle().spawn(raft::members::run(Arc::clone(&host), peer_health, replace_after));
     let relayed = peer_services.relayed;
     info!(node = %identity.node, incarnation = me.incarnation, "node started");

@@ -34,6 +34,7 @@ pub enum FaultKind {
     BackupLocation,
     NoBackup,
     Erasure,
+    BackupKeys,
 }
 
 /// Whether something does not work, or works and needs a look.
@@ -56,7 +57,7 @@ pub struct Description {
 }
 
 impl FaultKind {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Unreachable,
         Self::DiskStalled,
         Self::DiskSlow,
@@ -71,6 +72,7 @@ impl FaultKind {
         Self::BackupLocation,
         Self::NoBackup,
         Self::Erasure,
+        Self::BackupKeys,
     ];
 
     #[must_use]
@@ -95,7 +97,7 @@ impl FaultKind {
             Self::ReplicaStuck => ("replica_stuck", "lag", Warn,
                 "if its disk was set back to a snapshot, remove the node and join a new one; else check its disk"),
             Self::RootKey => ("root_key", "encryption", Fail,
-                "do not restart the node: put the key or the token back, or a new key and run `skep cluster rotate-keys`"),
+                "do not restart the node: put the key or the token back; for a lost key, see \"You are paged\" in the manual"),
             Self::HttpCertificate => ("http_certificate", "certificates", Warn,
                 "put a valid certificate and its key into the files of http.tls; the node reads them by itself"),
             Self::Mail => ("mail", "mail", Warn,
@@ -103,9 +105,11 @@ impl FaultKind {
             Self::BackupLocation => ("backup_location", "backups", Fail,
                 "give every node the same backup.location: one shared mount, or a bucket"),
             Self::NoBackup => ("no_backup", "backups", Warn,
-                "set backup.location on every node, and run `skep cluster backup --wait`"),
+                "run `skep cluster backup --wait`; every node needs the same backup.location"),
             Self::Erasure => ("erasure", "encryption", Warn,
                 "remove the cause; the node tries again by itself, and erasures wait for it"),
+            Self::BackupKeys => ("backup_keys", "backups", Fail,
+                "put the old root key back; if it is lost, move the backups away and run `skep cluster backup --wait`"),
         };
         Description { name, topic, severity, hint }
     }
@@ -113,7 +117,7 @@ impl FaultKind {
     /// Whether the fault is one of the whole cluster, whichever nodes notice it.
     #[must_use]
     pub fn is_of_cluster(self) -> bool {
-        matches!(self, Self::ClockJump | Self::NoBackup)
+        matches!(self, Self::ClockJump | Self::NoBackup | Self::BackupKeys)
     }
 }
 

@@ -14,24 +14,21 @@ use tokio::time::Instant;
 
 use crate::faults::Faults;
 
-mod monitor;
-pub mod syncs;
-mod troubles;
+pub(crate) mod troubles;
 
-pub use monitor::run;
 use troubles::{Rank, Troubles};
 
 /// What a node says about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Report {
     /// The peers that answer it on Raft's connection and in the session of the actors, and the others.
-    reached: BTreeSet<NodeId>,
-    unreached: BTreeSet<NodeId>,
-    is_stalled: bool,
-    sync_ms: Option<u64>,
-    has_wrong_clock: bool,
-    leads: Vec<GroupId>,
-    faults: Faults,
+    pub(crate) reached: BTreeSet<NodeId>,
+    pub(crate) unreached: BTreeSet<NodeId>,
+    pub(crate) is_stalled: bool,
+    pub(crate) sync_ms: Option<u64>,
+    pub(crate) has_wrong_clock: bool,
+    pub(crate) leads: Vec<GroupId>,
+    pub(crate) faults: Faults,
 }
 
 /// The reports of all nodes, and what follows from them.
@@ -39,17 +36,17 @@ pub(crate) struct Report {
 pub struct Health {
     state: Mutex<State>,
     /// Read for every request to an owner.
-    is_stalled_alone: AtomicBool,
+    pub(crate) is_stalled_alone: AtomicBool,
 }
 
 #[derive(Debug, Default)]
-struct State {
+pub(crate) struct State {
     /// `None` while this node starts.
-    own: Option<Report>,
+    pub(crate) own: Option<Report>,
     /// The recent reports of the other nodes, and when they came.
-    peers: BTreeMap<NodeId, (Report, Instant)>,
-    troubles: Troubles,
-    ailment: Option<&'static str>,
+    pub(crate) peers: BTreeMap<NodeId, (Report, Instant)>,
+    pub(crate) troubles: Troubles,
+    pub(crate) ailment: Option<&'static str>,
 }
 
 impl Health {
@@ -104,7 +101,7 @@ impl Health {
         state.own.clone()
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

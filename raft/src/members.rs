@@ -329,7 +329,7 @@ impl MembershipController {
         {
             return Some(target);
         }
-        if (settling && !must) || !(must || wanted) {
+        if !must && (settling || !wanted) {
             return None;
         }
         let is_leaving = placement.leaving.contains(&group.replica());

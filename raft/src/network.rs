@@ -264,6 +264,18 @@ impl Peers {
         link.call(kind, group, body, deadline).await
     }
 
+    /// Repeats the attempts to connect to a node that have failed. An open connection proves little: a firewall or a
+    /// wrong address may stop only new ones.
+    pub(crate) async fn reconnect(&self, node: NodeId) -> Result<(), CallError> {
+        let slots = self.slots.lock().unwrap_or_else(|_| std::process::abort()).clone();
+        let own = slots.into_iter().filter(|((to, _), _)| *to == node);
+        let attempts = own.map(async |((_, class), slot)| {
+            let has_failed = slot.lock().await.failed.is_some();
+            if has_failed { self.link(node, class).await.map(drop) } else { Ok(()) }
+        });
+        futures::future::join_all(attempts).await.into_iter().collect()
+    }
+
     async fn link(&self, node: NodeId, class: Class) -> Result<Arc<Link>, CallError> {
         let slot = {
             let mut slots = self.slots.lock().unwrap_or_else(|_| std::process::abort());

@@ -10,12 +10,14 @@ use raft::faults::{self, FaultKind};
 use tokio::time::MissedTickBehavior;
 use tracing::warn;
 
-use super::reader::{self, Stage};
+use super::keys::KeyFile;
+use super::reader::{self, BackupReadError, Stage};
 use super::{
     BackupError, BackupLocation, Backups, LeaderRequest, LeaderResponse, began_ms, new_id,
 };
 use crate::clock;
 use crate::metrics::metrics;
+use crate::root_key::RootKeyError;
 
 /// Number of checks of the schedule in one backup interval. The time between two checks stays within the limits
 /// below.
@@ -62,7 +64,7 @@ impl Backups {
         }
     }
 
-    /// Reports a location that this node cannot read or does not share, and a cluster without a backup.
+    /// Reports a location that this node cannot read or does not share, and a cluster without a usable backup.
     #[boxed]
     pub async fn watch_location(self) {
         let is_bucket = matches!(self.inner.settings.to, Some(BackupLocation::Bucket(_)));
@@ -77,7 +79,23 @@ impl Backups {
             faults::set(FaultKind::BackupLocation, problem);
             let has_none = matches!(newest, Ok(Ok(None)));
             faults::set(FaultKind::NoBackup, self.lack_of_backups().filter(|_| has_none));
+            let has_some = matches!(newest, Ok(Ok(Some(_))));
+            let locked = if has_some && self.leads() {
+                tokio::time::timeout(LOCATION_TIMEOUT, self.why_locked()).await.ok().flatten()
+            } else {
+                None
+            };
+            faults::set(FaultKind::BackupKeys, locked);
         }
+    }
+
+    /// Why the root key does not open the keys of the backups. An outage of its service is a fault of its own.
+    async fn why_locked(&self) -> Option<String> {
+        let (store, cluster) = (self.store().await.ok()?, self.cluster().ok()?);
+        let error = KeyFile::read(&store, cluster, &self.inner.settings.root).await.err()?;
+        let BackupReadError::RootKey(why) = error else { return None };
+        let is_outage = matches!(why, RootKeyError::Unavailable(_));
+        (!is_outage).then(|| format!("the backups cannot be restored: {why}"))
     }
 
     fn lack_of_backups(&self) -> Option<String> {

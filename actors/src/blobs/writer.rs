@@ -13,8 +13,8 @@ use bytes::Bytes;
 use encryption::Keyring;
 use protocol::{Digest, TenantId};
 use raft::failpoint;
-use raft::health::syncs;
 use raft::space::{Space, no_room};
+use raft::syncs;
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 

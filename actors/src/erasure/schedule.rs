@@ -47,7 +47,7 @@ impl Erasure {
             ];
             let failure = outcomes.into_iter().find_map(Result::err).map(|why| why.to_string());
             let earlier = std::mem::replace(&mut self.state().failure, failure.clone());
-            failing_since = failure.as_ref().and(failing_since.or(Some(began)));
+            failing_since = failure.is_some().then(|| failing_since.unwrap_or(began));
             let is_lasting = failing_since.is_some_and(|since| since.elapsed() > FAILING_MAX);
             let detail = |why| format!("its files are not erased or encrypted: {why}");
             faults::set(FaultKind::Erasure, failure.as_ref().filter(|_| is_lasting).map(detail));

@@ -22,7 +22,7 @@ const SLOW_FACTOR: u64 = 10;
 
 /// Something that keeps a node from serving.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Trouble {
+pub(crate) enum Trouble {
     /// Both nodes run, and at least one cannot reach the other. The lower id is first.
     Cut(NodeId, NodeId),
     Stalled(NodeId),
@@ -45,7 +45,7 @@ pub(crate) struct Rank {
 
 /// The troubles of the last rounds.
 #[derive(Debug, Default)]
-pub(super) struct Troubles(BTreeMap<Trouble, Seen>);
+pub(crate) struct Troubles(BTreeMap<Trouble, Seen>);
 
 #[derive(Debug, Default)]
 struct Seen {
@@ -56,7 +56,7 @@ struct Seen {
 }
 
 impl Trouble {
-    pub(super) fn cut(one: NodeId, other: NodeId) -> Self {
+    pub(crate) fn cut(one: NodeId, other: NodeId) -> Self {
         Self::Cut(one.min(other), one.max(other))
     }
 
@@ -66,17 +66,19 @@ impl Trouble {
 }
 
 /// The nodes that run: those with a report, and those that one of them reaches.
-pub(super) fn running(reports: &BTreeMap<NodeId, Report>) -> BTreeSet<NodeId> {
+pub(crate) fn running(reports: &BTreeMap<NodeId, Report>) -> BTreeSet<NodeId> {
     let reached = reports.values().flat_map(|report| &report.reached);
     reports.keys().chain(reached).copied().collect()
 }
 
 /// The troubles in the recent reports of the nodes.
-pub(super) fn found_in(reports: &BTreeMap<NodeId, Report>) -> BTreeSet<Trouble> {
+pub(crate) fn found_in(reports: &BTreeMap<NodeId, Report>) -> BTreeSet<Trouble> {
     let running = running(reports);
     let mut found = BTreeSet::new();
     for (&node, report) in reports {
-        let unreached = report.unreached.intersection(&running);
+        // Requests that wait for a stalled disk fill the connections to its node.
+        let is_stalled = |other| reports.get(other).is_some_and(|report| report.is_stalled);
+        let unreached = report.unreached.intersection(&running).filter(|&other| !is_stalled(other));
         found.extend(unreached.map(|&other| Trouble::cut(node, other)));
         found.extend(report.is_stalled.then_some(Trouble::Stalled(node)));
         found.extend(report.has_wrong_clock.then_some(Trouble::Clock(node)));
@@ -88,7 +90,7 @@ pub(super) fn found_in(reports: &BTreeMap<NodeId, Report>) -> BTreeSet<Trouble> 
 }
 
 /// The median time of a sync on the other nodes.
-pub(super) fn sync_ms_beside(reports: &BTreeMap<NodeId, Report>, node: NodeId) -> Option<u64> {
+pub(crate) fn sync_ms_beside(reports: &BTreeMap<NodeId, Report>, node: NodeId) -> Option<u64> {
     let others = reports.iter().filter(|(other, _)| **other != node);
     let mut all: Vec<u64> = others.filter_map(|(_, report)| report.sync_ms).collect();
     all.sort_unstable();
@@ -97,7 +99,7 @@ pub(super) fn sync_ms_beside(reports: &BTreeMap<NodeId, Report>, node: NodeId) -
 
 impl Troubles {
     /// Adds a round.
-    pub(super) fn record(&mut self, found: &BTreeSet<Trouble>) {
+    pub(crate) fn record(&mut self, found: &BTreeSet<Trouble>) {
         for &trouble in found {
             self.0.entry(trouble).or_default();
         }
@@ -111,18 +113,18 @@ impl Troubles {
     }
 
     /// The troubles that have lasted long enough, and still last.
-    pub(super) fn confirmed(&self) -> impl Iterator<Item = Trouble> {
+    pub(crate) fn confirmed(&self) -> impl Iterator<Item = Trouble> {
         let lasting = self.0.iter().filter(|(it, seen)| seen.rounds >= it.confirmed_after());
         lasting.map(|(&trouble, _)| trouble)
     }
 
     /// The rank of a node by its confirmed troubles.
-    pub(super) fn rank_at_best(&self, node: NodeId) -> Rank {
+    pub(crate) fn rank_at_best(&self, node: NodeId) -> Rank {
         rank(self.confirmed(), node)
     }
 
     /// The rank of a node with the troubles that have just begun or ended.
-    pub(super) fn rank_at_worst(&self, node: NodeId) -> Rank {
+    pub(crate) fn rank_at_worst(&self, node: NodeId) -> Rank {
         rank(self.0.keys().copied(), node)
     }
 }
@@ -210,6 +212,13 @@ mod tests {
         let mut reports = cut(&[(1, 3), (2, 3)]);
         reports.remove(&NodeId(3));
         assert_eq!(found_in(&reports), [].into());
+    }
+
+    #[test]
+    fn a_stalled_node_that_does_not_answer_is_no_trouble_of_the_one_that_asks() {
+        let mut reports = cut(&[(1, 3)]);
+        reports.entry(NodeId(3)).and_modify(|report| report.is_stalled = true);
+        assert_eq!(moves(&reports), [(3, 1), (3, 2)]);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use super::{
     segment::{HEADER_BYTES, Segment},
     trim,
 };
-use crate::health::syncs;
+use crate::syncs;
 
 /// While the disk is low, a segment ends at this part of the reserve, so that old records can be deleted sooner.
 const RESERVE_PARTS: u64 = 16;

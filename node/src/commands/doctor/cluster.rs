@@ -241,7 +241,12 @@ fn clock_skew(clocks: &BTreeMap<&str, (i64, u64)>) -> Finding {
     let far = ms.unsigned_abs();
     let wrong = clocks.get(node).map_or(0, |(_, wrong)| *wrong);
     let side = if ms < 0 { "behind" } else { "ahead of" };
-    let found = format!("{node} is {far} ms {side} the others, give or take {wrong} ms");
+    let others = match (clocks.len(), clocks.contains_key(node)) {
+        (1, true) => "this machine",
+        (1, false) => "the node",
+        _ => "the others",
+    };
+    let found = format!("{node} is {far} ms {side} {others}, give or take {wrong} ms");
     // The possible error does not count against a clock.
     let sure = far.saturating_sub(wrong);
     Finding::new(check, grade(sure, SKEW_WARN_MS, SKEW_FAIL_MS), found)

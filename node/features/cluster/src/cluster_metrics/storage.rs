@@ -3,7 +3,7 @@
 use actors::System;
 use prometheus::core::Collector;
 use prometheus::{Gauge, GaugeVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts};
-use raft::health::syncs;
+use raft::syncs;
 
 /// Metrics of checkpoints and blobs.
 #[derive(Debug)]

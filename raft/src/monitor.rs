@@ -10,17 +10,17 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, NodeId, codec};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
-use super::troubles::{self, Trouble};
-use super::{Report, syncs};
-use crate::boxed;
 use crate::faults::{self, FaultKind};
 use crate::group::Group;
+use crate::health::Report;
+use crate::health::troubles::{self, Trouble};
 use crate::members::PeerHealth;
-use crate::network::{CallError, Class, Kind, Reason};
+use crate::network::{Class, Kind, Reason};
 use crate::node::NodeHost;
 use crate::ticks::ticks;
+use crate::{boxed, syncs};
 
 const ROUND: Duration = Duration::from_secs(1);
 /// A peer or a disk that has not answered for this long counts as silent in a round.
@@ -62,7 +62,7 @@ pub async fn run(host: Arc<NodeHost>, peers: Arc<dyn PeerHealth>) {
                 let report = monitor.observe();
                 monitor.judge(report);
                 for node in monitor.due(round) {
-                    monitor.silent.entry(node).or_insert((Instant::now(), None));
+                    monitor.silent.entry(node).or_insert_with(|| (Instant::now(), None));
                     exchanges.push(exchange(Arc::clone(&monitor.host), node));
                 }
                 round = round.wrapping_add(1);
@@ -71,22 +71,31 @@ pub async fn run(host: Arc<NodeHost>, peers: Arc<dyn PeerHealth>) {
     }
 }
 
-async fn exchange(host: Arc<NodeHost>, node: NodeId) -> (NodeId, Result<Bytes, CallError>) {
+/// Exchanges the reports, and finds out whether all connections to the node work.
+#[boxed]
+async fn exchange(host: Arc<NodeHost>, node: NodeId) -> (NodeId, Result<(), String>) {
     let own = host.health().state().own.clone();
     let body = Bytes::from(codec::encode(&own).unwrap_or_default());
     let (class, kind) = (Class::Control, Kind::Health);
-    (node, host.peers().call(node, class, kind, GroupId::META, body, EXCHANGE_TIMEOUT).await)
+    let call = host.peers().call(node, class, kind, GroupId::META, body, EXCHANGE_TIMEOUT);
+    let answer = match call.await {
+        Ok(answer) => answer,
+        Err(error) => return (node, Err(error.to_string())),
+    };
+    host.health().exchange(node, codec::decode(&answer).ok().flatten());
+    let outcome = match timeout(EXCHANGE_TIMEOUT, host.peers().reconnect(node)).await {
+        Ok(connected) => connected.map_err(|error| error.to_string()),
+        Err(_) => Err("no new connection in time".to_owned()),
+    };
+    (node, outcome)
 }
 
 impl Monitor {
-    fn answered(&mut self, node: NodeId, answer: Result<Bytes, CallError>) {
-        match answer {
-            Ok(answer) => {
-                self.silent.remove(&node);
-                self.host.health().exchange(node, codec::decode(&answer).ok().flatten());
-            }
+    fn answered(&mut self, node: NodeId, outcome: Result<(), String>) {
+        match outcome {
+            Ok(()) => drop(self.silent.remove(&node)),
             Err(error) => {
-                self.silent.entry(node).and_modify(|(_, why)| *why = Some(error.to_string()));
+                self.silent.entry(node).and_modify(|(_, why)| *why = Some(error));
             }
         }
     }
@@ -111,7 +120,8 @@ impl Monitor {
     fn observe(&mut self) -> Report {
         let others = self.others();
         self.silent.retain(|node, _| others.contains(node));
-        let is_late = |node: &NodeId| self.silent.get(node).is_some_and(|(since, _)| since.elapsed() > LATE);
+        let is_late =
+            |node: &NodeId| self.silent.get(node).is_some_and(|(since, _)| since.elapsed() > LATE);
         let is_reached = |node: &&NodeId| !is_late(node) && self.peers.is_connected(**node);
         let reached: BTreeSet<NodeId> = others.iter().filter(is_reached).copied().collect();
         let groups = self.host.groups();
@@ -132,7 +142,11 @@ impl Monitor {
         let (me, health) = (host.node(), host.health());
         let age_max = ROUND * REPORT_INTERVALS * self.peers.idle_factor();
         let mut state = health.state();
-        state.peers.retain(|_, (_, at)| at.elapsed() < age_max);
+        // A report from before a silence does not show that its node still runs.
+        let is_outdated = |node: &NodeId, at: &Instant| {
+            self.silent.get(node).is_some_and(|(since, _)| at < since && since.elapsed() > LATE)
+        };
+        state.peers.retain(|node, (_, at)| at.elapsed() < age_max && !is_outdated(node, at));
         let has_started =
             state.own.is_some() || own.unreached.is_empty() || self.started.elapsed() > START_MAX;
         let mut reports: BTreeMap<NodeId, Report> =
