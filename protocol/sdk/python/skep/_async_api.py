@@ -454,7 +454,7 @@ class AsyncClusterApi(AsyncResource):
         return await self._client.json(Cluster, call)
 
     async def resume(self, *, idempotency_key: str | None = None) -> Resumed:
-        """Let a restored cluster send webhooks and callbacks and run schedules and watches."""
+        """End the hold of a restored cluster, and confirm a jump of the clocks."""
         call = Call("POST", "/admin/v1/cluster/resume", key=idempotency_key or new_key())
         return await self._client.json(Resumed, call)
 
@@ -1621,6 +1621,11 @@ class AsyncOperationsApi(AsyncResource):
         """Does this node take work."""
         call = Call("GET", "/readyz", query=query)
         return await self._client.json(Ready, call)
+
+    async def trafficz(self) -> str:
+        """Should a load balancer send requests to this node."""
+        call = Call("GET", "/trafficz")
+        return await self._client.text(call)
 
     async def version(self) -> Version:
         """Which build is this."""

@@ -577,6 +577,8 @@ class Cluster:
     """Response of `GET /admin/v1/cluster`: the cluster as the reporting node sees it."""
 
     cluster_id: str
+    faults: list[Fault] | None = None
+    """The faults that the nodes have found, as far as the reporting node hears from them."""
     full_nodes: list[str] | None = None
     """The nodes that refuse new content, because their disks are full."""
     held_since: str | None = None
@@ -1306,6 +1308,24 @@ class Failure:
     code: FailureCode
     """`worker_lost`, `task_failed` or `deadline_exceeded`."""
     detail: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Fault:
+    """Something that an operator must put right."""
+
+    detail: str
+    """What is wrong, for people."""
+    hint: str
+    """What to do."""
+    kind: str
+    """Such as `disk_stalled`; the label `kind` of the metric `skep_fault`."""
+    node: str | None = None
+    """The node that has it; `null` for a fault of the whole cluster."""
+    severity: str
+    """`fail` if something does not work, else `warn`."""
+    topic: str
+    """The topic in `skep cluster status`, such as `disks`."""
 
 
 @dataclass(frozen=True, kw_only=True)

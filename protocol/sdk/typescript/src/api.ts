@@ -403,7 +403,7 @@ export class ClusterApi extends Resource {
     return this.client.json({ method: 'GET', path: '/admin/v1/cluster', options });
   }
 
-  /** Let a restored cluster send webhooks and callbacks and run schedules and watches. */
+  /** End the hold of a restored cluster, and confirm a jump of the clocks. */
   resume(options?: CallOptions): Promise<Resumed> {
     return this.client.json({ method: 'POST', path: '/admin/v1/cluster/resume', options });
   }
@@ -1277,6 +1277,11 @@ export class OperationsApi extends Resource {
   /** Does this node take work. */
   readyz(query: OperationsReadyzQuery = {}, options?: CallOptions): Promise<Ready> {
     return this.client.json({ method: 'GET', path: '/readyz', query, options });
+  }
+
+  /** Should a load balancer send requests to this node. */
+  trafficz(options?: CallOptions): Promise<string> {
+    return this.client.text({ method: 'GET', path: '/trafficz', options });
   }
 
   /** Which build is this. */

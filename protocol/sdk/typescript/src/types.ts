@@ -451,6 +451,8 @@ export interface CitedAnswer {
 /** Response of `GET /admin/v1/cluster`: the cluster as the reporting node sees it. */
 export interface Cluster {
   cluster_id: string;
+  /** The faults that the nodes have found, as far as the reporting node hears from them. */
+  faults?: Fault[];
   /** The nodes that refuse new content, because their disks are full. */
   full_nodes?: string[];
   /**
@@ -1236,6 +1238,22 @@ export interface Failure {
 }
 
 export type FailureCode = 'worker_lost' | 'task_failed' | 'deadline_exceeded';
+
+/** Something that an operator must put right. */
+export interface Fault {
+  /** What is wrong, for people. */
+  detail: string;
+  /** What to do. */
+  hint: string;
+  /** Such as `disk_stalled`; the label `kind` of the metric `skep_fault`. */
+  kind: string;
+  /** The node that has it; `null` for a fault of the whole cluster. */
+  node?: string | null;
+  /** `fail` if something does not work, else `warn`. */
+  severity: string;
+  /** The topic in `skep cluster status`, such as `disks`. */
+  topic: string;
+}
 
 export type Feature =
   | 'jobs'
