@@ -2,7 +2,6 @@
 //! writes are there. A failed check ends the run and keeps its logs.
 
 mod audit;
-mod books;
 mod checks;
 mod disks;
 mod fake_clocks;
@@ -37,8 +36,9 @@ const SHORT: Rounds = Rounds {
     damage: 1,
     partition: 2,
     one_way: 1,
+    bad_disk: 1,
     power_cut: 1,
-    lasting: lasting::Size { failed_starts: 70, clock_faults: 1, wrong_s: 20 },
+    lasting: lasting::Size { failed_starts: 0, clock_faults: 1, wrong_s: 0 },
     job_owner: 1,
     rate_s: 8,
     month_units: 1_000,
@@ -67,6 +67,7 @@ const FULL: Rounds = Rounds {
     damage: 20,
     partition: 20,
     one_way: give_way::CUTS,
+    bad_disk: give_way::DISKS,
     power_cut: 10,
     lasting: lasting::Size {
         failed_starts: 1_000,
@@ -134,7 +135,7 @@ enum Command {
         #[arg(long, default_value_t = FULL.one_way)]
         cuts: usize,
     },
-    /// Stall the disk of a node, then slow one down: the owner gives way within ten seconds
+    /// Stall the disk of a node, and slow one down: the owner gives way within ten seconds
     BadDisk,
     /// Cut the power of one node and of all, which drops their unsynced writes; needs root
     PowerCut {
@@ -258,6 +259,7 @@ struct Rounds {
     damage: u32,
     partition: u32,
     one_way: usize,
+    bad_disk: usize,
     power_cut: u32,
     lasting: lasting::Size,
     job_owner: u32,
@@ -319,7 +321,7 @@ async fn run_scenario(run: &Run, command: Command) -> Result<()> {
         Command::Damage { rounds } => damage::run(run, rounds).await,
         Command::Partition { rounds } => partition::run(run, rounds).await,
         Command::OneWay { cuts } => give_way::run_cuts(run, cuts).await,
-        Command::BadDisk => give_way::run_disks(run).await,
+        Command::BadDisk => give_way::run_disks(run, FULL.bad_disk).await,
         Command::PowerCut { rounds } => power_cut::run(run, rounds).await,
         Command::Lasting { failed_starts, clock_faults, secs } => {
             lasting::run(run, lasting::Size { failed_starts, clock_faults, wrong_s: secs }).await
@@ -354,7 +356,7 @@ async fn all(run: &Run, rounds: Rounds) -> Result<()> {
     damage::run(run, rounds.damage).await?;
     partition::run(run, rounds.partition).await?;
     give_way::run_cuts(run, rounds.one_way).await?;
-    give_way::run_disks(run).await?;
+    give_way::run_disks(run, rounds.bad_disk).await?;
     power_cut::run(run, rounds.power_cut).await?;
     lasting::run(run, rounds.lasting).await?;
     job_owner::run(run, rounds.job_owner).await?;

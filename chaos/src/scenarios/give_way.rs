@@ -25,6 +25,8 @@ use crate::workloads::Writers;
 const NODES: usize = 3;
 /// The six one-way cuts, and a node that takes no connections.
 pub(crate) const CUTS: usize = 7;
+/// A stalled disk and a slow one.
+pub(crate) const DISKS: usize = 2;
 const SERVED_WITHIN: Duration = Duration::from_secs(10);
 /// Least time for which the leaders are watched afterwards: longer than the pause between two transfers.
 const WATCHED_FOR: Duration = Duration::from_secs(7);
@@ -68,11 +70,12 @@ pub(crate) async fn run_cuts(run: &Run, count: usize) -> Result<()> {
     play(run, Live::start_wired(NODES).await?, None, &faults).await
 }
 
-pub(crate) async fn run_disks(run: &Run) -> Result<()> {
+pub(crate) async fn run_disks(run: &Run, count: usize) -> Result<()> {
     let mut dice = StdRng::seed_from_u64(run.seed);
-    let faults = [Fault::Stalled, Fault::Slow].map(|fault| fault(dice.random_range(0..NODES)));
+    let mut faults = [Fault::Stalled, Fault::Slow].map(|fault| fault(dice.random_range(0..NODES)));
+    faults.shuffle(&mut dice);
     let (live, disks) = Live::start_prepared(NODES, &[], SlowDisks::install).await?;
-    play(run, live, Some(&disks), &faults).await
+    play(run, live, Some(&disks), &faults[..count]).await
 }
 
 async fn play(run: &Run, live: Live, disks: Option<&SlowDisks>, faults: &[Fault]) -> Result<()> {
@@ -219,7 +222,7 @@ impl Stage<'_> {
                     Call::post("/v1/documents/batch").json(&json!({"documents": documents}))?;
                 let place = || format!("shard {} at node {node}", visitor.shard());
                 visitor.client_at(node).json::<Value>(batch).await.with_context(place)?;
-                let search = Call::get("/v1/search").query("q", Some("first"));
+                let search = Call::post("/v1/search").json(&json!({"query": word}))?;
                 visitor.client_at(node).json::<Value>(search).await.with_context(place)
             }))
             .await?;

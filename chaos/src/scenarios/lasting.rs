@@ -11,12 +11,15 @@ use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::{Run, begin_writes, check_writes};
-use crate::books::{self, Books, DAY_S};
 use crate::fake_clocks;
 use crate::history::RoundStats;
 use crate::live::{Live, READY_WITHIN};
 use crate::pager::{Page, Pager};
 use crate::workloads::Writers;
+
+mod books;
+
+use books::{Books, DAY_S};
 
 const NODES: usize = 3;
 const YEAR_S: i64 = 365 * DAY_S;
@@ -88,10 +91,12 @@ impl Stage<'_> {
                 self.clocks(writers, fault, wrong).await.context(format!("{fault:?}"))?;
             run.report.summary(&format!("lasting: {fault:?} for {wrong:?}: {line}"));
         }
-        let victim = dice.random_range(0..NODES);
-        let line = self.failed_starts(writers, victim, size.failed_starts).await;
-        let line = line.context("failed starts")?;
-        run.report.summary(&format!("lasting: {} failed starts: {line}", size.failed_starts));
+        if size.failed_starts > 0 {
+            let victim = dice.random_range(0..NODES);
+            let line = self.failed_starts(writers, victim, size.failed_starts).await;
+            let line = line.context("failed starts")?;
+            run.report.summary(&format!("lasting: {} failed starts: {line}", size.failed_starts));
+        }
         let paged = self.week_off().await.context("a week's shutdown")?;
         run.report
             .summary(&format!("lasting: a week's shutdown: paged within {paged:.0?}, books equal"));
@@ -157,7 +162,7 @@ impl Stage<'_> {
             self.live.cluster.start(victim)?;
             let ended = until("the end of a start", READY_WITHIN, async || {
                 let status = self.live.cluster.exit_status(victim);
-                Ok(status.map_or(Probe::NotYet("it runs".to_owned()), Probe::Done))
+                Ok(status.map_or_else(|| Probe::NotYet("it runs".to_owned()), Probe::Done))
             });
             ensure!(ended.await?.code() == Some(1), self.live.cluster.last_stderr_line(victim));
         }
@@ -175,6 +180,7 @@ impl Stage<'_> {
         set_clocks(self.live, &Vec::from_iter(0..NODES), WEEK_S, true).await?;
         let paged = self.pager.expect(self.live, 0, &jump(), began).await?;
         self.expect_untouched().await.context("before the command")?;
+        let meanwhile = self.books.store(self.live).await?;
         set_clocks(self.control, &[0], WEEK_S, true).await?;
         self.live.cluster.admin()?.resume_cluster().await?;
         let is_over = |statuses: &[u16], ended| statuses == [ended, 200];
@@ -185,6 +191,8 @@ impl Stage<'_> {
         }
         let keys = self.books.expect_as(self.live, control, WEEK_S).await?.keys;
         ensure!(is_over(&keys, 401), "the keys are {keys:?}");
+        let status = self.books.status_of(self.live, &meanwhile).await?;
+        ensure!(status == 200, "a document from before the command is {status}");
         self.pager.wait_quiet(jump().alert).await?;
         Ok(paged)
     }

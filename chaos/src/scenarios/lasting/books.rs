@@ -15,7 +15,7 @@ use crate::fake_clocks::offset_text;
 use crate::live::Live;
 use crate::scenarios::TestTenant;
 
-pub(crate) const DAY_S: i64 = 86_400;
+pub(super) const DAY_S: i64 = 86_400;
 /// Days after which the documents and the keys end: within a week, and within a year.
 const DAYS: [i64; 2] = [3, 90];
 /// A time that is this close to the right one counts as right. A cluster does not count the time for which it is off.
@@ -25,7 +25,7 @@ const TOKEN_S: i64 = 900;
 const EQUAL_WITHIN: Duration = Duration::from_secs(90);
 
 /// Settings with which retention and backups run several times a minute.
-pub(crate) fn settings(backups: &Path) -> Vec<String> {
+pub(super) fn settings(backups: &Path) -> Vec<String> {
     let location = format!("backup.location={}", backups.display());
     let others = ["backup.interval_s=15", "backup.retained_backups=2", "storage.erase_within_s=60"];
     others.map(str::to_owned).into_iter().chain([location]).collect()
@@ -33,7 +33,7 @@ pub(crate) fn settings(backups: &Path) -> Vec<String> {
 
 /// A tenant with things that end.
 #[derive(Debug)]
-pub(crate) struct Books {
+pub(super) struct Books {
     key: String,
     documents: Vec<String>,
     keys: Vec<String>,
@@ -41,9 +41,9 @@ pub(crate) struct Books {
 
 /// What clients see of the books. The numbers are statuses, except for the counts.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Balance {
-    pub(crate) documents: Vec<u16>,
-    pub(crate) keys: Vec<u16>,
+pub(super) struct Balance {
+    pub(super) documents: Vec<u16>,
+    pub(super) keys: Vec<u16>,
     /// Of a new key for 30 days.
     new_key: u16,
     is_dated_right: bool,
@@ -54,7 +54,7 @@ pub(crate) struct Balance {
 }
 
 impl Books {
-    pub(crate) async fn open(live: &Live) -> Result<Books> {
+    pub(super) async fn open(live: &Live) -> Result<Books> {
         let tenant = TestTenant::create_on(live, "gold", &json!({"base_minor": 3100})).await?;
         let mut books = Books { key: tenant.key, documents: Vec::new(), keys: Vec::new() };
         let url = live.cluster.url(0);
@@ -73,9 +73,19 @@ impl Books {
         Ok(books)
     }
 
+    /// Stores another document with the shorter retention, and returns its id.
+    pub(super) async fn store(&self, live: &Live) -> Result<String> {
+        let document = json!({"text": "Later minutes.", "collection": format!("days-{}", DAYS[0])});
+        text(&self.send(&live.cluster.url(0), "POST", "/v1/documents", document).await?["id"])
+    }
+
+    pub(super) async fn status_of(&self, live: &Live, document: &str) -> Result<u16> {
+        Ok(get(&live.cluster.url(0), &self.key, &format!("/v1/documents/{document}")).await?.status)
+    }
+
     /// Waits until the books at every node equal those of the control. The right time is `offset_s` from that of this
     /// machine.
-    pub(crate) async fn expect_as(
+    pub(super) async fn expect_as(
         &self,
         live: &Live,
         (control, of_control): (&Live, &Books),
@@ -84,23 +94,19 @@ impl Books {
         let mut last = None;
         for node in 0..live.cluster.len() {
             let what = format!("the books of the control at node {node}");
-            let equal = until(
-                &what,
-                EQUAL_WITHIN,
-                async || {
-                    let own = self.balance(live, node, offset_s).await;
-                    Ok(match (own, of_control.balance(control, 0, offset_s).await) {
-                        (Ok(own), Ok(wanted)) if own == wanted && own.backups == [true; 2] => {
-                            Probe::Done(own)
-                        }
-                        differing => {
-                            // Each attempt makes a key and a session.
-                            tokio::time::sleep(Duration::from_secs(2)).await;
-                            Probe::NotYet(format!("{differing:?}"))
-                        }
-                    })
-                },
-            );
+            let equal = until(&what, EQUAL_WITHIN, async || {
+                let own = self.balance(live, node, offset_s).await;
+                Ok(match (own, of_control.balance(control, 0, offset_s).await) {
+                    (Ok(own), Ok(wanted)) if own == wanted && own.backups == [true; 2] => {
+                        Probe::Done(own)
+                    }
+                    differing => {
+                        // Each attempt makes a key and a session.
+                        tokio::time::sleep(Duration::from_secs(2)).await;
+                        Probe::NotYet(format!("{differing:?}"))
+                    }
+                })
+            });
             last = Some(equal.await?);
         }
         last.context("no node")
