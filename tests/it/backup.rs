@@ -23,7 +23,7 @@ mod everything;
 mod gaps;
 mod hold;
 pub(crate) mod site;
-mod skep;
+pub(crate) mod skep;
 
 use skep::restore;
 pub(crate) use skep::restored;

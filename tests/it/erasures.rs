@@ -13,6 +13,7 @@ use crate::stage::{Account, eventually, on_three_nodes, operator, same, text, un
 
 mod certificates;
 mod holds;
+mod last_copy;
 mod rights;
 
 const WITHIN: Duration = Duration::from_secs(90);

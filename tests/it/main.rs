@@ -56,6 +56,7 @@ mod limits;
 mod models;
 mod openapi;
 mod ops;
+mod paged;
 mod payments;
 mod people;
 mod pipelines;

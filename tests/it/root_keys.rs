@@ -13,6 +13,7 @@ use tests::{Cluster, Options};
 use tokio::process::Command;
 
 use crate::backup::{WITHIN, back_up, job_ends, results, submit};
+use crate::paged::{is_cured, is_reported};
 use crate::stage::{call, eventually, operator, same, text};
 
 mod services;
@@ -53,6 +54,38 @@ async fn a_root_key_in_a_file_is_set_then_changed_and_no_other_starts_the_node()
     deployment.rotate("file").await?;
     deployment.refuses(&variables(&[(ROOT_KEY, &old)]), "is not the root key").await?;
     deployment.restart(&variables(&[(ROOT_KEY, &new)])).await
+}
+
+#[tier::faults]
+async fn a_root_key_that_is_overwritten_is_reported_and_a_rotation_rescues_the_node() -> Result<()>
+{
+    let dir = tempfile::tempdir()?;
+    let setting = variables(&[(ROOT_KEY, &key_file(dir.path(), 1)?)]);
+    let mut deployment = Deployment::start(1, setting.clone()).await?;
+    back_up(&deployment.cluster, 0).await?;
+    let on_its_disk =
+        with(&setting, "SKEP_DATA", &deployment.cluster.data(0).display().to_string());
+    same("doctor", deployment.doctor(&on_its_disk).await?, json!("ok"))?;
+    let file = dir.path().join("root-1.key");
+    std::fs::remove_file(&file)?;
+    same("doctor without the file", deployment.doctor(&on_its_disk).await?, json!("fail"))?;
+    key_file(dir.path(), 2)?;
+    std::fs::rename(dir.path().join("root-2.key"), &file)?;
+    same("doctor with another key", deployment.doctor(&on_its_disk).await?, json!("fail"))?;
+    is_reported(&deployment.cluster, 0, "root_key", "n1: it could not start now").await?;
+
+    let cluster = &deployment.cluster;
+    let rotate =
+        operator(cluster, 0, "POST", "/admin/v1/encryption/rotate", Some(&json!({}))).await;
+    rotate?.ok(202)?;
+    is_cured(cluster, 0, "root_key").await?;
+    is_reported(cluster, 0, "backup_keys", "the backups cannot be restored").await?;
+    for folder in std::fs::read_dir(deployment.backups.path())? {
+        std::fs::remove_dir_all(folder?.path())?;
+    }
+    back_up(cluster, 0).await?;
+    is_cured(cluster, 0, "backup_keys").await?;
+    deployment.restart(&setting).await
 }
 
 #[tier::programs]

@@ -6,6 +6,7 @@ mod outsider;
 mod renewal;
 mod root_key;
 mod rotation;
+mod starts;
 mod tokens;
 mod unknown_peers;
 

@@ -1,5 +1,6 @@
 //! Certificates for tests with TLS, and connections that use them.
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +9,7 @@ use anyhow::{Context, Result};
 use launch::pem;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose,
+    KeyUsagePurpose, date_time_ymd,
 };
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
@@ -43,10 +44,17 @@ impl Authority {
 
     /// The PEM text of a new certificate for a node or client on this machine, followed by its key.
     pub fn sign(&self, name: &str) -> Result<String> {
+        self.sign_for(name, 1975..4096)
+    }
+
+    /// Like [`Self::sign`]; the certificate is valid in these years.
+    pub fn sign_for(&self, name: &str, years: Range<i32>) -> Result<String> {
         let key = KeyPair::generate()?;
         let names = ["localhost", "127.0.0.1"].map(str::to_owned);
         let mut params = CertificateParams::new(names)?;
         params.distinguished_name.push(DnType::CommonName, name);
+        params.not_before = date_time_ymd(years.start, 1, 1);
+        params.not_after = date_time_ymd(years.end, 1, 1);
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         let issuer = Issuer::from_params(&self.params, &self.key);

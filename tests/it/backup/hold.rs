@@ -9,6 +9,7 @@ use tests::Cluster;
 use super::site::Site;
 use super::skep::against;
 use super::{WITHIN, back_up, job_ends, options, revived, send, submit};
+use crate::paged::metrics;
 use crate::stage::{eventually, same, text};
 
 /// Several rounds of the outbox and of the timers, and more than the age of a dead letter.
@@ -45,6 +46,7 @@ async fn a_restored_cluster_sends_and_schedules_nothing_until_it_is_resumed() ->
     same("ticks", &send(&cluster, &schedule, json!(null)).await?["submitted"], &submitted)?;
     let status = against(&cluster, &["cluster", "status"]).await?;
     ensure!(status.stdout.contains("skep cluster resume"), "{status:?}");
+    ensure!(metrics(&cluster, 0).await?.contains("skep_cluster_held 1"), "no metric of the hold");
 
     same("exit code", against(&cluster, &["cluster", "resume"]).await?.code, Some(0))?;
     same("the hold", cluster.admin(0)?.cluster().await?.body.held_since, None)?;

@@ -10,10 +10,10 @@ use tokio::process::Command;
 
 /// Result of a command.
 #[derive(Debug)]
-pub(super) struct Ended {
-    pub(super) code: Option<i32>,
-    pub(super) stdout: String,
-    pub(super) stderr: String,
+pub(crate) struct Ended {
+    pub(crate) code: Option<i32>,
+    pub(crate) stdout: String,
+    pub(crate) stderr: String,
 }
 
 pub(super) async fn restore(from: &Path, backup: Option<&str>, data: &Path) -> Result<Ended> {
@@ -38,7 +38,7 @@ async fn run(from: &Path, backup: Option<&str>, how: &[&OsStr]) -> Result<Ended>
 }
 
 /// Runs a command against the first node, with the operator key.
-pub(super) async fn against(cluster: &tests::Cluster, arguments: &[&str]) -> Result<Ended> {
+pub(crate) async fn against(cluster: &tests::Cluster, arguments: &[&str]) -> Result<Ended> {
     let mut command = Command::new(tests::binary()?);
     command.args(arguments).args(["--output", "table", "--node", &cluster.url(0)]);
     command.env("SKEP_KEY", cluster.admin_key()?).stdin(Stdio::null());

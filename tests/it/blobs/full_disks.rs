@@ -8,6 +8,7 @@ use tests::disks::SmallDisk;
 use tests::raw::{Request, Response};
 use tests::{Cluster, Options};
 
+use crate::paged::is_reported;
 use crate::stage::{NODES, call, eventually, on_three_nodes, same, skipped, text};
 
 const DISK_MIB: u64 = 128;
@@ -74,6 +75,9 @@ async fn a_cluster_takes_writes_while_the_disk_of_an_owner_is_full() {
             owner.and_then(|id| cluster.index_of(&id)).ok_or_else(|| anyhow::anyhow!("no owner"))
         };
         let full = owner().await?;
+        let large = cluster.data(full).join("large");
+        std::fs::write(&large, vec![0; 80 << 20])?;
+        is_reported(cluster, full, "disk_filling", "MiB free, and is full at").await?;
         cluster.disks()[full].fill()?;
         eventually("another owner", WITHIN, async || same("moved", owner().await? != full, true))
             .await?;
@@ -87,6 +91,7 @@ async fn a_cluster_takes_writes_while_the_disk_of_an_owner_is_full() {
         })
         .await?;
         cluster.disks()[full].free()?;
+        std::fs::remove_file(large)?;
         eventually("the missed text", WITHIN, async || {
             same("held", super::packed(&cluster.data(full).join("blobs"))? > 500_000, true)
         })

@@ -164,7 +164,7 @@ async fn is_shown(server: &Running, home: &Home, pem: &str) {
 }
 
 #[tokio::test]
-async fn a_new_certificate_is_used_and_a_broken_one_reported() {
+async fn a_new_certificate_is_used_and_a_broken_or_untimely_one_reported() {
     let home = Home::new(PlainHttp::Refuse);
     let server = start_with(quick(), Some(&home.settings)).await;
     let file = home.directory.path().join("node.pem");
@@ -180,12 +180,17 @@ async fn a_new_certificate_is_used_and_a_broken_one_reported() {
         };
         timeout(Duration::from_secs(6), seen).await.expect(line);
     };
-    // A certificate of which the rest is missing.
-    replace(&file, &second[..second.len() / 2]).unwrap();
-    has("skep_http_certificate_files_unusable 1").await;
-    is_shown(&server, &home, &second).await;
-    let third = home.authority.sign("third").unwrap();
-    replace(&file, &third).unwrap();
-    is_shown(&server, &home, &third).await;
-    has("skep_http_certificate_files_unusable 0").await;
+    let cut_off = second[..second.len() / 2].to_owned();
+    let expired = home.authority.sign_for("expired", 2000..2001).unwrap();
+    let early = home.authority.sign_for("early", 3000..3001).unwrap();
+    let mut valid = second;
+    for unusable in [cut_off, expired, early] {
+        replace(&file, &unusable).unwrap();
+        has("skep_http_certificate_files_unusable 1").await;
+        is_shown(&server, &home, &valid).await;
+        valid = home.authority.sign("next").unwrap();
+        replace(&file, &valid).unwrap();
+        is_shown(&server, &home, &valid).await;
+        has("skep_http_certificate_files_unusable 0").await;
+    }
 }
