@@ -1,7 +1,7 @@
 //! A tenant's share of the CPU. The threads of the runtime serve all tenants, and cannot interrupt a long step.
 //!
-//! So work that has turned out to be large takes each further step on a thread of its own, and only a few such steps of
-//! one tenant run at a time. A turn is never held across a wait, so it refuses nothing and blocks no other work.
+//! So after a long step, or when it announces one, work takes its next steps on a thread of its own. Only a few such
+//! steps of one tenant run at a time. A turn is never held across a wait, so it refuses nothing.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -17,8 +17,9 @@ use tokio::task::block_in_place;
 
 use super::{Pool, share_of_cores};
 
-/// Work that has computed for longer is large.
-const SMALL_MAX: Duration = Duration::from_millis(10);
+const SHORT_STEP_MAX: Duration = Duration::from_millis(10);
+/// After so many short steps, work returns to the shared threads: a change of thread costs more than a short step.
+const STEPS_ASIDE: u8 = 16;
 const SMALL_BYTES_MAX: usize = 1 << 20;
 /// Steps of all tenants at a time. Each takes one of the runtime's 512 threads for blocking work.
 const STEPS_MAX: usize = 64;
@@ -38,32 +39,24 @@ pub async fn in_turns<F: Future>(
     tenant: impl Fn() -> Option<TenantId>,
     work: F,
 ) -> (F::Output, Duration) {
-    let mut steps = Steps { work: pin!(work), busy: Duration::ZERO };
-    let small = poll_fn(|context| {
-        IS_LARGE.set(false);
-        if let Poll::Ready(output) = steps.take(context) {
-            return Poll::Ready(Ok(output));
-        }
-        let is_large = IS_LARGE.get() || steps.busy > SMALL_MAX;
-        let large = is_large.then(&tenant).flatten().filter(|_| has_other_threads());
-        large.map_or(Poll::Pending, |tenant| Poll::Ready(Err(tenant)))
-    });
-    let tenant = match small.await {
-        Ok(output) => return (output, steps.busy),
-        Err(tenant) => tenant,
-    };
+    let mut steps = Steps { work: pin!(work), busy: Duration::ZERO, aside: 0 };
     loop {
-        // Until the work wakes this task.
-        futures::pending!();
-        let _turn = TURNS.take(tenant, 1, TURN_WAIT).await;
-        let step = poll_fn(|context| Poll::Ready(block_in_place(|| steps.take(context))));
-        if let Poll::Ready(output) = step.await {
+        let large = (steps.aside > 0).then(&tenant).flatten().filter(|_| has_other_threads());
+        let polled = if let Some(tenant) = large {
+            let _turn = TURNS.take(tenant, 1, TURN_WAIT).await;
+            poll_fn(|context| Poll::Ready(block_in_place(|| steps.take(context)))).await
+        } else {
+            poll_fn(|context| Poll::Ready(steps.take(context))).await
+        };
+        if let Poll::Ready(output) = polled {
             return (output, steps.busy);
         }
+        // Until the work wakes this task.
+        futures::pending!();
     }
 }
 
-/// Makes the rest of the work in [`in_turns`] large, before its first long step.
+/// Announces to [`in_turns`] that one of the next steps is long.
 #[boxed]
 pub async fn step_aside() {
     IS_LARGE.set(true);
@@ -88,14 +81,20 @@ fn has_other_threads() -> bool {
 struct Steps<'a, F> {
     work: Pin<&'a mut F>,
     busy: Duration,
+    /// The number of steps that are still to run on a thread of their own.
+    aside: u8,
 }
 
 impl<F: Future> Steps<'_, F> {
     fn take(&mut self, context: &mut Context<'_>) -> Poll<F::Output> {
+        IS_LARGE.set(false);
         // This clock costs no system call.
         let began = Instant::now();
         let polled = self.work.as_mut().poll(context);
-        self.busy += began.elapsed();
+        let took = began.elapsed();
+        self.busy += took;
+        let is_large = IS_LARGE.get() || took > SHORT_STEP_MAX;
+        self.aside = if is_large { STEPS_ASIDE } else { self.aside.saturating_sub(1) };
         polled
     }
 }
@@ -116,6 +115,18 @@ mod tests {
             ended.recv().unwrap_err();
         }));
         end
+    }
+
+    #[test]
+    fn work_returns_to_the_shared_threads_after_some_short_steps() {
+        let work = pin!(std::future::pending::<()>());
+        let mut steps = Steps { work, busy: Duration::ZERO, aside: STEPS_ASIDE };
+        // A step can seem long on a busy machine.
+        let is_back = (0..1_000).any(|_| {
+            steps.take(&mut Context::from_waker(std::task::Waker::noop())).is_pending()
+                && steps.aside == 0
+        });
+        assert!(is_back);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

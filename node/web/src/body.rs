@@ -115,6 +115,9 @@ pub(crate) async fn read_at_pace(
         buffer.extend_from_slice(&std::mem::take(&mut whole));
         buffer.extend_from_slice(&data);
     }
+    if permit.is_some() {
+        step_aside().await;
+    }
     let bytes = if buffer.is_empty() { whole } else { buffer.freeze() };
     Ok(BufferedBody { bytes, permit })
 }
@@ -128,7 +131,6 @@ async fn reserve(
     let reserved = match permit {
         Some(permit) => permit.resize(bytes * COPIES),
         None => {
-            step_aside().await;
             MEMORY.take(tenant, bytes * COPIES, MEMORY_WAIT).await.map(|new| *permit = Some(new))
         }
     };
