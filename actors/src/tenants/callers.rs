@@ -12,6 +12,9 @@ use raft::state_machine::StateMachine;
 
 use crate::owned_shard::OwnedShard;
 
+/// A key that has an end is cached for at most this long, because shard time steps when a jump is confirmed.
+const ENDS_MS_MAX: u64 = 30_000;
+
 /// Token buckets with a smaller burst are not divided into quota batches.
 const BATCH_BURST_MIN: u64 = 32;
 /// Quotas with a smaller limit are not divided into quota batches.
@@ -109,7 +112,7 @@ impl TenantState<'_> {
             },
             limits: report.map(|report| report.states).unwrap_or_default(),
             // Shard time may run 5% faster than the node's clock.
-            ends_ms: ends.map(|end| end.ms_since(self.now) / 20 * 19),
+            ends_ms: ends.map(|end| (end.ms_since(self.now) / 20 * 19).min(ENDS_MS_MAX)),
             restrictions: Restrictions { closed, ..Restrictions::default() },
             caller,
         }
