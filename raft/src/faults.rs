@@ -17,7 +17,7 @@ static FAULTS: Mutex<BTreeMap<FaultKind, (String, Instant)>> = Mutex::new(BTreeM
 /// The detail of each fault of a node, to be shown after its id: `its disk is slow`.
 pub type Faults = BTreeMap<FaultKind, String>;
 
-/// What is wrong. Nodes send these to each other, so a new kind goes to the end.
+/// The kind of a fault. Nodes send it to each other, so a new kind goes to the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum FaultKind {
     Unreachable,
@@ -52,7 +52,7 @@ pub struct Description {
     /// The topic in `skep cluster status` and `skep doctor`.
     pub topic: &'static str,
     pub severity: Severity,
-    /// What to do.
+    /// The cure, for an operator.
     pub hint: &'static str,
 }
 

@@ -18,7 +18,7 @@ pub(crate) mod troubles;
 
 use troubles::{Rank, Troubles};
 
-/// What a node says about itself.
+/// The report of a node on its own health.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Report {
     /// The peers that answer it on Raft's connection and in the session of the actors, and the others.

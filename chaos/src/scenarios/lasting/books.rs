@@ -1,4 +1,4 @@
-//! What a tenant has that time could take away: documents with a retention, keys that expire, invoices and backups. A
+//! The records of a tenant that depend on time: documents with a retention, keys that expire, invoices and backups. A
 //! scenario compares them with those of a control, a single node that has no fault.
 
 use std::path::Path;
@@ -39,7 +39,7 @@ pub(super) struct Books {
     keys: Vec<String>,
 }
 
-/// What clients see of the books. The numbers are statuses, except for the counts.
+/// The clients' view of the books. The numbers are statuses, except for the counts.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Balance {
     pub(super) documents: Vec<u16>,
