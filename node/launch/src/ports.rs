@@ -1,7 +1,9 @@
 //! The ports of a node, and how to find free ones.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, UdpSocket};
+use std::ops::Range;
+use std::sync::{Mutex, PoisonError};
 
 use tokio::net::TcpSocket;
 
@@ -18,25 +20,43 @@ pub struct Ports {
 // another process can be given its port.
 const LOWEST: u16 = 12_000;
 const HIGHEST: u16 = 32_000;
-const ATTEMPTS_MAX: u16 = 2_000;
+const BLOCK_PORTS: u16 = 50;
 
-/// Ports for `nodes` nodes that are free now.
-pub fn free_ports(nodes: usize) -> Result<Vec<Ports>, LaunchError> {
-    let span = u64::from(HIGHEST - LOWEST);
-    let start = RandomState::new().build_hasher().finish() % span;
-    let candidates = (0..u64::from(ATTEMPTS_MAX)).map(|step| (start + step) % span);
-    let mut free = candidates
-        .filter_map(|offset| u16::try_from(offset).ok())
-        .map(|offset| LOWEST + offset)
-        .filter(|port| is_free(*port));
-    let mut ports = Vec::with_capacity(nodes);
-    while ports.len() < nodes {
-        let (Some(http), Some(peer)) = (free.next(), free.next()) else {
-            return Err(LaunchError::Refused("no free ports on 127.0.0.1".to_owned()));
-        };
-        ports.push(Ports { http, peer });
+static CLAIMED: Mutex<Claimed> = Mutex::new(Claimed { locks: Vec::new(), unused: 0..0 });
+
+/// The blocks of ports that this process has claimed.
+#[derive(Debug)]
+struct Claimed {
+    /// A UDP socket on the first port of a block keeps other processes from claiming it, until this one ends.
+    locks: Vec<UdpSocket>,
+    unused: Range<u16>,
+}
+
+impl Iterator for Claimed {
+    type Item = u16;
+
+    fn next(&mut self) -> Option<u16> {
+        if self.unused.is_empty() {
+            let blocks = (LOWEST..HIGHEST).step_by(BLOCK_PORTS.into());
+            let count = blocks.len();
+            let start = RandomState::new().build_hasher().finish() as usize % count;
+            let lock = |first| Some((first, UdpSocket::bind((Ipv4Addr::LOCALHOST, first)).ok()?));
+            let (first, lock) = blocks.cycle().skip(start).take(count).find_map(lock)?;
+            self.locks.push(lock);
+            self.unused = first..first + BLOCK_PORTS;
+        }
+        self.unused.next()
     }
-    Ok(ports)
+}
+
+/// Free ports for `nodes` nodes. No other call returns them while this process runs, so a node that is down keeps its
+/// ports.
+pub fn free_ports(nodes: usize) -> Result<Vec<Ports>, LaunchError> {
+    let mut claimed = CLAIMED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut free = claimed.by_ref().filter(|port| is_free(*port));
+    let ports = (0..nodes).map(|_| Some(Ports { http: free.next()?, peer: free.next()? }));
+    let ports = ports.collect::<Option<_>>();
+    ports.ok_or_else(|| LaunchError::Refused("no free ports on 127.0.0.1".to_owned()))
 }
 
 /// Whether `port` of loopback is free. The probe does not listen: a process that another thread is starting holds a
@@ -47,4 +67,21 @@ pub fn is_free(port: u16) -> bool {
         socket.bind((Ipv4Addr::LOCALHOST, port).into())
     });
     probe.is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn no_port_is_given_out_twice_in_one_process_or_in_two() {
+        let of_another_process = Claimed { locks: Vec::new(), unused: 0..0 };
+        let mut other = of_another_process.take(2_000);
+        let mut seen = BTreeSet::from_iter(other.by_ref());
+        for Ports { http, peer } in (0..300).flat_map(|_| free_ports(3).unwrap()) {
+            assert!(seen.insert(http) && seen.insert(peer), "{http} or {peer} is taken");
+        }
+    }
 }
