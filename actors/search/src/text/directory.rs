@@ -43,11 +43,11 @@ impl EncryptedDirectory {
         Ok(Self { plain, path: path.to_owned(), keys, blocks, opened: Arc::default() })
     }
 
-    /// Whether a file is encrypted with the newest key, or is gone.
+    /// Whether a file exists and is encrypted with the newest key.
     pub(super) fn has_newest_key(&self, name: &Path) -> io::Result<bool> {
         match File::open(self.path.join(name)) {
             Ok(file) => Ok(key_of(&file)? == self.keys.newest()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),
         }
     }

@@ -26,6 +26,8 @@ pub struct OldFiles {
 impl Store {
     /// Merges each outdated segment alone. Commits and searches go on. Blocks.
     pub fn rewrite(&self, outdated: Outdated) -> Result<OldFiles, Error> {
+        // A commit that is under way may have begun its segment with an old key.
+        self.with_writer(|_| Ok(()))?;
         let mut names = HashSet::new();
         for file in std::fs::read_dir(&self.directory.path)? {
             names.insert(PathBuf::from(file?.file_name()));
@@ -68,7 +70,8 @@ impl Store {
         for meta in self.index.searchable_segment_metas()? {
             let is_outdated = match outdated {
                 Outdated::WithDeletedTexts => meta.has_deletes(),
-                // A segment's store is the file that is begun first.
+                // A segment's store is the file that is begun first. If a merge has just deleted it, the conflict
+                // leads to the result of that merge.
                 Outdated::WithAnOldKey => {
                     !self.directory.has_newest_key(&meta.relative_path(SegmentComponent::Store))?
                 }
@@ -76,5 +79,43 @@ impl Store {
             found.extend(is_outdated.then(|| meta.id()));
         }
         Ok(found)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use encryption::Keyring;
+
+    use super::*;
+    use crate::text::{Analysed, Changes};
+
+    #[test]
+    fn a_commit_that_began_with_the_old_key_is_rewritten() {
+        let dir = tempfile::tempdir().unwrap();
+        let keys = Keyring::random();
+        let store = &Store::open(dir.path(), keys.clone()).unwrap();
+        let changes = Changes::from([(1, Some(Analysed::new("", "The deposit is due.")))]);
+        let (flushed, has_files) = mpsc::channel();
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                let committed = store.with_writer(|writer| {
+                    super::super::write(writer, "tenant", &changes)?;
+                    let prepared = writer.prepare_commit()?;
+                    flushed.send(()).unwrap();
+                    // Time for a rewrite that does not wait to list the segments.
+                    std::thread::park_timeout(Duration::from_millis(200));
+                    prepared.commit()
+                });
+                committed.unwrap();
+            });
+            has_files.recv().unwrap();
+            keys.push(keys.unused_key());
+            store.rewrite(Outdated::WithAnOldKey).unwrap();
+        });
+        assert_eq!(store.index.searchable_segment_ids().unwrap().len(), 1);
+        assert_eq!(store.outdated(Outdated::WithAnOldKey).unwrap(), []);
     }
 }
