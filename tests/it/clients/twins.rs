@@ -222,7 +222,9 @@ async fn the_sign_in_of_apfa_is_locked_and_audited_like_the_native_one() {
 /// Sends a call for a new tenant, through each node in turn, until its bucket is empty. All have an audit record.
 async fn traces(cluster: &Cluster, (line, body): &Call) -> Result<Traces> {
     let uploads = if body.to_string().contains("FILE") { ADMITTED + 1 } else { 0 };
-    let burst = ADMITTED + 1 + uploads;
+    // The first check of a new watch is a request too.
+    let checks = if line.contains("/watch") { ADMITTED } else { 0 };
+    let burst = ADMITTED + 1 + uploads + checks;
     let limits = json!({"rate": 0, "burst": burst, "key_rate": null, "key_burst": null});
     let key = &account(cluster, "twin", json!({"overrides": limits})).await?.key;
     let stored =
@@ -253,6 +255,15 @@ async fn traces(cluster: &Cluster, (line, body): &Call) -> Result<Traces> {
         }
         successes.push(response.status < 300 && answer["code"].is_null());
         refusal = answer["code"].clone();
+        if checks > 0 {
+            eventually("the first checks", Duration::from_secs(10), async || {
+                let watches = call(cluster, 0, key, "GET", "/v1/watches", None).await?.ok(200)?;
+                let mut watches = watches["data"].as_array().context("watches")?.iter();
+                ensure!(watches.all(|watch| watch["checks"] == 1), "a watch is not checked");
+                Ok(())
+            })
+            .await?;
+        }
     }
     eventually("the audit records", Duration::from_secs(10), async || {
         let audit = call(cluster, 0, key, "GET", "/v1/audit?order=desc", None).await?.ok(200)?;
