@@ -229,9 +229,9 @@ pub struct Fault {
     pub severity: String,
     /// The topic in `skep cluster status`, such as `disks`.
     pub topic: String,
-    /// What is wrong, for people.
+    /// The fault, in words for people.
     pub detail: String,
-    /// What to do.
+    /// The cure.
     pub hint: String,
 }
 

@@ -167,6 +167,7 @@ from .types import (
     PutDocumentCollection,
     PutDocumentText,
     PutFlag,
+    PutIdentityProvider,
     PutMeterExport,
     PutPipeline,
     PutPlan,
@@ -1254,6 +1255,7 @@ class AsyncIdentityProviderApi(AsyncResource):
         *,
         idempotency_key: str | None = None,
         if_match: int | None = None,
+        **body: Unpack[PutIdentityProvider],
     ) -> IdentityProvider:
         """Set the identity provider; another issuer ends the sessions that began through the former
         one.
@@ -1261,6 +1263,7 @@ class AsyncIdentityProviderApi(AsyncResource):
         call = Call(
             "PUT",
             "/v1/identity-provider",
+            body=given(body),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )

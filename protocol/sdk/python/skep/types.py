@@ -1315,9 +1315,9 @@ class Fault:
     """Something that an operator must put right."""
 
     detail: str
-    """What is wrong, for people."""
+    """The fault, in words for people."""
     hint: str
-    """What to do."""
+    """The cure."""
     kind: str
     """Such as `disk_stalled`; the label `kind` of the metric `skep_fault`."""
     node: str | None = None
@@ -2910,6 +2910,18 @@ class PutFlag(TypedDict):
     """Off for all subjects if false"""
     per_mille: NotRequired[int | None]
     """The share of subjects for which it is on; all if absent"""
+
+
+class PutIdentityProvider(TypedDict):
+    client_id: str
+    client_secret: str
+    """It is stored encrypted and never shown"""
+    default_role: NotRequired[str | None]
+    """For people in none of these groups; they are refused if it is absent"""
+    issuer: str
+    """Exactly as the provider's discovery document has it"""
+    roles: NotRequired[dict[str, str] | None]
+    """The role of each group of the claim `groups`"""
 
 
 class PutMeterExport(TypedDict):

@@ -159,6 +159,7 @@ import type {
   PutDocumentCollection,
   PutDocumentText,
   PutFlag,
+  PutIdentityProvider,
   PutMeterExport,
   PutPipeline,
   PutPlan,
@@ -983,8 +984,8 @@ export class IdentityProviderApi extends Resource {
   /**
    * Set the identity provider; another issuer ends the sessions that began through the former one.
    */
-  put(options?: CallOptions): Promise<IdentityProvider> {
-    return this.client.json({ method: 'PUT', path: '/v1/identity-provider', options });
+  put(body: PutIdentityProvider, options?: CallOptions): Promise<IdentityProvider> {
+    return this.client.json({ method: 'PUT', path: '/v1/identity-provider', body, options });
   }
 }
 

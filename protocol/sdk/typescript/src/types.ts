@@ -1241,9 +1241,9 @@ export type FailureCode = 'worker_lost' | 'task_failed' | 'deadline_exceeded';
 
 /** Something that an operator must put right. */
 export interface Fault {
-  /** What is wrong, for people. */
+  /** The fault, in words for people. */
   detail: string;
-  /** What to do. */
+  /** The cure. */
   hint: string;
   /** Such as `disk_stalled`; the label `kind` of the metric `skep_fault`. */
   kind: string;
@@ -2741,6 +2741,18 @@ export interface PutFlag {
   enabled: boolean;
   /** The share of subjects for which it is on; all if absent */
   per_mille?: number;
+}
+
+export interface PutIdentityProvider {
+  client_id: string;
+  /** It is stored encrypted and never shown */
+  client_secret: string;
+  /** For people in none of these groups; they are refused if it is absent */
+  default_role?: string;
+  /** Exactly as the provider's discovery document has it */
+  issuer: string;
+  /** The role of each group of the claim `groups` */
+  roles?: Record<string, string>;
 }
 
 export interface PutMeterExport {

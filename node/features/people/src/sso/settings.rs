@@ -115,6 +115,7 @@ async fn get(
 #[utoipa::path(put, path = PATH, tag = "users",
     operation_id = "identity_provider_put",
     params(Conditions),
+    request_body = PutProvider,
     responses((status = 200, description = "The provider, without the secret", body = IdentityProvider)))]
 async fn put(
     State(app): State<App>,
