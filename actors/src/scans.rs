@@ -11,10 +11,13 @@ use bytes::Bytes;
 use inference::ModelIdentity;
 use opentelemetry::KeyValue;
 use protocol::models::Source;
+use protocol::nodes::ClusterMap;
+use protocol::versions::ProtocolRange;
 use protocol::{NodeId, TenantId, codec};
-use raft::boxed;
+use raft::{NodeHost, boxed};
 use rand::RngExt as _;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 use tracing::debug;
 
 use crate::cache::{CacheScope, ModelCacheKeys, ScopedCacheKeys};
@@ -32,6 +35,8 @@ pub(crate) const KIND_SCAN: u16 = 9;
 /// Envelope kind: [`SourcedScan`], answered like [`KIND_SCAN`]. An older node refuses it, and the sender scores the
 /// texts itself.
 pub(crate) const KIND_SOURCED_SCAN: u16 = 21;
+/// Envelope kind: a tenant and a [`SourcedScan`], answered like [`KIND_SCAN`].
+pub(crate) const KIND_TENANT_SCAN: u16 = 29;
 /// Seconds by which another node must be sooner, for the way there and for the age of its load report.
 const FAVOUR_S: f64 = 0.05;
 /// Time that another node may take beyond twice the expected time.
@@ -53,17 +58,22 @@ pub(crate) struct SourcedScan {
 }
 
 impl SourcedScan {
-    /// Reads the payload of an envelope of one of the two kinds.
-    pub(crate) fn decode(kind: u16, payload: &[u8]) -> Option<Self> {
-        if kind == KIND_SCAN {
-            return Some(Self { source: Source::Auto, scan: codec::decode(payload).ok()? });
-        }
-        codec::decode(payload).ok()
+    /// Reads the payload of an envelope of one of the three kinds. Scans that name no tenant have one share together.
+    pub(crate) fn decode(kind: u16, payload: &[u8]) -> Option<(TenantId, Self)> {
+        let scan = match kind {
+            KIND_TENANT_SCAN => return codec::decode(payload).ok(),
+            KIND_SCAN => Self { source: Source::Auto, scan: codec::decode(payload).ok()? },
+            _ => codec::decode(payload).ok()?,
+        };
+        Some((TenantId::CLUSTER, scan))
     }
 
-    /// The envelope of this request. [`Source::Auto`] uses the kind that every node knows.
-    fn envelope(&self, id: u64) -> Option<Envelope> {
+    /// The envelope of this request. Without a tenant, [`Source::Auto`] uses the kind that every node knows.
+    fn envelope(&self, tenant: Option<TenantId>, id: u64) -> Option<Envelope> {
         let envelope = |kind, payload: Vec<u8>| Envelope::new(kind, id, Bytes::from(payload));
+        if let Some(tenant) = tenant {
+            return Some(envelope(KIND_TENANT_SCAN, codec::encode(&(tenant, self)).ok()?));
+        }
         Some(match self.source {
             Source::Auto => envelope(KIND_SCAN, codec::encode(&self.scan).ok()?),
             Source::Prompt | Source::Document => {
@@ -116,6 +126,7 @@ pub struct ScanRouter {
 
 struct Inner {
     me: NodeId,
+    map: watch::Receiver<Option<Arc<ClusterMap>>>,
     slots: Slots,
     local_worker: Worker,
     workers: Workers,
@@ -136,11 +147,24 @@ impl std::fmt::Debug for ScanRouter {
 }
 
 impl ScanRouter {
-    pub(crate) fn new(me: NodeId, slots: Slots, local_worker: Worker, workers: Workers) -> Self {
-        let (transport, cache_keys, next) = (OnceLock::new(), OnceLock::new(), AtomicU64::new(1));
-        let (sent, placed) = (Mutex::default(), Mutex::default());
-        let inner =
-            Inner { me, slots, local_worker, workers, transport, cache_keys, sent, placed, next };
+    pub(crate) fn new(
+        host: &NodeHost,
+        slots: Slots,
+        local_worker: Worker,
+        workers: Workers,
+    ) -> Self {
+        let inner = Inner {
+            me: host.node(),
+            map: host.map(),
+            slots,
+            local_worker,
+            workers,
+            transport: OnceLock::new(),
+            cache_keys: OnceLock::new(),
+            sent: Mutex::default(),
+            placed: Mutex::default(),
+            next: AtomicU64::new(1),
+        };
         Self { inner: Arc::new(inner) }
     }
 
@@ -191,7 +215,7 @@ impl ScanRouter {
             let texts = texts.iter().map(str::to_owned).collect();
             let scan = RemoteScan { identity: slots.identity().clone(), texts };
             let question = SourcedScan { source, scan };
-            if let Some(scanned) = self.elsewhere(node, drain_s, question).await {
+            if let Some(scanned) = self.elsewhere(node, drain_s, tenant, question).await {
                 metrics().scans_placed.with_label_values(&["remote"]).inc();
                 return Ok(PlacedScan {
                     scanned,
@@ -212,14 +236,17 @@ impl ScanRouter {
     }
 
     /// Scores texts for another node; `None` if this node declines.
-    pub(crate) async fn scan_for(&self, question: SourcedScan) -> Option<Vec<Scanned>> {
+    pub(crate) async fn scan_for(
+        &self,
+        tenant: TenantId,
+        question: SourcedScan,
+    ) -> Option<Vec<Scanned>> {
         let slots = &self.inner.slots;
         let SourcedScan { source, scan } = question;
         if scan.identity != *slots.identity() {
             return None;
         }
-        // The message names no tenant, so the scans of all other nodes have one share together.
-        slots.scan(TenantId::CLUSTER, source, scan.texts.into()).await.ok()
+        slots.scan(tenant, source, scan.texts.into()).await.ok()
     }
 
     /// Queue pressure of this node, and another node that is clearly sooner, if there is one.
@@ -247,12 +274,15 @@ impl ScanRouter {
         &self,
         node: NodeId,
         drain_s: f64,
+        tenant: TenantId,
         question: SourcedScan,
     ) -> Option<Vec<Scanned>> {
-        let Inner { slots, transport, next, .. } = &*self.inner;
+        let Inner { map, slots, transport, next, .. } = &*self.inner;
         let transport = transport.get()?;
         let count = question.scan.texts.len();
-        let mut envelope = question.envelope(next.fetch_add(1, Ordering::Relaxed))?;
+        let version = map.borrow().as_ref().map(|map| map.protocol_version);
+        let tenant = (version >= Some(ProtocolRange::HEALTH)).then_some(tenant);
+        let mut envelope = question.envelope(tenant, next.fetch_add(1, Ordering::Relaxed))?;
         if envelope.payload.len() > PAYLOAD_NORMAL_MAX {
             // It would delay small and urgent messages.
             return None;
@@ -358,7 +388,7 @@ mod tests {
         assert_eq!(shown, ["local, queue 0.000 s", "queue 0.010 s, local 0.420 s", &back]);
     }
 
-    fn envelope(source: Source) -> Envelope {
+    fn envelope(tenant: Option<TenantId>, source: Source) -> Envelope {
         let identity = ModelIdentity {
             name: "m".to_owned(),
             version: "1".to_owned(),
@@ -368,20 +398,23 @@ mod tests {
             precision: "fp32".to_owned(),
         };
         let scan = RemoteScan { identity, texts: vec!["text".to_owned()] };
-        SourcedScan { source, scan }.envelope(1).unwrap()
+        SourcedScan { source, scan }.envelope(tenant, 1).unwrap()
     }
 
     #[test]
-    fn another_node_gets_the_source() {
+    fn another_node_learns_the_source_and_the_tenant() {
         for source in Source::ALL {
-            let sent = envelope(source);
-            assert_eq!(SourcedScan::decode(sent.kind, &sent.payload).unwrap().source, source);
+            for tenant in [None, Some(TenantId(7))] {
+                let sent = envelope(tenant, source);
+                let (share, scan) = SourcedScan::decode(sent.kind, &sent.payload).unwrap();
+                assert_eq!((share, scan.source), (tenant.unwrap_or(TenantId::CLUSTER), source));
+            }
         }
     }
 
     #[test]
     fn a_scan_without_a_source_is_sent_as_older_nodes_expect() {
-        let sent = envelope(Source::Auto);
+        let sent = envelope(None, Source::Auto);
         assert_eq!(sent.kind, KIND_SCAN);
         assert_eq!(codec::decode::<RemoteScan>(&sent.payload).unwrap().texts, ["text"]);
     }

@@ -30,6 +30,8 @@ const BATCHES_MAX: usize = 64;
 /// Batches that one tenant may have at each slot: one runs, and the next one keeps the slot busy. Its others wait
 /// outside the queues, so another tenant's batch does not wait for them.
 const TENANT_BATCHES_MAX: usize = 2;
+/// A batch of up to this many bytes takes the built-in model a few milliseconds.
+const SHORT_BYTES_MAX: usize = 16 << 10;
 /// Longest wait for a place in the queues.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Niceness of the slot threads: elections must not wait for inference.
@@ -61,6 +63,7 @@ pub struct Batch {
     work: Work,
     _counted: Expected,
     _share: Permit,
+    _long: Option<Arc<()>>,
 }
 
 /// Work on the documents of a batch, and the channel for the results.
@@ -97,10 +100,31 @@ pub struct Settings {
     pub delay: Duration,
 }
 
+/// One actor and its thread.
+#[derive(Debug)]
+struct Slot {
+    mailbox: BoundedRef<Batch>,
+    activity: Arc<SlotActivity>,
+    /// Each long batch that waits or runs here has a clone.
+    long: Arc<()>,
+}
+
+impl Slot {
+    fn is_live(&self) -> bool {
+        self.mailbox.actor().get_status() < ActorStatus::Stopping
+    }
+
+    fn has_long_batch(&self) -> bool {
+        Arc::strong_count(&self.long) > 1
+    }
+}
+
 /// The slots of this node. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Slots {
-    slots: Arc<Vec<(BoundedRef<Batch>, Arc<SlotActivity>)>>,
+    slots: Arc<Vec<Slot>>,
+    /// Takes the short batches that would wait behind a long one.
+    express: Arc<Slot>,
     places: Pool,
     identity: Arc<ModelIdentity>,
     source: ResultSource,
@@ -120,18 +144,31 @@ impl Slots {
         let (supervisor, _) = Actor::spawn(None, Supervisor, ()).await?;
         let pace = Arc::new(DocumentTime::first(settings.delay));
         let mut slots = Vec::new();
-        for _ in 0..settings.slots.max(1) {
-            let busy = Arc::new(SlotActivity::default());
-            let start = (scanner.slot()?, settings.delay, Arc::clone(&pace), Arc::clone(&busy));
+        for _ in 0..=settings.slots.max(1) {
+            let activity = Arc::new(SlotActivity::default());
+            let start = (scanner.slot()?, settings.delay, Arc::clone(&pace), Arc::clone(&activity));
             let (actor, _) =
                 Actor::spawn_linked(None, InferenceActor, start, supervisor.get_cell()).await?;
-            slots.push((BoundedRef::new(actor, BATCHES_MAX), busy));
+            let mailbox = BoundedRef::new(actor, BATCHES_MAX);
+            slots.push(Slot { mailbox, activity, long: Arc::default() });
         }
-        let (waiting, documents_done) = (Arc::default(), Arc::default());
+        let express = Arc::new(slots.remove(0));
+        let waiting = Arc::default();
+        let documents_done = Arc::default();
         let places =
             Pool::new("batches", BATCHES_MAX * slots.len(), TENANT_BATCHES_MAX * slots.len());
         let slots = Arc::new(slots);
-        Ok(Self { slots, places, identity, source, settings, waiting, documents_done, pace })
+        Ok(Self {
+            slots,
+            express,
+            places,
+            identity,
+            source,
+            settings,
+            waiting,
+            documents_done,
+            pace,
+        })
     }
 
     /// Scans texts on the slot with the shortest queue. Returns one result per text, in order.
@@ -189,22 +226,35 @@ impl Slots {
         }
         let share =
             self.places.take(tenant, 1, WAIT_MAX).await.map_err(|_| SlotError::Overloaded)?;
-        let is_live = |slot: &BoundedRef<Batch>| slot.actor().get_status() < ActorStatus::Stopping;
-        let live = self.slots.iter().filter(|(slot, _)| is_live(slot));
-        // Batches behind a document that hangs would wait for long.
-        let slot = live.min_by_key(|(slot, busy)| (busy.is_stuck(), slot.depth()));
-        let (slot, _) = slot.ok_or(SlotError::Ended)?;
-        let batch = Batch { tenant, texts, work, _counted: counted, _share: share };
-        slot.try_send(batch).map_err(|error| match error {
+        let is_short = self.is_short(&work, &texts);
+        let slot = self.choose(is_short).ok_or(SlotError::Ended)?;
+        let long = (!is_short).then(|| Arc::clone(&slot.long));
+        let batch = Batch { tenant, texts, work, _counted: counted, _share: share, _long: long };
+        slot.mailbox.try_send(batch).map_err(|error| match error {
             TrySendError::Overloaded { .. } => SlotError::Overloaded,
             TrySendError::Stopped => SlotError::Ended,
         })
     }
 
+    fn is_short(&self, work: &Work, texts: &Texts) -> bool {
+        // A model of the registry may be slow on any text, and a delay stands for such a model.
+        let is_fast = !matches!(work, Work::Score(..)) && self.settings.delay.is_zero();
+        is_fast && texts.iter().map(str::len).sum::<usize>() <= SHORT_BYTES_MAX
+    }
+
+    fn choose(&self, is_short: bool) -> Option<&Slot> {
+        let live = self.slots.iter().filter(|slot| slot.is_live());
+        // Batches behind a document that hangs would wait for long.
+        let slot = live.min_by_key(|slot| (slot.activity.is_stuck(), slot.mailbox.depth()))?;
+        let express = &*self.express;
+        let is_open = || express.is_live() && express.mailbox.depth() < BATCHES_MAX;
+        Some(if is_short && slot.has_long_batch() && is_open() { express } else { slot })
+    }
+
     /// Batches in the queues of the slots, or running.
     #[must_use]
     pub fn depth(&self) -> usize {
-        self.slots.iter().map(|(slot, _)| slot.depth()).sum()
+        self.slots.iter().chain([&*self.express]).map(|slot| slot.mailbox.depth()).sum()
     }
 
     /// Expected slot time of all batches that wait or run.
@@ -221,7 +271,7 @@ impl Slots {
     /// longer.
     #[must_use]
     pub fn pace(&self) -> Duration {
-        let now = self.slots.iter().map(|(_, busy)| busy.pace()).max().unwrap_or_default();
+        let now = self.slots.iter().map(|slot| slot.activity.pace()).max().unwrap_or_default();
         self.pace.get().max(now)
     }
 
@@ -310,7 +360,7 @@ fn run(
         warn!(%error, "inference keeps its priority");
     }
     while let Ok((batch, place)) = queue.recv() {
-        let Batch { tenant, texts, work, _counted: counted, _share } = batch;
+        let Batch { tenant, texts, work, _counted: counted, _share, _long } = batch;
         if work.is_unwanted() {
             continue;
         }
@@ -401,5 +451,29 @@ fn guarded(scanner: &Scanner, source: Source, texts: &[&str]) -> Option<Vec<Verd
             error!("the model panicked on a batch");
             None
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use inference::{EngineChoice, Options};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_short_batch_passes_a_long_one() {
+        let scanner = Scanner::load(EngineChoice::Rten, Options::default()).unwrap();
+        let settings = Settings { slots: 1, delay: Duration::ZERO };
+        let slots = Slots::start(scanner, settings).await.unwrap();
+        let is_express = |is_short| std::ptr::eq(slots.choose(is_short).unwrap(), &*slots.express);
+        assert!(!is_express(true));
+
+        let sentence = "The rent is due on the first day of each month. ";
+        let long = vec![sentence.repeat(20_000)].into();
+        let mut long = std::pin::pin!(slots.scan(TenantId(1), Source::Auto, long));
+        assert!(futures::poll!(&mut long).is_pending());
+        assert!(is_express(true) && !is_express(false));
+        let short = slots.scan(TenantId(2), Source::Auto, vec![sentence.to_owned()].into());
+        assert!(matches!(short.await.as_deref(), Ok([Ok(_)])));
     }
 }

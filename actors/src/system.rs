@@ -130,7 +130,7 @@ impl System {
         let extractor = Extractor::new(deps.outbox.outbound.clone());
         let local_worker = deps.start_worker(me, extractor.clone());
         let scans = ScanRouter::new(
-            me.node,
+            &deps.host,
             deps.slots.clone(),
             local_worker.clone(),
             deps.workers.clone(),

@@ -26,7 +26,7 @@ use crate::node_stats::{ClusterStats, KIND_NODE_STATS};
 use crate::owner_request::OwnerError;
 use crate::remote::{Envelope, Inbound, PeerId, ReplyFrame};
 use crate::router::{KIND_OWNER_REQUEST, Router};
-use crate::scans::{self, KIND_SCAN, KIND_SOURCED_SCAN, ScanRouter, SourcedScan};
+use crate::scans::{self, KIND_SCAN, KIND_SOURCED_SCAN, KIND_TENANT_SCAN, ScanRouter, SourcedScan};
 use crate::standby::{KIND_STANDBY, Standbys};
 use crate::trace;
 
@@ -105,9 +105,11 @@ impl Inbound for PeerRequestHandler {
                     let asked = trace::remote_span("serve owner request", &sent, asked);
                     tokio::spawn(asked).await.unwrap_or(ReplyFrame::Internal)
                 }
-                KIND_SCAN | KIND_SOURCED_SCAN => {
+                KIND_SCAN | KIND_SOURCED_SCAN | KIND_TENANT_SCAN => {
                     match SourcedScan::decode(envelope.kind, &envelope.payload) {
-                        Some(question) => scans::answer(handler.scans.scan_for(question).await),
+                        Some((tenant, scan)) => {
+                            scans::answer(handler.scans.scan_for(tenant, scan).await)
+                        }
                         None => ReplyFrame::Internal,
                     }
                 }
