@@ -166,7 +166,17 @@ enum Place {
     Candidate,
 }
 
-/// The connection to one peer for one [`Class`].
+/// Blobs over this size have a connection of their own, so that the small ones of other tenants pass them.
+const SMALL_BULK_BYTES_MAX: usize = 256 << 10;
+
+/// Which of the connections to a peer a request takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Lane {
+    class: Class,
+    is_large: bool,
+}
+
+/// The connection to one peer for one [`Lane`].
 type Slot = Arc<tokio::sync::Mutex<SlotState>>;
 
 /// The open connection, or the time and the error of the last failed attempt to connect.
@@ -186,7 +196,7 @@ pub struct Peers {
     overrides: BTreeMap<NodeId, String>,
     /// Addresses at which any of the nodes may be, used after the cluster was moved while it was stopped.
     candidates: Mutex<Vec<String>>,
-    slots: Mutex<BTreeMap<(NodeId, Class), Slot>>,
+    slots: Mutex<BTreeMap<(NodeId, Lane), Slot>>,
 }
 
 impl Peers {
@@ -258,7 +268,8 @@ impl Peers {
         timeout: Duration,
     ) -> Result<Bytes, CallError> {
         let deadline = Instant::now() + timeout;
-        let link = tokio::time::timeout_at(deadline, self.link(node, class))
+        let is_large = class == Class::Bulk && body.len() > SMALL_BULK_BYTES_MAX;
+        let link = tokio::time::timeout_at(deadline, self.link(node, Lane { class, is_large }))
             .await
             .map_err(|_| unreachable_because(node, "connecting took too long"))??;
         link.call(kind, group, body, deadline).await
@@ -269,17 +280,17 @@ impl Peers {
     pub(crate) async fn reconnect(&self, node: NodeId) -> Result<(), CallError> {
         let slots = self.slots.lock().unwrap_or_else(|_| std::process::abort()).clone();
         let own = slots.into_iter().filter(|((to, _), _)| *to == node);
-        let attempts = own.map(async |((_, class), slot)| {
+        let attempts = own.map(async |((_, lane), slot)| {
             let has_failed = slot.lock().await.failed.is_some();
-            if has_failed { self.link(node, class).await.map(drop) } else { Ok(()) }
+            if has_failed { self.link(node, lane).await.map(drop) } else { Ok(()) }
         });
         futures::future::join_all(attempts).await.into_iter().collect()
     }
 
-    async fn link(&self, node: NodeId, class: Class) -> Result<Arc<Link>, CallError> {
+    async fn link(&self, node: NodeId, lane: Lane) -> Result<Arc<Link>, CallError> {
         let slot = {
             let mut slots = self.slots.lock().unwrap_or_else(|_| std::process::abort());
-            Arc::clone(slots.entry((node, class)).or_default())
+            Arc::clone(slots.entry((node, lane)).or_default())
         };
         let mut state = slot.lock().await;
         // A link from before a change of the keys is replaced. It closes when its last request has ended.
@@ -293,7 +304,7 @@ impl Peers {
         {
             return Err(CallError::Unreachable { node, why: why.clone() });
         }
-        match self.open(node, class).await {
+        match self.open(node, lane.class).await {
             Ok((stream, start)) => {
                 let trust = Arc::clone(&self.trust);
                 let refused = async move { trust.refused(node, start).await };

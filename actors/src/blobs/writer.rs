@@ -15,7 +15,7 @@ use protocol::{Digest, TenantId};
 use raft::failpoint;
 use raft::space::{Space, no_room};
 use raft::syncs;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tracing::warn;
 
 use super::index::Index;
@@ -25,6 +25,8 @@ use super::pack::{self, HEAD_BYTES, Head};
 const ORDERS_MAX: usize = 64;
 /// Size at which no more blobs are added to a batch, which is synced at once.
 const BATCH_BYTES: usize = 8 << 20;
+/// A larger order waits outside the queue while a batch of such orders is in it, so that small ones pass.
+const SMALL_BYTES_MAX: usize = 256 << 10;
 /// Size and number of blobs at which a pack is sealed. The blobs of the open pack are listed in memory.
 const PACK_BLOBS: usize = 65_536;
 const PACK_BYTES: u64 = 64 << 20;
@@ -37,6 +39,8 @@ const BUFFER_BYTES: usize = 256 << 10;
 #[derive(Debug)]
 pub(super) struct Writer {
     orders: Option<mpsc::Sender<Request>>,
+    /// Bytes of large orders that the queue still takes.
+    room: Semaphore,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -84,7 +88,7 @@ impl Writer {
         let packer = Packer { dir, next, index, space, keys, pack: None, spilling: None };
         let thread = std::thread::Builder::new().name("skep-blobs".to_owned());
         let thread = thread.spawn(move || packer.run(queue))?;
-        Ok(Self { orders: Some(orders), thread: Some(thread) })
+        Ok(Self { orders: Some(orders), room: Semaphore::new(BATCH_BYTES), thread: Some(thread) })
     }
 
     /// Stores blobs with one sync; they are durable on return.
@@ -115,10 +119,12 @@ impl Writer {
         let ended = || io::Error::other("no more blobs can be written");
         let (done, written) = oneshot::channel();
         let orders = self.orders.as_ref().ok_or_else(ended)?;
-        orders
-            .send(Request::Write(Order { blobs, is_rewrite, done }))
-            .await
-            .map_err(|_| ended())?;
+        let order = Order { blobs, is_rewrite, done };
+        let _room = match order.bytes() {
+            ..=SMALL_BYTES_MAX => None,
+            bytes => self.room.acquire_many(bytes.min(BATCH_BYTES) as u32).await.ok(),
+        };
+        orders.send(Request::Write(order)).await.map_err(|_| ended())?;
         written.await.map_err(|_| ended())?
     }
 }

@@ -160,6 +160,9 @@ async fn a_member_is_answered_and_a_large_body_arrives_whole() {
     assert_eq!(small.unwrap(), "n1 Append 3 10 bytes");
     let large = call(&peers, Class::Bulk, Kind::BlobPut, 8 << 20).await;
     assert_eq!(large.unwrap(), "n1 BlobPut 3 8388608 bytes");
+    call(&peers, Class::Bulk, Kind::BlobPut, 10).await.unwrap();
+    let lanes = Vec::from_iter(peers.slots.lock().unwrap().keys().map(|(_, lane)| *lane));
+    assert_eq!(lanes.iter().filter(|lane| lane.class == Class::Bulk).count(), 2);
     let refused = call(&peers, Class::Control, Kind::PreVote, 0).await;
     assert_eq!(refused, Err(CallError::Refused { node: NodeId(2), why: "no".to_owned() }));
 }
