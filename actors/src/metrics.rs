@@ -56,6 +56,8 @@ pub struct ActorMetrics {
     pub shadowed: IntCounterVec,
     /// Time from the commit of a change until no node holds the invalidated keys.
     pub invalidation_seconds: Histogram,
+    /// Bytes of blobs that this node did not have before. Rewriting a pack does not count.
+    pub new_blob_bytes: IntCounter,
     /// Refused calls and reads with an audit record.
     pub audit_calls: IntCounter,
     /// Calls whose audit record could not be written.
@@ -327,6 +329,7 @@ impl ActorMetrics {
                 "invalidation_duration_seconds",
                 "Time from commit to the last confirmation",
             ),
+            new_blob_bytes: counter("blob_bytes_received_total", "Bytes of new blobs"),
             audit_calls: counter("audit_calls_written_total", "Audited refusals and reads"),
             audit_uncounted: counter(
                 "audit_calls_dropped_total",
@@ -375,6 +378,7 @@ impl ActorMetrics {
             Box::new(self.rate_limit_hits.clone()),
             Box::new(self.shadowed.clone()),
             Box::new(self.invalidation_seconds.clone()),
+            Box::new(self.new_blob_bytes.clone()),
             Box::new(self.audit_calls.clone()),
             Box::new(self.audit_uncounted.clone()),
             Box::new(self.audit_signatures.clone()),

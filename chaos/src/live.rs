@@ -144,6 +144,17 @@ impl Live {
         Ok(())
     }
 
+    /// The value of a metric without labels, on each node.
+    pub(crate) async fn counters(&self, name: &str) -> Result<Vec<f64>> {
+        let mut values = Vec::new();
+        for node in 0..self.cluster.len() {
+            let metrics = self.cluster.admin_of(node)?.metrics().await?.body;
+            let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+            values.push(value.with_context(|| format!("no metric {name}"))?.trim().parse()?);
+        }
+        Ok(values)
+    }
+
     /// Checks that all nodes run and none has ended by itself.
     pub(crate) fn ensure_alive(&self) -> Result<()> {
         for i in 0..self.cluster.len() {

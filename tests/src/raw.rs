@@ -63,7 +63,8 @@ impl Request {
         self
     }
 
-    fn bytes(&self) -> Vec<u8> {
+    /// The request as it is sent.
+    pub fn bytes(&self) -> Vec<u8> {
         let mut bytes =
             format!("{}\r\nHost: skep\r\nConnection: close\r\n", self.line).into_bytes();
         for (name, value) in &self.headers {

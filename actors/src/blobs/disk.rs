@@ -126,6 +126,7 @@ impl Disk {
         for blob @ &NewBlob { tenant, digest, ref content } in blobs {
             if !index.claim(tenant, digest) {
                 index.count(tenant, content.len() as u64);
+                crate::metrics::metrics().new_blob_bytes.inc_by(content.len() as u64);
                 new.push(blob.clone());
             } else if !matches!(self.read_sound(tenant, digest).await, Ok(Some(_))) {
                 writer.rewrite(tenant, digest, content.clone()).await?;

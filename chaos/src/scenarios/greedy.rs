@@ -9,12 +9,13 @@ mod samples;
 mod watch;
 
 use std::collections::BTreeMap;
+use std::iter::zip;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::future::join_all;
 use serde_json::{Value, json};
-use tests::raw::{Request, Response};
+use tests::raw::{Request, Response, send_bytes};
 
 use super::{Run, TestTenant, put_plan};
 use crate::live::Live;
@@ -207,9 +208,9 @@ impl Game<'_> {
         }
         let began = Instant::now();
         while began.elapsed() < SETTLES_WITHIN {
-            let before = (self.site.requests(), self.disk_bytes("blobs"));
+            let before = (self.site.requests(), self.new_blob_bytes().await?);
             tokio::time::sleep(SETTLED).await;
-            if before == (self.site.requests(), self.disk_bytes("blobs")) {
+            if before == (self.site.requests(), self.new_blob_bytes().await?) {
                 return Ok(());
             }
         }
@@ -222,16 +223,24 @@ impl Game<'_> {
         routes: impl Iterator<Item = (&'a Route<'a>, &'a Input)>,
         p99_max: Duration,
     ) -> Result<()> {
-        let disk_before = self.disk_bytes("");
+        let disk_before = self.disk_bytes();
         let mut times = Vec::new();
         let mut slowest = Vec::new();
         let mut requests = 0;
         for (route, input) in routes {
             let name = format!("{phase:?}, {}", route.name());
             let fetched = self.site.requests();
-            let stored = self.disk_bytes("blobs");
-            let (statuses, seen) = self.neighbour.during(self.volley(route, input)).await;
-            self.run.report.line(&format!("{name}, {} bytes: {statuses:?}", input.bytes()));
+            let stored = self.new_blob_bytes().await?;
+            // Made first, because a real client does that on another machine.
+            let volley = (0..AT_ONCE).map(|_| input.request(&self.greedy.key).bytes()).collect();
+            let (statuses, seen) = self.neighbour.during(self.volley(route, volley)).await;
+            self.run.report.line(&format!(
+                "{name}, {} bytes: {statuses:?}; {} of {} slow; peak {} MiB",
+                input.bytes(),
+                seen.times.iter().filter(|&&time| time > p99_max).count(),
+                seen.times.len(),
+                self.memory_bytes()? >> 20
+            ));
             self.live
                 .ensure_alive()
                 .with_context(|| format!("{name}; before: {:?}", self.broken))?;
@@ -242,7 +251,8 @@ impl Game<'_> {
                     .push(format!("{name}: {count} requests of the second tenant failed: {first}"));
             }
             let fetched = self.site.requests() - fetched;
-            let stored = self.disk_bytes("blobs").saturating_sub(stored);
+            let grown = zip(self.new_blob_bytes().await?, stored).map(|(now, then)| now - then);
+            let stored = grown.fold(0.0, f64::max) as u64;
             let of_neighbour = NEIGHBOUR_BYTES * (seen.times.len() as u64 + 1);
             if phase != Phase::WithinPlan && (fetched > 0 || stored > of_neighbour) {
                 self.broken.push(format!("{name}: {fetched} fetches, {stored} bytes of blobs"));
@@ -252,7 +262,7 @@ impl Game<'_> {
             times.extend(seen.times);
         }
         let p99 = watch::p99(&mut times);
-        let grown = self.disk_bytes("").saturating_sub(disk_before);
+        let grown = self.disk_bytes().saturating_sub(disk_before);
         let figures = format!(
             "p99 {p99:.1?} of {} requests; a disk grew by {} MiB",
             times.len(),
@@ -276,13 +286,14 @@ impl Game<'_> {
         Ok(())
     }
 
-    /// Sends an input many times at once, and counts the statuses. 0 is no response.
-    async fn volley(&self, route: &Route<'_>, input: &Input) -> BTreeMap<u16, usize> {
+    /// Sends requests at once, and counts the statuses. 0 is no response.
+    async fn volley(&self, route: &Route<'_>, requests: Vec<Vec<u8>>) -> BTreeMap<u16, usize> {
         let within = if route.is_endless() { Duration::from_secs(1) } else { Duration::MAX };
-        let sent = (0..AT_ONCE).map(|number| {
-            let request = input.request(&self.greedy.key);
+        let sent = requests.into_iter().enumerate().map(|(number, request)| {
             let url = self.live.cluster.url(number % NODES);
-            tokio::spawn(async move { tokio::time::timeout(within, request.send(&url)).await })
+            tokio::spawn(
+                async move { tokio::time::timeout(within, send_bytes(&url, &request)).await },
+            )
         });
         let mut statuses = BTreeMap::new();
         for outcome in join_all(sent).await {
@@ -300,7 +311,7 @@ impl Game<'_> {
     /// A node that needs more than it may have would have ended, so the scenario ends too.
     fn check_room(&self, name: &str) -> Result<()> {
         let memory = self.memory_bytes()?;
-        let disk = self.disk_bytes("");
+        let disk = self.disk_bytes();
         ensure!(
             memory <= MEMORY_BYTES_MAX && disk <= DISK_BYTES_MAX,
             "{name}: a node has used {} MiB of memory and {} MiB of disk; before: {:#?}",
@@ -317,10 +328,14 @@ impl Game<'_> {
         pids.try_fold(0, |most, pid| Ok(watch::peak_memory_bytes(pid)?.max(most)))
     }
 
-    /// The size of a folder in the data directory, on the node where it is largest.
-    fn disk_bytes(&self, folder: &str) -> u64 {
-        let folders = (0..NODES).map(|node| self.live.cluster.data(node).join(folder));
-        folders.map(|folder| watch::disk_bytes(&folder)).max().unwrap_or(0)
+    /// The size of the largest data directory.
+    fn disk_bytes(&self) -> u64 {
+        (0..NODES).map(|node| watch::disk_bytes(&self.live.cluster.data(node))).max().unwrap_or(0)
+    }
+
+    /// The blobs that each node has received. Their files would not tell: an erasure writes them anew.
+    async fn new_blob_bytes(&self) -> Result<Vec<f64>> {
+        self.live.counters("skep_blob_bytes_received_total").await
     }
 }
 

@@ -124,13 +124,7 @@ impl Jobs {
 
 /// Documents that each node has scored since its start.
 async fn scored(live: &Live) -> Result<Vec<f64>> {
-    let mut scored = Vec::new();
-    for i in 0..NODES {
-        let metrics = live.cluster.admin_of(i)?.metrics().await?.body;
-        let line = metrics.lines().find_map(|l| l.strip_prefix("skep_documents_scanned_total "));
-        scored.push(line.context("no count of documents")?.trim().parse()?);
-    }
-    Ok(scored)
+    live.counters("skep_documents_scanned_total").await
 }
 
 /// Documents per second of each node, as it reports them.

@@ -31,8 +31,8 @@ pub(super) struct Route<'a> {
 pub(super) struct Input {
     method: String,
     target: String,
-    /// The media type and the content.
-    body: Option<(&'static str, String)>,
+    /// The media type, and the content between its nonces.
+    body: Option<(&'static str, Vec<String>)>,
 }
 
 /// The routes that a tenant can call.
@@ -82,6 +82,7 @@ impl Route<'_> {
         } else {
             content.is_object().then(|| ("application/octet-stream", filled("A file", bytes)))
         };
+        let body = body.map(|(kind, text)| (kind, text.split(NONCE).map(str::to_owned).collect()));
         Input { method: self.method.clone(), target: self.target(ids), body }
     }
 
@@ -165,13 +166,13 @@ fn filled(start: &str, bytes: usize) -> String {
 
 impl Input {
     pub(super) fn bytes(&self) -> usize {
-        self.body.as_ref().map_or(0, |(_, content)| content.len())
+        self.body.as_ref().map_or(0, |(_, parts)| parts.join(NONCE).len())
     }
 
     pub(super) fn request(&self, key: &str) -> Request {
         let request = Request::new(&self.method, &self.target).bearer(key);
-        let Some((media_type, content)) = &self.body else { return request };
-        let content = content.replace(NONCE, &format!("{:010}", rand::random::<u32>()));
+        let Some((media_type, parts)) = &self.body else { return request };
+        let content = parts.join(&format!("{:010}", rand::random::<u32>()));
         request.header("Content-Type", media_type).body(content)
     }
 }

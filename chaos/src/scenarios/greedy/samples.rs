@@ -83,6 +83,11 @@ pub(super) fn sample(route: &str) -> Option<Value> {
             "params": {"name": "search", "arguments": {"query": question}}}),
         "POST /v1/jobs" => job,
         "POST /v1/schedules" => json!({"every_s": 5, "job": job}),
+        "POST /v1/schedules/{id}/backfill" => {
+            json!({"from": "2026-01-01T00:00:00Z", "to": "2026-01-01T00:00:10Z"})
+        }
+        "PUT /v1/pipelines/{name}" => json!({"steps": [{"name": "scan", "type": "scan"}]}),
+        "PUT /v1/events/consumers/{name}" => json!({"seq": 0}),
         "POST /v1/scan/async" => json!({"job_id": "$upload", "file_ids": ["$uploads"]}),
         "POST /v1/uploads" => json!({"file_count": 1, "file_names": ["a.txt"]}),
         "POST /v1/mbom" => json!({"batch_id": "b", "approved_by": "ann",
