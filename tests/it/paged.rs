@@ -1,5 +1,6 @@
 //! Each fault names itself in the status, the doctor and the metrics, and its cure ends the report.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -70,6 +71,22 @@ async fn each_kind_of_fault_has_an_alert_and_each_alert_a_place_in_the_guide() {
         let alerts = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
         let missing = alerts.filter(|alert| !guide.contains(&format!("`{alert}`")));
         same("alerts that the guide lacks", missing.collect(), Vec::<&str>::new())
+    })
+    .await;
+}
+
+#[tier::api]
+async fn each_command_of_the_guide_exists_with_its_flags() {
+    on_shared_nodes(async |cluster| {
+        let guide = std::fs::read_to_string(root().join("node/docs/operate/paged.md"))?;
+        let code = guide.split('`').skip(1).step_by(2);
+        let commands = BTreeSet::from_iter(code.filter_map(|it| it.strip_prefix("skep ")));
+        ensure!(commands.contains("cluster resume"), "{commands:?}");
+        for command in commands {
+            let words: Vec<&str> = command.split(' ').chain(["--help"]).collect();
+            same(command, against(cluster, &words).await?.code, Some(0))?;
+        }
+        Ok(())
     })
     .await;
 }
@@ -158,4 +175,21 @@ async fn a_mail_server_that_refuses_is_reported() -> Result<()> {
         .await?
         .ok(201)?;
     is_reported(&cluster, 0, "mail", "n1: mail waits").await
+}
+
+#[tier::faults]
+async fn files_that_cannot_be_erased_are_reported() -> Result<()> {
+    let cluster = Cluster::start(1, Options::default().set("storage.erase_within_s=60")).await?;
+    // An erasure removes the folder of this name, and fails on a file.
+    let obstacle = cluster.data(0).join("damaged");
+    std::fs::write(&obstacle, "")?;
+    let key = &cluster.tenant()?.api_key;
+    let post = async |target, body| call(&cluster, 0, key, "POST", target, Some(&body)).await;
+    let stored = post("/v1/documents", json!({"text": "Erase me."})).await?.ok(201)?;
+    post("/v1/erasures", json!({"documents": [stored["id"]]})).await?.ok(202)?;
+    let after_two_minutes = async || has_metric(&cluster, 0, "erasure", 1).await;
+    eventually("the fault", 3 * WITHIN, after_two_minutes).await?;
+    is_reported(&cluster, 0, "erasure", "n1: its files are not erased").await?;
+    std::fs::remove_file(obstacle)?;
+    is_cured(&cluster, 0, "erasure").await
 }

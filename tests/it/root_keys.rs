@@ -110,6 +110,16 @@ async fn three_nodes_outlast_a_sealed_vault_and_the_rotation_of_its_key() -> Res
 }
 
 #[tier::programs]
+async fn a_token_that_vault_has_revoked_is_reported_while_the_node_serves() -> Result<()> {
+    let Some(vault) = Vault::start().await? else { return Ok(()) };
+    let setting = with(&vault.variables(), ROOT_KEY, &vault.setting("transit/skep"));
+    let deployment = Deployment::start(1, setting).await?;
+    vault.revoke_token().await?;
+    is_reported(&deployment.cluster, 0, "root_key", "permission denied").await?;
+    deployment.is_readable().await
+}
+
+#[tier::programs]
 async fn a_key_in_kms_is_changed_and_restores_and_a_start_waits_for_the_service() -> Result<()> {
     let Some(mut kms) = Kms::start().await? else { return Ok(()) };
     let old = with(&kms.variables(), ROOT_KEY, &kms.root_keys[0]);

@@ -77,7 +77,8 @@ async fn a_backup_from_the_future_is_older_than_later_ones_and_delays_none() -> 
 
 /// Returns the path of a new document.
 async fn store(cluster: &Cluster) -> Result<String> {
-    let (key, body) = (&cluster.tenant()?.api_key, json!({"text": "Minutes."}));
+    let key = &cluster.tenant()?.api_key;
+    let body = json!({"text": "Minutes."});
     let stored = call(cluster, 0, key, "POST", "/v1/documents", Some(&body)).await?.ok(201)?;
     Ok(format!("/v1/documents/{}", text(&stored, "id")?))
 }

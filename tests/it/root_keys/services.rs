@@ -107,6 +107,10 @@ impl Vault {
         Ok(response.json().unwrap_or_default())
     }
 
+    pub(super) async fn revoke_token(&self) -> Result<()> {
+        self.post("auth/token/revoke", json!({"token": self.token})).await.map(drop)
+    }
+
     pub(super) async fn seal(&self) -> Result<()> {
         self.post("sys/seal", json!({})).await.map(drop)
     }
