@@ -183,7 +183,8 @@ impl Outbox {
             api::feed::data_of(&message.event, owned.group.id())
         };
         let body = json!({"type": message.event.kind(), "timestamp": created_at.to_string(), "data": data}).to_string();
-        let (id, now) = (message.id.to_string(), (clock::median_wall_clock().0 / 1000).to_string());
+        let id = message.id.to_string();
+        let now = (clock::median_wall_clock().0 / 1000).to_string();
         let signatures = receiver.signatures(&format!("{id}.{now}.{body}"));
         let headers = vec![
             ("content-type", "application/json".to_owned()),

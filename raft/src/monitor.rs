@@ -76,7 +76,8 @@ pub async fn run(host: Arc<NodeHost>, peers: Arc<dyn PeerHealth>) {
 async fn exchange(host: Arc<NodeHost>, node: NodeId) -> (NodeId, Result<(), String>) {
     let own = host.health().state().own.clone();
     let body = Bytes::from(codec::encode(&own).unwrap_or_default());
-    let (class, kind) = (Class::Control, Kind::Health);
+    let class = Class::Control;
+    let kind = Kind::Health;
     let call = host.peers().call(node, class, kind, GroupId::META, body, EXCHANGE_TIMEOUT);
     let answer = match call.await {
         Ok(answer) => answer,
@@ -139,7 +140,8 @@ impl Monitor {
     /// Adds the round to the troubles, sets the faults of this node, and publishes its report.
     fn judge(&mut self, mut own: Report) {
         let host = Arc::clone(&self.host);
-        let (me, health) = (host.node(), host.health());
+        let me = host.node();
+        let health = host.health();
         let age_max = ROUND * REPORT_INTERVALS * self.peers.idle_factor();
         let mut state = health.state();
         // A report from before a silence does not show that its node still runs.

@@ -142,7 +142,8 @@ impl Space {
             was_full = is_full;
             let is_filling = !is_full && free < FILLING_RESERVES * reserve;
             let filling = is_filling.then(|| {
-                let (free_mib, reserve_mib) = (free >> 20, reserve >> 20);
+                let free_mib = free >> 20;
+                let reserve_mib = reserve >> 20;
                 format!("its disk has {free_mib} MiB free, and is full at {reserve_mib} MiB")
             });
             faults::set(FaultKind::DiskFilling, filling);

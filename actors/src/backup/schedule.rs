@@ -91,7 +91,8 @@ impl Backups {
 
     /// Why the root key does not open the keys of the backups. An outage of its service is a fault of its own.
     async fn why_locked(&self) -> Option<String> {
-        let (store, cluster) = (self.store().await.ok()?, self.cluster().ok()?);
+        let store = self.store().await.ok()?;
+        let cluster = self.cluster().ok()?;
         let error = KeyFile::read(&store, cluster, &self.inner.settings.root).await.err()?;
         let BackupReadError::RootKey(why) = error else { return None };
         let is_outage = matches!(why, RootKeyError::Unavailable(_));
@@ -131,7 +132,8 @@ impl Backups {
         if !self.has_place() {
             return Ok(None);
         }
-        let (store, cluster) = (self.store().await?, self.cluster()?);
+        let store = self.store().await?;
+        let cluster = self.cluster()?;
         let backups = self.inner.order.lock().await.backups(&store, cluster).await?;
         for backup in backups.into_iter().rev() {
             if reader::stage(&store, cluster, backup).await? == Stage::Complete {

@@ -69,7 +69,8 @@ impl Batches {
         let (done, synced) = oneshot::channel();
         let put = Put { blob, ticket, done };
         if !may_wait {
-            let (tenant, bytes) = (put.blob.tenant, put.blob.content.len());
+            let tenant = put.blob.tenant;
+            let bytes = put.blob.content.len();
             tokio::spawn(over_bytes(Some(tenant), bytes, Arc::clone(self).send(group, vec![put])));
         } else if !self.join(group, put) {
             tokio::spawn(Arc::clone(self).send_queue(group));

@@ -141,7 +141,8 @@ impl Lookup {
     pub fn store<M: Into<ModelOutput>>(&mut self, made: Vec<Result<M, String>>) {
         let (numbers, rights): (Vec<usize>, Vec<_>) =
             std::mem::take(&mut self.mine).into_iter().unzip();
-        let (made_at, pace_us) = (clock::now(), micros(self.pace));
+        let made_at = clock::now();
+        let pace_us = micros(self.pace);
         let chosen = self.texts.choose(&numbers);
         let mut computed = Vec::with_capacity(numbers.len());
         for ((number, text), made) in numbers.into_iter().zip(chosen.iter()).zip(made) {

@@ -77,7 +77,8 @@ impl KeyCache {
         if map.is_none_or(|map| map.protocol_version < ProtocolRange::CALLERS) {
             return;
         }
-        let (now_us, now) = (clock::boot_us(), clock::now());
+        let now_us = clock::boot_us();
+        let now = clock::now();
         for key in self.inner.table.find(|key| key.has_new_use(now_us, now)) {
             let at = key.take_use(now_us, now);
             let used = UsedKey { tenant: key.tenant.id, key: key.key, at };

@@ -115,7 +115,8 @@ impl Fault {
     fn page(self, live: &Live) -> Page {
         let name = |node: usize| live.cluster.name(node);
         let unreachable = |from, to| {
-            let (from, to) = (name(from), name(to));
+            let from = name(from);
+            let to = name(to);
             (
                 format!("FAIL  network: {from}: it cannot reach these running nodes: {to}"),
                 "SkepNodeUnreachable",

@@ -66,7 +66,8 @@ pub(crate) async fn run(run: &Run, size: Size) -> Result<()> {
     let mut control = Live::start_walled(1, &settings, library).await?;
     let pager = Pager::start(&live, run.report)?;
     let done = async {
-        let (books, of_control) = (Books::open(&live).await?, Books::open(&control).await?);
+        let books = Books::open(&live).await?;
+        let of_control = Books::open(&control).await?;
         let stage =
             Stage { live: &mut live, books, control: &mut control, of_control, pager: &pager };
         stage.play(run, size).await
