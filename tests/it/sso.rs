@@ -216,6 +216,19 @@ async fn unusable_settings_are_refused_with_their_cause() {
 }
 
 #[tier::api]
+async fn a_tenant_over_its_quota_is_refused_before_the_provider_is_asked() {
+    crate::stage::on_shared_nodes(async |cluster| {
+        let spent = json!({"overrides": {"per_day": 0}});
+        let key = crate::stage::account(cluster, "spent", spent).await?.key;
+        // Asking this provider would end in 422, because it is outside of `fetch.allow`.
+        let settings = Provider::start().await?.settings();
+        let put = call(cluster, 0, &key, "PUT", "/v1/identity-provider", Some(&settings)).await?;
+        same("the status", put.status, 402)
+    })
+    .await;
+}
+
+#[tier::api]
 async fn a_provider_outside_of_fetch_allow_is_refused() {
     crate::stage::on_shared_nodes(async |cluster| {
         let key = crate::stage::account(cluster, "private provider", json!({})).await?.key;

@@ -10,9 +10,11 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use protocol::TenantId;
+use protocol::admission::Demand;
 use protocol::records::{RecordKey, Write};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use web::admission::Admitted;
 use web::app::App;
 use web::auth::users::role_scopes;
 use web::auth::{Caller, KEYS_READ, KEYS_WRITE};
@@ -133,7 +135,10 @@ async fn put(
     let provider = Provider { issuer, client_id, sealed_secret, roles, default_role };
     check_roles(&app, &caller, &provider).await?;
     check_former(&app, &caller).await?;
-    check_issuer(&app, tenant, &provider.issuer).await?;
+    // Neither a refused request nor a repeated one calls the provider.
+    if let Admitted::Work(_) = caller.admit(&app, &write, Demand::default()).await? {
+        check_issuer(&app, tenant, &provider.issuer).await?;
+    }
     let decide = || async {
         let former = TenantProvider::find(&app, tenant).await?;
         let mut transaction = replacing(&provider, former.as_ref().map_or(0, |it| it.version))?;
