@@ -1,6 +1,7 @@
 //! One tenant sends every route its largest valid input, 32 at a time: within its plan, over its quota, and suspended.
 //! No node ends or needs more than 2 GiB of memory or disk. A second tenant gets no error, and its p99 stays within
-//! three times that of the quiet cluster plus 100 ms. In the last two phases nothing is stored or fetched.
+//! three times that of the quiet cluster plus 100 ms. In the last two phases nothing is stored or fetched, but
+//! for the certificates of erasures, which no quota refuses.
 //!
 //! Memory and disks are observed, not limited: the peak of each node's own process, and its files after each route.
 
@@ -14,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::future::join_all;
+use launch::{Probe, until};
 use serde_json::{Value, json};
 use tests::raw::{Request, Response, send_bytes};
 
@@ -32,6 +34,8 @@ const DISK_BYTES_MAX: u64 = 2 << 30;
 const AUDIT_BYTES: u64 = 4 << 10;
 /// Bytes that a write of the second tenant may add to the blobs of a node.
 const NEIGHBOUR_BYTES: u64 = 256;
+/// Bytes of an erasure's certificate and its draft.
+const CERTIFICATE_BYTES: u64 = 8 << 10;
 /// The log and the checkpoints grow in steps.
 const STEP_BYTES: u64 = 64 << 20;
 /// The size of a request in which nothing has grown.
@@ -176,9 +180,8 @@ impl Game<'_> {
     /// Deletes what a request has created, so that the next route finds the tenant within its plan.
     async fn clean_up(&self, route: &Route<'_>, response: &Response) {
         let is_new = [201, 202].contains(&response.status) && !route.path.contains('{');
-        let Some(id) = response.json().ok().filter(|_| is_new).as_ref().and_then(id_of) else {
-            return;
-        };
+        let created = is_new.then(|| response.json().ok()).flatten();
+        let Some(id) = created.as_ref().and_then(id_of) else { return };
         let path = if id.starts_with("job_") { "/v1/jobs" } else { route.path };
         // Not everything can be cancelled or deleted.
         for request in [
@@ -250,11 +253,17 @@ impl Game<'_> {
                 self.broken
                     .push(format!("{name}: {count} requests of the second tenant failed: {first}"));
             }
+            let mut erasures = 0;
+            if phase != Phase::WithinPlan && route.name() == "POST /v1/erasures" {
+                erasures = statuses.get(&202).copied().unwrap_or(0) as u64;
+                self.wait_for_erasures().await?;
+            }
             let fetched = self.site.requests() - fetched;
             let grown = zip(self.new_blob_bytes().await?, stored).map(|(now, then)| now - then);
             let stored = grown.fold(0.0, f64::max) as u64;
             let of_neighbour = NEIGHBOUR_BYTES * (seen.times.len() as u64 + 1);
-            if phase != Phase::WithinPlan && (fetched > 0 || stored > of_neighbour) {
+            let allowed = of_neighbour + CERTIFICATE_BYTES * erasures;
+            if phase != Phase::WithinPlan && (fetched > 0 || stored > allowed) {
                 self.broken.push(format!("{name}: {fetched} fetches, {stored} bytes of blobs"));
             }
             requests += (AT_ONCE + seen.times.len()) as u64;
@@ -284,6 +293,22 @@ impl Game<'_> {
                 .push(format!("{phase:?}: a disk grew by {grown} bytes in {requests} requests"));
         }
         Ok(())
+    }
+
+    async fn wait_for_erasures(&self) -> Result<()> {
+        let ended = until("the end of the erasures", SETTLES_WITHIN, async || {
+            let request = Request::get("/v1/erasures?limit=100").bearer(&self.greedy.key);
+            let listed = self.send(request).await.and_then(|response| response.json());
+            let is_running = |erasure: &Value| erasure["status"] != "completed";
+            Ok(match listed {
+                Ok(list) if list["data"].as_array().into_iter().flatten().any(is_running) => {
+                    Probe::NotYet("one is running".to_owned())
+                }
+                Ok(_) => Probe::Done(()),
+                Err(error) => Probe::NotYet(error.to_string()),
+            })
+        });
+        Ok(ended.await?)
     }
 
     /// Sends requests at once, and counts the statuses. 0 is no response.
