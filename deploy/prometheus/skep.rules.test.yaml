@@ -392,6 +392,16 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkepPeersRefused"}', value: 1}
 
+  - name: refusals end after two minutes
+    interval: 1m
+    input_series:
+      - {series: 'skep_build_info{job="skep", instance="a"}', values: '1x100'}
+      - {series: 'skep_peer_connections_refused_total{job="skep", instance="a", cause="expired"}', values: '0 5 10 15+0x40'}
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples: []
+
   - name: a certificate is not renewed
     interval: 1m
     input_series:

@@ -349,10 +349,11 @@ groups:
           description: The key of the authority is stolen, or tls/node.key of a node was replaced. Find out which.
           runbook_url: node/docs/operate/trust.md#refused-connections
       - alert: SkepPeersRefused
-        # Nodes that have just joined are unknown for a moment.
+        # Nodes that have just joined are unknown for a moment. The window is shorter than the wait, so that refusals
+        # which have ended raise no alert.
         expr: |
           sum by (job, instance, cause)
-            (increase(skep_peer_connections_refused_total{cause!~"key_mismatch|unknown"}[10m])) > 0
+            (increase(skep_peer_connections_refused_total{cause!~"key_mismatch|unknown"}[3m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
