@@ -106,7 +106,8 @@ async fn a_planted_word_is_in_no_file_of_a_node_or_a_backup() -> Result<()> {
     let options = Options::default().set(&format!("backup.location={}", to.path().display()));
     let options =
         options.set("payments.provider=signed").set("payments.webhook_secret=of the test");
-    on_three_nodes(options.set(&site.allowed()), async |cluster| {
+    // The identity provider has a port of its own.
+    on_three_nodes(options.set(&format!("{},127.0.0.1", site.allowed())), async |cluster| {
         plant(cluster, &cluster.tenant()?.api_key, &site).await?;
         fields::plant_in_all(cluster, &site).await?;
         same("backup", back_up(cluster, 0).await?.state.as_str(), "complete")?;

@@ -12,6 +12,7 @@ use crate::backup::WITHIN;
 use crate::backup::site::Site;
 use crate::openapi::requests::Builder;
 use crate::openapi::{Operation, operations};
+use crate::sso::provider::Provider;
 use crate::stage::{eventually, same, text, unlimited_account};
 
 /// Operations that refuse every request of this test: their texts are ids or secrets, or they need a model.
@@ -43,6 +44,7 @@ pub(super) async fn plant_in_all(cluster: &Cluster, site: &Site) -> Result<()> {
     })
     .await?;
     let url = site.url(&format!("/{WORD}"));
+    let provider = Provider::start().await?;
     let mut builder = Builder {
         document: Request::get("/openapi.json").send(&node).await?.ok(200)?,
         planted: json!({
@@ -53,7 +55,7 @@ pub(super) async fn plant_in_all(cluster: &Cluster, site: &Site) -> Result<()> {
             "{line}": "0", "{year}": "2027", "{month}": "1", "{delivery_id}": "1",
         }),
         ids: Vec::new(),
-        additions: additions(&document),
+        additions: additions(&document, &provider),
         url,
         word: Some(WORD),
     };
@@ -93,7 +95,7 @@ fn has_body(operation: &Operation) -> bool {
     operation.described["requestBody"].is_object()
 }
 
-fn additions(document: &str) -> Value {
+fn additions(document: &str, provider: &Provider) -> Value {
     let change = json!({"target": {"text": WORD}, "replacement": format!("{WORD}.")});
     let documents = json!([{"id": WORD, "content": WORD}]);
     json!({
@@ -106,6 +108,7 @@ fn additions(document: &str) -> Value {
         "PUT /v1/documents/{id}/text": {"text": WORD},
         "POST /v1/documents/redline": {"documents": [{"id": document, "changes": [change]}]},
         "PATCH /redline/documents/{id}": {"changes": [change]},
+        "PUT /v1/identity-provider": {"issuer": provider.settings()["issuer"], "roles": {WORD: "viewer"}},
         "POST /v1/jobs": {"documents": documents},
         "PUT /v1/pipelines/{name}": {"steps": [{"name": WORD, "type": "scan"}]},
         "POST /v1/pipelines/{name}/runs": {"documents": documents},
