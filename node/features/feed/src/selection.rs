@@ -88,9 +88,11 @@ pub(crate) async fn read_from(
     query: Query,
     needed: u64,
 ) -> Result<Visible, Problem> {
-    let near = read(app, caller, query.clone(), Consistency::Stale).await?;
-    if near.value.page.last >= needed {
-        return Ok(near.value);
+    match read(app, caller, query.clone(), Consistency::Stale).await {
+        Ok(near) if near.value.page.last >= needed => return Ok(near.value),
+        Err(problem) if problem.code() != Code::NotFound => return Err(problem),
+        // A replica that lags may not even know a new tenant.
+        Ok(_) | Err(_) => {}
     }
     Ok(read(app, caller, query, Consistency::Linearizable).await?.value)
 }
