@@ -4,11 +4,20 @@ use std::collections::HashSet;
 use std::path::PathBuf;
 
 use tantivy::TantivyError;
-use tantivy::index::{SegmentComponent, SegmentId};
+use tantivy::index::{SegmentComponent, SegmentId, SegmentMeta};
 
 use super::{Error, Store};
 
 const CONFLICTS_MAX: u32 = 16;
+/// The files that every segment has.
+const COMPONENTS: [SegmentComponent; 6] = [
+    SegmentComponent::FieldNorms,
+    SegmentComponent::Terms,
+    SegmentComponent::Postings,
+    SegmentComponent::Positions,
+    SegmentComponent::FastFields,
+    SegmentComponent::Store,
+];
 
 /// The segments that [`Store::rewrite`] replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,14 +37,7 @@ impl Store {
     pub fn rewrite(&self, outdated: Outdated) -> Result<OldFiles, Error> {
         // A commit that is under way may have begun its segment with an old key.
         self.with_writer(|_| Ok(()))?;
-        let mut names = HashSet::new();
-        for file in std::fs::read_dir(&self.directory.path)? {
-            names.insert(PathBuf::from(file?.file_name()));
-        }
-        // The lists and the locks belong to no segment.
-        names.retain(|name| {
-            name.to_str().is_some_and(|it| !it.starts_with('.') && it != "meta.json")
-        });
+        let names = self.files()?;
         let mut segments = self.outdated(outdated)?;
         let mut conflicts = 0;
         while let Some(segment) = segments.pop() {
@@ -65,29 +67,51 @@ impl Store {
         Ok(old.names.iter().all(|name| is_used(name) || !self.directory.path.join(name).exists()))
     }
 
+    /// The files of all segments, also of those that are being written or are no longer used.
+    fn files(&self) -> Result<HashSet<PathBuf>, Error> {
+        let mut names = HashSet::new();
+        for file in std::fs::read_dir(&self.directory.path)? {
+            names.insert(PathBuf::from(file?.file_name()));
+        }
+        // The lists and the locks belong to no segment.
+        names.retain(|name| {
+            name.to_str().is_some_and(|it| !it.starts_with('.') && it != "meta.json")
+        });
+        Ok(names)
+    }
+
     fn outdated(&self, outdated: Outdated) -> Result<Vec<SegmentId>, Error> {
         let mut found = Vec::new();
         for meta in self.index.searchable_segment_metas()? {
             let is_outdated = match outdated {
                 Outdated::WithDeletedTexts => meta.has_deletes(),
-                // A segment's store is the file that is begun first. If a merge has just deleted it, the conflict
-                // leads to the result of that merge.
-                Outdated::WithAnOldKey => {
-                    !self.directory.has_newest_key(&meta.relative_path(SegmentComponent::Store))?
-                }
+                Outdated::WithAnOldKey => self.has_an_old_key(&meta)?,
             };
             found.extend(is_outdated.then(|| meta.id()));
         }
         Ok(found)
     }
+
+    /// The key may change between two files of one segment. If a merge has just deleted a file, the conflict leads to
+    /// the result of that merge.
+    fn has_an_old_key(&self, segment: &SegmentMeta) -> Result<bool, Error> {
+        for component in COMPONENTS {
+            if !self.directory.has_newest_key(&segment.relative_path(component))? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write as _;
     use std::sync::mpsc;
     use std::time::Duration;
 
     use encryption::Keyring;
+    use tantivy::directory::{Directory as _, TerminatingWrite as _};
 
     use super::*;
     use crate::text::{Analysed, Changes};
@@ -117,5 +141,31 @@ mod tests {
         });
         assert_eq!(store.index.searchable_segment_ids().unwrap().len(), 1);
         assert_eq!(store.outdated(Outdated::WithAnOldKey).unwrap(), []);
+    }
+
+    /// A merge that is under way when the key changes writes such a segment.
+    #[test]
+    fn a_segment_with_one_readable_file_is_rewritten() {
+        for readable in ["fieldnorm", "term", "idx", "pos", "fast", "store"] {
+            let dir = tempfile::tempdir().unwrap();
+            let keys = Keyring::default();
+            let store = Store::open(dir.path(), keys.clone()).unwrap();
+            let changes = Changes::from([(1, Some(Analysed::new("", "The deposit is due.")))]);
+            store.commit(&[("tenant".to_owned(), changes)]).unwrap();
+            keys.push(keys.unused_key());
+            for name in store.files().unwrap().iter().filter(|it| it.extension().unwrap() != readable) {
+                let bytes = store.directory.atomic_read(name).unwrap();
+                store.directory.delete(name).unwrap();
+                let mut file = store.directory.open_write(name).unwrap();
+                file.write_all(&bytes).unwrap();
+                file.terminate().unwrap();
+            }
+
+            let old = store.rewrite(Outdated::WithAnOldKey).unwrap();
+            assert!((0..1000).any(|_| store.remove_old(&old).unwrap()));
+            for name in store.files().unwrap() {
+                assert!(store.directory.has_newest_key(&name).unwrap(), "{}", name.display());
+            }
+        }
     }
 }
