@@ -344,12 +344,20 @@ async fn run_scenario(run: &Run, command: Command) -> Result<()> {
         }
         Command::Standby => regions::standby::run(run).await,
         Command::FsyncOrder => fsync_order::run(run).await,
-        Command::Short => all(run, SHORT).await,
-        Command::Full => all(run, FULL).await,
+        Command::Short => {
+            in_turn(run, SHORT).await?;
+            lasting::run(run, SHORT.lasting).await
+        }
+        // The clocks stay wrong for an hour in all, so the other scenarios run meanwhile.
+        Command::Full => {
+            let lasting = Box::pin(lasting::run(run, FULL.lasting));
+            tokio::try_join!(lasting, Box::pin(in_turn(run, FULL))).map(drop)
+        }
     }
 }
 
-async fn all(run: &Run, rounds: Rounds) -> Result<()> {
+/// All scenarios on loopback but `lasting`.
+async fn in_turn(run: &Run, rounds: Rounds) -> Result<()> {
     crash_one::run(run, rounds.crash_one).await?;
     crash_all::run(run, rounds.crash_all).await?;
     restart_all::run(run, rounds.restart_all).await?;
@@ -358,7 +366,6 @@ async fn all(run: &Run, rounds: Rounds) -> Result<()> {
     give_way::run_cuts(run, rounds.one_way).await?;
     give_way::run_disks(run, rounds.bad_disk).await?;
     power_cut::run(run, rounds.power_cut).await?;
-    lasting::run(run, rounds.lasting).await?;
     job_owner::run(run, rounds.job_owner).await?;
     rate::run(run, None, rounds.rate_s).await?;
     month::run(run, rounds.month_units).await?;
