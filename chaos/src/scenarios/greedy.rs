@@ -132,6 +132,8 @@ impl Game<'_> {
             ensure!(response.status < 300, "{name}: {}", response.text());
             response.json()
         };
+        let former = Request::new("PUT", "/v1/users/former").json(r#"{"role": "viewer"}"#);
+        self.send(former.bearer(&self.greedy.key)).await?.ok(200)?;
         for (kind, name) in samples::FIXTURES {
             let id = id_of(&create(name, &ids).await?);
             ids.entry(kind).or_insert_with(|| id.unwrap_or_default());

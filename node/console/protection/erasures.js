@@ -44,7 +44,6 @@ const askUser = () => ask('Erase a user', html`<${Field} label="Mail address or 
   done: async (/** @type {FormData} */ form) => {
     const typed = String(form.get('user')).trim();
     const user = may('keys:read') ? await findUser(typed) : { name: typed };
-    // The API certifies the erasure of any name, so a typing error would go unnoticed.
     confirmErasure(user?.email ?? typed, html`<p>The user is erased with the sessions, conversations and uploads, and with every document that the user owns, also if others own it too.</p>
       ${!user && html`<p class="warm">No user has this address or name. Only the remains of a deleted user of this name are erased.</p>`}
       ${isMe(user?.name) && html`<p class="warm">This is your own user.</p>`}`, { user: user?.name ?? typed });

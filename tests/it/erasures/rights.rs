@@ -38,6 +38,30 @@ async fn an_erasure_needs_the_rights_of_its_deletions() {
 }
 
 #[tier::api]
+async fn an_erasure_of_nobody_is_refused() {
+    on_shared_nodes(async |cluster| {
+        let desk = Desk::of(cluster, &unlimited_account(cluster, "erases nobody").await?);
+        let user = json!({"name": "gone away", "email": "gone@example.com", "role": "editor"});
+        desk.send("POST /v1/users", user).await?.ok(201)?;
+        desk.send("DELETE /v1/users/gone%20away", Value::Null).await?.ok(200)?;
+        desk.user("present", "editor").await?;
+        for nobody in ["gone@example.com", "gone", "presnet"] {
+            desk.send(ERASE, json!({"user": nobody})).await?.problem(422, "validation")?;
+        }
+        same("list", &desk.get("/v1/erasures").await?.ok(200)?["data"], &json!([]))?;
+
+        for user in ["gone away", "present"] {
+            let erase = desk.request(ERASE, &json!({"user": user}));
+            let erase = erase.header("Idempotency-Key", &user.replace(' ', "-"));
+            let erasure = erase.send(&cluster.url(1)).await?.ok(202)?;
+            same("repeated", &erase.send(&cluster.url(2)).await?.ok(202)?, &erasure)?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tier::api]
 async fn a_tenant_at_its_quota_erases_a_deleted_document_with_its_upload() {
     on_shared_nodes(async |cluster| {
         let home = unlimited_account(cluster, "erases at its quota").await?;

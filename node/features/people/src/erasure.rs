@@ -1,17 +1,24 @@
 //! The part of an erasure that concerns the account of a user.
 
+use percent_encoding::percent_decode_str;
+use protocol::audit::{ChainedRecord, RecordFilter, RecordQuery};
 use protocol::people::{Session, User};
 use protocol::records::{RecordKey, Transaction};
-use protocol::{Digest, Time};
+use protocol::{Digest, TenantId, Time};
 use web::app::App;
 use web::auth::Caller;
 use web::boxed;
 use web::error::Problem;
+use web::reads;
 use web::sweep::{ErasedUser, Sweep};
 
 use crate::accounts::{Account, AddressKey};
 use crate::users::Deletion;
 use crate::{directory, sso};
+
+const USERS: &str = "/v1/users/";
+/// Pages of the audit that are searched for the deletion of a user. Each covers up to 5,000 records.
+const AUDIT_PAGES_MAX: usize = 200;
 
 /// The first step of the erasure of a user.
 #[derive(Debug)]
@@ -24,21 +31,15 @@ pub struct UserErasure {
 }
 
 impl UserErasure {
-    /// Decides the deletion of a user; 403 if the user has a scope that the caller lacks.
+    /// Decides the deletion of a user; 403 if the user has a scope that the caller lacks, and 422 if there never was
+    /// such a user.
     pub async fn of<const S: u8>(
         app: &App,
         caller: &Caller<S>,
         name: RecordKey,
     ) -> Result<Self, Problem> {
         let Some(account) = Account::named(app, caller.tenant, name.clone()).await? else {
-            let address = AddressKey::of(app, name.as_str())?;
-            // A certificate for an address would suggest that its user is erased.
-            if Account::with_address(app, caller.tenant, address).await?.is_some() {
-                return Err(Problem::invalid(
-                    "/user",
-                    "must be the name of the user, not the address",
-                ));
-            }
+            check_deleted(app, caller.tenant, &name).await?;
             let user = ErasedUser { name, created: Time(0)..=actors::clock::now() };
             return Ok(Self { user, address: None, transaction: Transaction::default() });
         };
@@ -51,6 +52,53 @@ impl UserErasure {
             transaction: deletion.transaction,
         })
     }
+}
+
+/// 422 unless a user of this name may have been deleted. A certificate for any other name would say that somebody is
+/// erased.
+async fn check_deleted(app: &App, tenant: TenantId, name: &RecordKey) -> Result<(), Problem> {
+    let is_address = name.as_str().contains('@');
+    if is_deletion_audited(app, tenant, name).await?.unwrap_or(!is_address) {
+        return Ok(());
+    }
+    let detail = match is_address {
+        true => "must be the name of the user, not the address",
+        false => "is no user of this tenant, and no user of this name was deleted",
+    };
+    Err(Problem::invalid("/user", detail))
+}
+
+/// `None` if the audit cannot tell, because it is too long or retention has cut it.
+async fn is_deletion_audited(
+    app: &App,
+    tenant: TenantId,
+    name: &RecordKey,
+) -> Result<Option<bool>, Problem> {
+    let filter = RecordFilter {
+        path: Some(USERS.to_owned()),
+        status: Some((200, 200)),
+        ..RecordFilter::default()
+    };
+    let is_deletion = |link: &ChainedRecord| {
+        let call = &link.record.request_info;
+        let segment = call.path.trim_start_matches(USERS).trim_end_matches('?');
+        call.method == "DELETE" && percent_decode_str(segment).eq(name.as_str().bytes())
+    };
+    let mut query = RecordQuery { tenant, after: u64::MAX, limit: 1_000, ascending: false };
+    for _ in 0..AUDIT_PAGES_MAX {
+        let page = app.fetch(reads::find_audit(query, filter.clone())).await?.value;
+        if page.records.iter().any(is_deletion) {
+            return Ok(Some(true));
+        }
+        let Some(next) = page.next else {
+            let oldest = RecordQuery { tenant, after: 0, limit: 1, ascending: true };
+            let oldest = app.fetch(reads::audit(oldest)).await?.value;
+            let first = oldest.records.first().map_or(oldest.seq + 1, |link| link.record.seq);
+            return Ok((first == 1).then_some(false));
+        };
+        query.after = next;
+    }
+    Ok(None)
 }
 
 /// Deletes what is left of an erased user's account: sessions, identities and the entry in the directory.

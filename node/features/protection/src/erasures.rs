@@ -75,9 +75,10 @@ async fn create(
     let decide = || body.value.decide(&app, &caller);
     let terms = (StatusCode::ACCEPTED, Cost::Free);
     let committed = app.commit_decision(&caller, &write, terms, decide).await;
+    let is_of_state = |it: &Problem| matches!(it.code(), Code::ScopeMissing | Code::Validation);
     let (written, shown) = match committed {
-        // The first request may have deleted the document with the grant that allowed it.
-        Err(problem) if problem.code() == Code::ScopeMissing && write.key.is_some() => {
+        // The first request may have deleted the user, or the document with the grant that allowed it.
+        Err(problem) if is_of_state(&problem) && write.key.is_some() => {
             let first = app.first_decision(Problem::not_found(), caller.tenant, &write);
             let first = first.await;
             first.map_err(|other| if other.code() == Code::NotFound { problem } else { other })?

@@ -153,7 +153,9 @@ mod tests {
             let changes = Changes::from([(1, Some(Analysed::new("", "The deposit is due.")))]);
             store.commit(&[("tenant".to_owned(), changes)]).unwrap();
             keys.push(keys.unused_key());
-            for name in store.files().unwrap().iter().filter(|it| it.extension().unwrap() != readable) {
+            for name in
+                store.files().unwrap().iter().filter(|it| it.extension().unwrap() != readable)
+            {
                 let bytes = store.directory.atomic_read(name).unwrap();
                 store.directory.delete(name).unwrap();
                 let mut file = store.directory.open_write(name).unwrap();
