@@ -9,10 +9,10 @@ use config::Config;
 use documents::answers::LanguageModel;
 use jobs::uploads::Uploads;
 use jobs::{Reports, TaskTotals};
-use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
+use web::operations::Operations;
 use web::portable::Kinds;
-use web::{context, docs, health, openapi};
+use web::{context, docs, health};
 
 #[cfg(test)]
 mod tests;
@@ -20,7 +20,7 @@ mod tests;
 /// The routes of a node. The API document at `/openapi.json` is made from this table.
 pub(crate) fn routes(app: App, has_console: bool) -> Result<axum::Router, serde_json::Error> {
     let http_state = app.http_state.clone();
-    let (router, _) = docs::publish(table().merge(cluster::console::routes(has_console)))?;
+    let (router, _) = docs::publish(table().merge(cluster::console::operations(has_console)))?;
     Ok(context::complete(router.with_state(app), http_state))
 }
 
@@ -65,22 +65,21 @@ fn portable() -> Kinds {
     Kinds(all.into_iter().flatten().collect())
 }
 
-fn table() -> OpenApiRouter<App> {
-    OpenApiRouter::with_openapi(openapi::base())
-        .merge(health::routes())
-        .merge(docs::routes())
-        .merge(accounts::routes())
-        .merge(billing::routes())
-        .merge(people::routes())
-        .merge(cluster::routes())
-        .merge(regions::routes())
-        .merge(jobs::routes())
-        .merge(documents::routes())
-        .merge(pages::routes())
-        .merge(analyses::routes())
-        .merge(protection::routes())
-        .merge(feed::routes())
-        .merge(pipelines::routes())
-        .merge(analytics::routes())
-        .merge(compat::routes())
+fn table() -> Operations {
+    health::operations()
+        .merge(docs::operations())
+        .merge(accounts::operations())
+        .merge(billing::operations())
+        .merge(people::operations())
+        .merge(cluster::operations())
+        .merge(regions::operations())
+        .merge(jobs::operations())
+        .merge(documents::operations())
+        .merge(pages::operations())
+        .merge(analyses::operations())
+        .merge(protection::operations())
+        .merge(feed::operations())
+        .merge(pipelines::operations())
+        .merge(analytics::operations())
+        .merge(compat::operations())
 }

@@ -216,7 +216,6 @@ async fn a_suspended_tenant_reads_itself_only() {
             for (method, route, body) in [
                 ("POST", "/v1/scan", Some(&scan)),
                 ("GET", "/v1/jobs", None),
-                ("GET", "/v1/keys", None),
                 ("POST", "/v1/keys/create?name=x", None),
             ] {
                 let answer = call(cluster, i, &ours.key, method, route, body).await?;
@@ -224,7 +223,7 @@ async fn a_suspended_tenant_reads_itself_only() {
                     .problem(403, "tenant_suspended")
                     .with_context(|| format!("{method} {route}"))?;
             }
-            for route in ["/v1/me", "/v1/usage", "/v1/keys/usage"] {
+            for route in ["/v1/me", "/v1/usage", "/v1/keys", "/v1/keys/usage"] {
                 call(cluster, i, &ours.key, "GET", route, None).await?.ok(200).context(route)?;
             }
         }

@@ -11,14 +11,14 @@ use axum::routing::{get, post};
 use futures::StreamExt as _;
 use pages::extract;
 use protocol::Digest;
+use protocol::features::Feature;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, SCAN};
 use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::replies::Once;
 
@@ -44,17 +44,24 @@ const BROWSER_ROUTES: [&str; 8] = [
 ];
 const NO_BROWSER: &str = "skep does no browser automation: it fetches pages without running them";
 
-/// The routes of this module.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    let mut own = OpenApiRouter::new().routes(routes!(fetch)).routes(routes!(batch));
+/// The operations of this module.
+pub(crate) fn operations() -> Operations {
+    let mut own = Operations::new()
+        .with(handler!(fetch), Guards::closed_by(&[Feature::Extract]))
+        .with(handler!(batch), Guards::closed_by(&[Feature::Extract]));
     for path in BROWSER_ROUTES {
-        own = own.route(path, post(|| async { Problem::new(Code::Validation).detail(NO_BROWSER) }));
+        let refusal = post(|| async { Problem::new(Code::Validation).detail(NO_BROWSER) });
+        own = own.undescribed(path, refusal, Guards::OPEN);
     }
-    own.route("/anno/v1/content/stream", get(stream::open))
-        .merge(jobs::routes())
-        .merge(probes::routes())
-        .merge(tenant::routes())
-        .merge(watches::routes())
+    own.undescribed(
+        "/anno/v1/content/stream",
+        get(stream::open),
+        Guards::closed_by(&[Feature::Extract]),
+    )
+    .merge(jobs::operations())
+    .merge(probes::operations())
+    .merge(tenant::operations())
+    .merge(watches::operations())
 }
 
 /// The body that fetches one page, read as a batch of one.

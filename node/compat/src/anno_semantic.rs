@@ -13,17 +13,17 @@ use documents::{change_documents, redline};
 use protocol::Digest;
 use protocol::documents::search::Tag;
 use protocol::documents::{Change, NewDocument, TEXT_CHARS_MAX};
+use protocol::features::Feature;
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
 use search::passages::sentences;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, WithStored, request_schemas};
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::replies::Once;
 
@@ -42,9 +42,12 @@ struct Level {
     sentences: usize,
 }
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(index)).routes(routes!(find)).routes(routes!(rag))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(index), Guards::closed_by(&[Feature::Documents]))
+        .with(handler!(find), Guards::WRITE)
+        .with(handler!(rag), Guards::closed_by(&[Feature::Answers]))
 }
 
 request_schemas!(Index = "AnnoIndex", Semantic = "AnnoSearch", Rag = "AnnoRag");

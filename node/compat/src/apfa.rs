@@ -15,16 +15,16 @@ use documents::{Granted, Named, stored_document};
 use protocol::TenantId;
 use protocol::documents::Document;
 use protocol::documents::search::{Mode, Tag};
+use protocol::features::Feature;
 use protocol::id::DocumentId;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, WithStored, request_schemas};
+use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, NoQuery, Parameters, Query, time};
 use web::records::internal;
 use web::replies::Once;
@@ -48,27 +48,27 @@ const SAMPLE_CHARS: usize = 1_000;
 const ALL_TIME_MS: RangeInclusive<u64> = 0..=u64::MAX;
 
 /// The routes of this facade.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .merge(checkout::routes())
-        .routes(routes!(advice))
-        .routes(routes!(background::start))
-        .routes(routes!(background::progress))
-        .routes(routes!(upload::upload))
-        .routes(routes!(upload::batch))
-        .routes(routes!(listing::list))
-        .routes(routes!(get))
-        .routes(routes!(status))
-        .routes(routes!(find))
-        .routes(routes!(similar))
-        .routes(routes!(semantic))
-        .routes(routes!(index_status))
-        .merge(account::routes())
-        .merge(admin::routes())
-        .merge(conversations::routes())
-        .merge(probes::routes())
-        .merge(sign_in::routes())
-        .merge(sockets::routes())
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .merge(checkout::operations())
+        .with(handler!(advice), Guards::closed_by(&[Feature::Answers]))
+        .with(handler!(background::start), Guards::closed_by(&[Feature::Answers]))
+        .with(handler!(background::progress), Guards::READ)
+        .with(handler!(upload::upload), Guards::closed_by(&[Feature::Documents]))
+        .with(handler!(upload::batch), Guards::closed_by(&[Feature::Documents]))
+        .with(handler!(listing::list), Guards::READ)
+        .with(handler!(get), Guards::READ)
+        .with(handler!(status), Guards::READ)
+        .with(handler!(find), Guards::READ)
+        .with(handler!(similar), Guards::READ)
+        .with(handler!(semantic), Guards::WRITE)
+        .with(handler!(index_status), Guards::READ)
+        .merge(account::operations())
+        .merge(admin::operations())
+        .merge(conversations::operations())
+        .merge(probes::operations())
+        .merge(sign_in::operations())
+        .merge(sockets::operations())
 }
 
 request_schemas!(Advice = "ApfaAdvice", Semantic = "ApfaSearch");

@@ -1,8 +1,9 @@
 //! The purchase of a plan, which the billing calls of APFA and `SentinelDF` share.
 
 use axum::http::StatusCode;
-use billing::payments::{Order, Payer};
+use billing::payments::Order;
 use web::app::{App, CommittedWrite};
+use web::auth::{Caller, KEYS_WRITE};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
@@ -24,11 +25,11 @@ impl FromShape for Tier {
 /// Begins the payment for the first month of a plan.
 pub(crate) async fn buy(
     app: &App,
-    payer: &Payer,
+    payer: &Caller<KEYS_WRITE>,
     idempotency: &Idempotency,
     body: Json<Tier>,
 ) -> Result<(CommittedWrite, api::billing::Payment), Problem> {
-    let write = payer.0.idempotent_write(idempotency, body.digests);
+    let write = payer.idempotent_write(idempotency, body.digests);
     let order = Order::of_plan(app, &body.value.0).await?;
     let order = order.ok_or_else(|| Problem::invalid("/tier", "is not a plan on offer"))?;
     let (written, payment) = order.place(app, payer, &write, StatusCode::OK).await?;

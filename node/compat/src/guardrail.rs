@@ -5,13 +5,12 @@ use std::collections::BTreeSet;
 use api::anonymize::AnonymizedText;
 use jobs::scan::screening::{self, Finding, Screened};
 use protocol::models::Source;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::BodyDigests;
+use web::operations::{Guards, Operations, handler};
 
 use crate::messages::{Message, Role};
 
@@ -20,8 +19,10 @@ mod lakera;
 mod litellm;
 
 /// The routes of both interfaces.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(litellm::check)).routes(routes!(lakera::guard))
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(litellm::check), Guards::WRITE)
+        .with(handler!(lakera::guard), Guards::WRITE)
 }
 
 /// How the message at a position is scanned, if at all.

@@ -1,7 +1,6 @@
 //! The APIs of other products, on top of the features.
 
-use utoipa_axum::router::OpenApiRouter;
-use web::app::App;
+use web::operations::Operations;
 use web::sweep::Sweeper;
 
 mod anno;
@@ -19,16 +18,16 @@ mod smartcompute;
 /// Removes what the records of this crate keep of deleted documents and erased users.
 pub const SWEEPER: Sweeper = |sweep| Box::pin(apfa::background::sweep(sweep));
 
-/// The routes of this crate.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .merge(anno::routes())
-        .merge(redline::routes())
-        .merge(apfa::routes())
-        .merge(anno_semantic::routes())
-        .merge(smartcompute::routes())
-        .merge(sentinel::routes())
-        .merge(guardrail::routes())
-        .merge(mcp::routes())
-        .merge(openai::routes())
+/// The operations of this crate.
+pub fn operations() -> Operations {
+    Operations::new()
+        .merge(anno::operations())
+        .merge(redline::operations())
+        .merge(apfa::operations())
+        .merge(anno_semantic::operations())
+        .merge(smartcompute::operations())
+        .merge(sentinel::operations())
+        .merge(guardrail::operations())
+        .merge(mcp::operations())
+        .merge(openai::operations())
 }

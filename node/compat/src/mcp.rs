@@ -22,14 +22,13 @@ use rmcp::service::RequestContext;
 use rmcp::transport::streamable_http_server::session::never::NeverSessionManager;
 use rmcp::transport::streamable_http_server::{StreamableHttpServerConfig, StreamableHttpService};
 use rmcp::{ErrorData, RoleServer, ServerHandler};
-use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouterExt as _};
-use utoipa_axum::routes;
 use web::app::App;
-use web::auth::{Caller, WORK};
+use web::auth::{ANY, Caller};
 use web::error::{BODY_BYTES_MAX, Code, Problem};
 use web::foreign::ProtocolError;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
+use web::operations::{Guards, HandlerExt as _, Operations, handler};
 use web::query::NoQuery;
 
 use self::tools::Tools;
@@ -47,9 +46,9 @@ const INSTRUCTIONS: &str = "Searches, answers from and changes the documents of 
 /// The tools of a node. They are made at the first message, because their routes need the node's state.
 type SharedTools = Arc<OnceLock<Arc<Tools>>>;
 
-/// The route of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(serve).layer(Extension(SharedTools::default())))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new().with(handler!(serve).layer(Extension(SharedTools::default())), Guards::WRITE)
 }
 
 /// A message of JSON-RPC, as it was sent. The library reads it again and reports mistakes in its content.
@@ -80,7 +79,7 @@ impl FromShape for Message {
         (status = 202, description = "A notification has no reply")))]
 async fn serve(
     State(app): State<App>,
-    caller: Caller<WORK>,
+    caller: Caller<ANY>,
     _: NoQuery,
     // The route of a tool gets the key with the other headers.
     _: Idempotency,

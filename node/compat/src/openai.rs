@@ -3,14 +3,14 @@
 use axum::Json;
 use axum::extract::State;
 use protocol::documents::search::DEFAULT_ENCODER;
+use protocol::features::Feature;
 use protocol::models::{RERANKER, Task};
 use serde::Serialize;
 use utoipa::ToSchema;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
-use web::auth::{Caller, WORK};
+use web::auth::{ANY, Caller};
 use web::error::Problem;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 
 mod chat;
@@ -19,13 +19,13 @@ mod moderations;
 mod rerank;
 
 /// The routes below `/openai/v1`.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(models))
-        .routes(routes!(chat::complete))
-        .routes(routes!(embeddings::create))
-        .routes(routes!(moderations::create))
-        .routes(routes!(rerank::rerank))
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(models), Guards::READ)
+        .with(handler!(chat::complete), Guards::closed_by(&[Feature::Answers]))
+        .with(handler!(embeddings::create), Guards::WRITE)
+        .with(handler!(moderations::create), Guards::WRITE)
+        .with(handler!(rerank::rerank), Guards::WRITE)
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -62,7 +62,7 @@ impl OpenAiUsage {
     responses((status = 200, description = "The models", body = OpenAiModels)))]
 async fn models(
     State(app): State<App>,
-    caller: Caller<WORK>,
+    caller: Caller<ANY>,
     _: NoQuery,
 ) -> Result<Json<OpenAiModels>, Problem> {
     let map = app.map()?;

@@ -14,16 +14,16 @@ use documents::{
     required_version,
 };
 use protocol::documents::{Base, Change, OnRefusal, Place, Redline, Remark, Unit};
+use protocol::features::Feature;
 use protocol::id::DocumentId;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::{Conditions, differs, tagged};
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
+use web::operations::{Guards, Operations, handler};
 use web::query::{
     Consistency, FromQuery, NoQuery, PAGE_LIMIT_MAX, Page, Parameters, Query, Read, key,
 };
@@ -32,19 +32,26 @@ const ALL: &str = "/redline/documents";
 const ONE: &str = "/redline/documents/{id}";
 const OFFSET_MAX: u64 = 5_000;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(root))
-        .route("/redline/docs", axum::routing::get(async || Redirect::temporary("/docs/")))
-        .routes(routes!(list, create))
-        .routes(routes!(get, change, delete))
-        .routes(routes!(append))
-        .routes(routes!(changes))
-        .routes(routes!(by_range))
-        .routes(routes!(by_target))
-        .routes(routes!(search_all))
-        .routes(routes!(search_one))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(root), Guards::OPEN)
+        .undescribed(
+            "/redline/docs",
+            axum::routing::get(async || Redirect::temporary("/docs/")),
+            Guards::OPEN,
+        )
+        .with(handler!(list), Guards::READ)
+        .with(handler!(create), Guards::closed_by(&[Feature::Documents]))
+        .with(handler!(get), Guards::READ)
+        .with(handler!(change), Guards::closed_by(&[Feature::Documents]))
+        .with(handler!(delete), Guards::WRITE)
+        .with(handler!(append), Guards::closed_by(&[Feature::Documents]))
+        .with(handler!(changes), Guards::READ)
+        .with(handler!(by_range), Guards::closed_by(&[Feature::Documents]))
+        .with(handler!(by_target), Guards::closed_by(&[Feature::Documents]))
+        .with(handler!(search_all), Guards::READ)
+        .with(handler!(search_one), Guards::READ)
 }
 
 request_schemas!(

@@ -1,8 +1,7 @@
 //! The API of `SentinelDF`. Its routes below `/v1` also answer without a prefix; `/sentineldf` has all of them, with the
 //! statuses of the original.
 
-use utoipa_axum::router::OpenApiRouter;
-use web::app::App;
+use web::operations::Operations;
 
 mod background;
 mod bills;
@@ -13,31 +12,20 @@ mod signup;
 mod usage;
 
 /// The routes of this system.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    let unchanged = OpenApiRouter::new()
+pub(crate) fn operations() -> Operations {
+    let unchanged = Operations::new()
         .merge(accounts::published_key_routes())
-        .merge(signup::routes())
+        .merge(signup::operations())
         .merge(jobs::uploads::announcement_route())
         .merge(background::status_route())
         .merge(usage::dashboard_route());
-    OpenApiRouter::new()
-        .merge(below_prefix(unchanged))
-        .merge(background::routes())
-        .merge(probes::routes())
-        .merge(reports::routes())
-        .merge(scans::routes())
-        .merge(signup::routes())
-        .merge(usage::routes())
-        .merge(bills::routes())
-}
-
-/// The same handlers below the prefix, with operation ids of their own.
-fn below_prefix(mut routes: OpenApiRouter<App>) -> OpenApiRouter<App> {
-    for item in routes.get_openapi_mut().paths.paths.values_mut() {
-        for operation in [&mut item.get, &mut item.post, &mut item.delete].into_iter().flatten() {
-            operation.operation_id =
-                operation.operation_id.take().map(|id| format!("sentineldf_{id}"));
-        }
-    }
-    OpenApiRouter::new().nest("/sentineldf", routes)
+    Operations::new()
+        .merge(unchanged.below("sentineldf"))
+        .merge(background::operations())
+        .merge(probes::operations())
+        .merge(reports::operations())
+        .merge(scans::operations())
+        .merge(signup::operations())
+        .merge(usage::operations())
+        .merge(bills::operations())
 }

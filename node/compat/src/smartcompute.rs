@@ -12,13 +12,12 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use jiff::tz::Offset;
 use protocol::Time;
+use protocol::features::Feature;
 use protocol::jobs::{JobType, Priority, Status};
 use protocol::peer::Filter;
 use protocol::records::{BadKey, Check, RecordId, RecordKey, Write};
 use protocol::versions::ProtocolRange;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::context::Context;
@@ -26,6 +25,7 @@ use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{NoQuery, Segments};
 use web::reads::{self, JobRange};
 
@@ -47,14 +47,14 @@ const JOBS_MAX: u32 = 1000;
 
 type Named = Result<Segments<(String,)>, Problem>;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    probes::routes()
-        .merge(payments::routes())
-        .routes(routes!(analyze))
-        .routes(routes!(status))
-        .routes(routes!(queue))
-        .routes(routes!(delete))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    probes::operations()
+        .merge(payments::operations())
+        .with(handler!(analyze), Guards::closed_by(&[Feature::Analyses]))
+        .with(handler!(status), Guards::READ)
+        .with(handler!(queue), Guards::READ)
+        .with(handler!(delete), Guards::WRITE)
 }
 
 struct Request {

@@ -1,7 +1,9 @@
 //! Admit, then work: a handler asks here before it stores, fetches, parses or searches for a tenant.
 
+use std::sync::Arc;
+
 use actors::admission::{self, Answer, Grant};
-use actors::key_cache::SpendOutcome;
+use actors::key_cache::{CachedKey, SpendOutcome};
 use axum::response::{IntoResponse, Response};
 use protocol::TenantId;
 use protocol::admission::{Demand, Payer};
@@ -10,6 +12,7 @@ use protocol::limits::{BillingContext, ConcurrencySlot};
 use protocol::peer::LimitsView;
 use protocol::prices::Meter;
 use protocol::records::Write;
+use protocol::tenants::Status;
 use protocol::versions::ProtocolRange;
 use raft::boxed;
 
@@ -117,7 +120,10 @@ impl<const S: u8> Caller<S> {
 
     /// Counts a request that no log entry charges, such as a fetch that has failed.
     pub async fn count_request(&self, app: &App) -> Result<Counted, Problem> {
-        let Some(key) = self.key() else { return Ok(Counted(None)) };
+        // A tenant that may not work reaches only operations that no limit may refuse.
+        let is_working =
+            |key: &&Arc<CachedKey>| matches!(key.status, Status::Trial | Status::Active);
+        let Some(key) = self.key().filter(is_working) else { return Ok(Counted(None)) };
         self.check_exhausted(app, 0)?;
         match app.system.key_cache.spend_at_owner(key, 1, None).await {
             SpendOutcome::Owner(left, _) => Ok(Counted(Some(left))),

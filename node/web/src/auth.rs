@@ -1,12 +1,11 @@
 //! Authentication and authorization: extractors that a handler names first, so that the credential is checked
 //! before query, headers and body.
 
-use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use actors::key_cache::{CachedKey, KeyLookupError, SlotGuard};
-use axum::extract::{FromRequestParts, MatchedPath};
+use axum::extract::FromRequestParts;
 use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use protocol::addresses::Addresses;
@@ -25,7 +24,7 @@ use crate::error::{Code, Problem};
 use crate::headers::{self, Credential, X_TENANT_ID};
 use crate::idempotency::{Idempotency, IdempotencyScope, IdempotentWrite, OPERATOR};
 use crate::json::BodyDigests;
-use crate::rights;
+use crate::operations::Guards;
 
 mod attempts;
 pub mod tokens;
@@ -33,10 +32,6 @@ pub mod users;
 
 use attempts::Attempt;
 use users::UserToken;
-
-/// The route that also answers on a node that reaches no majority, so that operators can look at a damaged cluster.
-/// Such a node may not know yet that a key was revoked.
-const WITHOUT_MAJORITY: &str = "/admin/v1/cluster";
 
 /// Scopes as parameters of [`Caller`].
 pub const SCAN: u8 = Scope::Scan as u8;
@@ -46,10 +41,8 @@ pub const KEYS_READ: u8 = Scope::KeysRead as u8;
 pub const KEYS_WRITE: u8 = Scope::KeysWrite as u8;
 pub const USAGE_READ: u8 = Scope::UsageRead as u8;
 pub const AUDIT_READ: u8 = Scope::AuditRead as u8;
-/// Any key, even of a suspended tenant.
+/// No scope is needed.
 pub const ANY: u8 = u8::MAX;
-/// Any key of a tenant that is not suspended.
-pub const WORK: u8 = u8::MAX - 1;
 
 /// The holder of the credential of a request.
 #[derive(Debug, Clone)]
@@ -110,20 +103,20 @@ impl Principal {
     }
 
     /// Authenticates a request under the limit on failures.
-    async fn of_request(parts: &Parts, app: &App, route: &str) -> Result<Self, Problem> {
+    async fn of_request(parts: &Parts, app: &App, guards: Guards) -> Result<Self, Problem> {
         let credential = &Credential::read(&parts.headers)?;
         let source = app.http_state.front_door.limiter.source(client_address(parts));
         let Some((context, source)) = parts.extensions.get::<Arc<Context>>().zip(source) else {
-            return Self::of(app, credential, route).await;
+            return Self::of(app, credential, guards).await;
         };
-        Attempt { app, context, source, credential }.run(route).await
+        Attempt { app, context, source, credential }.run(guards).await
     }
 
-    async fn of(app: &App, credential: &Credential, route: &str) -> Result<Self, Problem> {
+    async fn of(app: &App, credential: &Credential, guards: Guards) -> Result<Self, Problem> {
         let text = credential.expose();
         // The rare kinds are boxed, because every request would otherwise have a larger future.
         Ok(if is_admin_key(text) {
-            Self::Operator(Box::new(Box::pin(operator_key(app, credential, route)).await?))
+            Self::Operator(Box::new(Box::pin(operator_key(app, credential, guards)).await?))
         } else if text.starts_with(TOKEN_PREFIX) {
             Self::User(Box::pin(UserToken::of_issued(app, text)).await?)
         } else if text.starts_with(JWT_PREFIX) {
@@ -141,8 +134,8 @@ impl Principal {
         app: &App,
         tenant: &(dyn Fn() -> TenantId + Sync),
     ) -> Result<Self, Problem> {
-        let route = parts.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
-        let principal = Self::of_request(parts, app, route).await;
+        let guards = Guards::of_request(parts)?;
+        let principal = Self::of_request(parts, app, guards).await;
         let principal = principal.inspect_err(|problem| count_outage(parts, problem))?;
         let key = principal.metered_key();
         let tenant = key.map_or_else(tenant, |key| key.tenant.id);
@@ -150,11 +143,8 @@ impl Principal {
         app.check_residence(tenant)?;
         record_caller(parts, CallerIdentity { tenant, actor: principal.name(), key });
         principal.check_address(client_address(parts))?;
-        if let Self::Operator(key) = &principal {
-            let right = rights::needed(&parts.method, route);
-            if !key.rights.has(right) {
-                return Err(lacks(right));
-            }
+        if matches!(&principal, Self::Operator(key) if !key.rights.has(guards.right)) {
+            return Err(lacks(guards.right));
         }
         Ok(principal)
     }
@@ -248,14 +238,15 @@ impl<const S: u8> FromRequestParts<App> for Caller<S> {
         let tenant = || operators_tenant(named.clone());
         let principal =
             Principal::identify(parts, app, &|| tenant().unwrap_or(TenantId::CLUSTER)).await?;
-        admit::<S>(&principal)?;
+        let guards = Guards::of_request(parts)?;
+        admit::<S>(&principal, guards)?;
         let Some(key) = principal.metered_key() else {
             return Ok(Self { tenant: tenant()?, principal });
         };
         if named?.is_some() {
             return Err(headers::mistake(&X_TENANT_ID, "is for operators only"));
         }
-        crate::closed::check_route(key, parts)?;
+        crate::closed::check(Some(key), guards.features())?;
         Ok(Self { tenant: key.tenant.id, principal })
     }
 }
@@ -288,6 +279,7 @@ impl FromRequestParts<App> for Operator {
 pub struct RequestHead {
     pub headers: HeaderMap,
     address: Option<IpAddr>,
+    guards: Guards,
 }
 
 impl RequestHead {
@@ -298,22 +290,23 @@ impl RequestHead {
         tenant: TenantId,
     ) -> Result<Caller<S>, Problem> {
         let principal = self.principal(app).await?;
-        admit::<S>(&principal).map(|()| Caller { tenant, principal })
+        admit::<S>(&principal, self.guards).map(|()| Caller { tenant, principal })
     }
 
     #[boxed]
     async fn principal(&self, app: &App) -> Result<Principal, Problem> {
-        let principal = Principal::of(app, &Credential::read(&self.headers)?, "").await?;
+        let principal = Principal::of(app, &Credential::read(&self.headers)?, self.guards).await?;
         principal.check_address(self.address)?;
         Ok(principal)
     }
 }
 
 impl FromRequestParts<App> for RequestHead {
-    type Rejection = Infallible;
+    type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Infallible> {
-        Ok(Self { headers: parts.headers.clone(), address: client_address(parts) })
+    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Problem> {
+        let guards = Guards::of_request(parts)?;
+        Ok(Self { headers: parts.headers.clone(), address: client_address(parts), guards })
     }
 }
 
@@ -351,11 +344,11 @@ fn record_caller(parts: &Parts, caller: CallerIdentity) {
 async fn operator_key(
     app: &App,
     credential: &Credential,
-    route: &str,
+    guards: Guards,
 ) -> Result<OperatorKey, Problem> {
     let digest = app.digest("operator", &[credential.expose().as_bytes()])?;
     let keys = &app.system.operators;
-    if route == WITHOUT_MAJORITY
+    if !guards.needs_majority
         && let Some(key) = keys.find_here(digest)
     {
         return Ok(key);
@@ -391,22 +384,21 @@ fn not_accepted(error: KeyLookupError) -> Problem {
 #[boxed]
 pub async fn reauthenticate(app: &App, head: &RequestHead) -> Result<Arc<CachedKey>, Problem> {
     let principal = head.principal(app).await?;
-    admit::<WORK>(&principal)?;
+    admit::<ANY>(&principal, head.guards)?;
     principal.metered_key().cloned().ok_or_else(Problem::unauthenticated)
 }
 
 /// Checks that the caller of a long request still has the scope `S`, or is still an operator.
 pub async fn reauthorize<const S: u8>(app: &App, head: &RequestHead) -> Result<(), Problem> {
-    admit::<S>(&head.principal(app).await?)
+    admit::<S>(&head.principal(app).await?, head.guards)
 }
 
-/// Checks the status of the tenant before the scope. A suspended tenant may still read its identity, usage and
-/// audit.
-fn admit<const S: u8>(caller: &Principal) -> Result<(), Problem> {
-    let reads_itself = S == ANY || S == USAGE_READ || S == AUDIT_READ;
+/// Checks the status of the tenant before the scope.
+fn admit<const S: u8>(caller: &Principal, guards: Guards) -> Result<(), Problem> {
+    let is_refused = !guards.admits_suspended;
     match caller.metered_key().map_or(Status::Active, |key| key.status) {
-        Status::Suspended if !reads_itself => return Err(Problem::new(Code::TenantSuspended)),
-        Status::Expired if !reads_itself => return Err(Problem::new(Code::TrialExpired)),
+        Status::Suspended if is_refused => return Err(Problem::new(Code::TenantSuspended)),
+        Status::Expired if is_refused => return Err(Problem::new(Code::TrialExpired)),
         Status::Trial | Status::Active | Status::Suspended | Status::Expired => {}
     }
     let wanted = Scope::ALL.into_iter().find(|scope| *scope as u8 == S);

@@ -10,13 +10,13 @@ use axum::{Json, Router};
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa::openapi::path::{HttpMethod, OperationBuilder, PathItem};
+use utoipa::openapi::security::SecurityRequirement;
 use utoipa::openapi::{OpenApi, ResponseBuilder};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use utoipa_swagger_ui::{Config, SwaggerUi};
 
 use crate::error::{Code, Problem};
 use crate::openapi;
+use crate::operations::{Guards, Operations, handler};
 use crate::query::{FromSegment, NoQuery, Segments};
 
 /// Swagger UI styles itself inline and draws icons from data URLs; nothing comes from elsewhere.
@@ -30,8 +30,8 @@ impl FromSegment for Code {
 }
 
 /// The described routes of this file.
-pub fn routes<S: Clone + Send + Sync + 'static>() -> OpenApiRouter<S> {
-    OpenApiRouter::new().routes(routes!(problem))
+pub fn operations<S: Clone + Send + Sync + 'static>() -> Operations<S> {
+    Operations::new().with(handler!(problem), Guards::OPEN)
 }
 
 /// Response of `/problems/{code}`.
@@ -70,9 +70,9 @@ async fn problem(
 
 /// Completes a route table: adds the API document and the pages that show it.
 pub fn publish<S: Clone + Send + Sync + 'static>(
-    table: OpenApiRouter<S>,
+    table: Operations<S>,
 ) -> Result<(Router<S>, OpenApi), serde_json::Error> {
-    let (router, mut described) = table.split_for_parts();
+    let (router, mut described) = table.split();
     for (path, id, summary, kind) in [
         (openapi::PATH, "operations_openapi", "This document", "application/json"),
         ("/docs/", "operations_docs", "This document as pages", "text/html"),
@@ -86,6 +86,7 @@ pub fn publish<S: Clone + Send + Sync + 'static>(
             .operation_id(Some(id))
             .summary(Some(summary))
             .response("200", answer)
+            .securities(Some(Vec::<SecurityRequirement>::new()))
             .build();
         let item = PathItem::new(HttpMethod::Get, operation);
         described.paths.paths.insert(path.to_owned(), item);

@@ -8,11 +8,10 @@ use axum::response::{IntoResponse, Response};
 use raft::boxed;
 use serde::Serialize;
 use utoipa::ToSchema;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::context::HttpState;
 use crate::error::{Code, Problem};
+use crate::operations::{Guards, Operations, handler};
 use crate::query::{FromQuery, NoQuery, Parameters, Query};
 use crate::report::{ProtocolVersions, Report};
 use crate::status::Check;
@@ -76,17 +75,17 @@ impl FromQuery for Verbose {
 }
 
 /// The routes of this file. They also serve as the example for describing a handler.
-pub fn routes<S: Clone + Send + Sync + 'static>() -> OpenApiRouter<S>
+pub fn operations<S: Clone + Send + Sync + 'static>() -> Operations<S>
 where
     HttpState: FromRef<S>,
 {
-    OpenApiRouter::new()
-        .routes(routes!(livez))
-        .routes(routes!(readyz))
-        .routes(routes!(trafficz))
-        .routes(routes!(health))
-        .routes(routes!(version))
-        .routes(routes!(metrics))
+    Operations::new()
+        .with(handler!(livez), Guards::OPEN)
+        .with(handler!(readyz), Guards::OPEN)
+        .with(handler!(trafficz), Guards::OPEN)
+        .with(handler!(health), Guards::OPEN)
+        .with(handler!(version), Guards::OPEN)
+        .with(handler!(metrics), Guards::OPEN)
 }
 
 /// Is the process alive

@@ -1,7 +1,7 @@
 //! The `OpenAPI` 3.1 document. It is made from the descriptions of the handlers, so it always matches them.
 //!
 //! Every handler is described beside its code with `#[utoipa::path]` (see `health.rs`) and joins the table through
-//! `routes!`; [`document`] adds what all operations have in common.
+//! [`Operations`](crate::operations::Operations); [`document`] adds what all operations have in common.
 
 use api::audit::Checkpoint;
 use api::error::Problem as Body;
@@ -9,7 +9,7 @@ use api::users::UserRole;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderName, Method};
 use axum::{Router, routing};
-use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn};
+use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn, PathItem};
 use utoipa::openapi::security::{
     ApiKey, ApiKeyValue, Http, HttpAuthScheme, SecurityRequirement, SecurityScheme,
 };
@@ -23,7 +23,6 @@ use crate::error::PROBLEM_JSON;
 use crate::foreign::Interface;
 use crate::json::Empty;
 use crate::query::NoQuery;
-use crate::rights;
 
 /// Path of the document.
 pub const PATH: &str = "/openapi.json";
@@ -56,8 +55,8 @@ impl PartialSchema for Binary {
 
 impl ToSchema for Binary {}
 
-/// The document to begin a route table with: `OpenApiRouter::with_openapi(openapi::base())`.
-pub fn base() -> OpenApi {
+/// The document without operations.
+pub(crate) fn base() -> OpenApi {
     let mut info = Info::new("skep", env!("CARGO_PKG_VERSION"));
     info.description = Some("Document ML back end, replicated, in one binary.".to_owned());
     let mut components = Components::new();
@@ -91,46 +90,32 @@ fn add<T: ToSchema>(schemas: &mut Vec<(String, RefOr<Schema>)>) {
 const BEARER: &str = "bearer";
 const API_KEY: &str = "api_key";
 
-/// Extension that names the right which an operator key needs for a route.
-const OPERATOR_RIGHT: &str = "x-operator-right";
+/// The ways to send a credential.
+pub(crate) fn credentials() -> Vec<SecurityRequirement> {
+    let no_scopes: [&str; 0] = [];
+    [BEARER, API_KEY].map(|name| SecurityRequirement::new(name, no_scopes)).into()
+}
 
-/// Routes with this tag take no credential.
-const OPERATIONS: &str = "operations";
-/// Routes with this tag take no credential, and so have no scope for an Idempotency-Key.
-const SIGN_IN: &str = "sign-in";
-/// This route takes no credential either: it makes the first key.
-const INIT: &str = "/admin/v1/init";
-/// Routes below this path take a signature instead of a credential.
-const SIGNED: &str = "/signed/";
-/// This route takes any key, without a tenant.
-const WHOAMI: &str = "/v1/whoami";
-/// Tags of routes that only operators can use.
-const OF_OPERATORS: [&str; 3] = ["tenants", "plans", "models"];
+/// The operations of one path, with their methods.
+pub(crate) fn operations_mut(
+    item: &mut PathItem,
+) -> impl Iterator<Item = (Method, &mut Operation)> {
+    let all = [
+        (Method::GET, &mut item.get),
+        (Method::PUT, &mut item.put),
+        (Method::POST, &mut item.post),
+        (Method::DELETE, &mut item.delete),
+        (Method::PATCH, &mut item.patch),
+    ];
+    all.into_iter().filter_map(|(method, operation)| Some((method, operation.as_mut()?)))
+}
 
-/// Writes that accept no Idempotency-Key.
-const NO_IDEMPOTENCY_KEY: [&str; 1] = [INIT];
-
-/// Adds the common parameters and responses to every operation. A response is added only if the handler does not
+/// Completes the bodies and the responses of every operation. A response is added only if the handler does not
 /// describe that status itself.
 pub fn document(mut openapi: OpenApi) -> OpenApi {
     let mut components = openapi.components.take().unwrap_or_default();
     for (path, item) in &mut openapi.paths.paths {
-        if !NO_IDEMPOTENCY_KEY.contains(&path.as_str()) && !path.starts_with(SIGNED) {
-            let writes = [&mut item.put, &mut item.post, &mut item.delete, &mut item.patch];
-            for operation in writes.into_iter().flatten().filter(|it| !is_anonymous(it)) {
-                operation.parameters.get_or_insert_default().push(idempotency_key().into());
-            }
-        }
-        let operations = [
-            (Method::GET, &mut item.get),
-            (Method::PUT, &mut item.put),
-            (Method::POST, &mut item.post),
-            (Method::DELETE, &mut item.delete),
-            (Method::PATCH, &mut item.patch),
-        ];
-        for (method, operation) in operations {
-            let Some(operation) = operation else { continue };
-            guard(&method, path, operation);
+        for (_, operation) in operations_mut(item) {
             settle_body(operation, &components);
             if Interface::of(path).is_some() {
                 describe_as_lenient(operation);
@@ -183,46 +168,6 @@ fn describe_as_lenient(operation: &mut Operation) {
         let own = body.description.take().map(|own| format!("{own}\n\n"));
         body.description = Some(own.unwrap_or_default() + note);
     }
-}
-
-/// Whether a route serves people who sign in, or the payment provider.
-fn is_anonymous(operation: &Operation) -> bool {
-    has_tag(operation, SIGN_IN) || has_tag(operation, "provider")
-}
-
-/// Adds the credentials and the operator right that an operation needs, and `X-Tenant-Id` on the routes of tenants.
-fn guard(method: &Method, path: &str, operation: &mut Operation) {
-    let is_tagged = |wanted: &str| has_tag(operation, wanted);
-    if is_tagged(OPERATIONS) || is_anonymous(operation) || path.starts_with(SIGNED) || path == INIT
-    {
-        operation.security = Some(Vec::new());
-        return;
-    }
-    let is_of_tenants =
-        !path.starts_with("/admin/") && path != WHOAMI && !OF_OPERATORS.into_iter().any(is_tagged);
-    let no_scopes: [&str; 0] = [];
-    let either = [BEARER, API_KEY].map(|name| SecurityRequirement::new(name, no_scopes));
-    operation.security = Some(either.into());
-    let right = rights::needed(method, path).name();
-    operation.extensions.get_or_insert_default().insert(OPERATOR_RIGHT.to_owned(), right.into());
-    if is_of_tenants {
-        let description = "The tenant that an operator acts for. With a tenant's key it is refused";
-        operation
-            .parameters
-            .get_or_insert_default()
-            .push(header("X-Tenant-Id", description).into());
-    }
-}
-
-fn has_tag(operation: &Operation, wanted: &str) -> bool {
-    operation.tags.iter().flatten().any(|tag| tag == wanted)
-}
-
-fn idempotency_key() -> Parameter {
-    header(
-        "Idempotency-Key",
-        "Makes the call repeatable: the same key gives the first answer again",
-    )
 }
 
 /// An optional request header.

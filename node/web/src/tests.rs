@@ -9,7 +9,6 @@ use axum::{Extension, Router, routing};
 use http_body_util::BodyExt as _;
 use serde_json::Value;
 use tower::ServiceExt as _;
-use utoipa_axum::router::OpenApiRouter;
 
 use crate::context::{HttpState, complete};
 use crate::error::{Code, Problem};
@@ -17,7 +16,7 @@ use crate::metrics::Metrics;
 use crate::query::{FromSegment, NoQuery, Segments};
 use crate::served::Served;
 use crate::status::{Check, Status};
-use crate::{docs, health, openapi};
+use crate::{docs, health};
 
 /// A stub of [`Status`] whose readiness the test sets.
 #[derive(Default)]
@@ -57,8 +56,7 @@ fn panics() -> &'static str {
 fn app() -> (Router, Arc<Node>) {
     let node = Arc::new(Node::default());
     let http_state = edge(node.clone());
-    let table =
-        OpenApiRouter::with_openapi(openapi::base()).merge(health::routes()).merge(docs::routes());
+    let table = health::operations().merge(docs::operations());
     let (router, _) = docs::publish(table).unwrap();
     let router = router
         .route("/things/{id}", routing::get(thing).post(thing))

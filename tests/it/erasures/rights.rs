@@ -62,6 +62,31 @@ async fn an_erasure_of_nobody_is_refused() {
 }
 
 #[tier::api]
+async fn a_suspended_tenant_holds_exports_erases_and_revokes() {
+    on_shared_nodes(async |cluster| {
+        let home = unlimited_account(cluster, "leaves while suspended").await?;
+        let desk = Desk::of(cluster, &home);
+        let author = desk.user("author", "editor").await?;
+        desk.user("viewer", "viewer").await?;
+        author.store(json!({"text": "The last minutes."})).await?;
+        let key = desk.send("POST /v1/keys", json!({"name": "other"})).await?.ok(201)?;
+        let suspend = format!("/v1/tenants/{}/suspend", home.id);
+        operator(cluster, 0, "POST", &suspend, None).await?.ok(200)?;
+
+        desk.send("PUT /v1/collections/cases", json!({"legal_hold": true})).await?.ok(200)?;
+        let archive = desk.get("/v1/export").await?.text();
+        ensure!(archive.contains("The last minutes.") && archive.contains("manifest.json"));
+        desk.send("DELETE /v1/users/viewer", Value::Null).await?.ok(200)?;
+        desk.send(&format!("DELETE /v1/keys/{}", key["key_id"]), Value::Null).await?.ok(200)?;
+        let erasure = desk.send(ERASE, json!({"user": "author"})).await?.ok(202)?;
+        let erasure = super::completed(&desk.client()?, &text(&erasure, "id")?).await?;
+        same("erased", erasure.certificate.map(|it| it.documents.len()), Some(1))?;
+        desk.get("/v1/documents").await?.problem(403, "tenant_suspended").map(drop)
+    })
+    .await;
+}
+
+#[tier::api]
 async fn a_tenant_at_its_quota_erases_a_deleted_document_with_its_upload() {
     on_shared_nodes(async |cluster| {
         let home = unlimited_account(cluster, "erases at its quota").await?;

@@ -1,44 +1,17 @@
-//! Tests that plans and flags close features: their routes, and the work that runs without a request.
+//! Tests that plans and flags close features, also for the work that runs without a request. `rights/guards.rs` has the
+//! routes.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Result;
-use protocol::features::Feature;
 use serde_json::{Value, json};
 use tests::Cluster;
 use tests::raw::Request;
 
 use super::{OFF, ON};
 use crate::backup::site::Site;
-use crate::openapi::operations;
 use crate::stage::{Account, account, call, eventually, on_shared_nodes, operator, same, text};
 
-/// The source with the table of closed routes.
-const TABLE: &str = include_str!("../../../node/web/src/closed.rs");
-/// Beginnings of the paths of features that can be closed.
-const PARTS: [&str; 17] = [
-    "/anno/",
-    "/apfa/",
-    "/redline/",
-    "/smartcompute/",
-    "/v1/analyses",
-    "/v1/answers",
-    "/v1/conversations",
-    "/v1/crawls",
-    "/v1/documents",
-    "/v1/extract",
-    "/v1/indexes",
-    "/v1/jobs",
-    "/v1/pipelines",
-    "/v1/runs",
-    "/v1/schedules",
-    "/v1/watches",
-    "/v1/webhooks",
-];
-/// Ends of the paths of writes that stay open: they read, stop work, protect data, or pay.
-const OPEN: [&str; 8] =
-    ["search", "/cancel", "/pause", "/access", "/rotate", "/checkout", "/portal", "-payment"];
 const WITHIN: Duration = Duration::from_secs(30);
 
 /// A tenant on a plan of its own that closes some features.
@@ -57,36 +30,6 @@ async fn post(cluster: &Cluster, home: &Account, target: &str, body: &Value) -> 
 fn job(kind: &str) -> Value {
     let content = json!({"type": "anomaly", "source": "db", "data": {"cpu": 1}}).to_string();
     json!({"type": kind, "documents": [{"id": "a", "content": content}]})
-}
-
-#[tier::api]
-async fn the_routes_of_the_table_exist_and_are_all_the_writes_of_their_features() {
-    on_shared_nodes(async |cluster| {
-        let home = without(cluster, &Feature::ALL.map(Feature::name)).await?;
-        let document = Request::get("/openapi.json").send(&cluster.url(0)).await?.ok(200)?;
-        let texts = TABLE.split('"').skip(1).step_by(2);
-        let table: BTreeSet<&str> = texts.filter(|text| text.starts_with('/')).collect();
-        let operations = operations(&document)?;
-        let mut refused = BTreeSet::new();
-        for operation in &operations {
-            let path = operation.path.as_str();
-            if !table.contains(path) && !PARTS.iter().any(|part| path.starts_with(part)) {
-                continue;
-            }
-            let target = path.replace(['{', '}'], "");
-            let response = call(cluster, 1, &home.key, &operation.method, &target, None).await?;
-            let is_open = ["GET", "DELETE"].contains(&operation.method.as_str())
-                || operation.described["security"] == json!([])
-                || OPEN.iter().any(|end| path.ends_with(end));
-            same(&format!("{} {path} is open", operation.method), response.status != 402, is_open)?;
-            if !is_open {
-                response.problem(402, "plan_limit")?;
-                refused.insert(path);
-            }
-        }
-        same("closed routes", refused, table)
-    })
-    .await;
 }
 
 #[tier::api]

@@ -8,18 +8,18 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use jobs::submission::{Submit, callback_secret};
 use pages::{crawls, extract};
+use protocol::features::Feature;
 use protocol::jobs::{Command, Job, JobType, Priority, Status, TASK_ATTEMPTS_MAX};
 use protocol::peer::Filter;
 use protocol::versions::ProtocolRange;
 use protocol::{JobId, Name, Reply, TenantId};
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE, RequestHead};
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
+use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, NoQuery, Parameters, Query, Segments};
 use web::reads::{self, JobRange};
 
@@ -32,15 +32,18 @@ const LISTED_MAX: u32 = 200;
 type Named = Result<Segments<(JobId,)>, Problem>;
 type Answer = Result<axum::Json<Value>, Problem>;
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(submit_crawl))
-        .routes(routes!(list_crawls))
-        .routes(routes!(get_crawl, cancel_crawl))
-        .routes(routes!(results))
-        .routes(routes!(submit, list))
-        .routes(routes!(get, cancel))
-        .routes(routes!(stream))
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(submit_crawl), Guards::closed_by(&[Feature::Jobs, Feature::Extract]))
+        .with(handler!(list_crawls), Guards::READ)
+        .with(handler!(get_crawl), Guards::READ)
+        .with(handler!(cancel_crawl), Guards::WRITE)
+        .with(handler!(results), Guards::READ)
+        .with(handler!(submit), Guards::closed_by(&[Feature::Jobs, Feature::Extract]))
+        .with(handler!(list), Guards::READ)
+        .with(handler!(get), Guards::READ)
+        .with(handler!(cancel), Guards::WRITE)
+        .with(handler!(stream), Guards::READ)
 }
 
 /// The body that starts a crawl.

@@ -4,11 +4,10 @@ use axum::extract::State;
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::error::Problem;
 use web::health;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::records::internal;
 
@@ -71,8 +70,8 @@ const COUNTERS: [Counter; 5] = [
     },
 ];
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(status)).routes(routes!(metrics))
+pub(super) fn operations() -> Operations {
+    Operations::new().with(handler!(status), Guards::OPEN).with(handler!(metrics), Guards::OPEN)
 }
 
 /// How is this node, for clients of Anno

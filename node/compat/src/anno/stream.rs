@@ -10,11 +10,9 @@ use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
 use feed::Listeners;
 use feed::socket::{Handshake, Socket};
-use protocol::features::Feature;
 use serde_json::{Value, json};
 use web::app::App;
 use web::auth::{Caller, SCAN};
-use web::closed;
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::Json;
@@ -31,7 +29,6 @@ pub(super) async fn open(
     head: Parts,
 ) -> Result<Response, Problem> {
     let handshake = Handshake::required(&head.headers)?;
-    closed::check(caller.key(), [Feature::Extract].into_iter().collect())?;
     let place = app.feature::<Listeners>()?.enter(caller.tenant)?;
     handshake.respond(async move |mut socket| {
         let fetched =

@@ -5,18 +5,19 @@ use protocol::limits::Policy;
 use protocol::peer::{LimitState, LimitsView};
 use protocol::usage::Period;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, USAGE_READ};
 use web::error::Problem;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::reads;
 
 type Answer = Result<axum::Json<Value>, Problem>;
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(info)).routes(routes!(usage))
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(info), Guards::READ.while_suspended())
+        .with(handler!(usage), Guards::READ.while_suspended())
 }
 
 /// Anno: the tenant and its limits

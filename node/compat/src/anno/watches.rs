@@ -7,15 +7,15 @@ use axum::response::Response;
 use pages::extract;
 use pages::watches::{self, EVERY_S, Stored, Watch};
 use protocol::TenantId;
+use protocol::features::Feature;
 use protocol::records::RecordKey;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
 use web::query::{FromQuery, Keyed, NoQuery, Parameters, Query, key};
 
@@ -23,13 +23,15 @@ const RECENT_EVENTS_MAX: usize = 10;
 
 type Answer = Result<axum::Json<Value>, Problem>;
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(create, list))
-        .routes(routes!(get, delete))
-        .routes(routes!(events))
-        .routes(routes!(pause))
-        .routes(routes!(resume))
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(create), Guards::closed_by(&[Feature::Extract]))
+        .with(handler!(list), Guards::READ)
+        .with(handler!(get), Guards::READ)
+        .with(handler!(delete), Guards::WRITE)
+        .with(handler!(events), Guards::READ)
+        .with(handler!(pause), Guards::WRITE)
+        .with(handler!(resume), Guards::closed_by(&[Feature::Extract]))
 }
 
 /// The body that creates a watch.

@@ -11,17 +11,18 @@ use protocol::records::RecordKey;
 use protocol::tenants::Tenant;
 use protocol::usage::Period;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
-use web::auth::{ANY, Caller, WORK};
+use web::auth::{ANY, Caller};
 use web::error::Problem;
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::reads;
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(me)).routes(routes!(status))
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(me), Guards::READ.while_suspended())
+        .with(handler!(status), Guards::READ)
 }
 
 /// APFA: the user of the access token; 404 for a key
@@ -38,7 +39,7 @@ async fn me(caller: Caller<ANY>, _: NoQuery) -> Result<Json<Value>, Problem> {
     responses((status = 200, description = "`tier`, `query_count_this_period` and `limit`", body = Value)))]
 async fn status(
     State(app): State<App>,
-    caller: Caller<WORK>,
+    caller: Caller<ANY>,
     _: NoQuery,
 ) -> Result<Json<Value>, Problem> {
     let (tenant, _) = app.fetch(reads::tenant(caller.tenant)).await?.value;

@@ -11,11 +11,10 @@ use protocol::TenantId;
 use protocol::audit::RecordQuery;
 use protocol::people::User;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{AUDIT_READ, Caller, JOBS_READ, KEYS_READ};
 use web::error::Problem;
+use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, NoQuery, Parameters, Query, time};
 use web::reads;
 
@@ -36,12 +35,12 @@ const CREATING: [&str; 6] = [
     "/v1/documents/batch",
 ];
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(statistics))
-        .routes(routes!(knowledge))
-        .routes(routes!(users))
-        .routes(routes!(log))
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(statistics), Guards::READ)
+        .with(handler!(knowledge), Guards::READ)
+        .with(handler!(users), Guards::READ)
+        .with(handler!(log), Guards::READ.while_suspended())
 }
 
 /// APFA: the size of the indexes

@@ -6,25 +6,26 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use billing::payments::Payer;
 use billing::provider::Provider;
 use billing::webhook::{self, Amount};
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
-use web::auth::{Caller, USAGE_READ};
+use web::auth::{Caller, KEYS_WRITE, USAGE_READ};
 use web::context::Context;
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{Empty, Json};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 
 use crate::checkout::{Tier, buy};
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(checkout)).routes(routes!(portal)).routes(routes!(event))
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(checkout), Guards::WRITE.while_suspended())
+        .with(handler!(portal), Guards::WRITE.while_suspended())
+        .with(handler!(event), Guards::OPEN)
 }
 
 /// APFA: buy a plan
@@ -32,7 +33,7 @@ pub(super) fn routes() -> OpenApiRouter<App> {
     responses((status = 200, description = "`checkout_url`", body = Value), (status = 409, response = ProblemResponse)))]
 async fn checkout(
     State(app): State<App>,
-    payer: Payer,
+    payer: Caller<KEYS_WRITE>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<Tier>,

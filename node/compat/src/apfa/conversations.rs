@@ -5,17 +5,17 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use documents::answers::{RATINGS, Thread, Turn, rating_of, set_rating};
+use protocol::features::Feature;
 use protocol::id::AnswerId;
 use protocol::records::RecordKey;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::admission::storing;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
+use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, Keyed, NoQuery, Parameters, Query, Segments, key};
 use web::replies::Once;
 
@@ -29,11 +29,14 @@ const PREVIEW_CHARS: usize = 100;
 const PAGE_MAX: usize = 100;
 const UNTITLED: &str = "New conversation";
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(list, create))
-        .routes(routes!(get, retitle, delete))
-        .routes(routes!(feedback))
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::READ)
+        .with(handler!(create), Guards::closed_by(&[Feature::Answers]))
+        .with(handler!(get), Guards::READ)
+        .with(handler!(retitle), Guards::closed_by(&[Feature::Answers]))
+        .with(handler!(delete), Guards::WRITE)
+        .with(handler!(feedback), Guards::closed_by(&[Feature::Answers]))
 }
 
 request_schemas!(

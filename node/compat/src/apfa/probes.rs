@@ -8,10 +8,9 @@ use axum::routing::any;
 use prometheus::TextEncoder;
 use prometheus::proto::{Metric, MetricFamily};
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::error::{Code, Problem};
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::records::internal;
 use web::status::Check;
@@ -42,15 +41,16 @@ const REFUSED: [(&str, &[&str]); 5] = [
     ("skep has no agents", &["/apfa/agents/retriever/{*rest}"]),
 ];
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    let mut routes = OpenApiRouter::new()
-        .routes(routes!(health))
-        .routes(routes!(agents))
-        .routes(routes!(metrics));
+pub(super) fn operations() -> Operations {
+    let mut routes = Operations::new()
+        .with(handler!(health), Guards::OPEN)
+        .with(handler!(agents), Guards::OPEN)
+        .with(handler!(metrics), Guards::OPEN);
     for (reason, paths) in REFUSED {
         for path in paths {
             // The frontend repeats a request after a 5xx, and a 404 cannot have a reason.
-            routes = routes.route(path, any(async move || Problem::new(Code::Gone).detail(reason)));
+            let refusal = any(async move || Problem::new(Code::Gone).detail(reason));
+            routes = routes.undescribed(path, refusal, Guards::OPEN);
         }
     }
     routes

@@ -12,8 +12,6 @@ use people::cookies::{self, Entered};
 use people::{BODY_BYTES_MAX, Password, Renewal, RequestReset, SecretBody, SignIn, SignUp};
 use protocol::{Name, TenantId};
 use serde_json::{Map, Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::tokens::ACCESS_TOKEN_S;
 use web::auth::users::role_scopes;
@@ -21,6 +19,7 @@ use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{Empty, FromShape, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::signed::Origin;
 use web::{body, reads};
@@ -32,13 +31,13 @@ const FORM: &str = "application/x-www-form-urlencoded";
 /// The name of the tenant of a person who gives no `username`.
 const UNNAMED: &str = "APFA";
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(token))
-        .routes(routes!(refresh))
-        .routes(routes!(revoke))
-        .routes(routes!(register))
-        .routes(routes!(reset))
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(token), Guards::OPEN)
+        .with(handler!(refresh), Guards::OPEN)
+        .with(handler!(revoke), Guards::OPEN)
+        .with(handler!(register), Guards::OPEN)
+        .with(handler!(reset), Guards::OPEN)
 }
 
 request_schemas!(Credentials = "ApfaCredentials", Registration = "ApfaRegistration");

@@ -8,16 +8,16 @@ use axum::http::HeaderValue;
 use axum::http::header::AUTHORIZATION;
 use axum::middleware::map_request;
 use axum::response::Response;
-use axum::routing::get;
+use axum::routing::{MethodRouter, get};
 use feed::socket::{Handshake, Socket, with_offered_credential};
 use feed::{Listeners, Reader, Selection};
 use protocol::TenantId;
 use protocol::records::RecordKey;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, RequestHead};
 use web::error::Problem;
+use web::operations::{Guards, Operations};
 use web::query::{Keyed, key};
 
 use super::background;
@@ -35,12 +35,17 @@ const ALERTS: [(&str, &str); 7] = [
 /// The original sends at most five updates a second.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .route("/apfa/ws/alerts", get(alerts))
-        .route("/apfa/ws/advice-generation/{id}", get(advice))
-        .route_layer(map_request(with_offered_credential))
-        .route_layer(map_request(with_token))
+pub(super) fn operations() -> Operations {
+    let socket = |handler: MethodRouter<App>| {
+        handler
+            .route_layer(map_request(with_offered_credential))
+            .route_layer(map_request(with_token))
+    };
+    Operations::new().undescribed("/apfa/ws/alerts", socket(get(alerts)), Guards::READ).undescribed(
+        "/apfa/ws/advice-generation/{id}",
+        socket(get(advice)),
+        Guards::READ,
+    )
 }
 
 /// Takes the credential from `?token=`, as the original does.

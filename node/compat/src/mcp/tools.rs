@@ -117,8 +117,8 @@ pub(super) struct Tools {
 
 impl Tools {
     pub(super) fn new(app: &App) -> Self {
-        let table = jobs::routes().merge(documents::routes()).merge(pages::routes());
-        let (router, document) = table.split_for_parts();
+        let table = jobs::operations().merge(documents::operations()).merge(pages::operations());
+        let (router, document) = table.split();
         let document = json!(document);
         Self {
             router: web::context::complete(router.with_state(app.clone()), app.http_state.clone()),

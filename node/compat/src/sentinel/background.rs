@@ -8,13 +8,12 @@ use axum::response::{IntoResponse as _, Response};
 use jobs::inputs::Inputs;
 use jobs::submission::{Submit, callback_secret, callback_url};
 use jobs::{Named, kept_until, result_lines, results, unread};
+use protocol::features::Feature;
 use protocol::jobs::{Blob, Job, JobType, Status};
 use protocol::records::timers::Timer;
 use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Write};
 use protocol::{JobId, Reply, TenantId, Time};
 use serde::{Deserialize, Serialize};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::admission::Admitted;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
@@ -23,18 +22,21 @@ use web::idempotency::Idempotency;
 use web::json::fields::priorities;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{NoQuery, Query, Read, Segments};
 use web::reads::{self, Fetched};
 use web::signed::Origin;
 
-/// The routes of this file.
-pub(super) fn routes() -> OpenApiRouter<App> {
-    status_route().routes(routes!(scan)).routes(routes!(scan_below_prefix))
+/// The operations of this file.
+pub(super) fn operations() -> Operations {
+    status_route()
+        .with(handler!(scan), Guards::closed_by(&[Feature::Jobs]))
+        .with(handler!(scan_below_prefix), Guards::closed_by(&[Feature::Jobs]))
 }
 
 /// The route that is the same with and without the prefix.
-pub(super) fn status_route() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(status))
+pub(super) fn status_route() -> Operations {
+    Operations::new().with(handler!(status), Guards::READ)
 }
 
 const STATUS: &str = "/v1/scan/status/{id}";

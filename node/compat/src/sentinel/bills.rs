@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use billing::payments::{Order, Payer};
+use billing::payments::Order;
 use billing::provider::Provider;
 use billing::reports;
 use protocol::TenantId;
@@ -14,14 +14,13 @@ use protocol::prices::{CENT_MICROS, Meter, Unit};
 use protocol::time::Month;
 use protocol::usage::{Period, Usage};
 use serde_json::{Map, Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
-use web::auth::{Caller, USAGE_READ};
+use web::auth::{Caller, KEYS_WRITE, USAGE_READ};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{Empty, Json};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, NoQuery, Parameters, Query, Segments};
 use web::reads;
 use web::records::internal;
@@ -32,14 +31,14 @@ use crate::checkout::{Tier, buy};
 const MONTHS_MAX: u16 = 120;
 const INVOICES_MAX: u32 = 1_000;
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(usage))
-        .routes(routes!(history))
-        .routes(routes!(pricing))
-        .routes(routes!(subscribe))
-        .routes(routes!(charge))
-        .routes(routes!(invoice))
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(usage), Guards::READ.while_suspended())
+        .with(handler!(history), Guards::READ.while_suspended())
+        .with(handler!(pricing), Guards::OPEN)
+        .with(handler!(subscribe), Guards::WRITE.while_suspended())
+        .with(handler!(charge), Guards::WRITE.while_suspended())
+        .with(handler!(invoice), Guards::READ.while_suspended())
 }
 
 /// The usage of this month and its quota
@@ -111,7 +110,7 @@ async fn pricing(State(app): State<App>, _: NoQuery) -> Result<axum::Json<Value>
         (status = 409, response = ProblemResponse)))]
 async fn subscribe(
     State(app): State<App>,
-    payer: Payer,
+    payer: Caller<KEYS_WRITE>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<Tier>,
@@ -128,12 +127,12 @@ async fn subscribe(
         (status = 409, response = ProblemResponse)))]
 async fn charge(
     State(app): State<App>,
-    payer: Payer,
+    payer: Caller<KEYS_WRITE>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
-    let tenant = payer.0.tenant;
+    let tenant = payer.tenant;
     let all = invoices(&app, tenant).await?;
     let Some(open) = all.iter().rfind(|invoice| invoice.status == Status::Open) else {
         return Ok(
@@ -147,7 +146,7 @@ async fn charge(
         invoice: Some(id),
         plan: None,
     };
-    let write = payer.0.idempotent_write(&idempotency, body.digests);
+    let write = payer.idempotent_write(&idempotency, body.digests);
     let (written, payment) = order.place(&app, &payer, &write, StatusCode::OK).await?;
     let payment = payment.shown();
     let fields = json!({"charged": false, "reason": "the payment waits at checkout_url", "checkout_url": payment.url,

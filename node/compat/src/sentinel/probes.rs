@@ -8,11 +8,10 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::error::Problem;
 use web::metrics::Alias;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 
 const METRICS: &[Alias] = &[
@@ -54,13 +53,13 @@ const LABELS: &[Alias] = &[
 static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// The routes of this file. The uptime counts from this call.
-pub(super) fn routes() -> OpenApiRouter<App> {
+pub(super) fn operations() -> Operations {
     LazyLock::force(&STARTED);
-    OpenApiRouter::new()
-        .routes(routes!(root))
-        .routes(routes!(health))
-        .routes(routes!(config))
-        .routes(routes!(metrics))
+    Operations::new()
+        .with(handler!(root), Guards::OPEN)
+        .with(handler!(health), Guards::OPEN)
+        .with(handler!(config), Guards::OPEN)
+        .with(handler!(metrics), Guards::OPEN)
 }
 
 /// The name of the service, for clients of `SentinelDF`

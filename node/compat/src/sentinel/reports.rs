@@ -7,12 +7,11 @@ use axum::response::{IntoResponse as _, Response};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, SCAN};
 use web::error::Problem;
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{NoQuery, Segments};
 use web::records::internal;
 use web::replies::NamedReply;
@@ -20,9 +19,9 @@ use web::replies::NamedReply;
 const SCAN_OF_BATCH: &str = "scan of a batch";
 const MANIFEST_OF_BATCH: &str = "manifest of a batch";
 
-/// The route of this file.
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(report))
+/// The operations of this file.
+pub(super) fn operations() -> Operations {
+    Operations::new().with(handler!(report), Guards::READ)
 }
 
 /// The parts of the response to a scan that a report repeats.

@@ -9,30 +9,29 @@ use axum::response::Response;
 use jobs::mbom::Approve;
 use jobs::scan::{Analyze, Scan};
 use serde_json::{Value, json};
-use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, SCAN};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::records::internal;
 
 use super::reports;
 
-/// The routes of this file.
-pub(super) fn routes() -> OpenApiRouter<App> {
-    let all: [UtoipaMethodRouter<App>; 3] = [routes!(scan), routes!(analyze), routes!(mbom)];
-    let mut router = OpenApiRouter::new();
-    for route in all {
+/// The operations of this file.
+pub(super) fn operations() -> Operations {
+    let mut operations = Operations::new();
+    for route in [handler!(scan), handler!(analyze), handler!(mbom)] {
         let (_, described, handler) = &route;
         for path in described.paths.keys() {
-            router = router.route(&path.replace("/v1/", "/"), handler.clone());
+            let short = path.replace("/v1/", "/");
+            operations = operations.undescribed(&short, handler.clone(), Guards::WRITE);
         }
-        router = router.routes(route);
+        operations = operations.with(route, Guards::WRITE);
     }
-    router
+    operations
 }
 
 request_schemas!(Texts = "SentinelDfTexts", Results = "SentinelDfResults");

@@ -5,18 +5,17 @@ use axum::extract::State;
 use people::SecretBody;
 use protocol::Name;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 
-/// The route of this file.
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(sign_up))
+/// The operations of this file.
+pub(super) fn operations() -> Operations {
+    Operations::new().with(handler!(sign_up), Guards::OPEN)
 }
 
 /// Body of `POST /v1/keys/users`.

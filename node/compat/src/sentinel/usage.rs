@@ -5,22 +5,21 @@ use axum::extract::State;
 use axum::response::Response;
 use protocol::usage::{Period, Report};
 use serde_json::json;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, USAGE_READ};
 use web::error::Problem;
+use web::operations::{Guards, Operations, handler};
 use web::query::{NoQuery, Query, UsageQuery};
 use web::reads;
 
-/// The routes of this file.
-pub(super) fn routes() -> OpenApiRouter<App> {
-    dashboard_route().routes(routes!(of_period))
+/// The operations of this file.
+pub(super) fn operations() -> Operations {
+    dashboard_route().with(handler!(of_period), Guards::READ.while_suspended())
 }
 
 /// The route that is the same with and without the prefix.
-pub(super) fn dashboard_route() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(dashboard))
+pub(super) fn dashboard_route() -> Operations {
+    Operations::new().with(handler!(dashboard), Guards::MONITOR.while_suspended())
 }
 
 /// Usage of the current month, in the form of the published dashboard

@@ -8,27 +8,26 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use billing::payments::{Order, Payer, Payment};
+use billing::payments::{Order, Payment};
 use billing::webhook::{self, Amount};
 use protocol::Name;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
-use web::auth::{Caller, USAGE_READ};
+use web::auth::{Caller, KEYS_WRITE, USAGE_READ};
 use web::context::Context;
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{NoQuery, Segments};
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(create))
-        .routes(routes!(get))
-        .routes(routes!(summary))
-        .routes(routes!(event))
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(create), Guards::WRITE.while_suspended())
+        .with(handler!(get), Guards::READ.while_suspended())
+        .with(handler!(summary), Guards::READ.while_suspended())
+        .with(handler!(event), Guards::OPEN)
 }
 
 #[derive(Debug)]
@@ -56,12 +55,12 @@ impl FromShape for NewPayment {
         (status = 409, response = ProblemResponse)))]
 async fn create(
     State(app): State<App>,
-    payer: Payer,
+    payer: Caller<KEYS_WRITE>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<NewPayment>,
 ) -> Result<Response, Problem> {
-    let write = payer.0.idempotent_write(&idempotency, body.digests);
+    let write = payer.idempotent_write(&idempotency, body.digests);
     let (written, payment) = body.value.0.place(&app, &payer, &write, StatusCode::OK).await?;
     Ok(written.respond(StatusCode::OK, &shown(payment)))
 }

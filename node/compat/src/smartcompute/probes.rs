@@ -4,11 +4,10 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::error::Problem;
 use web::metrics::Alias;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 
 const METRICS: &[Alias] = &[
@@ -32,9 +31,9 @@ const LABELS: &[Alias] = &[
     Alias { native: "type", foreign: "analysis_type" },
 ];
 
-/// The routes of this file.
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(health)).routes(routes!(metrics))
+/// The operations of this file.
+pub(super) fn operations() -> Operations {
+    Operations::new().with(handler!(health), Guards::OPEN).with(handler!(metrics), Guards::OPEN)
 }
 
 /// How is this node, for clients of `SmartCompute`

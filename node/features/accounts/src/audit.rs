@@ -17,15 +17,15 @@ use protocol::audit::{
     key_id,
 };
 use protocol::documents::search::History;
+use protocol::operators::Right;
 use protocol::versions::ProtocolRange;
 use protocol::{Digest, GroupId, KeyId, TenantId};
 use raft::state_machine::audit;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{AUDIT_READ, Caller, Operator};
 use web::error::{Code, Problem};
 use web::history::{Listing, Rows, Words};
+use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, time};
 use web::reads::{self, Fetched};
 use web::served::Served;
@@ -38,15 +38,15 @@ const NDJSON: HeaderValue = HeaderValue::from_static("application/x-ndjson");
 /// Records that an export reads at a time.
 const CHUNK: u32 = 200;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(list))
-        .routes(routes!(export))
-        .routes(routes!(cluster_list))
-        .routes(routes!(cluster_export))
-        .routes(routes!(trust))
-        .merge(retention::routes())
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::READ.while_suspended())
+        .with(handler!(export), Guards::READ.while_suspended())
+        .with(handler!(cluster_list), Guards::operator(Right::Read))
+        .with(handler!(cluster_export), Guards::operator(Right::Read))
+        .with(handler!(trust), Guards::operator(Right::Monitor))
+        .merge(retention::operations())
 }
 
 /// Query of a list of audit records: `?key=&path=&status=&since=&until=` and the parameters of every list.

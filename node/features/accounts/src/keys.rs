@@ -11,8 +11,6 @@ use protocol::keys::{
 };
 use protocol::versions::ProtocolRange;
 use protocol::{KeyId, Name, Refusal, Reply, TenantId, Time};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{ANY, Caller, KEYS_READ, KEYS_WRITE};
 use web::error::{Code, Problem};
@@ -20,6 +18,7 @@ use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::fields::{future, ip_allow};
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Segments};
 use web::reads::{self, Fetched};
 
@@ -50,22 +49,23 @@ const OF_THE_TENANT: [&str; 15] = [
     "questions_retention_days",
 ];
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
     published_routes()
-        .routes(routes!(me))
-        .routes(routes!(create, list))
-        .routes(routes!(get))
-        .routes(routes!(rotate))
+        .with(handler!(me), Guards::READ.while_suspended())
+        .with(handler!(create), Guards::WRITE)
+        .with(handler!(list), Guards::READ.while_suspended())
+        .with(handler!(get), Guards::READ.while_suspended())
+        .with(handler!(rotate), Guards::WRITE)
 }
 
 /// The routes that the published client calls.
-pub fn published_routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(create_named))
-        .routes(routes!(published::list_bare))
-        .routes(routes!(published::usage))
-        .routes(routes!(revoke))
+pub fn published_routes() -> Operations {
+    Operations::new()
+        .with(handler!(create_named), Guards::WRITE)
+        .with(handler!(published::list_bare), Guards::READ.while_suspended())
+        .with(handler!(published::usage), Guards::READ.while_suspended())
+        .with(handler!(revoke), Guards::WRITE.while_suspended())
 }
 
 /// Body of `POST /v1/keys`.

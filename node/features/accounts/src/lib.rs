@@ -1,7 +1,6 @@
 //! Tenants, plans, keys, limits, usage, the audit and webhooks.
 
-use utoipa_axum::router::OpenApiRouter;
-use web::app::App;
+use web::operations::Operations;
 
 mod audit;
 mod bodies;
@@ -18,19 +17,19 @@ mod whoami;
 
 pub use keys::published_routes as published_key_routes;
 
-/// The routes of this crate.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .merge(tenants::routes())
-        .merge(plans::routes())
-        .merge(whoami::routes())
-        .merge(keys::routes())
-        .merge(limits::routes())
-        .merge(outbox::routes())
-        .merge(webhooks::routes())
-        .merge(usage::routes())
-        .merge(audit::routes())
-        .merge(operators::routes())
+/// The operations of this crate.
+pub fn operations() -> Operations {
+    Operations::new()
+        .merge(tenants::operations())
+        .merge(plans::operations())
+        .merge(whoami::operations())
+        .merge(keys::operations())
+        .merge(limits::operations())
+        .merge(outbox::operations())
+        .merge(webhooks::operations())
+        .merge(usage::operations())
+        .merge(audit::operations())
+        .merge(operators::operations())
 }
 
 /// The collections of this crate that move with a tenant.

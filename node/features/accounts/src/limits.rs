@@ -11,14 +11,13 @@ use protocol::limits::{Command, Policies, Policy, Scope};
 use protocol::peer::{LimitState, LimitsView};
 use protocol::versions::ProtocolRange;
 use protocol::{Reply, Time};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, refused, unanswered};
-use web::auth::{self, Caller, RequestHead, WORK};
+use web::auth::{self, ANY, Caller, RequestHead};
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::limit_headers::{NEVER_MS, Tightest, announce, reset_s};
+use web::operations::{Guards, Operations, handler};
 use web::query::{NoQuery, Query, Read};
 use web::reads;
 use web::served::Served;
@@ -46,9 +45,12 @@ const SPENDING: [(&str, bool); 5] = [
     (JOBS, true),
 ];
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(check)).routes(routes!(list)).routes(routes!(explain))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(check), Guards::WRITE)
+        .with(handler!(list), Guards::MONITOR)
+        .with(handler!(explain), Guards::READ)
 }
 
 /// Body of `POST /v1/limits/check`.
@@ -95,7 +97,7 @@ impl FromShape for Explain {
     responses((status = 200, description = "They were spent", body = api::limits::Checked)))]
 async fn check(
     State(app): State<App>,
-    caller: Caller<WORK>,
+    caller: Caller<ANY>,
     _: NoQuery,
     head: RequestHead,
     idempotency: Idempotency,
@@ -207,7 +209,7 @@ fn possible(key: &CachedKey, units: u64, policy: Option<Policy>) -> Result<(), P
     responses((status = 200, description = "Every limit in force", body = List<api::limits::Limit>)))]
 async fn list(
     State(app): State<App>,
-    caller: Caller<WORK>,
+    caller: Caller<ANY>,
     Query(Read { query: (), consistency }): Query<Read<()>>,
 ) -> Result<Response, Problem> {
     let key = caller.key().map(|cached_key| cached_key.key);
@@ -224,7 +226,7 @@ async fn list(
     responses((status = 200, description = "Every rule, and why", body = api::limits::Explained)))]
 async fn explain(
     State(app): State<App>,
-    caller: Caller<WORK>,
+    caller: Caller<ANY>,
     _: NoQuery,
     _: Idempotency,
     body: Json<Explain>,
@@ -279,7 +281,7 @@ fn rule(state: &LimitState, takes: u64, at: Time) -> api::limits::Rule {
 }
 
 /// The tenant's maximum of queued documents, and how many are queued.
-async fn backlog(app: &App, caller: &Caller<WORK>) -> Result<Option<(u64, u64)>, Problem> {
+async fn backlog(app: &App, caller: &Caller<ANY>) -> Result<Option<(u64, u64)>, Problem> {
     let most = caller.key().and_then(|key| key.tenant.limits().max_backlog);
     let Some(most) = most.filter(|_| app.check_protocol(ProtocolRange::JOB_LIFECYCLE).is_ok())
     else {

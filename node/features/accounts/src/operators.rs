@@ -8,8 +8,6 @@ use axum::response::{IntoResponse, Response};
 use protocol::operators::{Command, NewOperatorKey, OperatorKey, Right, Rights};
 use protocol::versions::ProtocolRange;
 use protocol::{KeyId, Name, Reply, Time, keys, nodes};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, unanswered};
 use web::auth::Operator;
 use web::error::{Code, Problem};
@@ -17,11 +15,16 @@ use web::idempotency::Idempotency;
 use web::json::fields::future;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{NoQuery, Segments};
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(create, list)).routes(routes!(get, revoke))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(create), Guards::operator(Right::All))
+        .with(handler!(list), Guards::operator(Right::Read))
+        .with(handler!(get), Guards::operator(Right::Read))
+        .with(handler!(revoke), Guards::operator(Right::All))
 }
 
 /// Body of `POST /admin/v1/keys`.

@@ -5,19 +5,19 @@ use api::outbox::OutboxMessage;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use protocol::features::Feature;
 use protocol::id::MessageId;
 use protocol::outbox::{self, Delivery};
 use protocol::versions::ProtocolRange;
 use protocol::{Reply, TenantId};
 use serde::Serialize;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{Empty, Json};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Segments};
 use web::reads;
 
@@ -25,9 +25,11 @@ const LIST: &str = "/v1/outbox";
 /// Longest page. A message has up to 5 KB, and an answer between nodes is limited.
 const PAGE_MAX: usize = 100;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(list)).routes(routes!(retry))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::READ)
+        .with(handler!(retry), Guards::closed_by(&[Feature::Webhooks]))
 }
 
 /// Query of the list.

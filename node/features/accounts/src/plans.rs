@@ -4,13 +4,13 @@ use api::List;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use protocol::features::Feature;
 use protocol::limits::Policy;
+use protocol::operators::Right;
 use protocol::plans::{Limits, Plan};
 use protocol::prices::Pricing;
 use protocol::versions::ProtocolRange;
 use protocol::{Name, Reply, nodes};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::Operator;
 use web::conditions::{Conditions, tagged};
@@ -18,6 +18,7 @@ use web::error::{Code, Outcome, Problem};
 use web::idempotency::Idempotency;
 use web::json::Json;
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{NoQuery, Segments};
 
 use crate::bodies::PutPlan;
@@ -25,9 +26,12 @@ use crate::bodies::PutPlan;
 /// The plan name in the request path.
 type Named = Result<Segments<(Name,)>, Problem>;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(list)).routes(routes!(get, put))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::operator(Right::Monitor))
+        .with(handler!(get), Guards::operator(Right::Monitor))
+        .with(handler!(put), Guards::operator(Right::Tenants))
 }
 
 /// Finds the plan that a request body names; 422 if there is none.

@@ -6,13 +6,12 @@ use axum::response::Response;
 use protocol::addresses::Addresses;
 use protocol::audit::{Call, CallWithResponse};
 use protocol::erasure::TenantDeletion;
+use protocol::operators::Right;
 use protocol::plans::{Limits, Override, Overrides};
 use protocol::records::{Transaction, Write};
 use protocol::tenants::{Change, Command, NewTenant, Status, Tenant};
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, Name, Reply, TenantId};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite, Proposed};
 use web::auth::Operator;
 use web::conditions::{Conditions, tagged};
@@ -22,6 +21,7 @@ use web::first_key::FirstKey;
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, Empty, Json};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{NoQuery, Query, Read, Segments};
 use web::records::internal;
 use web::served::NotInLog;
@@ -40,16 +40,19 @@ const LIST: &str = "/v1/tenants";
 /// The tenant id in the request path.
 type Named = Result<Segments<(TenantId,)>, Problem>;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(create, list::list))
-        .routes(routes!(get, update, delete))
-        .routes(routes!(suspend))
-        .routes(routes!(resume))
-        .routes(routes!(set_plan))
-        .merge(config::routes())
-        .merge(flags::routes())
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(create), Guards::operator(Right::Tenants))
+        .with(handler!(list::list), Guards::operator(Right::Monitor))
+        .with(handler!(get), Guards::operator(Right::Monitor))
+        .with(handler!(update), Guards::operator(Right::Tenants))
+        .with(handler!(delete), Guards::operator(Right::Tenants))
+        .with(handler!(suspend), Guards::operator(Right::Tenants))
+        .with(handler!(resume), Guards::operator(Right::Tenants))
+        .with(handler!(set_plan), Guards::operator(Right::Tenants))
+        .merge(config::operations())
+        .merge(flags::operations())
 }
 
 /// Make a tenant and its first key

@@ -8,17 +8,18 @@ use protocol::billing::{self, Report};
 use protocol::time::Month;
 use protocol::usage::{By, DaysQuery};
 use protocol::versions::ProtocolRange;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, USAGE_READ};
 use web::error::Problem;
+use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, Parameters, Query, Read, UsageQuery};
 use web::reads;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(usage)).routes(routes!(days))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(usage), Guards::MONITOR.while_suspended())
+        .with(handler!(days), Guards::MONITOR.while_suspended())
 }
 
 /// Usage of the tenant, exact to the last acknowledged request

@@ -11,6 +11,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 use protocol::TenantId;
 use protocol::documents::EVENT_TYPES;
+use protocol::features::Feature;
 use protocol::id::MessageId;
 use protocol::keys::Scope;
 use protocol::outbox::State::History;
@@ -19,8 +20,6 @@ use protocol::records::{Check, Collection, RecordId, RecordKey, Write};
 use protocol::versions::ProtocolRange;
 use protocol::webhooks::{EVENTS, PreviousSecret, Webhook};
 use serde::{Deserialize, Serialize};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::Conditions;
@@ -28,6 +27,7 @@ use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, Empty, FromShape, Item, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
 use web::query::{NoQuery, Page, Query, Read, Segments};
 use web::records::internal;
@@ -41,17 +41,19 @@ const OVERLAP_S_MAX: u64 = 7 * 86_400;
 
 type Named = Result<Segments<(WebhookId,)>, Problem>;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(create, list))
-        .routes(routes!(get, delete))
-        .routes(routes!(pause))
-        .routes(routes!(resume))
-        .routes(routes!(rotate))
-        .routes(routes!(deliveries))
-        .routes(routes!(retry))
-        .routes(routes!(retry_delivery))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(create), Guards::closed_by(&[Feature::Webhooks]))
+        .with(handler!(list), Guards::READ)
+        .with(handler!(get), Guards::READ)
+        .with(handler!(delete), Guards::WRITE)
+        .with(handler!(pause), Guards::WRITE)
+        .with(handler!(resume), Guards::closed_by(&[Feature::Webhooks]))
+        .with(handler!(rotate), Guards::WRITE)
+        .with(handler!(deliveries), Guards::READ)
+        .with(handler!(retry), Guards::closed_by(&[Feature::Webhooks]))
+        .with(handler!(retry_delivery), Guards::closed_by(&[Feature::Webhooks]))
 }
 
 /// The last id that a tenant's webhook got.

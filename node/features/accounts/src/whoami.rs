@@ -4,19 +4,18 @@ use api::whoami::{TenantOfKey, Whoami};
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use protocol::tenants::Tenant;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::Principal;
 use web::error::Problem;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::reads;
 
 use crate::keys::scope_names;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(whoami))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new().with(handler!(whoami), Guards::AUTHENTICATED)
 }
 
 /// The caller: an operator with its rights, or a key or user of a tenant with its scopes

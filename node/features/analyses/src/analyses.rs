@@ -15,6 +15,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::Time;
+use protocol::features::Feature;
 use protocol::id::AnalysisId;
 use protocol::jobs::Priority;
 use protocol::outbox::Event;
@@ -26,8 +27,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::boxed;
@@ -37,6 +36,7 @@ use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::fields::priorities;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, contended, replacing};
 use web::query::{FromQuery, Keyed, NoQuery, Page, Parameters, Query, Read, key};
 use web::records::internal;
@@ -51,13 +51,15 @@ static TURNS: [Mutex<()>; 1024] = [const { Mutex::const_new(()) }; 1024];
 /// Maps a source to its lock. It is random, so that a tenant cannot choose names that share another tenant's lock.
 static TURN_HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(create, list))
-        .routes(routes!(get))
-        .routes(routes!(sources))
-        .routes(routes!(source, delete_source))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(create), Guards::closed_by(&[Feature::Analyses]))
+        .with(handler!(list), Guards::READ)
+        .with(handler!(get), Guards::READ)
+        .with(handler!(sources), Guards::READ)
+        .with(handler!(source), Guards::READ)
+        .with(handler!(delete_source), Guards::WRITE)
 }
 
 /// An analysis as it is stored.

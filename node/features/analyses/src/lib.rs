@@ -1,7 +1,6 @@
 //! Anomalies in measurements and threats in events.
 
-use utoipa_axum::router::OpenApiRouter;
-use web::app::App;
+use web::operations::Operations;
 
 mod analyses;
 mod tuning;
@@ -9,7 +8,7 @@ mod tuning;
 pub use analyses::{Analyze, Optimize, StoredAnalysis, data};
 pub use tuning::{Method, Preferences, Tuning};
 
-/// The routes of this crate.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().merge(analyses::routes())
+/// The operations of this crate.
+pub fn operations() -> Operations {
+    Operations::new().merge(analyses::operations())
 }

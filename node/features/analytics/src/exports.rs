@@ -11,16 +11,16 @@ use axum::extract::State;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Response};
 use futures::{TryStreamExt as _, stream};
+use protocol::operators::Right;
 use protocol::versions::ProtocolRange;
 use protocol::{TenantId, Time};
 use raft::background::compute;
 use tracing::warn;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{AUDIT_READ, Caller, JOBS_READ, Operator, USAGE_READ};
 use web::error::Problem;
 use web::openapi::Binary;
+use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, Parameters, Query, time};
 use web::records::internal;
 use web::served::NotInLog;
@@ -36,13 +36,13 @@ const WAIT: std::time::Duration = std::time::Duration::from_secs(5);
 /// The `to` of a request without one: the year 9999. The tenant's calendar may be a day ahead of UTC.
 const NO_END: Time = Time(253_402_214_400_000);
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(questions))
-        .routes(routes!(usage))
-        .routes(routes!(audit))
-        .routes(routes!(jobs))
-        .routes(routes!(models))
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(questions), Guards::READ)
+        .with(handler!(usage), Guards::READ.while_suspended())
+        .with(handler!(audit), Guards::READ.while_suspended())
+        .with(handler!(jobs), Guards::READ)
+        .with(handler!(models), Guards::operator(Right::Monitor))
 }
 
 /// Query of every export.
@@ -139,7 +139,7 @@ async fn jobs(
 
 /// Calls, latency and errors of each version of a model, by day
 #[utoipa::path(get, path = "/v1/exports/models", tag = "exports", operation_id = "exports_models",
-    params(Query<Wanted>),
+    params(Query<Wanted>, ("X-Tenant-Id" = Option<String>, Header, nullable = false, description = "It has no effect")),
     responses((status = 200, description = "The table",
         content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
 async fn models(

@@ -1,7 +1,6 @@
 //! Tables for analysts, and the service level.
 
-use utoipa_axum::router::OpenApiRouter;
-use web::app::App;
+use web::operations::Operations;
 
 mod encoding;
 mod exports;
@@ -9,7 +8,7 @@ mod service_level;
 mod table;
 mod tables;
 
-/// The routes of this crate.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().merge(exports::routes()).merge(service_level::routes())
+/// The operations of this crate.
+pub fn operations() -> Operations {
+    Operations::new().merge(exports::operations()).merge(service_level::operations())
 }

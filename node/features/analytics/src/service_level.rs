@@ -7,16 +7,15 @@ use protocol::measures::{self, Measure};
 use protocol::time::{Month, date};
 use protocol::usage::Period;
 use protocol::versions::ProtocolRange;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, USAGE_READ};
 use web::error::Problem;
+use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, Parameters, Query};
 use web::reads;
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(get))
+pub(crate) fn operations() -> Operations {
+    Operations::new().with(handler!(get), Guards::MONITOR.while_suspended())
 }
 
 /// The name of a period, and its first and last month.

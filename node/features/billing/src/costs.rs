@@ -4,19 +4,19 @@ use api::Money;
 use api::billing::{TenantCosts, meters};
 use axum::extract::State;
 use protocol::billing;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
+use protocol::operators::Right;
 use web::app::App;
 use web::auth::Operator;
 use web::error::Problem;
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{Query, Segments, UsageQuery};
 use web::reads;
 
 use crate::reports::{self, NamedTenant};
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(costs))
+pub(crate) fn operations() -> Operations {
+    Operations::new().with(handler!(costs), Guards::operator(Right::Monitor))
 }
 
 /// The CPU time and bytes of a tenant, beside what it was billed and has paid

@@ -5,9 +5,8 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::billing::{Command, Query, Report};
+use protocol::operators::Right;
 use protocol::{Name, Reply};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, Operator, USAGE_READ};
 use web::error::Problem;
@@ -15,14 +14,17 @@ use web::idempotency::Idempotency;
 use web::json::fields::future;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{NoQuery, Segments};
 use web::records::internal;
 
 use crate::payments::cents;
 use crate::reports::{self, NamedTenant};
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(list)).routes(routes!(grant))
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::READ.while_suspended())
+        .with(handler!(grant), Guards::operator(Right::Tenants))
 }
 
 /// The credits of the tenant, and their balance

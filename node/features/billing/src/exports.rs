@@ -7,19 +7,19 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::billing::Query;
+use protocol::operators::Right;
 use protocol::prices::{Counts, Meter};
 use protocol::records::timers::{Action, Queue, Timer};
 use protocol::records::{Check, Collection, RecordId, RecordKey, Transaction, Write};
 use protocol::{Name, TenantId, Time};
 use serde::{Deserialize, Serialize};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::Operator;
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::replacing;
 use web::query::{NoQuery, Segments};
 
@@ -31,8 +31,11 @@ pub(crate) mod runner;
 const ONE: &str = "/v1/tenants/{id}/meter-export";
 const KEY: &str = "stripe";
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(get, put, delete))
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(get), Guards::operator(Right::Read))
+        .with(handler!(put), Guards::operator(Right::Tenants))
+        .with(handler!(delete), Guards::operator(Right::Tenants))
 }
 
 /// The export of a tenant, as it is stored.

@@ -8,16 +8,16 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use protocol::billing::{self, Amount, Command, Item, RowId};
+use protocol::operators::Right;
 use protocol::time::{self, Month};
 use protocol::{Name, Reply, TenantId};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, Operator, USAGE_READ};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{Empty, Json};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, NoQuery, Order, Page, Parameters, Query, Segments};
 use web::records::internal;
 
@@ -29,14 +29,14 @@ const ALL: &str = "/v1/invoices";
 
 type Named = Result<Segments<(String,)>, Problem>;
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(list))
-        .routes(routes!(upcoming))
-        .routes(routes!(get))
-        .routes(routes!(usage))
-        .routes(routes!(line_usage))
-        .routes(routes!(close))
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::READ.while_suspended())
+        .with(handler!(upcoming), Guards::READ.while_suspended())
+        .with(handler!(get), Guards::READ.while_suspended())
+        .with(handler!(usage), Guards::READ.while_suspended())
+        .with(handler!(line_usage), Guards::READ.while_suspended())
+        .with(handler!(close), Guards::operator(Right::Tenants))
 }
 
 /// The invoices of closed periods, oldest first

@@ -1,8 +1,8 @@
 //! Invoices, credits, payments, and the export of meters to Stripe.
 
 use actors::system::SupervisedTask;
-use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
+use web::operations::Operations;
 
 mod costs;
 mod credits;
@@ -15,15 +15,15 @@ pub mod reports;
 mod stripe;
 pub mod webhook;
 
-/// The routes of this crate.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .merge(invoices::routes())
-        .merge(credits::routes())
-        .merge(payments::routes())
-        .merge(webhook::routes())
-        .merge(costs::routes())
-        .merge(exports::routes())
+/// The operations of this crate.
+pub fn operations() -> Operations {
+    Operations::new()
+        .merge(invoices::operations())
+        .merge(credits::operations())
+        .merge(payments::operations())
+        .merge(webhook::operations())
+        .merge(costs::operations())
+        .merge(exports::operations())
 }
 
 /// Exports the meters of the shards that this node owns, until the result is dropped.

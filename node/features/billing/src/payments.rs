@@ -11,21 +11,19 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::billing::{self, CURRENCY};
 use protocol::id::{PaymentId, base62_of_u128};
-use protocol::keys::Scope;
 use protocol::records::timers::Timer;
 use protocol::records::{self, Collection, RecordId, RecordKey};
 use protocol::versions::ProtocolRange;
 use protocol::{Name, TenantId, Time};
 use serde::{Deserialize, Serialize};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
-use web::auth::{ANY, Caller, USAGE_READ};
+use web::auth::{Caller, KEYS_WRITE, USAGE_READ};
 use web::boxed;
 use web::error::{Code, Limited, Outcome, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{FromShape, Item, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
 use web::query::{NoQuery, Page, Query, Read, Segments};
 use web::reads;
@@ -43,8 +41,11 @@ const UNCONFIRMED_KEPT_MS: u64 = 400 * 24 * HOUR_MS;
 /// Payments that a tenant may begin in an hour. No limit of the plan counts them, so that it can always pay.
 const HOURLY_MAX: u32 = 60;
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(create, list)).routes(routes!(get))
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(create), Guards::WRITE.while_suspended())
+        .with(handler!(list), Guards::READ.while_suspended())
+        .with(handler!(get), Guards::READ.while_suspended())
 }
 
 /// A payment as it is stored.
@@ -180,7 +181,7 @@ impl Order {
     pub async fn place(
         self,
         app: &App,
-        Payer(caller): &Payer,
+        caller: &Caller<KEYS_WRITE>,
         write: &IdempotentWrite,
         status: StatusCode,
     ) -> Result<(CommittedWrite, Payment), Problem> {
@@ -318,37 +319,18 @@ async fn with_page(
         .map_err(|failure| Problem::new(Code::Conflict).detail(failure.to_string()))
 }
 
-/// A caller with the scope `keys:write`. Its tenant may be suspended or past its trial, because it may owe money.
-#[derive(Debug)]
-pub struct Payer(pub Caller<ANY>);
-
-impl axum::extract::FromRequestParts<App> for Payer {
-    type Rejection = Problem;
-
-    async fn from_request_parts(
-        parts: &mut axum::http::request::Parts,
-        app: &App,
-    ) -> Result<Self, Problem> {
-        let caller = Caller::<ANY>::from_request_parts(parts, app).await?;
-        if !caller.scopes().has(Scope::KeysWrite) {
-            return Err(Problem::scope_missing(Scope::KeysWrite.name()));
-        }
-        Ok(Self(caller))
-    }
-}
-
 /// Begin a payment; 409 if the cluster has no provider
 #[utoipa::path(post, path = "/v1/payments", tag = "billing", operation_id = "payments_create",
     responses((status = 201, description = "The payment", body = api::billing::Payment),
         (status = 409, response = ProblemResponse)))]
 async fn create(
     State(app): State<App>,
-    payer: Payer,
+    payer: Caller<KEYS_WRITE>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<Order>,
 ) -> Result<Response, Problem> {
-    let write = payer.0.idempotent_write(&idempotency, body.digests);
+    let write = payer.idempotent_write(&idempotency, body.digests);
     let (written, payment) = body.value.place(&app, &payer, &write, StatusCode::CREATED).await?;
     Ok(written.respond(StatusCode::CREATED, &payment.shown()))
 }

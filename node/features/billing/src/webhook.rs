@@ -13,14 +13,13 @@ use protocol::outbox::Event;
 use protocol::records::{Deposit, RecordKey, Transaction, Write};
 use protocol::webhooks::PAYMENT_CONFIRMED;
 use protocol::{Command, Digest, Name, TenantId, tenants};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::body;
 use web::boxed;
 use web::context::Context;
 use web::error::{Code, Problem};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::{ATTEMPTS_MAX, contended, replacing};
 use web::query::NoQuery;
 use web::records::internal;
@@ -34,8 +33,8 @@ const BODY_BYTES_MAX: usize = 256 << 10;
 /// The name of the provider in the audit.
 const ACTOR: &str = "payments";
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(receive))
+pub(crate) fn operations() -> Operations {
+    Operations::new().with(handler!(receive), Guards::OPEN)
 }
 
 /// Receive an event of the payment provider; its signature takes the place of a credential

@@ -9,10 +9,9 @@ use prometheus::{GaugeVec, IntGauge, Opts};
 use protocol::nodes::{NODES_MAX, REPLICAS};
 use serde::Serialize;
 use utoipa::ToSchema;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::error::Problem;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 
 use crate::machine::Fill;
@@ -76,9 +75,9 @@ struct SpaceLoad {
     desired_nodes: u64,
 }
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(autoscale))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new().with(handler!(autoscale), Guards::OPEN)
 }
 
 /// How many nodes does this load need

@@ -7,21 +7,25 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use protocol::nodes::Command;
+use protocol::operators::Right;
 use protocol::versions::ProtocolRange;
 use protocol::{BackupId, Time};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::Operator;
 use web::error::{Code, Outcome, Problem};
 use web::idempotency::Idempotency;
 use web::json::{Empty, Json};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{NoQuery, Segments};
 
-/// The routes of this file.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(begin, list)).routes(routes!(one)).routes(routes!(resume))
+/// The operations of this file.
+pub fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(begin), Guards::operator(Right::Cluster))
+        .with(handler!(list), Guards::operator(Right::Monitor))
+        .with(handler!(one), Guards::operator(Right::Monitor))
+        .with(handler!(resume), Guards::operator(Right::Cluster))
 }
 
 /// Begin a backup of the whole cluster

@@ -9,10 +9,9 @@ use axum::extract::{ConnectInfo, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use protocol::nodes::{self, JoinToken, TOKEN_TTL_MAX_S};
+use protocol::operators::Right;
 use protocol::{Command, GroupId, Reply, keys};
 use raft::node::token_digest;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, refused, unanswered};
 use web::auth::Operator;
 use web::context::Context;
@@ -20,6 +19,7 @@ use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, NoIdempotencyKey};
 use web::json::{Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, NoQuery, Parameters, Query, Segments};
 
 mod view;
@@ -30,13 +30,14 @@ const MARKER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The shard id in the request path.
 type Named = Result<Segments<(GroupId,)>, Problem>;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(cluster))
-        .routes(routes!(init))
-        .routes(routes!(issue_token))
-        .routes(routes!(digest, mark))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(cluster), Guards::operator(Right::Monitor).without_majority())
+        .with(handler!(init), Guards::OPEN)
+        .with(handler!(issue_token), Guards::operator(Right::Cluster))
+        .with(handler!(digest), Guards::operator(Right::Monitor))
+        .with(handler!(mark), Guards::operator(Right::Cluster))
 }
 
 /// The cluster as this node sees it

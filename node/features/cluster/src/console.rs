@@ -19,9 +19,8 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use protocol::Digest;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::error::Problem;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 
 /// Content security policy: the console loads only files of this node, and no other page can frame it.
@@ -198,15 +197,15 @@ fn accepts(headers: &HeaderMap, header: HeaderName, wanted: &str) -> bool {
 }
 
 /// The routes of this file; none where the setting `http.console` is false.
-pub fn routes<S: Clone + Send + Sync + 'static>(is_on: bool) -> OpenApiRouter<S> {
+pub fn operations<S: Clone + Send + Sync + 'static>(is_on: bool) -> Operations<S> {
     if !is_on {
-        return OpenApiRouter::new();
+        return Operations::new();
     }
-    OpenApiRouter::new()
-        .routes(routes!(page))
-        .route("/", routing::any(root))
-        .route("/console", routing::get(async || to_the_page()))
-        .route("/console/{digest}/{*path}", routing::get(file))
+    Operations::new()
+        .with(handler!(page), Guards::OPEN)
+        .undescribed("/", routing::any(root), Guards::OPEN)
+        .undescribed("/console", routing::get(async || to_the_page()), Guards::OPEN)
+        .undescribed("/console/{digest}/{*path}", routing::get(file), Guards::OPEN)
 }
 
 /// Leads a browser to the console. For other clients and methods the root stays an unknown path.
@@ -327,7 +326,7 @@ mod tests {
 
     #[test]
     fn a_console_that_is_switched_off_has_no_route() {
-        let has_routes = |is_on| routes::<()>(is_on).split_for_parts().0.has_routes();
+        let has_routes = |is_on| operations::<()>(is_on).split().0.has_routes();
         assert!(has_routes(true) && !has_routes(false));
     }
 

@@ -14,20 +14,20 @@ use axum::response::Response;
 use futures::future::join_all;
 use protocol::erasure::{Order, Report, Work};
 use protocol::nodes::Command;
+use protocol::operators::Right;
 use protocol::records::timers::{Action, Queue, Timer};
 use protocol::records::{Collection, RecordId, RecordKey, Transaction, Write};
 use protocol::versions::ProtocolRange;
 use protocol::{Digest, NodeId, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use tracing::{debug, info, warn};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::Operator;
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::replacing;
 use web::query::NoQuery;
 use web::reads;
@@ -38,9 +38,11 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const RUNNING_MAX: usize = 64;
 const KEPT_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(status)).routes(routes!(rotate))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(status), Guards::operator(Right::Monitor))
+        .with(handler!(rotate), Guards::operator(Right::Cluster))
 }
 
 /// The latest rotation of a tenant, or of the cluster.

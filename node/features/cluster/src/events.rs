@@ -12,25 +12,25 @@ use axum::http::header::VARY;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use protocol::events::{Event, KINDS};
+use protocol::operators::Right;
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, TenantId, Time};
 use raft::state_machine::events::Tables;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{self, ANY, Operator, RequestHead};
 use web::error::{Code, Problem};
 use web::event_stream::{self, EVENT_STREAM, EventSource};
 use web::headers::prefers;
+use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, Order, Page, Parameters, Query, time};
 
 const LIST: &str = "/admin/v1/events";
 /// Events that a stream reads at a time.
 const CHUNK: usize = 100;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(list))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new().with(handler!(list), Guards::operator(Right::Monitor))
 }
 
 /// Query of the list: `?kind=&since=` and the parameters of every list.

@@ -1,7 +1,6 @@
 //! Routes for operators: nodes, their load, events, backups, models and the web console.
 
-use utoipa_axum::router::OpenApiRouter;
-use web::app::App;
+use web::operations::Operations;
 
 pub mod autoscale;
 pub mod backups;
@@ -16,15 +15,15 @@ mod nodes;
 pub mod ready;
 mod trust;
 
-/// The routes of this crate.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .merge(autoscale::routes())
-        .merge(models::routes())
-        .merge(cluster::routes())
-        .merge(events::routes())
-        .merge(nodes::routes())
-        .merge(trust::routes())
-        .merge(backups::routes())
-        .merge(encryption::routes())
+/// The operations of this crate.
+pub fn operations() -> Operations {
+    Operations::new()
+        .merge(autoscale::operations())
+        .merge(models::operations())
+        .merge(cluster::operations())
+        .merge(events::operations())
+        .merge(nodes::operations())
+        .merge(trust::operations())
+        .merge(backups::operations())
+        .merge(encryption::operations())
 }

@@ -6,9 +6,8 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use protocol::models::{Canary, Command, Model, PER_MILLE, Target, Version};
+use protocol::operators::Right;
 use protocol::{Name, Reply, nodes};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::Operator;
 use web::conditions::{Conditions, tagged};
@@ -16,6 +15,7 @@ use web::error::{Code, InvalidField, Outcome, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{NoQuery, Segments};
 
 mod upload;
@@ -23,15 +23,17 @@ mod upload;
 /// The model name in the request path.
 type Named = Result<Segments<(Name,)>, Problem>;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(create, list))
-        .routes(routes!(get))
-        .routes(routes!(upload::upload, versions))
-        .routes(routes!(set_alias))
-        .routes(routes!(roll_back))
-        .routes(routes!(remove))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(create), Guards::operator(Right::Cluster))
+        .with(handler!(list), Guards::operator(Right::Monitor))
+        .with(handler!(get), Guards::operator(Right::Monitor))
+        .with(handler!(upload::upload), Guards::operator(Right::Cluster))
+        .with(handler!(versions), Guards::operator(Right::Monitor))
+        .with(handler!(set_alias), Guards::operator(Right::Cluster))
+        .with(handler!(roll_back), Guards::operator(Right::Cluster))
+        .with(handler!(remove), Guards::operator(Right::Cluster))
 }
 
 /// Body of `POST /v1/models`.

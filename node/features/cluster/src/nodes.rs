@@ -6,32 +6,32 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use protocol::nodes::{self, ClusterMap, Command, RegionCommand};
+use protocol::operators::Right;
 use protocol::{GroupId, NodeId};
 use raft::members::PeerHealth as _;
 use raft::placement;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, refused};
 use web::auth::Operator;
 use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{NoQuery, Segments};
 
 /// The node id in the request path.
 type Named = Result<Segments<(NodeId,)>, Problem>;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(drain))
-        .routes(routes!(undrain))
-        .routes(routes!(remove))
-        .routes(routes!(restart))
-        .routes(routes!(transfer))
-        .routes(routes!(plan))
-        .routes(routes!(rebalance))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(drain), Guards::operator(Right::Cluster))
+        .with(handler!(undrain), Guards::operator(Right::Cluster))
+        .with(handler!(remove), Guards::operator(Right::Cluster))
+        .with(handler!(restart), Guards::operator(Right::Cluster))
+        .with(handler!(transfer), Guards::operator(Right::Cluster))
+        .with(handler!(plan), Guards::operator(Right::Monitor))
+        .with(handler!(rebalance), Guards::operator(Right::Cluster))
 }
 
 /// Nodes that this node can reach and that are not about to stop.

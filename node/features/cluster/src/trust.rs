@@ -4,23 +4,25 @@ use api::trust::{CertificateRotation, CertificateRotationBegun};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use protocol::operators::Right;
 use protocol::trust::{Authority, Command, Rotation};
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, nodes};
 use raft::network::trust::CertificateAuthority;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::Operator;
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{Empty, Json};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(rotate)).routes(routes!(rotation))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(rotate), Guards::operator(Right::Cluster))
+        .with(handler!(rotation), Guards::operator(Right::Monitor))
 }
 
 /// Give every node a new key and the cluster a new certificate authority

@@ -15,14 +15,13 @@ use axum::response::Response;
 use futures::{StreamExt as _, stream};
 use protocol::Time;
 use protocol::admission::Demand;
+use protocol::features::Feature;
 use protocol::id::AnswerId;
 use protocol::keys::Scope;
 use protocol::prices::Meter;
 use protocol::records::RecordKey;
 use search::answer;
 use tracing::warn;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::admission::storing;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ};
@@ -32,6 +31,7 @@ use web::event_stream::{self, StreamPermit};
 use web::grants::Viewpoint;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::quoted::Quoted;
 use web::records::internal;
@@ -64,11 +64,11 @@ const SUBJECT_CHARS_MAX: usize = 256;
 const NO_ANSWER: &str = "The documents do not say.";
 
 /// The routes of answers, conversations and feedback.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(create))
-        .merge(conversations::routes())
-        .merge(feedback::routes())
+pub fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(create), Guards::closed_by(&[Feature::Answers]))
+        .merge(conversations::operations())
+        .merge(feedback::operations())
 }
 
 /// Removes the turns that quote a deleted document, and the conversations, feedback and questions of an erased user.

@@ -10,12 +10,11 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use protocol::Digest;
 use protocol::documents::{Change, Unit, Update};
+use protocol::features::Feature;
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
 use serde_json::Value;
 use serde_json::value::RawValue;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::boxed;
@@ -25,6 +24,7 @@ use web::grants::Viewpoint;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, Json, WithStored};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, NoQuery, Parameters, Query, Read, Segments, key};
 
 mod access;
@@ -58,17 +58,20 @@ pub const NUMBER_MAX: u64 = (1 << 53) - 1;
 pub type Named = Result<Segments<(DocumentId,)>, Problem>;
 
 /// The routes of documents.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    let own = OpenApiRouter::new()
-        .routes(routes!(list::list, create))
-        .routes(routes!(get, patch, delete));
-    own.routes(routes!(put_text))
-        .merge(access::routes())
-        .merge(history::routes())
-        .merge(export::routes())
-        .merge(redline::routes())
-        .merge(batch::routes())
-        .merge(lineage::routes())
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list::list), Guards::READ)
+        .with(handler!(create), Guards::closed_by(&[Feature::Documents]))
+        .with(handler!(get), Guards::READ)
+        .with(handler!(patch), Guards::closed_by(&[Feature::Documents]))
+        .with(handler!(delete), Guards::WRITE)
+        .with(handler!(put_text), Guards::closed_by(&[Feature::Documents]))
+        .merge(access::operations())
+        .merge(history::operations())
+        .merge(export::operations())
+        .merge(redline::operations())
+        .merge(batch::operations())
+        .merge(lineage::operations())
 }
 
 /// Store a document

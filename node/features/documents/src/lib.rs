@@ -1,7 +1,6 @@
 //! Documents with their versions and redlines, search, and answers.
 
-use utoipa_axum::router::OpenApiRouter;
-use web::app::App;
+use web::operations::Operations;
 
 pub mod answers;
 mod documents;
@@ -13,9 +12,12 @@ pub use documents::{
     store_new, stored_document, text,
 };
 
-/// The routes of this crate.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().merge(documents::routes()).merge(search::routes()).merge(answers::routes())
+/// The operations of this crate.
+pub fn operations() -> Operations {
+    Operations::new()
+        .merge(documents::operations())
+        .merge(search::operations())
+        .merge(answers::operations())
 }
 
 /// The collections of this crate that move with a tenant.

@@ -25,8 +25,6 @@ use search::answer::reading::{labelled, probability};
 use search::outline::{Cursor, Outline};
 use serde::Serialize;
 use serde_json::value::RawValue;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite, unanswered};
 use web::auth::{Caller, JOBS_READ};
 use web::boxed;
@@ -35,6 +33,7 @@ use web::grants::Viewpoint;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::memory::READ_WAIT;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::quoted::Quoted;
 use web::reads::{self, Fetched};
@@ -70,11 +69,11 @@ static LONG_TEXTS: LazyLock<Pool> =
     LazyLock::new(|| Pool::new("searched_texts", LONG_TEXTS_MAX, share_of_cores()));
 
 /// The routes of all searches.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(passages))
-        .merge(occurrences::routes())
-        .merge(indexes::routes())
+pub fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(passages), Guards::READ)
+        .merge(occurrences::operations())
+        .merge(indexes::operations())
 }
 
 /// A search for passages.

@@ -8,8 +8,6 @@ use protocol::TenantId;
 use protocol::records::{Collection, RecordId, RecordKey};
 use protocol::versions::ProtocolRange;
 use serde::{Deserialize, Serialize};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::Conditions;
@@ -17,6 +15,7 @@ use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{Keyed, NoQuery, Page, Query, Read, key};
 use web::reads;
 
@@ -24,8 +23,12 @@ const ONE: &str = "/v1/events/consumers/{name}";
 /// The largest integer that JavaScript holds exactly.
 const SEQ_MAX: u64 = (1 << 53) - 1;
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(list)).routes(routes!(get, put, delete))
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::READ)
+        .with(handler!(get), Guards::READ)
+        .with(handler!(put), Guards::WRITE)
+        .with(handler!(delete), Guards::WRITE)
 }
 
 /// The stored position of a reader.

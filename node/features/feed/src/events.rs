@@ -11,14 +11,13 @@ use axum::middleware::map_request;
 use axum::response::Response;
 use protocol::records::RecordKey;
 use protocol::webhooks::EVENTS;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, RequestHead};
 use web::error::{InvalidField, Problem};
 use web::event_stream::{self, EVENT_STREAM, LAST_EVENT_ID};
 use web::headers::prefers;
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, HandlerExt as _, Operations, handler};
 use web::query::{Consistency, FromQuery, Order, Page, Parameters, Query, time};
 
 use crate::consumers::position_of;
@@ -30,8 +29,8 @@ const LIST: &str = "/v1/events";
 /// A page must fit into a message between nodes with its last event.
 const PAGE_BYTES: u32 = 256 << 10;
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(list)).route_layer(map_request(with_offered_credential))
+pub(crate) fn operations() -> Operations {
+    Operations::new().with(handler!(list).layer(map_request(with_offered_credential)), Guards::READ)
 }
 
 /// Query of the route.

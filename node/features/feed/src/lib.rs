@@ -1,7 +1,6 @@
 //! The feed of events as a list, as server-sent events and through a `WebSocket`.
 
-use utoipa_axum::router::OpenApiRouter;
-use web::app::App;
+use web::operations::Operations;
 
 mod consumers;
 mod events;
@@ -14,7 +13,7 @@ pub use listeners::{Listeners, start};
 pub use reader::Reader;
 pub use selection::Selection;
 
-/// The routes of this crate.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().merge(events::routes()).merge(consumers::routes())
+/// The operations of this crate.
+pub fn operations() -> Operations {
+    Operations::new().merge(events::operations()).merge(consumers::operations())
 }

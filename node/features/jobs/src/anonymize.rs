@@ -15,8 +15,6 @@ use protocol::models::{ModelId, NAMES, Task};
 use protocol::tenants::Tenant;
 use protocol::usage::{Cached, Command};
 use protocol::{Name, windows};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, SCAN};
 use web::boxed;
@@ -24,6 +22,7 @@ use web::error::{Code, Outcome, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::replies::Once;
 
@@ -35,9 +34,9 @@ const BODY_BYTES_MAX: usize = 16 << 20;
 /// Items of `entities`, which may repeat a type.
 const ENTITIES_MAX: usize = 64;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(anonymize))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new().with(handler!(anonymize), Guards::WRITE)
 }
 
 /// Body of `POST /v1/anonymize`.

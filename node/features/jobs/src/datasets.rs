@@ -9,8 +9,6 @@ use protocol::records::timers::Timer;
 use protocol::records::{Collection, IndexEntry, RecordId, RecordKey};
 use protocol::{JobId, Time};
 use serde::{Deserialize, Serialize};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::Conditions;
@@ -19,6 +17,7 @@ use web::idempotency::Idempotency;
 use web::json::fields::future;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::portable::{Kind, is_short, require};
 use web::query::{FromQuery, NoQuery, Page, Parameters, Query, Read, Segments};
 
@@ -33,9 +32,13 @@ const LAST_TIME: Time = Time(253_402_300_799_999);
 /// The key of the data set in the request path.
 type Named = Result<Segments<(RecordKey,)>, Problem>;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(list)).routes(routes!(get, put, delete))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::READ)
+        .with(handler!(get), Guards::READ)
+        .with(handler!(put), Guards::WRITE)
+        .with(handler!(delete), Guards::WRITE)
 }
 
 /// A data set as it is stored.

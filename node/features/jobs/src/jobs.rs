@@ -5,18 +5,18 @@ use axum::extract::State;
 use axum::response::Response;
 use axum::routing::MethodFilter;
 use protocol::documents::search::History;
+use protocol::features::Feature;
 use protocol::jobs::{Job, JobType, Status};
 use protocol::peer::Filter;
 use protocol::versions::ProtocolRange;
 use protocol::{JobId, Name, Time};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
 use web::error::{Code, Problem};
 use web::history::{Listing, Rows, Words};
 use web::json::fields::priorities;
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, Order, Page, Parameters, Query, Read, Segments, time};
 use web::reads::{self, JobPage, JobRange};
 use web::signed;
@@ -50,29 +50,31 @@ pub use summary::TaskTotals;
 /// The job id in the request path.
 pub type Named = Result<Segments<(JobId,)>, Problem>;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(submission::submit, list))
-        .routes(routes!(get, life::delete))
-        .routes(routes!(tasks::tasks))
-        .routes(routes!(results::results))
-        .routes(routes!(summary::summary))
-        .routes(routes!(poisoning::report))
-        .routes(routes!(document::document))
-        .routes(routes!(events::events))
-        .routes(routes!(estimate::get))
-        .routes(routes!(life::cancel))
-        .routes(routes!(life::pause))
-        .routes(routes!(life::resume))
-        .routes(routes!(life::retry))
-        .routes(routes!(life::queue))
-        .routes(routes!(quarantine::list))
-        .routes(routes!(quarantine::summary))
-        .routes(routes!(quarantine::release))
-        .routes(routes!(quarantine::confirm))
-        .routes(routes!(results::download))
-        .route(results::SIGNED, signed::refusing(MethodFilter::PUT))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(submission::submit), Guards::closed_by(&[Feature::Jobs]))
+        .with(handler!(list), Guards::READ)
+        .with(handler!(get), Guards::READ)
+        .with(handler!(life::delete), Guards::WRITE)
+        .with(handler!(tasks::tasks), Guards::READ)
+        .with(handler!(results::results), Guards::READ)
+        .with(handler!(summary::summary), Guards::READ)
+        .with(handler!(poisoning::report), Guards::READ)
+        .with(handler!(document::document), Guards::READ)
+        .with(handler!(events::events), Guards::READ)
+        .with(handler!(estimate::get), Guards::READ)
+        .with(handler!(life::cancel), Guards::WRITE)
+        .with(handler!(life::pause), Guards::WRITE)
+        .with(handler!(life::resume), Guards::closed_by(&[Feature::Jobs]))
+        .with(handler!(life::retry), Guards::closed_by(&[Feature::Jobs]))
+        .with(handler!(life::queue), Guards::MONITOR)
+        .with(handler!(quarantine::list), Guards::READ)
+        .with(handler!(quarantine::summary), Guards::READ)
+        .with(handler!(quarantine::release), Guards::closed_by(&[Feature::Jobs]))
+        .with(handler!(quarantine::confirm), Guards::closed_by(&[Feature::Jobs]))
+        .with(handler!(results::download), Guards::OPEN)
+        .undescribed(results::SIGNED, signed::refusing(MethodFilter::PUT), Guards::OPEN)
 }
 
 /// The problem for a blob that is intact but has unexpected content, which is a defect.

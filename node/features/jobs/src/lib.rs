@@ -1,7 +1,6 @@
 //! Scans, anonymizing, jobs, uploads, data sets, manifests and schedules.
 
-use utoipa_axum::router::OpenApiRouter;
-use web::app::App;
+use web::operations::Operations;
 
 pub mod anonymize;
 mod datasets;
@@ -18,16 +17,16 @@ pub use jobs::{
     submission, unread,
 };
 
-/// The routes of this crate.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .merge(scan::routes())
-        .merge(anonymize::routes())
-        .merge(mbom::routes())
-        .merge(uploads::routes())
-        .merge(jobs::routes())
-        .merge(datasets::routes())
-        .merge(schedules::routes())
+/// The operations of this crate.
+pub fn operations() -> Operations {
+    Operations::new()
+        .merge(scan::operations())
+        .merge(anonymize::operations())
+        .merge(mbom::operations())
+        .merge(uploads::operations())
+        .merge(jobs::operations())
+        .merge(datasets::operations())
+        .merge(schedules::operations())
 }
 
 /// The collections of this crate that move with a tenant.

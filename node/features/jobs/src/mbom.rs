@@ -13,14 +13,13 @@ use protocol::jobs::JOB_DOCUMENTS_MAX;
 use protocol::usage::Command;
 use protocol::versions::ProtocolRange;
 use protocol::{Digest, Name, Reply, TenantId};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{ANY, Caller, SCAN};
 use web::boxed;
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 
 use crate::jobs::submission::unread_parts;
@@ -42,9 +41,11 @@ const LEFT_OUT: [&str; 10] = [
     "note",
 ];
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(create)).routes(routes!(key))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(create), Guards::WRITE)
+        .with(handler!(key), Guards::READ.while_suspended())
 }
 
 /// Body of `POST /v1/mbom`.

@@ -14,14 +14,13 @@ use axum::response::Response;
 use protocol::{Digest, NodeId};
 use raft::state_machine::limits::SLOT_TTL_MS;
 use serde::Serialize;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, SCAN};
 use web::boxed;
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, Json, Object};
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::served::PlacementReasons;
 
@@ -57,9 +56,9 @@ pub(crate) const TIME_MAX: Duration = Duration::from_millis(SLOT_TTL_MS - 10_000
 /// Bytes of a result in the response, besides its verdict.
 const RESULT_BYTES: usize = 384;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(scan)).routes(routes!(analyze))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new().with(handler!(scan), Guards::WRITE).with(handler!(analyze), Guards::WRITE)
 }
 
 /// Reads the id and the content of a job's document.

@@ -8,11 +8,10 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::Name;
+use protocol::features::Feature;
 use protocol::id::ScheduleId;
 use protocol::limits::BillingContext;
 use protocol::records::RecordKey;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::admission::{Admitted, storing};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
@@ -23,6 +22,7 @@ use web::idempotency::Idempotency;
 use web::json::fields::zone;
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
 use web::query::{Keyed, NoQuery, Page, Query, Read, key};
 use web::reads;
@@ -45,16 +45,18 @@ const EVERY_S_MAX: u64 = 366 * 86_400;
 
 type Stored = Recurring<Schedule>;
 
-/// The routes of this file.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(create, list))
-        .routes(routes!(get, delete))
-        .routes(routes!(runs))
-        .routes(routes!(pause))
-        .routes(routes!(resume))
-        .routes(routes!(trigger))
-        .routes(routes!(backfill::backfill))
+/// The operations of this file.
+pub fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(create), Guards::closed_by(&[Feature::Jobs]))
+        .with(handler!(list), Guards::READ)
+        .with(handler!(get), Guards::READ)
+        .with(handler!(delete), Guards::WRITE)
+        .with(handler!(runs), Guards::READ)
+        .with(handler!(pause), Guards::WRITE)
+        .with(handler!(resume), Guards::closed_by(&[Feature::Jobs]))
+        .with(handler!(trigger), Guards::closed_by(&[Feature::Jobs]))
+        .with(handler!(backfill::backfill), Guards::closed_by(&[Feature::Jobs]))
 }
 
 /// Body of `POST /v1/schedules`.

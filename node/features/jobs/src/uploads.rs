@@ -14,8 +14,6 @@ use protocol::id::FileId;
 use protocol::records::{Admission, Check, Transaction};
 use protocol::versions::ProtocolRange;
 use protocol::{Command, Reply};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::body::BodyStream;
@@ -25,6 +23,7 @@ use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, Empty, Json};
 use web::openapi::{Binary, ProblemResponse};
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::contended;
 use web::query::{NoQuery, Page, Query, Read, Segments};
 use web::signed::{self, Signed};
@@ -59,19 +58,20 @@ const ATTEMPTS_MAX: usize = 8;
 
 type Named = Result<Segments<(FileId,)>, Problem>;
 
-/// The routes of this file.
-pub fn routes() -> OpenApiRouter<App> {
+/// The operations of this file.
+pub fn operations() -> Operations {
     announcement_route()
-        .routes(routes!(list))
-        .routes(routes!(get, delete))
-        .routes(routes!(complete))
-        .routes(routes!(put))
-        .route(SIGNED, signed::refusing(MethodFilter::GET))
+        .with(handler!(list), Guards::READ)
+        .with(handler!(get), Guards::READ)
+        .with(handler!(delete), Guards::WRITE)
+        .with(handler!(complete), Guards::WRITE)
+        .with(handler!(put), Guards::OPEN)
+        .undescribed(SIGNED, signed::refusing(MethodFilter::GET), Guards::OPEN)
 }
 
 /// The route that announces files.
-pub fn announcement_route() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(announce::announce))
+pub fn announcement_route() -> Operations {
+    Operations::new().with(handler!(announce::announce), Guards::WRITE)
 }
 
 /// Send the content of a file to its `upload_url`; a repetition replaces it

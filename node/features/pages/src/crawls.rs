@@ -7,10 +7,9 @@ use api::jobs::Submitted;
 use axum::extract::State;
 use axum::response::Response;
 use jobs::submission::{Submit, submitted};
+use protocol::features::Feature;
 use protocol::jobs::JobType;
 use protocol::{JobId, Name};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::admission::Admitted;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_WRITE};
@@ -18,13 +17,14 @@ use web::boxed;
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 
 use crate::extract::{self, problem_at};
 
-/// The routes of this file.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(crawl))
+/// The operations of this file.
+pub fn operations() -> Operations {
+    Operations::new().with(handler!(crawl), Guards::closed_by(&[Feature::Jobs, Feature::Extract]))
 }
 
 /// Body of `POST /v1/crawls`.

@@ -9,13 +9,12 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use jobs::uploads::{File, file_bytes};
 use protocol::admission::Demand;
+use protocol::features::Feature;
 use protocol::keys::Scope;
 use protocol::prices::Meter;
 use protocol::records::{RecordId, RecordKey};
 use protocol::usage::{Cached, Command};
 use protocol::versions::ProtocolRange;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
 use web::boxed;
@@ -23,6 +22,7 @@ use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{FromShape, Item, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::replies::Once;
 
@@ -30,9 +30,9 @@ use web::replies::Once;
 const INPUT_BYTES_MAX: usize = 16 << 20;
 const NODES_MAX: usize = 100_000;
 
-/// The routes of this file.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(extract))
+/// The operations of this file.
+pub fn operations() -> Operations {
+    Operations::new().with(handler!(extract), Guards::closed_by(&[Feature::Extract]))
 }
 
 /// The page or file that a request names.

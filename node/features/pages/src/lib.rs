@@ -1,15 +1,17 @@
 //! The content of web pages and files: extraction, crawls and watches.
 
-use utoipa_axum::router::OpenApiRouter;
-use web::app::App;
+use web::operations::Operations;
 
 pub mod crawls;
 pub mod extract;
 pub mod watches;
 
-/// The routes of this crate.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().merge(extract::routes()).merge(crawls::routes()).merge(watches::routes())
+/// The operations of this crate.
+pub fn operations() -> Operations {
+    Operations::new()
+        .merge(extract::operations())
+        .merge(crawls::operations())
+        .merge(watches::operations())
 }
 
 /// The collections of this crate that move with a tenant.

@@ -8,10 +8,9 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use jobs::recurring::{self, Recurring};
+use protocol::features::Feature;
 use protocol::id::WatchId;
 use protocol::records::RecordKey;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::boxed;
@@ -21,6 +20,7 @@ use web::error::Problem;
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
 use web::portable::{Kind, require};
 use web::query::{Keyed, NoQuery, Page, Query, Read, key};
@@ -37,14 +37,16 @@ pub const EVERY_S: std::ops::RangeInclusive<u64> = 60..=366 * 86_400;
 /// A watch as it is stored.
 pub type Stored = Recurring<Watch>;
 
-/// The routes of this file.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(create, list))
-        .routes(routes!(get, delete))
-        .routes(routes!(events))
-        .routes(routes!(pause))
-        .routes(routes!(resume))
+/// The operations of this file.
+pub fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(create), Guards::closed_by(&[Feature::Extract]))
+        .with(handler!(list), Guards::READ)
+        .with(handler!(get), Guards::READ)
+        .with(handler!(delete), Guards::WRITE)
+        .with(handler!(events), Guards::READ)
+        .with(handler!(pause), Guards::WRITE)
+        .with(handler!(resume), Guards::closed_by(&[Feature::Extract]))
 }
 
 request_schemas!(Watch = "CreateWatch");

@@ -1,7 +1,6 @@
 //! Users, roles, passwords, sessions and single sign-on.
 
-use utoipa_axum::router::OpenApiRouter;
-use web::app::App;
+use web::operations::Operations;
 
 mod accounts;
 mod anonymous;
@@ -34,13 +33,13 @@ pub use signup::{SignUp, sign_up_without_password};
 pub use sso::ProviderCalls;
 pub use users::address;
 
-/// The routes of this crate.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .merge(users::routes())
-        .merge(roles::routes())
-        .merge(sessions::routes())
-        .merge(passwords::routes())
-        .merge(signup::routes())
-        .merge(sso::routes())
+/// The operations of this crate.
+pub fn operations() -> Operations {
+    Operations::new()
+        .merge(users::operations())
+        .merge(roles::operations())
+        .merge(sessions::operations())
+        .merge(passwords::operations())
+        .merge(signup::operations())
+        .merge(sso::operations())
 }

@@ -8,14 +8,13 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::people::User;
 use protocol::records::{RecordKey, Transaction};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
-use web::auth::{Caller, WORK};
+use web::auth::{ANY, Caller};
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
 use web::query::NoQuery;
 
@@ -29,12 +28,12 @@ mod resets;
 
 pub use resets::RequestReset;
 
-/// The routes of this module.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(change))
-        .routes(routes!(resets::request))
-        .routes(routes!(resets::confirm))
+/// The operations of this module.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(change), Guards::WRITE)
+        .with(handler!(resets::request), Guards::OPEN)
+        .with(handler!(resets::confirm), Guards::OPEN)
 }
 
 /// Body of `PUT /v1/me/password`.
@@ -65,7 +64,7 @@ impl FromShape for ChangePassword {
         (status = 429, response = ProblemResponse)))]
 async fn change(
     State(app): State<App>,
-    caller: Caller<WORK>,
+    caller: Caller<ANY>,
     _: NoQuery,
     idempotency: Idempotency,
     body: SecretBody<ChangePassword>,
@@ -99,7 +98,7 @@ async fn change(
 }
 
 /// The account of a caller that is a user with a password.
-async fn own_account(app: &App, caller: &Caller<WORK>) -> Result<Account, Problem> {
+async fn own_account(app: &App, caller: &Caller<ANY>) -> Result<Account, Problem> {
     let Some(member) = caller.user() else {
         return Err(Problem::new(Code::ScopeMissing).detail("only a user has a password"));
     };

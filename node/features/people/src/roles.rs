@@ -15,8 +15,6 @@ use protocol::records::{
 };
 use protocol::versions::ProtocolRange;
 use serde::{Deserialize, Serialize};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::users::role_scopes;
 use web::auth::{Caller, KEYS_READ, KEYS_WRITE};
@@ -24,6 +22,7 @@ use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
 use web::query::{NoQuery, Segments};
 use web::reads;
@@ -34,9 +33,13 @@ const ONE: &str = "/v1/roles/{name}";
 /// The role name in the request path.
 type Named = Result<Segments<(RecordKey,)>, Problem>;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(list)).routes(routes!(get, put, delete))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::READ)
+        .with(handler!(get), Guards::READ)
+        .with(handler!(put), Guards::WRITE)
+        .with(handler!(delete), Guards::WRITE)
 }
 
 /// It is written whenever a user gets a defined role, so that a deletion of the role at the same time sees a change.

@@ -11,12 +11,11 @@ use protocol::records::{Collection, Query, Record, RecordId, RecordKey, Transact
 use protocol::versions::ProtocolRange;
 use protocol::{Command, TenantId};
 use tracing::warn;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::tokens::{self, ACCESS_TOKEN_S};
 use web::context::Context;
 use web::error::{Code, Problem};
+use web::operations::{Guards, Operations, handler};
 use web::reads;
 use web::records::internal;
 
@@ -37,14 +36,15 @@ const IDLE_MS: u64 = 30 * 24 * 3_600_000;
 /// Sessions of one user. Sign-ins at the same moment may exceed it until the next one.
 const SESSIONS_MAX: usize = 250;
 
-/// The routes of this module.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(sign_in::create, list::list))
-        .routes(routes!(refresh::refresh))
-        .routes(routes!(list::delete))
-        .routes(routes!(sign_in::options))
-        .routes(routes!(sign_in::keys))
+/// The operations of this module.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(sign_in::create), Guards::OPEN)
+        .with(handler!(list::list), Guards::READ)
+        .with(handler!(refresh::refresh), Guards::OPEN)
+        .with(handler!(list::delete), Guards::WRITE.while_suspended())
+        .with(handler!(sign_in::options), Guards::OPEN)
+        .with(handler!(sign_in::keys), Guards::OPEN)
 }
 
 /// Commits a new session together with the checks and writes of `with`, and ends the oldest sessions beyond the limit.

@@ -13,8 +13,6 @@ use protocol::records::RecordKey;
 use protocol::tenants::{self, NewTenant, Tenant};
 use protocol::{Command, Name, Reply, TenantId};
 use tracing::warn;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite, Proposed};
 use web::boxed;
 use web::context::Context;
@@ -23,6 +21,7 @@ use web::first_key::FirstKey;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::records::internal;
 
@@ -33,9 +32,9 @@ use crate::secret_body::{BODY_BYTES_MAX, SecretBody};
 use crate::settings::Settings;
 use crate::{anonymous, directory, gate, mail, users};
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(sign_up))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new().with(handler!(sign_up), Guards::OPEN)
 }
 
 /// Body of `POST /v1/signup`.

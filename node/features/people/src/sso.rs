@@ -13,9 +13,8 @@ mod state;
 
 pub(crate) use identities::link;
 
-use utoipa_axum::router::OpenApiRouter;
-use web::app::App;
 use web::error::{Code, Problem};
+use web::operations::Operations;
 
 pub use calls::ProviderCalls;
 pub(crate) use identities::Link;
@@ -23,9 +22,9 @@ pub(crate) use identities::Link;
 /// Longest text of a provider in an error.
 const QUOTE_CHARS_MAX: usize = 150;
 
-/// The routes of this module.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().merge(settings::routes()).merge(flow::routes())
+/// The operations of this module.
+pub(crate) fn operations() -> Operations {
+    Operations::new().merge(settings::operations()).merge(flow::operations())
 }
 
 /// 400 for a callback that does not prove an identity. A 401 could not name the cause.

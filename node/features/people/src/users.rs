@@ -9,8 +9,6 @@ use protocol::Command;
 use protocol::id::base62_of_u128;
 use protocol::people::User;
 use protocol::records::{Check, RecordId, RecordKey, Transaction, Write};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::users::role_scopes;
 use web::auth::{Caller, KEYS_READ, KEYS_WRITE};
@@ -19,6 +17,7 @@ use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::{ATTEMPTS_MAX, contended};
 use web::query::{NoQuery, Page, Query, Read, Segments};
 use web::records::internal;
@@ -39,12 +38,15 @@ const ONE: &str = "/v1/users/{name}";
 /// The user name in the request path.
 type Named = Result<Segments<(RecordKey,)>, Problem>;
 
-/// The routes of this module.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(create::create, list))
-        .routes(routes!(get, put, delete))
-        .routes(routes!(issued_tokens::token))
+/// The operations of this module.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(create::create), Guards::WRITE)
+        .with(handler!(list), Guards::READ.while_suspended())
+        .with(handler!(get), Guards::READ.while_suspended())
+        .with(handler!(put), Guards::WRITE)
+        .with(handler!(delete), Guards::WRITE.while_suspended())
+        .with(handler!(issued_tokens::token), Guards::WRITE)
 }
 
 /// A name that is no personal data, because the audit keeps names for good.

@@ -6,10 +6,9 @@ use api::records::DeletedRecord;
 use axum::extract::State;
 use axum::response::Response;
 use jobs::runs::Pipeline;
+use protocol::features::Feature;
 use protocol::records::{RecordId, RecordKey};
 use protocol::versions::ProtocolRange;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::Conditions;
@@ -17,6 +16,7 @@ use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::portable::{Kind, require};
 use web::query::{Keyed, NoQuery, Page, Query, Read, key};
 use web::records::internal;
@@ -30,8 +30,12 @@ const NAME_BYTES_MAX: usize = 64;
 /// Each run has a copy of the steps in its record.
 const STEPS_BYTES_MAX: usize = 8 << 10;
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(list)).routes(routes!(get, put, delete))
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::READ)
+        .with(handler!(get), Guards::READ)
+        .with(handler!(put), Guards::closed_by(&[Feature::Pipelines]))
+        .with(handler!(delete), Guards::WRITE)
 }
 
 pub(crate) fn portable() -> Kind {

@@ -5,8 +5,8 @@ use actors::system::SupervisedTask;
 use futures::FutureExt as _;
 use jobs::recurring::Waker;
 use protocol::records::timers::Queue;
-use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
+use web::operations::Operations;
 
 mod definitions;
 mod driver;
@@ -19,9 +19,9 @@ mod runs;
 /// Runs of one tenant that a node moves on at a time. A run that waits for a job is not among them.
 const RUNNING_MAX: usize = 4;
 
-/// The routes of this crate.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().merge(definitions::routes()).merge(runs::routes())
+/// The operations of this crate.
+pub fn operations() -> Operations {
+    Operations::new().merge(definitions::operations()).merge(runs::operations())
 }
 
 /// The collections of this crate that move with a tenant.

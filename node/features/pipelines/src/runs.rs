@@ -13,8 +13,6 @@ use jobs::runs::{NewInput, Pipeline, Run};
 use protocol::features::Feature;
 use protocol::records::{Check, RecordId, RecordKey, Transaction, Write};
 use protocol::{TenantId, Time};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::admission::Admitted;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
@@ -22,6 +20,7 @@ use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
 use web::query::{
     Consistency, FromQuery, Keyed, NoQuery, Order, Page, Parameters, Query, Read, key,
@@ -36,14 +35,15 @@ use crate::{flow, progress};
 const LIST: &str = "/v1/runs";
 const ONE: &str = "/v1/runs/{id}";
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(start))
-        .routes(routes!(list))
-        .routes(routes!(get, delete))
-        .routes(routes!(rejected))
-        .routes(routes!(cancel))
-        .routes(routes!(retry))
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(start), Guards::closed_by(&[Feature::Pipelines]))
+        .with(handler!(list), Guards::READ)
+        .with(handler!(get), Guards::READ)
+        .with(handler!(delete), Guards::WRITE)
+        .with(handler!(rejected), Guards::READ)
+        .with(handler!(cancel), Guards::WRITE)
+        .with(handler!(retry), Guards::closed_by(&[Feature::Pipelines]))
 }
 
 /// Body of a request to start a run.

@@ -11,8 +11,6 @@ use protocol::keys::Scope;
 use protocol::records::{Collection, RecordKey, Transaction, Write};
 use protocol::versions::ProtocolRange;
 use serde::{Deserialize, Serialize};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, KEYS_WRITE};
 use web::conditions::{Conditions, tagged};
@@ -20,6 +18,7 @@ use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
 use web::query::{Keyed, NoQuery, Page, Query, Read, key};
 use web::records::internal;
@@ -27,9 +26,12 @@ use web::records::internal;
 const ONE: &str = "/v1/collections/{name}";
 const RETENTION_DAYS_MAX: u32 = 36_500;
 
-/// The routes of this file.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(list)).routes(routes!(get, put))
+/// The operations of this file.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::READ.while_suspended())
+        .with(handler!(get), Guards::READ.while_suspended())
+        .with(handler!(put), Guards::WRITE.while_suspended())
 }
 
 /// A record that is written with each new hold, so that a transaction can check that there is none since its read.

@@ -9,8 +9,6 @@ use documents::Redliner;
 use protocol::id::DocumentId;
 use protocol::records::{Collection as _, Record, RecordId, RecordKey};
 use protocol::versions::ProtocolRange;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
 use web::error::{Code, Problem};
@@ -18,6 +16,7 @@ use web::grants::user_entry;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
 use web::query::{Keyed, NoQuery, Page, Query, Read, key};
 use web::records::internal;
@@ -32,9 +31,12 @@ use record::{DOCUMENTS_MAX, Erasure, Stage};
 use request::Request;
 pub(crate) use runner::run;
 
-/// The routes of this module.
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(create, list)).routes(routes!(get))
+/// The operations of this module.
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(create), Guards::WRITE.while_suspended())
+        .with(handler!(list), Guards::READ.while_suspended())
+        .with(handler!(get), Guards::READ.while_suspended())
 }
 
 request_schemas!(Request = "NewErasure");

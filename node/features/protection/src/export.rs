@@ -15,17 +15,17 @@ use protocol::TenantId;
 use protocol::audit::retention::DAYS_MAX;
 use protocol::documents::Policy;
 use protocol::keys::Scope;
+use protocol::operators::Right;
 use protocol::people::{User, UserId};
 use protocol::records::{RecordId, RecordKey};
 use protocol::versions::ProtocolRange;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
-use web::auth::{Caller, Operator, WORK};
+use web::auth::{ANY, Caller, Operator};
 use web::body::BodyStream;
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::openapi::{Binary, ProblemResponse};
+use web::operations::{Guards, Operations, handler};
 use web::portable::{Kind, require};
 use web::query::{Consistency, FromQuery, Parameters, Query, Segments};
 use web::reads;
@@ -55,8 +55,10 @@ const TURN_WAIT: Duration = Duration::from_secs(5);
 static EXPORTS: LazyLock<Pool> = LazyLock::new(|| Pool::new("exports", 8, 2));
 static IMPORTS: LazyLock<Pool> = LazyLock::new(|| Pool::new("imports", 4, 1));
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(export)).routes(routes!(import_part))
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(export), Guards::READ.while_suspended())
+        .with(handler!(import_part), Guards::operator(Right::Tenants))
 }
 
 /// The collections of this crate that move with a tenant.
@@ -88,7 +90,7 @@ impl FromQuery for Subject {
         (status = 404, response = ProblemResponse)))]
 async fn export(
     State(app): State<App>,
-    caller: Caller<WORK>,
+    caller: Caller<ANY>,
     Query(Subject(name)): Query<Subject>,
 ) -> Result<Response, Problem> {
     check_scopes(&caller, name.as_ref())?;
@@ -115,7 +117,7 @@ async fn export(
     Ok(counted.respond((headers, body)))
 }
 
-fn check_scopes(caller: &Caller<WORK>, name: Option<&RecordKey>) -> Result<(), Problem> {
+fn check_scopes(caller: &Caller<ANY>, name: Option<&RecordKey>) -> Result<(), Problem> {
     let needed: &[Scope] = match name {
         None => &TENANT_SCOPES,
         Some(name) if caller.user().is_some_and(|user| user.id.name == *name) => &[],
@@ -125,7 +127,7 @@ fn check_scopes(caller: &Caller<WORK>, name: Option<&RecordKey>) -> Result<(), P
     missing.map_or(Ok(()), |scope| Err(Problem::scope_missing(scope.name())))
 }
 
-async fn user_id(app: &App, caller: &Caller<WORK>, name: RecordKey) -> Result<UserId, Problem> {
+async fn user_id(app: &App, caller: &Caller<ANY>, name: RecordKey) -> Result<UserId, Problem> {
     // The name may belong to a later user by now.
     if let Some(own) = caller.user().filter(|own| own.id.name == name) {
         return Ok(own.id.clone());

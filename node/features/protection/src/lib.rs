@@ -1,8 +1,8 @@
 //! Erasure, retention, legal holds and the export of a tenant.
 
 use actors::system::SupervisedTask;
-use utoipa_axum::router::OpenApiRouter;
 use web::app::App;
+use web::operations::Operations;
 use web::sweep::Sweeper;
 
 mod collections;
@@ -16,13 +16,13 @@ mod retention;
 
 pub use export::portable;
 
-/// The routes of this crate.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .merge(erasures::routes())
-        .merge(collections::routes())
-        .merge(export::routes())
-        .merge(records::routes())
+/// The operations of this crate.
+pub fn operations() -> Operations {
+    Operations::new()
+        .merge(erasures::operations())
+        .merge(collections::operations())
+        .merge(export::operations())
+        .merge(records::operations())
 }
 
 /// Runs the erasures of the shards that this node owns, until the result is dropped. `facades` sweeps the records of

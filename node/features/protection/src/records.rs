@@ -5,18 +5,18 @@ use api::records::ExportedRecord;
 use axum::extract::State;
 use axum::response::Response;
 use protocol::TenantId;
+use protocol::operators::Right;
 use protocol::records::{Record, RecordId};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::Operator;
 use web::error::Problem;
 use web::json::WithStored;
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{Page, Query, Read, Segments};
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(export))
+pub(crate) fn operations() -> Operations {
+    Operations::new().with(handler!(export), Guards::operator(Right::Read))
 }
 
 /// All records of a tenant, by collection and key

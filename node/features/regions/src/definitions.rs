@@ -9,23 +9,25 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use futures::future::try_join_all;
 use protocol::nodes::{self, ClusterMap, Command, Node, RegionCommand, SHARDS_MAX};
+use protocol::operators::Right;
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, Name};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::Operator;
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{NoQuery, Segments};
 use web::reads;
 
 use crate::view;
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(list)).routes(routes!(put))
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::operator(Right::Monitor))
+        .with(handler!(put), Guards::operator(Right::Cluster))
 }
 
 /// The regions, with the lags of their standbys

@@ -1,7 +1,6 @@
 //! Regions: the routes that define them and promote a standby, and the relay that keeps requests in them.
 
-use utoipa_axum::router::OpenApiRouter;
-use web::app::App;
+use web::operations::Operations;
 
 mod definitions;
 mod promotion;
@@ -10,7 +9,7 @@ mod view;
 
 pub use relay::{Inbox, relaying};
 
-/// The routes of this crate.
-pub fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().merge(definitions::routes()).merge(promotion::routes())
+/// The operations of this crate.
+pub fn operations() -> Operations {
+    Operations::new().merge(definitions::operations()).merge(promotion::operations())
 }

@@ -8,17 +8,17 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::nodes::{ClusterMap, Command, Placement, RegionCommand, Residence};
+use protocol::operators::Right;
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, Name, ReplicaId, Time};
 use tracing::warn;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::Operator;
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, NoQuery, Parameters, Query, Segments};
 
 use crate::definitions::conflict;
@@ -34,8 +34,10 @@ const CONSEQUENCES: [&str; 3] = [
 
 type Named = Result<Segments<(Name,)>, Problem>;
 
-pub(crate) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(preview, promote))
+pub(crate) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(preview), Guards::operator(Right::Read))
+        .with(handler!(promote), Guards::operator(Right::Cluster))
 }
 
 /// Query of `GET /admin/v1/regions/{name}/promotion`.

@@ -16,6 +16,7 @@ use crate::context::Context;
 use crate::error::{Code, Problem};
 use crate::front_door::{History, Source};
 use crate::headers::Credential;
+use crate::operations::Guards;
 
 /// One credential from a source to which the limit applies.
 pub(super) struct Attempt<'a> {
@@ -27,12 +28,12 @@ pub(super) struct Attempt<'a> {
 
 impl Attempt<'_> {
     /// Authenticates the credential. A cached key from a source without failures costs no further hash.
-    pub(super) async fn run(&self, route: &str) -> Result<Principal, Problem> {
+    pub(super) async fn run(&self, guards: Guards) -> Result<Principal, Problem> {
         let limiter = &self.app.http_state.front_door.limiter;
         if limiter.is_watched(self.source) {
             Box::pin(self.hold_back()).await?;
         }
-        let mut check = pin!(Principal::of(self.app, self.credential, route));
+        let mut check = pin!(Principal::of(self.app, self.credential, guards));
         let checked = match poll!(&mut check) {
             Poll::Ready(checked) => checked,
             // The key cache has missed, so a credential is noted about once for each time that it is cached.

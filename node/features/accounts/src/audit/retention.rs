@@ -7,13 +7,12 @@ use axum::response::Response;
 use protocol::audit::retention::{DAYS_MAX, Retention};
 use protocol::records::{Transaction, Write};
 use protocol::versions::ProtocolRange;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{AUDIT_READ, Caller, KEYS_WRITE};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
 use web::portable::{Kind, require};
 use web::query::NoQuery;
@@ -22,8 +21,10 @@ use web::records::internal;
 
 const ONE: &str = "/v1/audit/retention";
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(get, put))
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(get), Guards::READ.while_suspended())
+        .with(handler!(put), Guards::WRITE)
 }
 
 pub(crate) fn portable() -> Kind {

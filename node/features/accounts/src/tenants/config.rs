@@ -11,19 +11,19 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use protocol::TenantId;
+use protocol::operators::Right;
 use protocol::records::{Collection, RECORD_BYTES_MAX, RecordId, RecordKey, Transaction, Write};
 use protocol::versions::ProtocolRange;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
-use web::auth::{Caller, Operator, WORK};
+use web::auth::{ANY, Caller, Operator};
 use web::conditions::{Conditions, tagged};
 use web::error::Problem;
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::portable::{Kind, invalid, require};
 use web::query::{Consistency, FromQuery, NoQuery, Page, Parameters, Query, Read, key};
 use web::records::internal;
@@ -35,13 +35,14 @@ const ONE: &str = "/v1/tenants/{id}/config";
 /// Versions that are kept, with the current one.
 const VERSIONS_MAX: u64 = 20;
 
-/// The routes of this file.
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(own))
-        .routes(routes!(get, put))
-        .routes(routes!(versions))
-        .routes(routes!(restore))
+/// The operations of this file.
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(own), Guards::READ)
+        .with(handler!(get), Guards::operator(Right::Read))
+        .with(handler!(put), Guards::operator(Right::Tenants))
+        .with(handler!(versions), Guards::operator(Right::Read))
+        .with(handler!(restore), Guards::operator(Right::Tenants))
 }
 
 /// The current values. They are the whole record, because they may take all its bytes.
@@ -204,7 +205,7 @@ impl FromQuery for Chosen {
         (status = 304, description = "It has an entity tag of `If-None-Match`")))]
 async fn own(
     State(app): State<App>,
-    caller: Caller<WORK>,
+    caller: Caller<ANY>,
     Query(Read { query: (), consistency }): Query<Read<()>>,
     conditions: Conditions,
 ) -> Result<Response, Problem> {

@@ -11,18 +11,18 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use protocol::TenantId;
 use protocol::features::{Feature, Flag, Flags};
+use protocol::operators::Right;
 use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Transaction, Write};
 use protocol::versions::ProtocolRange;
 use serde::{Deserialize, Serialize};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
-use web::auth::{Caller, Operator, WORK};
+use web::auth::{ANY, Caller, Operator};
 use web::conditions::{Conditions, tagged};
 use web::error::Problem;
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::portable::{Kind, require};
 use web::query::{
     Consistency, FromQuery, FromSegment, NoQuery, Page, Parameters, Query, Read, Segments, key,
@@ -43,13 +43,15 @@ const CHANGES_MAX: u64 = 1_000;
 /// The tenant and the flag in the request path.
 type NamedFlag = Result<Segments<(TenantId, FlagName)>, Problem>;
 
-/// The routes of this file.
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(evaluate))
-        .routes(routes!(list))
-        .routes(routes!(get, put, delete))
-        .routes(routes!(versions))
+/// The operations of this file.
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(evaluate), Guards::READ)
+        .with(handler!(list), Guards::operator(Right::Read))
+        .with(handler!(get), Guards::operator(Right::Read))
+        .with(handler!(put), Guards::operator(Right::Tenants))
+        .with(handler!(delete), Guards::operator(Right::Tenants))
+        .with(handler!(versions), Guards::operator(Right::Read))
 }
 
 /// ASCII letters, digits, `_`, `-` and `.`, beginning with a letter or a digit.
@@ -165,7 +167,7 @@ impl FromQuery for Subject {
     responses((status = 200, description = "Every flag of the tenant", body = FlagValues)))]
 async fn evaluate(
     State(app): State<App>,
-    caller: Caller<WORK>,
+    caller: Caller<ANY>,
     Query(Read { query: Subject(subject), consistency }): Query<Read<Subject>>,
 ) -> Result<Response, Problem> {
     let user = caller.user().map(|user| user.id.name.as_str());

@@ -17,8 +17,6 @@ use protocol::records::timers::Timer;
 use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Write};
 use protocol::{TenantId, Time};
 use serde::{Deserialize, Serialize};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::error::Problem;
@@ -26,6 +24,7 @@ use web::grants::{Viewpoint, user_entry, user_key};
 use web::idempotency::Idempotency;
 use web::json::BodyDigests;
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::{contended, replacing};
 use web::query::{NoQuery, Segments};
 use web::quoted::Quoted;
@@ -50,8 +49,8 @@ const KEPT_MS: u64 = 30 * 24 * 3_600_000;
 /// The name of the conversation in the request path.
 type Named = Result<Segments<(RecordKey,)>, Problem>;
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(get, delete))
+pub(super) fn operations() -> Operations {
+    Operations::new().with(handler!(get), Guards::READ).with(handler!(delete), Guards::WRITE)
 }
 
 /// The stored record of a conversation. `turns` has its questions and answers as JSON; it expires at `until`.

@@ -9,14 +9,13 @@ use api::feedback::Rating;
 use api::records::{DeletedRecord, Resource, Versioned};
 use axum::extract::State;
 use axum::response::Response;
+use protocol::features::Feature;
 use protocol::id::AnswerId;
 use protocol::people::UserId;
 use protocol::records::timers::Timer;
 use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Write};
 use protocol::{TenantId, Time};
 use serde::{Deserialize, Serialize};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::boxed;
@@ -26,6 +25,7 @@ use web::grants::{Viewpoint, user_entry};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::portable::{Kind, is_short, is_within, require};
 use web::query::{FromQuery, NoQuery, Page, Parameters, Query, Read, Segments, key};
 use web::reads;
@@ -42,8 +42,11 @@ const KEPT_MS: u64 = 90 * 24 * 3_600_000;
 /// The id of the answer in the request path.
 type Named = Result<Segments<(AnswerId,)>, Problem>;
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(list)).routes(routes!(create, delete))
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::READ)
+        .with(handler!(create), Guards::closed_by(&[Feature::Answers]))
+        .with(handler!(delete), Guards::WRITE)
 }
 
 /// The id of an answer that is given now: 32 bits of Unix seconds, 32 random bits, and 64 bits of their digest.

@@ -8,8 +8,6 @@ use axum::response::{IntoResponse as _, Response};
 use protocol::documents::{Access, Action, Change, DocumentRole, GRANTS_MAX, UserGrant};
 use protocol::id::DocumentId;
 use protocol::versions::ProtocolRange;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::{App, denied};
 use web::auth::{JOBS_READ, JOBS_WRITE};
 use web::conditions::{Conditions, tagged};
@@ -18,6 +16,7 @@ use web::grants::Viewpoint;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, NoQuery, key};
 use web::records::internal;
 
@@ -38,8 +37,8 @@ const ROLES: [(&str, DocumentRole); 3] = [
 /// The longest mail address.
 const USER_CHARS_MAX: usize = 254;
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(get, put))
+pub(super) fn operations() -> Operations {
+    Operations::new().with(handler!(get), Guards::READ).with(handler!(put), Guards::WRITE)
 }
 
 /// Body of `PUT /v1/documents/{id}/access`.

@@ -7,20 +7,20 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use protocol::documents::{BATCH_DOCUMENTS_MAX, Change, NewDocument, Origin};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
+use protocol::features::Feature;
 use web::app::App;
 use web::auth::{Caller, JOBS_WRITE};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 
 use super::fields::{check_unconditional, labelled, remark, text};
 use super::store::change_documents;
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(batch))
+pub(super) fn operations() -> Operations {
+    Operations::new().with(handler!(batch), Guards::closed_by(&[Feature::Documents]))
 }
 
 /// The documents to store.

@@ -13,13 +13,12 @@ use jobs::uploads::whole_text;
 use protocol::TenantId;
 use protocol::admission::Demand;
 use protocol::documents::{Document, File};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::JOBS_READ;
 use web::error::Problem;
 use web::memory::{self, READ_WAIT};
 use web::openapi::{Binary, ProblemResponse};
+use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, Parameters, Query};
 use web::records::internal;
 
@@ -66,8 +65,8 @@ impl FromQuery for Wanted {
     }
 }
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(get))
+pub(super) fn operations() -> Operations {
+    Operations::new().with(handler!(get), Guards::READ)
 }
 
 /// A document with its changes between two versions as tracked changes

@@ -7,7 +7,7 @@ use protocol::id::DocumentId;
 use protocol::keys::Scope;
 use web::app::App;
 use web::auth::users::UserToken;
-use web::auth::{Caller, JOBS_READ, JOBS_WRITE, Principal, WORK};
+use web::auth::{ANY, Caller, JOBS_READ, JOBS_WRITE, Principal};
 use web::error::{Code, Problem};
 use web::query::{Consistency, Segments};
 
@@ -74,7 +74,7 @@ async fn user_without_scope<const S: u8>(
     if refusal.code() != Code::ScopeMissing {
         return Err(refusal.clone());
     }
-    let Caller::<WORK> { tenant, principal } = match Caller::from_request_parts(parts, app).await {
+    let Caller::<ANY> { tenant, principal } = match Caller::from_request_parts(parts, app).await {
         Ok(caller) => caller,
         Err(problem) if problem.code().meaning().retryable => return Err(problem),
         Err(_) => return Err(refusal.clone()),

@@ -13,9 +13,8 @@ use axum::response::{IntoResponse, Response};
 use protocol::documents::{
     Change, Document, Splice, TEXT_CHARS_MAX, Unit, Update, Version, WHOLE_TEXT_EVERY,
 };
+use protocol::features::Feature;
 use protocol::{TenantId, Time};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::boxed;
@@ -25,6 +24,7 @@ use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::memory::{self, READ_WAIT};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Segments};
 use web::records::internal;
 
@@ -46,8 +46,11 @@ pub struct TextAt {
     pub memory: Option<Permit>,
 }
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(versions)).routes(routes!(diff)).routes(routes!(restore))
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(versions), Guards::READ)
+        .with(handler!(diff), Guards::READ)
+        .with(handler!(restore), Guards::closed_by(&[Feature::Documents]))
 }
 
 /// The text of a version and its time; 404 if it is not kept. Edits are undone from the next whole text.

@@ -9,19 +9,18 @@ use protocol::TenantId;
 use protocol::documents::search::{Generations, Vectors};
 use protocol::documents::{Document, Lineage, Stage, Trail};
 use protocol::records::RecordKey;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::JOBS_READ;
 use web::error::Problem;
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::portable::Kind;
 use web::query::{Consistency, NoQuery, key};
 
 use super::{Granted, Named, stored_document};
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(lineage))
+pub(super) fn operations() -> Operations {
+    Operations::new().with(handler!(lineage), Guards::READ)
 }
 
 pub(super) fn portable() -> Kind {

@@ -8,13 +8,13 @@ use protocol::documents::{
     Base, Change, Choice, Comparison, OnRefusal, Place, Redline, Remark, Rules, TEXT_CHARS_MAX,
     Target, Unit,
 };
+use protocol::features::Feature;
 use protocol::keys::Scope;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Item, Json, Object, request_schemas};
+use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 
 use super::NUMBER_MAX;
@@ -30,8 +30,8 @@ pub const BODY_BYTES_MAX: usize = 24 << 20;
 /// The place of a change, unless it has none or two, and its replacement.
 pub type Asked = (Option<Place>, String);
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(redline))
+pub(super) fn operations() -> Operations {
+    Operations::new().with(handler!(redline), Guards::closed_by(&[Feature::Documents]))
 }
 
 /// The request: for each document its id, the expected version if any, and its replacements.

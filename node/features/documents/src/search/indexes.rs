@@ -8,9 +8,8 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::Name;
 use protocol::documents::search::{self as owner, DEFAULT_ENCODER, Encoder, Generations};
+use protocol::features::Feature;
 use protocol::tenants::Tenant;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::boxed;
@@ -19,12 +18,16 @@ use web::grants::Viewpoint;
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{Empty, FromShape, Json, Object, request_schemas};
 use web::model_choice;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
 use web::query::NoQuery;
 use web::records::internal;
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(list)).routes(routes!(rebuild)).routes(routes!(rollback))
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::READ)
+        .with(handler!(rebuild), Guards::closed_by(&[Feature::Documents]))
+        .with(handler!(rollback), Guards::closed_by(&[Feature::Documents]))
 }
 
 /// The text index first, then the generations of the vector index.

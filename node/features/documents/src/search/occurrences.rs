@@ -17,8 +17,6 @@ use protocol::records::RecordKey;
 use protocol::versions::ProtocolRange;
 use search::IsLate;
 use search::query::Syntax;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
 use web::boxed;
@@ -26,6 +24,7 @@ use web::error::Problem;
 use web::grants::Viewpoint;
 use web::memory::PAGE_BYTES_MAX;
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, Order, PAGE_LIMIT_MAX, Page, Parameters, Query};
 use web::records::internal;
 use web::served::Served;
@@ -42,8 +41,8 @@ const HIT_BYTES_MAX: usize = 256;
 /// The rank of a document and the number of an occurrence in it.
 type Position = (usize, usize);
 
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(in_all)).routes(routes!(in_one))
+pub(super) fn operations() -> Operations {
+    Operations::new().with(handler!(in_all), Guards::READ).with(handler!(in_one), Guards::READ)
 }
 
 /// A full-text search.

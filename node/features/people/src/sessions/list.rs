@@ -9,7 +9,7 @@ use protocol::keys::Scope;
 use protocol::people::{Session, SignInMethod, User};
 use protocol::records::{Collection as _, Record, RecordId, RecordKey};
 use web::app::App;
-use web::auth::{ANY, Caller, Principal, WORK};
+use web::auth::{ANY, Caller, Principal};
 use web::conditions::Conditions;
 use web::error::Problem;
 use web::idempotency::Idempotency;
@@ -41,7 +41,7 @@ impl FromQuery for Listing {
     responses((status = 200, description = "A page", body = List<api::people::Session>)))]
 pub(super) async fn list(
     State(app): State<App>,
-    caller: Caller<WORK>,
+    caller: Caller<ANY>,
     Query(Read { query: Listing { user, page }, consistency }): Query<Read<Listing>>,
 ) -> Result<Response, Problem> {
     let user = match (only_user(&caller, Scope::KeysRead)?, user) {

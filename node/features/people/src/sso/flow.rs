@@ -12,12 +12,11 @@ use axum::{Extension, Json};
 use protocol::TenantId;
 use protocol::versions::ProtocolRange;
 use url::{Url, form_urlencoded};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::app::App;
 use web::context::Context;
 use web::error::{Code, Problem};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, NoQuery, Parameters, Query, Segments};
 use web::records::internal;
 use web::served::NotInLog;
@@ -34,9 +33,9 @@ const CALLBACK: &str = "/v1/sso/callback";
 const COOKIE_NAME: &str = "skep_sso";
 const NO_PROVIDER: &str = "no tenant with this id or domain has single sign-on";
 
-/// The routes of this file.
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(start)).routes(routes!(callback))
+/// The operations of this file.
+pub(super) fn operations() -> Operations {
+    Operations::new().with(handler!(start), Guards::OPEN).with(handler!(callback), Guards::OPEN)
 }
 
 /// The URL to which a provider sends the browser back.

@@ -12,8 +12,6 @@ use axum::response::{IntoResponse as _, Response};
 use protocol::TenantId;
 use protocol::admission::Demand;
 use protocol::records::{RecordKey, Write};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use web::admission::Admitted;
 use web::app::App;
 use web::auth::users::role_scopes;
@@ -23,6 +21,7 @@ use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Object, request_schemas};
 use web::openapi::ProblemResponse;
+use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
 use web::query::{NoQuery, Query, Read};
 use web::reads;
@@ -41,9 +40,12 @@ const GROUPS_MAX: usize = 100;
 const GROUP_BYTES_MAX: usize = 256;
 const CLIENT_CHARS_MAX: usize = 1024;
 
-/// The routes of this file.
-pub(super) fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(get, put, delete))
+/// The operations of this file.
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(get), Guards::READ)
+        .with(handler!(put), Guards::WRITE)
+        .with(handler!(delete), Guards::WRITE)
 }
 
 /// Body of `PUT /v1/identity-provider`.

@@ -1,0 +1,186 @@
+//! The table in which a feature declares its operations, each with its guards.
+//!
+//! Invariant: the guards travel with the handler, so they hold wherever it is mounted: at its route, below the prefix of
+//! a facade, and behind a tool of MCP. The API document is made from the same declaration.
+
+use axum::http::Method;
+use axum::http::request::Parts;
+use axum::routing::MethodRouter;
+use axum::{Extension, Router};
+use protocol::features::{Feature, Features};
+use protocol::operators::Right;
+use utoipa::openapi::OpenApi;
+use utoipa::openapi::path::Operation;
+/// Adds a layer to a [`handler!`].
+pub use utoipa_axum::router::UtoipaMethodRouterExt as HandlerExt;
+use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
+/// A handler with its description, for [`Operations::with`].
+pub use utoipa_axum::routes as handler;
+
+use crate::app::App;
+use crate::error::{Code, Problem};
+use crate::openapi;
+
+/// Extension of the API document that names the right which an operator key needs.
+const OPERATOR_RIGHT: &str = "x-operator-right";
+
+/// What is checked before an operation runs. The scope of a tenant's caller is in the handler's
+/// [`Caller`](crate::auth::Caller).
+#[derive(Clone, Copy, Debug)]
+pub struct Guards {
+    callers: Callers,
+    /// The right that an operator key needs.
+    pub(crate) right: Right,
+    closed_by: &'static [Feature],
+    pub(crate) admits_suspended: bool,
+    pub(crate) needs_majority: bool,
+}
+
+/// Who may call an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Callers {
+    /// It takes no credential, or checks a password or a signature itself.
+    Anybody,
+    /// Every credential, without a tenant.
+    Authenticated,
+    /// The keys and users of a tenant, and an operator who names it.
+    Tenant,
+    Operators,
+}
+
+impl Guards {
+    /// It takes no credential.
+    pub const OPEN: Self = Self::of(Callers::Anybody, Right::All);
+    /// It takes every credential, and concerns no tenant.
+    pub const AUTHENTICATED: Self = Self::of(Callers::Authenticated, Right::Monitor);
+    /// It reads data of a tenant. No closed feature refuses that, so that a tenant can take its data.
+    pub const READ: Self = Self::of(Callers::Tenant, Right::Read);
+    /// It reads figures of a tenant and no content, so an operator needs only the right `monitor`.
+    pub const MONITOR: Self = Self::of(Callers::Tenant, Right::Monitor);
+    /// A write of a tenant that no feature closes, such as deleting, cancelling or pausing.
+    pub const WRITE: Self = Self::of(Callers::Tenant, Right::Tenants);
+
+    /// A write of a tenant that is 402 if a plan or a flag has closed one of these features.
+    #[must_use]
+    pub const fn closed_by(features: &'static [Feature]) -> Self {
+        Self { closed_by: features, ..Self::WRITE }
+    }
+
+    /// Only an operator with this right calls it.
+    #[must_use]
+    pub const fn operator(right: Right) -> Self {
+        Self::of(Callers::Operators, right)
+    }
+
+    /// It also works for a tenant that is suspended or past its trial.
+    #[must_use]
+    pub const fn while_suspended(self) -> Self {
+        Self { admits_suspended: true, ..self }
+    }
+
+    /// It also answers on a node that reaches no majority, and so may not know yet that an operator key was revoked.
+    #[must_use]
+    pub const fn without_majority(self) -> Self {
+        Self { needs_majority: false, ..self }
+    }
+
+    const fn of(callers: Callers, right: Right) -> Self {
+        Self { callers, right, closed_by: &[], admits_suspended: false, needs_majority: true }
+    }
+
+    /// The guards of the operation that a request has reached.
+    pub(crate) fn of_request(request: &Parts) -> Result<Self, Problem> {
+        request.extensions.get().copied().ok_or_else(|| Code::Internal.into())
+    }
+
+    pub(crate) fn features(self) -> Features {
+        self.closed_by.iter().copied().collect()
+    }
+
+    /// Adds the credentials, the right and the common headers to the description of an operation.
+    fn describe(self, method: &Method, operation: &mut Operation) {
+        if self.callers == Callers::Anybody {
+            // Without a credential, an Idempotency-Key has no scope.
+            operation.security = Some(Vec::new());
+            return;
+        }
+        operation.security = Some(openapi::credentials());
+        let extensions = operation.extensions.get_or_insert_default();
+        extensions.insert(OPERATOR_RIGHT.to_owned(), self.right.name().into());
+        let mut add = |name, description| {
+            let header = openapi::header(name, description);
+            operation.parameters.get_or_insert_default().push(header.into());
+        };
+        if !method.is_safe() {
+            add(
+                "Idempotency-Key",
+                "Makes the call repeatable: the same key gives the first answer again",
+            );
+        }
+        if self.callers == Callers::Tenant {
+            add(
+                "X-Tenant-Id",
+                "The tenant that an operator acts for. With a tenant's key it is refused",
+            );
+        }
+    }
+}
+
+/// Operations with their guards and descriptions.
+pub struct Operations<S = App>(OpenApiRouter<S>);
+
+impl<S: Clone + Send + Sync + 'static> Operations<S> {
+    #[must_use]
+    pub fn new() -> Self {
+        Self(OpenApiRouter::default())
+    }
+
+    /// Adds the operation of a [`handler!`].
+    #[must_use]
+    pub fn with(self, handler: UtoipaMethodRouter<S>, guards: Guards) -> Self {
+        let (schemas, mut described, handler) = handler;
+        for (method, operation) in described.paths.values_mut().flat_map(openapi::operations_mut) {
+            guards.describe(&method, operation);
+        }
+        Self(self.0.routes((schemas, described, handler.layer(Extension(guards)))))
+    }
+
+    /// Adds a route that the API document leaves out, such as a WebSocket or a redirect.
+    #[must_use]
+    pub fn undescribed(self, path: &str, handler: MethodRouter<S>, guards: Guards) -> Self {
+        Self(self.0.route(path, handler.layer(Extension(guards))))
+    }
+
+    #[must_use]
+    pub fn merge(self, other: Self) -> Self {
+        Self(self.0.merge(other.0))
+    }
+
+    /// The same operations below `/NAME`, with ids that begin with `NAME_`.
+    #[must_use]
+    pub fn below(mut self, name: &str) -> Self {
+        let items = self.0.get_openapi_mut().paths.paths.values_mut();
+        for (_, operation) in items.flat_map(openapi::operations_mut) {
+            operation.operation_id = operation.operation_id.take().map(|id| format!("{name}_{id}"));
+        }
+        Self(OpenApiRouter::default().nest(&format!("/{name}"), self.0))
+    }
+
+    /// The router, and the description of its operations.
+    #[must_use]
+    pub fn split(self) -> (Router<S>, OpenApi) {
+        OpenApiRouter::with_openapi(openapi::base()).merge(self.0).split_for_parts()
+    }
+}
+
+impl<S: Clone + Send + Sync + 'static> Default for Operations<S> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<S> std::fmt::Debug for Operations<S> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Operations")
+    }
+}
