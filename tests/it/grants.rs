@@ -9,6 +9,7 @@ use crate::stage::{call, on_three_nodes, same, text, unlimited_account};
 
 mod answers;
 mod commands;
+mod control;
 mod leaks;
 mod roles;
 

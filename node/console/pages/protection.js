@@ -12,7 +12,7 @@ export default function Protection() {
   return html`<${Head} title="Data protection" text="An erasure removes data from the files of every node, and ends with a signed certificate.">
       ${user && html`<button type="button" class="button" onClick=${() => exportData(user.name)}>Export my data</button>`}
       ${EXPORT_SCOPES.every(may) && html`<button type="button" class="button" onClick=${() => exportData()}>Export the tenant</button>`}<//>
-    <${Erasures} /><${Collections} />${may('audit:read') && html`<${AuditRetention} />`}`;
+    <${Erasures} />${(!user || may('keys:write')) && html`<${Collections} />`}${may('audit:read') && html`<${AuditRetention} />`}`;
 }
 
 /** Downloads the data of the calling user, or without a name that of the tenant. @param {string} [user] */

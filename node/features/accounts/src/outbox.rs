@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::features::Feature;
 use protocol::id::MessageId;
-use protocol::outbox::{self, Delivery};
+use protocol::outbox::{self, Delivery, WebhookId};
 use protocol::versions::ProtocolRange;
 use protocol::{Reply, TenantId};
 use serde::Serialize;
@@ -80,6 +80,7 @@ async fn retry(
 ) -> Result<Response, Problem> {
     let Segments((id,)) = path?;
     let write = caller.idempotent_write(&idempotency, body.digests);
+    crate::webhooks::check_control(&app, &caller, WebhookId::of_message(id)).await?;
     let (written, delivery) = retry_message(&app, caller.tenant, id, &write).await?;
     Ok(written.respond(StatusCode::OK, &OutboxMessage::from(delivery)))
 }

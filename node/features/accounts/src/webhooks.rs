@@ -162,14 +162,7 @@ async fn create(
         previous: None,
     };
     app.check_protocol(unnumbered.protocol())?;
-    let has_audit = unnumbered.events.iter().any(|event| event.as_str() == AUDIT_RECORDED);
-    if has_audit && !caller.scopes().has(Scope::AuditRead) {
-        return Err(Problem::scope_missing(Scope::AuditRead.name()));
-    }
-    if unnumbered.events.iter().any(|event| EVENT_TYPES.contains(&event.as_str())) {
-        // A webhook also gets the events of restricted documents.
-        caller.viewpoint(&app).await?.check_unlimited()?;
-    }
+    check_events(&app, &caller, &unnumbered.events).await?;
     let decide = || async {
         let (LastId(last), version) =
             app.find(caller.tenant, LastId::default().key()).await?.unwrap_or_default();
@@ -183,6 +176,45 @@ async fn create(
     let shown =
         api::webhooks::Webhook { secret: Some(secret), ..webhook.show(written.versioned()?) };
     Ok(written.respond(StatusCode::CREATED, &shown))
+}
+
+/// 403 for a caller who may not get these events.
+async fn check_events(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    events: &[RecordKey],
+) -> Result<(), Problem> {
+    let has_audit = events.iter().any(|event| event.as_str() == AUDIT_RECORDED);
+    if has_audit && !caller.scopes().has(Scope::AuditRead) {
+        return Err(Problem::scope_missing(Scope::AuditRead.name()));
+    }
+    if events.iter().any(|event| EVENT_TYPES.contains(&event.as_str())) {
+        // A webhook also gets the events of restricted documents.
+        caller.viewpoint(app).await?.check_unlimited()?;
+    }
+    Ok(())
+}
+
+/// 403 for a caller who could not have created the webhook. Its events never change, and its id is not used again.
+pub(crate) async fn check_control(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    id: WebhookId,
+) -> Result<(), Problem> {
+    match app.find::<Webhook>(caller.tenant, Webhook::key_of(id)).await? {
+        Some((webhook, _)) => check_events(app, caller, &webhook.events).await,
+        None => Ok(()),
+    }
+}
+
+/// The record of the webhook in the path, if the caller may change it.
+async fn controlled(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    path: Named,
+) -> Result<RecordKey, Problem> {
+    let Segments((id,)) = path?;
+    check_control(app, caller, id).await.map(|()| Webhook::key_of(id))
 }
 
 /// Webhooks of the tenant
@@ -231,6 +263,7 @@ async fn delete(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
     let Segments((id,)) = path?;
+    check_control(&app, &caller, id).await?;
     let record = RecordId::of::<Webhook>(Webhook::key_of(id));
     let mut checks = vec![(record.clone(), Check::Exists)];
     checks.extend(app.checks(caller.tenant, record.clone(), &conditions).await?);
@@ -254,7 +287,8 @@ async fn pause(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
     let pause = |webhook: &mut Webhook| webhook.paused = Some("paused on request".to_owned());
-    app.change_record(&caller, key(path)?, &write, Cost::Free, pause).await
+    let record = controlled(&app, &caller, path).await?;
+    app.change_record(&caller, record, &write, Cost::Free, pause).await
 }
 
 /// Resume a paused webhook
@@ -272,7 +306,8 @@ async fn resume(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    app.change_record(&caller, key(path)?, &write, Cost::Units(0), |webhook: &mut Webhook| {
+    let record = controlled(&app, &caller, path).await?;
+    app.change_record(&caller, record, &write, Cost::Units(0), |webhook: &mut Webhook| {
         webhook.paused = None
     })
     .await
@@ -293,7 +328,7 @@ async fn rotate(
     body: Json<Rotate>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let record = key(path)?;
+    let record = controlled(&app, &caller, path).await?;
     // An owner of an earlier release would sign with the new secret alone.
     app.check_protocol(ProtocolRange::ADMISSION)?;
     let overlap_s = body.value.overlap_s;
@@ -357,7 +392,7 @@ async fn retry(
     if webhook != WebhookId::of_message(id) {
         return Err(Problem::not_found());
     }
-    send_again(&app, caller.tenant, id, &write).await
+    send_again(&app, &caller, id, &write).await
 }
 
 /// Send a delivery again by its id alone, which is all that a receiver knows
@@ -376,17 +411,19 @@ async fn retry_delivery(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
     let Segments((id,)) = path?;
-    send_again(&app, caller.tenant, id, &write).await
+    send_again(&app, &caller, id, &write).await
 }
 
 async fn send_again(
     app: &App,
-    tenant: TenantId,
+    caller: &Caller<JOBS_WRITE>,
     id: MessageId,
     write: &IdempotentWrite,
 ) -> Result<Response, Problem> {
+    let tenant = caller.tenant;
     let found = app.find::<Webhook>(tenant, Webhook::key_of(WebhookId::of_message(id))).await?;
     let (webhook, _) = found.ok_or_else(Problem::not_found)?;
+    check_events(app, caller, &webhook.events).await?;
     if webhook.paused.is_some() {
         return Err(Problem::new(Code::Conflict).detail("the webhook is paused"));
     }

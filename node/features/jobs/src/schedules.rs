@@ -170,17 +170,39 @@ async fn trigger(
     Ok(written.respond(StatusCode::OK, &run))
 }
 
-/// Refuses a caller who may not start the work of a schedule. A run writes documents whatever their grants are.
+/// Refuses a caller who may not start the work of a schedule.
 async fn check_caller(
     app: &App,
     caller: &Caller<JOBS_WRITE>,
     schedule: &Schedule,
 ) -> Result<(), Problem> {
     closed::check(caller.key(), schedule.needs())?;
+    check_right(app, caller, schedule).await
+}
+
+/// 403 for a caller who could not have created a schedule. A run writes documents whatever their grants are.
+async fn check_right(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    schedule: &Schedule,
+) -> Result<(), Problem> {
     if schedule.pipeline.is_none() {
         return Ok(());
     }
     caller.viewpoint(app).await?.check_unlimited()
+}
+
+/// The schedule in the path, if the caller may change it. Its work never changes.
+async fn controlled(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    path: Keyed,
+) -> Result<RecordKey, Problem> {
+    let key = key(path)?;
+    if let Some((schedule, _)) = app.find::<Stored>(caller.tenant, key.clone()).await? {
+        check_right(app, caller, &schedule.routine).await?;
+    }
+    Ok(key)
 }
 
 /// Schedules of the tenant
@@ -228,7 +250,8 @@ async fn delete(
     idempotency: Idempotency,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
-    Stored::delete(&app, &caller, key(path)?, &conditions, &write).await
+    let key = controlled(&app, &caller, path).await?;
+    Stored::delete(&app, &caller, key, &conditions, &write).await
 }
 
 /// The last 100 runs of a schedule
@@ -261,7 +284,8 @@ async fn pause(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    app.change_record(&caller, key(path)?, &write, Cost::Free, Stored::pause).await
+    let key = controlled(&app, &caller, path).await?;
+    app.change_record(&caller, key, &write, Cost::Free, Stored::pause).await
 }
 
 /// Resume a schedule; from now on it counts for the key of this request
@@ -279,7 +303,8 @@ async fn resume(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    app.change_record(&caller, key(path)?, &write, Cost::Units(0), |schedule: &mut Stored| {
+    let key = controlled(&app, &caller, path).await?;
+    app.change_record(&caller, key, &write, Cost::Units(0), |schedule: &mut Stored| {
         schedule.resume(&caller)
     })
     .await

@@ -79,6 +79,7 @@ async fn list(
     caller: Caller<JOBS_READ>,
     Query(page): Query<Read<Page>>,
 ) -> Result<Response, Problem> {
+    check_reader(&app, &caller).await?;
     app.list_records::<Policy>(caller.tenant, None, page).await
 }
 
@@ -95,7 +96,13 @@ async fn get(
     Query(Read { query: (), consistency }): Query<Read<()>>,
     conditions: Conditions,
 ) -> Result<Response, Problem> {
+    check_reader(&app, &caller).await?;
     app.get_record::<Policy>(caller.tenant, key(path)?, consistency, &conditions).await
+}
+
+/// 403 for a user who is no admin, because a hold would warn the person under inquiry.
+async fn check_reader(app: &App, caller: &Caller<JOBS_READ>) -> Result<(), Problem> {
+    caller.viewpoint(app).await?.check_unlimited()
 }
 
 /// Set the retention or the legal hold of a collection; an absent field keeps its value
