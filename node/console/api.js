@@ -248,7 +248,7 @@ export function choose(tenant) {
 export const can = (right) => Boolean(session.value?.rights.some((one) => one === right || one === 'all'));
 /** Whether the caller has this scope. Operators act for a tenant if they have the right, or else only read. */
 export const may = (scope) =>
-  session.value?.operator ? scope.endsWith(':read') || can('tenants') : Boolean(session.value?.scopes.includes(scope));
+  session.value?.operator ? scope.endsWith(':read') || can('tenants') : [scope, scope.replace('documents:', 'jobs:')].some((it) => session.value?.scopes.includes(it));
 
 // Streams.
 

@@ -42,8 +42,8 @@ const PAGES = {
   playground: { title: 'Playground', group: 'tenant', scope: 'scan' },
   jobs: { title: 'Jobs', group: 'tenant', scope: 'jobs:read' },
   quarantine: { title: 'Quarantine', group: 'tenant', scope: 'jobs:read' },
-  documents: { title: 'Documents', group: 'tenant', scope: 'jobs:read' },
-  search: { title: 'Search', group: 'tenant', scope: 'jobs:read' },
+  documents: { title: 'Documents', group: 'tenant', scope: 'documents:read' },
+  search: { title: 'Search', group: 'tenant', scope: 'documents:read' },
   extraction: { title: 'Extraction', group: 'tenant', scope: 'scan' },
   analyses: { title: 'Analyses', group: 'tenant', scope: 'jobs:read' },
   pipelines: { title: 'Pipelines', group: 'tenant', scope: 'jobs:read', minor: true },
@@ -55,7 +55,7 @@ const PAGES = {
   billing: { title: 'Billing', group: 'tenant', scope: 'usage:read' },
   keys: { title: 'Keys', group: 'tenant', scope: 'keys:read' },
   users: { title: 'Users', group: 'tenant', scope: 'keys:read' },
-  protection: { title: 'Data protection', group: 'tenant', scope: 'jobs:read' },
+  protection: { title: 'Data protection', group: 'tenant', scope: 'documents:read' },
   account: { title: 'Account', group: 'tenant', credential: 'tokens' },
 };
 const CHORDS = {

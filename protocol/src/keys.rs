@@ -8,6 +8,7 @@ use crate::addresses::Addresses;
 use crate::codec::extended;
 use crate::id::{BadId, base62_of_bytes, bytes_of_base62};
 use crate::plans::{Limits, Override};
+use crate::versions::ProtocolRange;
 use crate::{Digest, KeyId, Name, TenantId, Time};
 
 /// Prefix of a tenant's API keys.
@@ -32,11 +33,13 @@ pub enum Scope {
     KeysWrite,
     UsageRead,
     AuditRead,
+    DocumentsRead,
+    DocumentsWrite,
 }
 
 impl Scope {
     /// Every scope, in the order of the API.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 9] = [
         Self::Scan,
         Self::JobsRead,
         Self::JobsWrite,
@@ -44,6 +47,8 @@ impl Scope {
         Self::KeysWrite,
         Self::UsageRead,
         Self::AuditRead,
+        Self::DocumentsRead,
+        Self::DocumentsWrite,
     ];
 
     /// The name in the API.
@@ -57,6 +62,18 @@ impl Scope {
             Self::KeysWrite => "keys:write",
             Self::UsageRead => "usage:read",
             Self::AuditRead => "audit:read",
+            Self::DocumentsRead => "documents:read",
+            Self::DocumentsWrite => "documents:write",
+        }
+    }
+
+    /// The wider scope that includes this one.
+    #[must_use]
+    pub fn included_in(self) -> Option<Self> {
+        match self {
+            Self::DocumentsRead => Some(Self::JobsRead),
+            Self::DocumentsWrite => Some(Self::JobsWrite),
+            _ => None,
         }
     }
 
@@ -72,27 +89,44 @@ impl Scope {
 pub struct Scopes(u32);
 
 impl Scopes {
-    /// All scopes.
+    /// The widest scopes, which include all others.
     #[must_use]
     pub fn all() -> Self {
-        Scope::ALL.into_iter().collect()
+        Scope::ALL.into_iter().filter(|scope| scope.included_in().is_none()).collect()
     }
 
-    /// Whether the scope is in the set.
+    /// Whether the set has the scope, or one that includes it.
     #[must_use]
     pub fn has(self, scope: Scope) -> bool {
-        self.0 & (1 << scope as u32) != 0
+        self.lists(scope) || scope.included_in().is_some_and(|wider| self.lists(wider))
     }
 
-    /// Whether every scope of `other` is in the set.
+    /// Whether the set has every scope of `other`.
     #[must_use]
     pub fn covers(self, other: Self) -> bool {
-        other.0 & !self.0 == 0
+        other.iter().all(|scope| self.has(scope))
     }
 
-    /// The scopes in the order of the API.
+    /// The scopes that both sets have.
+    #[must_use]
+    pub fn common(self, other: Self) -> Self {
+        self.iter().chain(other.iter()).filter(|&it| self.has(it) && other.has(it)).collect()
+    }
+
+    /// The listed scopes, in the order of the API.
     pub fn iter(self) -> impl Iterator<Item = Scope> {
-        Scope::ALL.into_iter().filter(move |&scope| self.has(scope))
+        Scope::ALL.into_iter().filter(move |&scope| self.lists(scope))
+    }
+
+    /// The protocol version that the set needs. An older node does not know the narrower scopes.
+    #[must_use]
+    pub fn protocol(self) -> u16 {
+        let is_new = self.iter().any(|scope| scope.included_in().is_some());
+        if is_new { ProtocolRange::AUDITED_ACCESS } else { ProtocolRange::SUPPORTED.min }
+    }
+
+    fn lists(self, scope: Scope) -> bool {
+        self.0 & (1 << scope as u32) != 0
     }
 }
 

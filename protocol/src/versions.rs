@@ -93,6 +93,8 @@ impl ProtocolRange {
     /// First version in which nodes exchange their health, replicas list the blobs that they lack, and the meta group
     /// records the time.
     pub const HEALTH: u16 = 17;
+    /// First version with scopes for documents, documents that are created restricted, and details in the audit.
+    pub const AUDITED_ACCESS: u16 = 17;
 
     /// Whether this version is supported.
     #[must_use]

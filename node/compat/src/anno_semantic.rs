@@ -19,7 +19,7 @@ use protocol::records::RecordKey;
 use search::passages::sentences;
 use serde_json::{Value, json};
 use web::app::App;
-use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, WithStored, request_schemas};
@@ -144,7 +144,7 @@ impl FromShape for Rag {
     responses((status = 202, description = "`status` and `count`", body = Value)))]
 async fn index(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<Index>,
@@ -163,7 +163,7 @@ async fn index(
     responses((status = 200, description = "`results` with `id`, `content`, `score`, `metadata`", body = Value)))]
 async fn find(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<Semantic>,
@@ -197,7 +197,7 @@ async fn find(
     responses((status = 200, description = "`answer`, `citations` and `summaries`", body = Value)))]
 async fn rag(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<Rag>,

@@ -20,7 +20,7 @@ use protocol::id::DocumentId;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use web::app::App;
-use web::auth::{Caller, JOBS_READ};
+use web::auth::{Caller, DOCUMENTS_READ};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, WithStored, request_schemas};
@@ -93,7 +93,7 @@ impl FromShape for Advice {
     responses((status = 200, description = "`advice`, `sources`, `confidence_score` and timings", body = Value)))]
 async fn advice(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<Advice>,
@@ -134,7 +134,7 @@ fn advice_of(answer: CitedAnswer) -> Value {
     responses((status = 200, description = "The document without its text", body = Value)))]
 async fn get(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_READ>,
+    Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     _: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
@@ -150,7 +150,7 @@ async fn get(
     responses((status = 200, description = "The document without its text", body = Value)))]
 async fn status(
     app: State<App>,
-    caller: Granted<JOBS_READ>,
+    caller: Granted<DOCUMENTS_READ>,
     path: Named,
     query: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
@@ -259,7 +259,7 @@ fn results(hits: &[Hit], least: f32) -> Vec<WithStored<&RawValue>> {
     responses((status = 200, description = "`results` and `total_results`", body = Value)))]
 async fn find(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     Query(Wanted { search, offset, limit, least, created_ms }): Query<Wanted>,
 ) -> Result<Response, Problem> {
     let (grant, counted) = caller.admit_counted(&app, metering::demand()).await?;
@@ -299,7 +299,7 @@ impl FromQuery for Similar {
     responses((status = 200, description = "`similar_documents` and `total_results`", body = Value)))]
 async fn similar(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     path: Named,
     Query(Similar { limit, least }): Query<Similar>,
 ) -> Result<Response, Problem> {
@@ -352,7 +352,7 @@ impl FromShape for Semantic {
     responses((status = 200, description = "`results` and `total_results`", body = Value)))]
 async fn semantic(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<Semantic>,
@@ -375,7 +375,7 @@ async fn semantic(
     responses((status = 200, description = "The active index, and all as in `/v1/indexes`", body = Value)))]
 async fn index_status(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     _: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
     let all = indexes::status(&app, &caller.viewpoint(&app).await?).await?;

@@ -18,7 +18,7 @@ use protocol::features::Feature;
 use protocol::id::DocumentId;
 use serde_json::{Value, json};
 use web::app::{App, CommittedWrite};
-use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::conditions::{Conditions, differs, tagged};
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
@@ -150,7 +150,7 @@ async fn root(_: NoQuery) -> axum::Json<Value> {
     responses((status = 201, description = "The document", body = StoredDocument)))]
 async fn create(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     _: NoQuery,
     headers: HeaderMap,
     idempotency: Idempotency,
@@ -164,7 +164,7 @@ async fn create(
     responses((status = 200, description = "At most 10,000 ids", body = Vec<String>)))]
 async fn list(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     _: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
     let all = documents::all(&app, &caller).await?;
@@ -177,7 +177,7 @@ async fn list(
     responses((status = 200, description = "The document", body = StoredDocument)))]
 async fn get(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_READ>,
+    Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     _: NoQuery,
 ) -> Result<Response, Problem> {
@@ -193,7 +193,7 @@ async fn get(
     responses((status = 200, description = "`message`", body = Value)))]
 async fn delete(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_WRITE>,
+    Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,
@@ -210,7 +210,7 @@ async fn delete(
     responses((status = 200, description = "A page", body = List<DocumentVersion>)))]
 async fn changes(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_READ>,
+    Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     Query(read): Query<Read<Page>>,
 ) -> Result<Response, Problem> {
@@ -223,7 +223,7 @@ async fn changes(
     responses((status = 200, description = "`id`, `version`, `etag`, `message`", body = Value)))]
 async fn append(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_WRITE>,
+    Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,
@@ -241,7 +241,7 @@ async fn append(
     responses((status = 200, description = "`id`, `version`, `etag`, `message`", body = Value)))]
 async fn change(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_WRITE>,
+    Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,
@@ -287,7 +287,7 @@ async fn by_target(
 /// A request that changes texts.
 struct Call {
     app: App,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     idempotency: Idempotency,
     body: BodyDigests,
 }
@@ -378,7 +378,7 @@ impl FromQuery for Window {
     responses((status = 200, description = "`results` with `document_id`, `context`, `position`", body = Value)))]
 async fn search_all(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     Query(window): Query<Window>,
 ) -> Result<axum::Json<Value>, Problem> {
     find(&app, &caller, None, window).await
@@ -390,7 +390,7 @@ async fn search_all(
     responses((status = 200, description = "`results` with `document_id`, `context`, `position`", body = Value)))]
 async fn search_one(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_READ>,
+    Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     Query(window): Query<Window>,
 ) -> Result<axum::Json<Value>, Problem> {
@@ -399,7 +399,7 @@ async fn search_one(
 
 async fn find(
     app: &App,
-    caller: &Caller<JOBS_READ>,
+    caller: &Caller<DOCUMENTS_READ>,
     within: Option<DocumentId>,
     Window { find, offset, limit }: Window,
 ) -> Result<axum::Json<Value>, Problem> {

@@ -68,7 +68,7 @@ function Cited({ id, answer, citations, unsupported, confidence, answered_by: wr
         <a href=${placeOf(citation)}><bdi>${citation.title || citation.document_id}</bdi></a> <span class="small quiet">version ${citation.version}</span>
         <p dir="auto">${citation.text}</p></div></li>`,
     )}</ol></section>`}
-    ${may('jobs:write') && html`<${Feedback} id=${id} />`}`;
+    ${may('documents:write') && html`<${Feedback} id=${id} />`}`;
 }
 
 /** @param {{ id: string }} props */

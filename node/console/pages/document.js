@@ -105,7 +105,7 @@ function Page({ stored, versions, reload }) {
       mayEdit &&
       html`<button type="button" class=${isEditing ? 'button' : 'button main'} aria-expanded=${String(isEditing)} ref=${opener}
           onClick=${() => edit(isEditing ? null : String(getSelection()).trim())}>Redline</button>
-        ${may('jobs:write') && html`<button type="button" class="button" onClick=${upload}>Upload a version</button>`}
+        ${may('documents:write') && html`<button type="button" class="button" onClick=${upload}>Upload a version</button>`}
         ${mayOn(stored, 'owner') && html`<button type="button" class="button" onClick=${() => attempt(() => share(stored, reload))}>Share</button>`}
         ${mayDelete(stored) && html`<button type="button" class="button" onClick=${() => remove(stored)}>Delete</button>`}`
     }<//>

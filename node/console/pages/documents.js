@@ -27,7 +27,7 @@ function List() {
   const table = (data) => html`<div class="wide"><table class="list documents"><thead><tr><th>Title</th><th>Collection</th>
     <th class="num">Version</th><th class="num">Characters</th><th class="num">Changed</th></tr></thead>
     <tbody>${data.map(row)}</tbody></table></div>`;
-  const advice = may('jobs:write') ? html`Upload files, or run <code>skep documents import FILE</code>.` : 'Documents that you may read appear here.';
+  const advice = may('documents:write') ? html`Upload files, or run <code>skep documents import FILE</code>.` : 'Documents that you may read appear here.';
   const blank = html`<${Blank} title="No documents">
     <p>${query.title || query.collection ? 'No document fits the filter.' : advice}</p><//>`;
   const field = (name, label, list) => html`<input class="field find" type="search" aria-label=${label} placeholder=${label} list=${list}
@@ -37,7 +37,7 @@ function List() {
     page.reload();
   };
   return html`<${Head} title="Documents" text="Each change makes a version, and the next search finds it.">
-      ${may('jobs:write') && html`<button type="button" class="button main" onClick=${() => upload(query.collection, uploaded)}>Upload</button>`}<//>
+      ${may('documents:write') && html`<button type="button" class="button main" onClick=${() => upload(query.collection, uploaded)}>Upload</button>`}<//>
     ${notes.length > 0 && html`<div class="remarks" role="status"><h2>Notes on the files</h2>
       <ul>${notes.map(({ name, text, look }) => html`<li class=${look}><b><bdi>${name}</bdi></b>: ${text}</li>`)}</ul></div>`}
     <div class="row filters">${field('title', 'Title')}${field('collection', 'Collection', 'collections')}

@@ -2,7 +2,7 @@
 import { call, may, session, signOut } from '../api.js';
 import { Field, Head, Loaded, Select, Ticks, ask, html, listOf, secret, soft, tell, useData, when } from '../parts.js';
 
-export const SCOPES = ['scan', 'jobs:read', 'jobs:write', 'keys:read', 'keys:write', 'usage:read', 'audit:read'];
+export const SCOPES = ['scan', 'jobs:read', 'jobs:write', 'keys:read', 'keys:write', 'usage:read', 'audit:read', 'documents:read', 'documents:write'];
 const OVERLAPS = [
   ['0', 'at once'],
   ['3600', 'in an hour'],

@@ -28,7 +28,7 @@ export default function Search({ rest: [asked, query = '', collection = ''] }) {
     go(kind);
   };
   // An answer may store a conversation, so an operator who only reads cannot ask for one.
-  const kinds = Object.entries(KINDS).filter(([key]) => key !== 'answer' || !session.value.operator || may('jobs:write'));
+  const kinds = Object.entries(KINDS).filter(([key]) => key !== 'answer' || !session.value.operator || may('documents:write'));
   return html`<${Head} title="Search" text=${indexes.value ? progress(indexes.value.data) : '\u00A0'} />
     <form class="row filters" onSubmit=${submit}>
       <${Choice} label="Kind of search" options=${kinds.map(([key, { name }]) => [key, name])} value=${kind} pick=${go} />

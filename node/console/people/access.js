@@ -10,12 +10,12 @@ const ROLES = ['viewer', 'editor', 'owner'];
 
 /** Whether the caller has at least this role on a document. A user's grant decides before the scopes. @param {Row} stored @param {string} role */
 export function mayOn(stored, role) {
-  if (!session.value?.user) return may('jobs:write');
+  if (!session.value?.user) return may('documents:write');
   return ROLES.indexOf(stored.my_role) >= ROLES.indexOf(role);
 }
 
 /** An editor by a grant may not delete, and one by the role in the tenant may. @param {Row} stored */
-export const mayDelete = (stored) => mayOn(stored, 'owner') || (mayOn(stored, 'editor') && !stored.restricted && may('jobs:write'));
+export const mayDelete = (stored) => mayOn(stored, 'owner') || (mayOn(stored, 'editor') && !stored.restricted && may('documents:write'));
 
 /** @param {Row} stored @param {() => unknown} reload */
 export async function share({ id, title }, reload) {

@@ -18,7 +18,7 @@ const COLUMNS = [
 ];
 
 export const Erasures = () => html`<section class="part"><div class="row between"><h2>Erasures</h2>
-  <div class="row">${act('Erase documents', askDocuments)}${may('jobs:write') && manage('Erase a user', askUser)}</div></div>
+  <div class="row">${act('Erase documents', askDocuments)}${may('documents:write') && manage('Erase a user', askUser)}</div></div>
   <${List} route="erasures" columns=${COLUMNS} blank=${quiet('There is no erasure.')} /></section>`;
 
 /** A list has no certificates. @param {string} id */

@@ -12,13 +12,13 @@ const COLUMNS = [
   ['Retention', (one) => (one.retention_days ? some(one.retention_days, 'day') : quiet('unlimited'))],
   ['Legal hold', (one) => (one.legal_hold ? html`<${State} is="on">held<//>` : quiet('none'))],
   ['', (one) => [
-    may('jobs:write') && manage('Change retention', () => setRetention(one), 'link', `Change retention of ${one.name}`),
+    may('documents:write') && manage('Change retention', () => setRetention(one), 'link', `Change retention of ${one.name}`),
     one.legal_hold ? manage('Lift hold', () => liftHold(one), 'link bad', `Lift hold on ${one.name}`) : manage('Hold', () => hold(one), 'link', `Hold ${one.name}`),
   ], 'num'],
 ];
 
 export const Collections = () => html`<section class="part"><div class="row between"><h2>Retention and legal holds</h2>
-  <div class="row">${may('jobs:write') && manage('Set a retention', () => setRetention())}${manage('Place a hold', () => hold())}</div></div>
+  <div class="row">${may('documents:write') && manage('Set a retention', () => setRetention())}${manage('Place a hold', () => hold())}</div></div>
   <${List} route="collections" query=${{ order: 'asc' }} columns=${COLUMNS} blank=${quiet('No collection has a retention or a hold.')} /></section>`;
 
 /** @param {Row} [one] */

@@ -41,6 +41,8 @@ pub const KEYS_READ: u8 = Scope::KeysRead as u8;
 pub const KEYS_WRITE: u8 = Scope::KeysWrite as u8;
 pub const USAGE_READ: u8 = Scope::UsageRead as u8;
 pub const AUDIT_READ: u8 = Scope::AuditRead as u8;
+pub const DOCUMENTS_READ: u8 = Scope::DocumentsRead as u8;
+pub const DOCUMENTS_WRITE: u8 = Scope::DocumentsWrite as u8;
 /// No scope is needed.
 pub const ANY: u8 = u8::MAX;
 
@@ -357,6 +359,15 @@ async fn operator_key(
     found.ok_or_else(Problem::unauthenticated)
 }
 
+/// 403 that names the scopes of which a caller needs one.
+#[must_use]
+pub fn lacks_scope(scope: Scope) -> Problem {
+    match scope.included_in() {
+        Some(wider) => Problem::scope_missing(format_args!("{} or {}", wider.name(), scope.name())),
+        None => Problem::scope_missing(scope.name()),
+    }
+}
+
 fn lacks(right: Right) -> Problem {
     let detail = format!("the operator key lacks the right {}", right.name());
     Problem::new(Code::ScopeMissing).detail(detail)
@@ -403,7 +414,7 @@ fn admit<const S: u8>(caller: &Principal, guards: Guards) -> Result<(), Problem>
     }
     let wanted = Scope::ALL.into_iter().find(|scope| *scope as u8 == S);
     match wanted.filter(|&scope| !caller.scopes().has(scope)) {
-        Some(scope) => Err(Problem::scope_missing(scope.name())),
+        Some(scope) => Err(lacks_scope(scope)),
         None => Ok(()),
     }
 }

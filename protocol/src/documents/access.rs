@@ -74,14 +74,15 @@ impl Access {
     /// Decides an action. A missing scope is reported before a hidden document, as it is before a missing one.
     pub fn check(&self, caller: Option<&Member>, action: Action) -> Result<(), Denial> {
         let Some(user) = caller else { return Ok(()) };
-        let has_scope = user.scopes.has(action.scope());
+        let scope = action.scope();
+        let has_scope = user.scopes.has(scope);
         if user.is_admin() && has_scope {
             return Ok(());
         }
         match self.granted(&user.id) {
             Some(role) if role >= action.role() => Ok(()),
             Some(_) => Err(Denial::Role(action.role())),
-            None if !has_scope => Err(Denial::Scope(action.scope())),
+            None if !has_scope => Err(Denial::Scope(scope.included_in().unwrap_or(scope))),
             None if self.is_restricted => Err(Denial::Hidden),
             None if action == Action::Share => Err(Denial::Role(DocumentRole::Owner)),
             None => Ok(()),
@@ -112,8 +113,8 @@ impl Action {
     #[must_use]
     pub fn scope(self) -> Scope {
         match self {
-            Self::Read => Scope::JobsRead,
-            Self::Edit | Self::Delete | Self::Share => Scope::JobsWrite,
+            Self::Read => Scope::DocumentsRead,
+            Self::Edit | Self::Delete | Self::Share => Scope::DocumentsWrite,
         }
     }
 
@@ -130,7 +131,8 @@ impl Action {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Denial {
     Hidden,
-    /// The user has no grant, and its role lacks this scope.
+    /// The user has no grant, and its role lacks the scope for documents that this one includes. Older nodes cannot
+    /// decode the narrower one.
     Scope(Scope),
     /// The action needs a grant with this role.
     Role(DocumentRole),

@@ -32,9 +32,9 @@ impl DocumentRight {
     /// The status with which a caller is refused; `None` if it is admitted.
     pub(super) fn refusal(self, caller: &Caller) -> Option<u16> {
         let (scope, least) = match self {
-            Self::Read => (Scope::JobsRead, Grant::Viewer),
-            Self::Edit | Self::Redline => (Scope::JobsWrite, Grant::Editor),
-            Self::Own => (Scope::JobsWrite, Grant::Owner),
+            Self::Read => (Scope::DocumentsRead, Grant::Viewer),
+            Self::Edit | Self::Redline => (Scope::DocumentsWrite, Grant::Editor),
+            Self::Own => (Scope::DocumentsWrite, Grant::Owner),
         };
         match caller.holder {
             Holder::None => Some(401),

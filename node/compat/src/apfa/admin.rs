@@ -12,7 +12,7 @@ use protocol::audit::RecordQuery;
 use protocol::people::User;
 use serde_json::{Value, json};
 use web::app::App;
-use web::auth::{AUDIT_READ, Caller, JOBS_READ, KEYS_READ};
+use web::auth::{AUDIT_READ, Caller, DOCUMENTS_READ, KEYS_READ};
 use web::error::Problem;
 use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, NoQuery, Parameters, Query, time};
@@ -48,7 +48,7 @@ pub(super) fn operations() -> Operations {
     responses((status = 200, description = "Numbers of documents, passages and vectors", body = Value)))]
 async fn statistics(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     _: NoQuery,
 ) -> Result<Json<Value>, Problem> {
     let all = indexes::status(&app, &caller.viewpoint(&app).await?).await?;
@@ -68,7 +68,7 @@ async fn statistics(
     responses((status = 200, description = "`documents` and `total_count`", body = Value)))]
 async fn knowledge(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     Query(page): Query<NumberedPage>,
 ) -> Result<Json<Value>, Problem> {
     let mut all = documents::all(&app, &caller).await?;

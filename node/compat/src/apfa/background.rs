@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use tracing::warn;
 use web::admission::storing;
 use web::app::{App, refused};
-use web::auth::{Caller, JOBS_READ};
+use web::auth::{Caller, DOCUMENTS_READ};
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::Json;
@@ -78,7 +78,7 @@ impl Collection for AdviceRequest {
     responses((status = 200, description = "`request_id`, and `status_url` below `/apfa`", body = Value)))]
 pub(super) async fn start(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<Advice>,
@@ -142,7 +142,7 @@ pub(super) async fn start(
     responses((status = 200, description = "`processing_status` and `result`", body = Value)))]
 pub(super) async fn progress(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     path: Keyed,
     _: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
@@ -163,7 +163,7 @@ pub(super) async fn progress(
 /// A question; 404 if the caller may not see it or its answer.
 pub(super) async fn find(
     app: &App,
-    caller: &Caller<JOBS_READ>,
+    caller: &Caller<DOCUMENTS_READ>,
     id: RecordKey,
 ) -> Result<AdviceRequest, Problem> {
     let (request, _) =

@@ -11,7 +11,7 @@ use protocol::records::RecordKey;
 use serde_json::{Value, json};
 use web::admission::storing;
 use web::app::App;
-use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
@@ -67,7 +67,7 @@ impl FromQuery for Window {
     responses((status = 200, description = "An array of conversations without their messages", body = Value)))]
 async fn list(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     Query(Window { offset, limit }): Query<Window>,
 ) -> Result<axum::Json<Value>, Problem> {
     let viewpoint = caller.viewpoint(&app).await?;
@@ -101,7 +101,7 @@ impl FromShape for NewThread {
     responses((status = 201, description = "The conversation; its `id` is a `conversation_id`", body = Value)))]
 async fn create(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<NewThread>,
@@ -130,7 +130,7 @@ async fn create(
     responses((status = 200, description = "`messages` and `total_messages`", body = Value)))]
 async fn get(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     path: Keyed,
     Query(Window { offset, limit }): Query<Window>,
 ) -> Result<axum::Json<Value>, Problem> {
@@ -182,7 +182,7 @@ impl FromShape for Title {
     responses((status = 200, description = "The conversation without its messages", body = Value)))]
 async fn retitle(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     path: Keyed,
     _: NoQuery,
     idempotency: Idempotency,
@@ -193,7 +193,7 @@ async fn retitle(
     let written = Thread::retitle(&app, &caller, &name, &body.value.0, &write).await?;
     let viewpoint = caller.viewpoint(&app).await?;
     let mut thread = Thread::named(&app, &viewpoint, &name).await?;
-    if !caller.scopes().has(protocol::keys::Scope::JobsRead) {
+    if !caller.scopes().has(protocol::keys::Scope::DocumentsRead) {
         thread.turns.clear();
     }
     Ok(written.respond(StatusCode::OK, &summary(&thread)))
@@ -205,7 +205,7 @@ async fn retitle(
     responses((status = 204, description = "It is deleted")))]
 async fn delete(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     path: Keyed,
     _: NoQuery,
     idempotency: Idempotency,
@@ -232,7 +232,7 @@ impl FromShape for Vote {
     responses((status = 200, description = "`id` and `feedback`", body = Value)))]
 async fn feedback(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     path: Result<Segments<(RecordKey, AnswerId)>, Problem>,
     _: NoQuery,
     idempotency: Idempotency,

@@ -7,7 +7,7 @@ use axum::extract::State;
 use protocol::documents::Document;
 use serde_json::{Value, json};
 use web::app::App;
-use web::auth::{Caller, JOBS_READ};
+use web::auth::{Caller, DOCUMENTS_READ};
 use web::error::Problem;
 use web::query::{FromQuery, Parameters, Query};
 
@@ -87,7 +87,7 @@ impl FromQuery for Listing {
     responses((status = 200, description = "`documents` and `total_count`", body = Value)))]
 pub(super) async fn list(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     Query(listing): Query<Listing>,
 ) -> Result<Json<Value>, Problem> {
     let name = |document: &Document| file_name(document).to_lowercase();

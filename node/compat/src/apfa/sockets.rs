@@ -15,7 +15,7 @@ use protocol::TenantId;
 use protocol::records::RecordKey;
 use serde_json::{Value, json};
 use web::app::App;
-use web::auth::{Caller, JOBS_READ, RequestHead};
+use web::auth::{Caller, DOCUMENTS_READ, JOBS_READ, RequestHead};
 use web::error::Problem;
 use web::operations::{Guards, Operations};
 use web::query::{Keyed, key};
@@ -81,7 +81,7 @@ fn alert(FeedEvent { seq, kind, timestamp, data }: FeedEvent) -> Value {
 
 async fn advice(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     path: Keyed,
     head: RequestHead,
 ) -> Result<Response, Problem> {

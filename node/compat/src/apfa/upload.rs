@@ -17,7 +17,7 @@ use protocol::documents::{Change, NewDocument, TEXT_CHARS_MAX};
 use serde_json::json;
 use web::admission::storing;
 use web::app::App;
-use web::auth::{Caller, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_WRITE};
 use web::body;
 use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
@@ -41,7 +41,7 @@ struct Part {
     responses((status = 201, description = "`document_id` and `filename`", body = Value)))]
 pub(super) async fn upload(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     _: NoQuery,
     idempotency: Idempotency,
     request: Request,
@@ -81,7 +81,7 @@ pub(super) async fn upload(
     responses((status = 201, description = "`upload_results`; an `upload_id` names a document", body = Value)))]
 pub(super) async fn batch(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     _: NoQuery,
     idempotency: Idempotency,
     request: Request,
@@ -139,7 +139,7 @@ pub(super) async fn batch(
 
 /// Checks the size of the files. Their hash identifies the write, because a repeated request has another boundary.
 fn checked(
-    caller: &Caller<JOBS_WRITE>,
+    caller: &Caller<DOCUMENTS_WRITE>,
     form: &[u8],
     parts: &[Part],
 ) -> Result<(BodyDigests, Digest), Problem> {

@@ -19,7 +19,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 use web::app::App;
-use web::auth::{Caller, JOBS_READ};
+use web::auth::{Caller, DOCUMENTS_READ};
 use web::context::Context;
 use web::error::Problem;
 use web::event_stream::{self, EVENT_STREAM};
@@ -122,7 +122,7 @@ struct OpenAiMessage {
         description = "The answer. With `stream`, its chunks and then `[DONE]`")))]
 pub(super) async fn complete(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     _: NoQuery,
     Extension(context): Extension<Arc<Context>>,
     idempotency: Idempotency,

@@ -220,6 +220,7 @@ async fn make(
     if !caller.scopes().covers(scopes) {
         return Err(web::app::refused(Refusal::ScopesExceeded));
     }
+    app.check_protocol(scopes.protocol())?;
     let ip_allow = ip_allow.or_else(|| own_addresses(caller).cloned()).unwrap_or_default();
     check_within(caller, &ip_allow)?;
     if !ip_allow.is_empty() {

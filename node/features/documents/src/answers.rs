@@ -24,7 +24,7 @@ use search::answer;
 use tracing::warn;
 use web::admission::storing;
 use web::app::{App, CommittedWrite};
-use web::auth::{Caller, JOBS_READ};
+use web::auth::{Caller, DOCUMENTS_READ};
 use web::boxed;
 use web::error::Problem;
 use web::event_stream::{self, StreamPermit};
@@ -140,7 +140,7 @@ pub fn conversation(item: Item<'_, '_>) -> Option<RecordKey> {
         description = "The answer. With `stream`, events `delta` with a `text`, then `done` with the answer")))]
 async fn create(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<Request>,
@@ -227,13 +227,13 @@ pub struct Draft {
 
 impl Ask {
     /// A question in a conversation is stored and pushes out an earlier one, so it needs the scope to write.
-    pub fn demand(&self, caller: &Caller<JOBS_READ>) -> Result<Demand, Problem> {
+    pub fn demand(&self, caller: &Caller<DOCUMENTS_READ>) -> Result<Demand, Problem> {
         let meter = Some(Meter::Answers);
         if self.conversation.is_none() {
             return Ok(Demand { meter, ..Demand::default() });
         }
-        if !caller.scopes().has(Scope::JobsWrite) {
-            return Err(Problem::scope_missing(Scope::JobsWrite.name()));
+        if !caller.scopes().has(Scope::DocumentsWrite) {
+            return Err(Problem::scope_missing(Scope::DocumentsWrite.name()));
         }
         Ok(Demand { meter, ..storing(self.search.question.len() as u64) })
     }
@@ -242,7 +242,7 @@ impl Ask {
     pub async fn retrieve(
         self,
         app: &App,
-        caller: &Caller<JOBS_READ>,
+        caller: &Caller<DOCUMENTS_READ>,
         grant: Grant,
         idempotency: &Idempotency,
         body: BodyDigests,
@@ -256,7 +256,7 @@ impl Ask {
         self,
         mut earlier: Vec<ConversationTurn>,
         app: &App,
-        caller: &Caller<JOBS_READ>,
+        caller: &Caller<DOCUMENTS_READ>,
         grant: Grant,
         idempotency: &Idempotency,
         body: BodyDigests,

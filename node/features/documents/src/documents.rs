@@ -16,7 +16,7 @@ use protocol::jobs::Blob;
 use serde_json::Value;
 use serde_json::value::RawValue;
 use web::app::App;
-use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::boxed;
 use web::conditions::Conditions;
 use web::error::Problem;
@@ -81,7 +81,7 @@ pub(crate) fn operations() -> Operations {
             body = StoredDocument)))]
 async fn create(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     _: NoQuery,
     headers: HeaderMap,
     idempotency: Idempotency,
@@ -94,7 +94,7 @@ async fn create(
 #[boxed]
 pub async fn store_new(
     app: &App,
-    caller: &Caller<JOBS_WRITE>,
+    caller: &Caller<DOCUMENTS_WRITE>,
     headers: &HeaderMap,
     idempotency: &Idempotency,
     body: Json<Create>,
@@ -166,7 +166,7 @@ struct Shown {
         (status = 404, response = ProblemResponse)))]
 async fn get(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_READ>,
+    Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     Query(Read { query: parts, consistency }): Query<Read<Parts>>,
     conditions: Conditions,
@@ -217,7 +217,7 @@ pub async fn read(
         (status = 404, response = ProblemResponse)))]
 async fn put_text(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_WRITE>,
+    Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,
@@ -246,7 +246,7 @@ async fn put_text(
         (status = 404, response = ProblemResponse)))]
 async fn patch(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_WRITE>,
+    Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,
@@ -266,7 +266,7 @@ async fn patch(
         (status = 404, response = ProblemResponse)))]
 async fn delete(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_WRITE>,
+    Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,
@@ -280,7 +280,7 @@ async fn delete(
 /// Deletes a document and answers with a body.
 pub async fn remove(
     app: &App,
-    caller: &Caller<JOBS_WRITE>,
+    caller: &Caller<DOCUMENTS_WRITE>,
     id: DocumentId,
     conditions: &Conditions,
     idempotency: &Idempotency,

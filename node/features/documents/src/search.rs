@@ -26,7 +26,7 @@ use search::outline::{Cursor, Outline};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use web::app::{App, CommittedWrite, unanswered};
-use web::auth::{Caller, JOBS_READ};
+use web::auth::{Caller, DOCUMENTS_READ};
 use web::boxed;
 use web::error::{Code, Outcome, Problem};
 use web::grants::Viewpoint;
@@ -164,7 +164,7 @@ pub(super) fn tags(object: &mut Object<'_, '_>) -> Vec<Tag> {
     responses((status = 200, description = "The best passages first", body = List<PassageHit>)))]
 async fn passages(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<Search>,
@@ -188,7 +188,7 @@ impl Search {
     pub async fn run_counted(
         self,
         app: &App,
-        caller: &Caller<JOBS_READ>,
+        caller: &Caller<DOCUMENTS_READ>,
         grant: Grant,
         idempotency: &Idempotency,
         body: BodyDigests,
@@ -201,7 +201,7 @@ impl Search {
         self,
         meter: Meter,
         app: &App,
-        caller: &Caller<JOBS_READ>,
+        caller: &Caller<DOCUMENTS_READ>,
         grant: Grant,
         idempotency: &Idempotency,
         body: BodyDigests,

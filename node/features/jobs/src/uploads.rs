@@ -15,7 +15,7 @@ use protocol::records::{Admission, Check, Transaction};
 use protocol::versions::ProtocolRange;
 use protocol::{Command, Reply};
 use web::app::{App, CommittedWrite};
-use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::body::BodyStream;
 use web::conditions::Conditions;
 use web::context::Context;
@@ -139,7 +139,7 @@ async fn put(
         (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
 async fn complete(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     path: Named,
     _: NoQuery,
     idempotency: Idempotency,
@@ -175,7 +175,7 @@ fn respond(written: CommittedWrite, file: File) -> Result<Response, Problem> {
     responses((status = 200, description = "A page", body = List<api::uploads::UploadedFile>)))]
 async fn list(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     Query(page): Query<Read<Page>>,
 ) -> Result<Response, Problem> {
     let own = caller.viewpoint(&app).await?.limited_to().map(by_user);
@@ -191,7 +191,7 @@ async fn list(
         (status = 404, response = ProblemResponse)))]
 async fn get(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     path: Named,
     Query(Read { query: (), consistency }): Query<Read<()>>,
     conditions: Conditions,
@@ -209,7 +209,7 @@ async fn get(
         (status = 404, response = ProblemResponse)))]
 async fn delete(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,

@@ -127,6 +127,7 @@ async fn put(
     let Segments((name,)) = path?;
     let role = Role { name, scopes: body.value.0 };
     check_covers(&caller, role.scopes)?;
+    app.check_protocol(role.scopes.protocol())?;
     let decide = || async {
         let version = changeable(&app, &caller, &role.name).await?;
         Ok((replacing(&role, version)?, ()))

@@ -12,7 +12,7 @@ use protocol::records::{Collection, RecordKey, Transaction, Write};
 use protocol::versions::ProtocolRange;
 use serde::{Deserialize, Serialize};
 use web::app::App;
-use web::auth::{Caller, JOBS_READ, KEYS_WRITE};
+use web::auth::{Caller, DOCUMENTS_READ, KEYS_WRITE, lacks_scope};
 use web::conditions::{Conditions, tagged};
 use web::error::Problem;
 use web::idempotency::Idempotency;
@@ -76,7 +76,7 @@ impl FromShape for Rules {
     responses((status = 200, description = "A page", body = List<DocumentCollection>)))]
 async fn list(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     Query(page): Query<Read<Page>>,
 ) -> Result<Response, Problem> {
     check_reader(&app, &caller).await?;
@@ -91,7 +91,7 @@ async fn list(
         (status = 404, response = ProblemResponse)))]
 async fn get(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     path: Keyed,
     Query(Read { query: (), consistency }): Query<Read<()>>,
     conditions: Conditions,
@@ -101,7 +101,7 @@ async fn get(
 }
 
 /// 403 for a user who is no admin, because a hold would warn the person under inquiry.
-async fn check_reader(app: &App, caller: &Caller<JOBS_READ>) -> Result<(), Problem> {
+async fn check_reader(app: &App, caller: &Caller<DOCUMENTS_READ>) -> Result<(), Problem> {
     caller.viewpoint(app).await?.check_unlimited()
 }
 
@@ -122,8 +122,8 @@ async fn put(
     let name = key(path)?;
     let Rules { retention_days, legal_hold } = body.value;
     // A retention deletes documents.
-    if retention_days.flatten().is_some() && !caller.scopes().has(Scope::JobsWrite) {
-        return Err(Problem::scope_missing(Scope::JobsWrite.name()));
+    if retention_days.flatten().is_some() && !caller.scopes().has(Scope::DocumentsWrite) {
+        return Err(lacks_scope(Scope::DocumentsWrite));
     }
     app.check_protocol(ProtocolRange::PROTECTION)?;
     let checks = app.checks(caller.tenant, Policy::record(name.clone()), &conditions).await?;

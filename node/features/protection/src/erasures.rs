@@ -10,7 +10,7 @@ use protocol::id::DocumentId;
 use protocol::records::{Collection as _, Record, RecordId, RecordKey};
 use protocol::versions::ProtocolRange;
 use web::app::App;
-use web::auth::{Caller, JOBS_READ};
+use web::auth::{Caller, DOCUMENTS_READ};
 use web::error::{Code, Problem};
 use web::grants::user_entry;
 use web::idempotency::Idempotency;
@@ -96,7 +96,7 @@ async fn create(
     responses((status = 200, description = "A page", body = List<api::erasures::Erasure>)))]
 async fn list(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     Query(page): Query<Read<Page>>,
 ) -> Result<Response, Problem> {
     let own = caller.viewpoint(&app).await?.limited_to().map(|user| user_entry(user, ""));
@@ -111,7 +111,7 @@ async fn list(
         (status = 404, response = ProblemResponse)))]
 async fn get(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     path: Keyed,
     Query(Read { query: (), consistency }): Query<Read<()>>,
 ) -> Result<Response, Problem> {

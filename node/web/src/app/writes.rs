@@ -6,6 +6,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use protocol::audit::RequestInfo;
 use protocol::documents::{Denial, NotProposed, Payload};
+use protocol::keys::Scope;
 use protocol::peer::{ChangeRequest, LimitsView, OwnerRequest, OwnerResponse};
 use protocol::records::Transaction;
 use protocol::{Applied, Command, GroupId, NodeId, Outcome, Refusal, Reply, TenantId, nodes};
@@ -13,6 +14,7 @@ use raft::boxed;
 use serde::Serialize;
 
 use super::{App, RoutedResponse, refused, unanswered};
+use crate::auth::lacks_scope;
 use crate::error::{self, Code, Problem};
 use crate::idempotency::IdempotentWrite;
 use crate::limit_headers;
@@ -240,7 +242,8 @@ impl ProposedChange {
 pub fn denied(denial: Denial) -> Problem {
     match denial {
         Denial::Hidden => Problem::not_found(),
-        Denial::Scope(scope) => Problem::scope_missing(scope.name()),
+        Denial::Scope(Scope::JobsRead) => lacks_scope(Scope::DocumentsRead),
+        Denial::Scope(_) => lacks_scope(Scope::DocumentsWrite),
         Denial::Role(role) => {
             let role = api::documents::DocumentRole::from(role).name();
             Problem::new(Code::ScopeMissing)

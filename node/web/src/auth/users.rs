@@ -94,7 +94,7 @@ impl UserToken {
             Ok(_) | Err(_) => return Err(Problem::unauthenticated()),
         };
         let of_role = role_scopes(app, tenant, &user.role).await?.unwrap_or_default();
-        let scopes = of_role.iter().filter(|&scope| issuer.scopes.has(scope)).collect();
+        let scopes = of_role.common(issuer.scopes);
         let id = UserId { name: user.name, created_at: user_created_at };
         let member = Member { id, role: user.role, email: user.email, scopes };
         Ok(Self::Issued(Box::new(IssuedToken { member, issuer, expires_at })))

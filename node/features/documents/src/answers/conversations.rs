@@ -18,7 +18,7 @@ use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Write};
 use protocol::{TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::App;
-use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::error::Problem;
 use web::grants::{Viewpoint, user_entry, user_key};
 use web::idempotency::Idempotency;
@@ -246,7 +246,7 @@ async fn swept(sweep: &Sweep, conversation: Conversation) -> Result<Vec<Write>, 
         (status = 404, response = ProblemResponse)))]
 async fn get(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     path: Named,
     _: NoQuery,
 ) -> Result<Json<List<ConversationTurn>>, Problem> {
@@ -263,7 +263,7 @@ async fn get(
         (status = 404, response = ProblemResponse)))]
 async fn delete(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     path: Named,
     _: NoQuery,
     idempotency: Idempotency,

@@ -17,7 +17,7 @@ use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Write};
 use protocol::{TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::{App, CommittedWrite};
-use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::boxed;
 use web::conditions::Conditions;
 use web::error::Problem;
@@ -184,7 +184,7 @@ pub async fn rating_of(
 #[boxed]
 pub async fn set_rating(
     app: &App,
-    caller: &Caller<JOBS_WRITE>,
+    caller: &Caller<DOCUMENTS_WRITE>,
     id: AnswerId,
     rating: Option<Rating>,
     write: &IdempotentWrite,
@@ -256,7 +256,7 @@ impl FromQuery for Listing {
         (status = 404, response = ProblemResponse)))]
 async fn create(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     path: Named,
     _: NoQuery,
     idempotency: Idempotency,
@@ -279,7 +279,7 @@ async fn create(
     responses((status = 200, description = "A page", body = List<api::feedback::Feedback>)))]
 async fn list(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     Query(Read { query: Listing { rating, page }, consistency }): Query<Read<Listing>>,
 ) -> Result<Response, Problem> {
     let page = Read { query: page, consistency };
@@ -295,7 +295,7 @@ async fn list(
         (status = 404, response = ProblemResponse)))]
 async fn delete(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     path: Named,
     _: NoQuery,
     idempotency: Idempotency,

@@ -9,7 +9,7 @@ use protocol::documents::{Access, Action, Change, DocumentRole, GRANTS_MAX, User
 use protocol::id::DocumentId;
 use protocol::versions::ProtocolRange;
 use web::app::{App, denied};
-use web::auth::{JOBS_READ, JOBS_WRITE};
+use web::auth::{DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::conditions::{Conditions, tagged};
 use web::error::Problem;
 use web::grants::Viewpoint;
@@ -87,7 +87,7 @@ fn asked_grant(object: &mut Object<'_, '_>) -> Option<AskedGrant> {
         (status = 404, response = ProblemResponse)))]
 async fn get(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_READ>,
+    Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,
@@ -110,7 +110,7 @@ async fn get(
         (status = 403, response = ProblemResponse), (status = 404, response = ProblemResponse)))]
 async fn put(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_WRITE>,
+    Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,

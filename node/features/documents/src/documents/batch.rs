@@ -9,7 +9,7 @@ use axum::response::Response;
 use protocol::documents::{BATCH_DOCUMENTS_MAX, Change, NewDocument, Origin};
 use protocol::features::Feature;
 use web::app::App;
-use web::auth::{Caller, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_WRITE};
 use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
@@ -52,7 +52,7 @@ impl FromShape for Batch {
     responses((status = 200, description = "The documents, in the order of the request", body = BatchResults)))]
 async fn batch(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     _: NoQuery,
     headers: HeaderMap,
     idempotency: Idempotency,

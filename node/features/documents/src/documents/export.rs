@@ -14,7 +14,7 @@ use protocol::TenantId;
 use protocol::admission::Demand;
 use protocol::documents::{Document, File};
 use web::app::App;
-use web::auth::JOBS_READ;
+use web::auth::DOCUMENTS_READ;
 use web::error::Problem;
 use web::memory::{self, READ_WAIT};
 use web::openapi::{Binary, ProblemResponse};
@@ -81,7 +81,7 @@ pub(super) fn operations() -> Operations {
         (status = 404, response = ProblemResponse), (status = 422, response = ProblemResponse)))]
 async fn get(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_READ>,
+    Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     Query(wanted): Query<Wanted>,
 ) -> Result<Response, Problem> {

@@ -13,7 +13,7 @@ use protocol::records::RecordKey;
 use protocol::versions::ProtocolRange;
 use serde_json::Value;
 use web::app::App;
-use web::auth::{Caller, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_WRITE};
 use web::body::DOCUMENTS_BODY_BYTES_MAX;
 use web::error::Problem;
 use web::json::{FromShape, Item, Object, request_schemas};
@@ -54,7 +54,7 @@ impl Create {
     pub(super) async fn into_change(
         self,
         app: &App,
-        caller: &Caller<JOBS_WRITE>,
+        caller: &Caller<DOCUMENTS_WRITE>,
         grant: Option<Grant>,
     ) -> Result<(Change, Account), Problem> {
         let Content { text, origin, file_name, account } =
@@ -126,7 +126,7 @@ impl PutText {
     pub(super) async fn read(
         self,
         app: &App,
-        caller: &Caller<JOBS_WRITE>,
+        caller: &Caller<DOCUMENTS_WRITE>,
         grant: Option<Grant>,
     ) -> Result<Content, Problem> {
         let knows_uploads = app.check_protocol(ProtocolRange::PROTECTION).is_ok();

@@ -7,7 +7,7 @@ use protocol::id::DocumentId;
 use protocol::keys::Scope;
 use web::app::App;
 use web::auth::users::UserToken;
-use web::auth::{ANY, Caller, JOBS_READ, JOBS_WRITE, Principal};
+use web::auth::{ANY, Caller, DOCUMENTS_READ, DOCUMENTS_WRITE, Principal, lacks_scope};
 use web::error::{Code, Problem};
 use web::query::{Consistency, Segments};
 
@@ -36,7 +36,7 @@ impl<const S: u8> FromRequestParts<App> for Granted<S> {
 /// The caller of a route whose body names documents. The owner of the shard refuses a user who has neither the scope
 /// nor a grant to edit one of them.
 #[derive(Debug)]
-pub struct Redliner(pub Caller<JOBS_WRITE>);
+pub struct Redliner(pub Caller<DOCUMENTS_WRITE>);
 
 impl FromRequestParts<App> for Redliner {
     type Rejection = Problem;
@@ -53,16 +53,16 @@ impl Redliner {
     /// A wrong body names no document on which the caller has a grant, so a missing scope is reported first.
     pub fn or_missing_scope<T>(&self, body: Result<T, Problem>) -> Result<T, Problem> {
         body.map_err(|problem| {
-            if self.0.scopes().has(Scope::JobsWrite) || problem.code().meaning().retryable {
+            if self.0.scopes().has(Scope::DocumentsWrite) || problem.code().meaning().retryable {
                 return problem;
             }
-            Problem::scope_missing(Scope::JobsWrite.name())
+            lacks_scope(Scope::DocumentsWrite)
         })
     }
 }
 
 fn action<const S: u8>() -> Action {
-    if S == JOBS_READ { Action::Read } else { Action::Edit }
+    if S == DOCUMENTS_READ { Action::Read } else { Action::Edit }
 }
 
 /// The caller if it is a user who was refused only for the scope of its role; otherwise the refusal stands.

@@ -16,7 +16,7 @@ use protocol::documents::{
 use protocol::features::Feature;
 use protocol::{TenantId, Time};
 use web::app::App;
-use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::boxed;
 use web::conditions::Conditions;
 use web::error::Problem;
@@ -101,7 +101,7 @@ pub async fn text_at(
         (status = 404, response = ProblemResponse)))]
 async fn versions(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_READ>,
+    Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     Query(read): Query<Read<Page>>,
 ) -> Result<Response, Problem> {
@@ -112,7 +112,7 @@ async fn versions(
 #[boxed]
 pub async fn version_page(
     app: &App,
-    caller: &Caller<JOBS_READ>,
+    caller: &Caller<DOCUMENTS_READ>,
     path: Named,
     Read { query: page, consistency }: Read<Page>,
 ) -> Result<Response, Problem> {
@@ -172,7 +172,7 @@ impl FromQuery for Compared {
         (status = 404, response = ProblemResponse)))]
 async fn diff(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_READ>,
+    Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     Query(Compared { from, to, unit }): Query<Compared>,
 ) -> Result<Response, Problem> {
@@ -211,7 +211,7 @@ impl FromShape for Restore {
         (status = 404, response = ProblemResponse)))]
 async fn restore(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_WRITE>,
+    Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
     _: NoQuery,
     conditions: Conditions,

@@ -10,7 +10,7 @@ use protocol::documents::search::{Generations, Vectors};
 use protocol::documents::{Document, Lineage, Stage, Trail};
 use protocol::records::RecordKey;
 use web::app::App;
-use web::auth::JOBS_READ;
+use web::auth::DOCUMENTS_READ;
 use web::error::Problem;
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
@@ -38,7 +38,7 @@ pub(super) fn portable() -> Kind {
         (status = 404, response = ProblemResponse)))]
 async fn lineage(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_READ>,
+    Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     _: NoQuery,
 ) -> Result<Response, Problem> {

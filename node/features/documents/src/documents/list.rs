@@ -12,7 +12,7 @@ use protocol::records::RecordKey;
 use search::words::fold;
 use serde_json::Value;
 use web::app::App;
-use web::auth::{Caller, JOBS_READ};
+use web::auth::{Caller, DOCUMENTS_READ};
 use web::boxed;
 use web::error::{Code, Problem};
 use web::grants::Viewpoint;
@@ -62,7 +62,7 @@ fn folded(title: &str) -> String {
         description = "A page. A rare `title` may fill it in part, or not at all: `next_cursor` goes on")))]
 pub(super) async fn list(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     Query(Read { query: listing, consistency }): Query<Read<Listing>>,
 ) -> Result<Response, Problem> {
     let cursors = app.cursors()?;
@@ -173,7 +173,7 @@ impl Found {
 
 /// All documents that exist for a caller, the oldest first, for clients that know no pages. More than 10,000 are refused.
 #[boxed]
-pub async fn all(app: &App, caller: &Caller<JOBS_READ>) -> Result<Vec<Document>, Problem> {
+pub async fn all(app: &App, caller: &Caller<DOCUMENTS_READ>) -> Result<Vec<Document>, Problem> {
     const MAX: usize = PAGES_SCANNED_MAX * PAGE_LIMIT_MAX;
     let _memory = memory::for_read(caller.tenant, PAGE_BYTES_MAX).await?;
     let viewpoint = caller.viewpoint(app).await?;

@@ -170,8 +170,11 @@ async fn redline(
     let Redliner(caller) = redliner;
     let scopes = caller.scopes();
     // Its diff quotes the text. A caller with neither scope has a grant to edit, which includes reading.
-    if body.value.is_dry_run && scopes.has(Scope::JobsWrite) && !scopes.has(Scope::JobsRead) {
-        return Err(Problem::scope_missing(Scope::JobsRead.name()));
+    if body.value.is_dry_run
+        && scopes.has(Scope::DocumentsWrite)
+        && !scopes.has(Scope::DocumentsRead)
+    {
+        return Err(Problem::scope_missing(Scope::DocumentsRead.name()));
     }
     let mut write = caller.idempotent_write(&idempotency, body.digests);
     if body.value.is_dry_run && caller.user().is_some() {

@@ -13,7 +13,7 @@ use protocol::records::{self, Collection, RecordId, RecordKey};
 use protocol::versions::ProtocolRange;
 use web::admission::{Admitted, storing};
 use web::app::{App, CommittedWrite, ProposedChange};
-use web::auth::{Caller, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_WRITE};
 use web::boxed;
 use web::conditions::Conditions;
 use web::error::{Code, Outcome, Problem};
@@ -98,7 +98,7 @@ pub(super) async fn visible_documents(
 #[boxed]
 pub async fn required_version(
     app: &App,
-    caller: &Caller<JOBS_WRITE>,
+    caller: &Caller<DOCUMENTS_WRITE>,
     id: DocumentId,
     conditions: &Conditions,
 ) -> Result<Option<u64>, Problem> {
@@ -116,7 +116,7 @@ pub async fn required_version(
 #[boxed]
 pub async fn change_documents(
     app: &App,
-    caller: &Caller<JOBS_WRITE>,
+    caller: &Caller<DOCUMENTS_WRITE>,
     change: Change,
     write: &IdempotentWrite,
     status: StatusCode,

@@ -9,7 +9,7 @@ use jobs::uploads::Account;
 use protocol::documents::{Change, Update};
 use web::admission::storing;
 use web::app::{App, CommittedWrite};
-use web::auth::{Caller, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_WRITE};
 use web::conditions::tagged;
 use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
@@ -23,7 +23,7 @@ use super::store::{change_documents, first_result};
 /// A request that writes one document.
 pub(super) struct Request<'a> {
     pub(super) app: &'a App,
-    pub(super) caller: &'a Caller<JOBS_WRITE>,
+    pub(super) caller: &'a Caller<DOCUMENTS_WRITE>,
     pub(super) idempotency: &'a Idempotency,
     pub(super) body: BodyDigests,
     /// The status of a success, unless a new document turns out to exist.
@@ -34,7 +34,7 @@ impl<'a> Request<'a> {
     /// A request that changes an existing document.
     pub(super) fn update(
         app: &'a App,
-        caller: &'a Caller<JOBS_WRITE>,
+        caller: &'a Caller<DOCUMENTS_WRITE>,
         idempotency: &'a Idempotency,
         body: BodyDigests,
     ) -> Self {

@@ -11,7 +11,7 @@ use protocol::documents::search::{self as owner, DEFAULT_ENCODER, Encoder, Gener
 use protocol::features::Feature;
 use protocol::tenants::Tenant;
 use web::app::App;
-use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::boxed;
 use web::error::{Code, Outcome, Problem};
 use web::grants::Viewpoint;
@@ -44,7 +44,7 @@ pub async fn status(app: &App, viewpoint: &Viewpoint) -> Result<Vec<IndexStatus>
     responses((status = 200, description = "All indexes", body = List<IndexStatus>)))]
 async fn list(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     _: NoQuery,
 ) -> Result<axum::Json<List<IndexStatus>>, Problem> {
     let viewpoint = caller.viewpoint(&app).await?;
@@ -70,7 +70,7 @@ impl FromShape for Rebuild {
     responses((status = 202, description = "All indexes", body = List<IndexStatus>)))]
 async fn rebuild(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<Rebuild>,
@@ -108,7 +108,7 @@ pub async fn encoder(
     responses((status = 202, description = "All indexes", body = List<IndexStatus>)))]
 async fn rollback(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     _: NoQuery,
     idempotency: Idempotency,
     body: Json<Empty>,
@@ -119,7 +119,7 @@ async fn rollback(
 /// Starts a generation with an encoder, or with that of the previous generation.
 async fn start(
     app: &App,
-    caller: &Caller<JOBS_WRITE>,
+    caller: &Caller<DOCUMENTS_WRITE>,
     chosen: Option<(String, Encoder)>,
     write: &IdempotentWrite,
 ) -> Result<Response, Problem> {

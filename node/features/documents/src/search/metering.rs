@@ -4,7 +4,7 @@ use protocol::admission::Demand;
 use protocol::billing::{Command, Tally};
 use protocol::prices::Meter;
 use web::app::App;
-use web::auth::{Caller, JOBS_READ};
+use web::auth::{Caller, DOCUMENTS_READ};
 use web::boxed;
 use web::error::Problem;
 
@@ -23,7 +23,11 @@ pub fn demand() -> Demand {
 
 /// Counts a search that has succeeded. If a limit refuses it, its hits must not be sent.
 #[boxed]
-pub async fn count(app: &App, caller: &Caller<JOBS_READ>, request: Request) -> Result<(), Problem> {
+pub async fn count(
+    app: &App,
+    caller: &Caller<DOCUMENTS_READ>,
+    request: Request,
+) -> Result<(), Problem> {
     let Some(key) = caller.key() else { return Ok(()) };
     let is_request = request == Request::Uncounted;
     if !(caller.pays_for(Meter::Searches) || is_request && caller.pays_for(Meter::Requests)) {

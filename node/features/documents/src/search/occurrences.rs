@@ -18,7 +18,7 @@ use protocol::versions::ProtocolRange;
 use search::IsLate;
 use search::query::Syntax;
 use web::app::App;
-use web::auth::{Caller, JOBS_READ};
+use web::auth::{Caller, DOCUMENTS_READ};
 use web::boxed;
 use web::error::Problem;
 use web::grants::Viewpoint;
@@ -119,7 +119,7 @@ impl FromQuery for Paged {
     responses((status = 200, description = "A page of occurrences", body = List<Occurrence>)))]
 async fn in_all(
     State(app): State<App>,
-    caller: Caller<JOBS_READ>,
+    caller: Caller<DOCUMENTS_READ>,
     Query(query): Query<Paged>,
 ) -> Result<Response, Problem> {
     respond(&app, &caller, Ok(None), query).await
@@ -132,7 +132,7 @@ async fn in_all(
         (status = 404, response = ProblemResponse)))]
 async fn in_one(
     State(app): State<App>,
-    Granted(caller): Granted<JOBS_READ>,
+    Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     Query(query): Query<Paged>,
 ) -> Result<Response, Problem> {
@@ -141,7 +141,7 @@ async fn in_one(
 
 async fn respond(
     app: &App,
-    caller: &Caller<JOBS_READ>,
+    caller: &Caller<DOCUMENTS_READ>,
     within: Result<Option<DocumentId>, Problem>,
     Paged(find, page): Paged,
 ) -> Result<Response, Problem> {

@@ -16,7 +16,7 @@ use protocol::{Command, Digest, JobId, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::admission::{Admitted, storing};
 use web::app::{App, CommittedWrite};
-use web::auth::{Caller, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_WRITE};
 use web::error::{Code, Problem};
 use web::grants::Viewpoint;
 use web::idempotency::{Idempotency, IdempotentWrite};
@@ -109,7 +109,7 @@ impl Decided {
     async fn commit(
         &self,
         app: &App,
-        caller: &Caller<JOBS_WRITE>,
+        caller: &Caller<DOCUMENTS_WRITE>,
         changes: Changes,
         write: &IdempotentWrite,
     ) -> Result<CommittedWrite, Problem> {
@@ -140,7 +140,7 @@ impl Decided {
     responses((status = 200, description = "The URLs, in the order of the files", body = api::uploads::Upload)))]
 pub(super) async fn announce(
     State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
+    caller: Caller<DOCUMENTS_WRITE>,
     origin: Origin,
     _: NoQuery,
     idempotency: Idempotency,
@@ -183,7 +183,7 @@ impl Announcement {
     async fn decide(
         &self,
         app: &App,
-        caller: &Caller<JOBS_WRITE>,
+        caller: &Caller<DOCUMENTS_WRITE>,
     ) -> Result<(Decided, Changes), Problem> {
         let viewpoint = caller.viewpoint(app).await?;
         let lookups = (0..self.count).map(|number| earlier(app, &viewpoint, self.expected(number)));

@@ -11,7 +11,7 @@ use protocol::keys::Scope;
 use protocol::records::{Check, Collection, Query, RecordId, RecordKey, Transaction, Write};
 use protocol::{Refusal, TenantId};
 use web::app::{App, denied, refused};
-use web::auth::{Caller, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_WRITE, lacks_scope};
 use web::error::Problem;
 use web::grants::Viewpoint;
 use web::query::PAGE_LIMIT_MAX;
@@ -47,7 +47,7 @@ impl Request {
     pub(super) async fn decide(
         &self,
         app: &App,
-        caller: &Caller<JOBS_WRITE>,
+        caller: &Caller<DOCUMENTS_WRITE>,
     ) -> Result<(Transaction, api::erasures::Erasure), Problem> {
         let viewpoint = caller.viewpoint(app).await?;
         let mut transaction = Transaction::default();
@@ -109,12 +109,12 @@ async fn delete_document(
 /// The deletion of a user, if the caller may delete users and documents, and no hold keeps a document of the user.
 async fn delete_user(
     app: &App,
-    caller: &Caller<JOBS_WRITE>,
+    caller: &Caller<DOCUMENTS_WRITE>,
     name: &RecordKey,
 ) -> Result<UserErasure, Problem> {
-    let mut needed = [Scope::JobsWrite, Scope::KeysWrite].into_iter();
+    let mut needed = [Scope::DocumentsWrite, Scope::KeysWrite].into_iter();
     if let Some(missing) = needed.find(|&scope| !caller.scopes().has(scope)) {
-        return Err(Problem::scope_missing(missing.name()));
+        return Err(lacks_scope(missing));
     }
     let mut first = UserErasure::of(app, caller, name.clone()).await?;
     let latest = LatestHold {}.key();

@@ -9,7 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::Time;
 use protocol::records::{Check, RecordId, RecordKey, RecordVersion, Write};
 use web::app::{App, CommittedWrite};
-use web::auth::{Caller, JOBS_WRITE};
+use web::auth::{Caller, DOCUMENTS_WRITE};
 use web::boxed;
 use web::error::Problem;
 use web::grants::Viewpoint;
@@ -66,7 +66,7 @@ impl Thread {
     #[boxed]
     pub async fn create(
         app: &App,
-        caller: &Caller<JOBS_WRITE>,
+        caller: &Caller<DOCUMENTS_WRITE>,
         grant: Grant,
         title: Option<String>,
         write: &IdempotentWrite,
@@ -86,7 +86,7 @@ impl Thread {
     #[boxed]
     pub async fn retitle(
         app: &App,
-        caller: &Caller<JOBS_WRITE>,
+        caller: &Caller<DOCUMENTS_WRITE>,
         name: &RecordKey,
         title: &str,
         write: &IdempotentWrite,
@@ -105,7 +105,7 @@ impl Thread {
     #[boxed]
     pub async fn delete(
         app: &App,
-        caller: &Caller<JOBS_WRITE>,
+        caller: &Caller<DOCUMENTS_WRITE>,
         name: &RecordKey,
         write: &IdempotentWrite,
     ) -> Result<CommittedWrite, Problem> {
