@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use tests::raw::{Request, Response};
 use tests::{Cluster, Options};
 
-use crate::stage::{call, on_three_nodes, same, text, unlimited_account};
+use crate::stage::{call, on_shared_nodes, on_three_nodes, same, text, unlimited_account};
 
 mod answers;
 mod commands;
@@ -66,6 +66,31 @@ impl<'a> Team<'a> {
 /// A list with one grant.
 fn grant(user: &str, role: &str) -> Value {
     json!([{"user": user, "role": role}])
+}
+
+#[tier::api]
+async fn a_document_is_restricted_from_its_first_moment() {
+    on_shared_nodes(async |cluster| {
+        let team = Team::on(cluster).await?;
+        let author = team.user("author", "editor").await?;
+        let other = team.user("other", "editor").await?;
+        let id = team.create(&author, json!({"text": "The merger.", "restricted": true})).await?;
+        same("the author", reach(cluster, 1, &author, &id).await?, GRANTED)?;
+        same("another user", reach(cluster, 2, &other, &id).await?, REFUSED)?;
+
+        // With the same text, the document gets no new version.
+        for text in ["Open.", "Confidential."] {
+            let id = team.create(&author, json!({"text": "Open.", "external_id": text})).await?;
+            let batch =
+                json!({"documents": [{"text": text, "external_id": text, "restricted": true}]});
+            let refused = team.send(&other, "POST /v1/documents/batch", batch.clone()).await?;
+            refused.problem(403, "scope_missing")?;
+            team.send(&author, "POST /v1/documents/batch", batch).await?.ok(200)?;
+            team.get(&other, &format!("/v1/documents/{id}")).await?.problem(404, "not_found")?;
+        }
+        Ok(())
+    })
+    .await;
 }
 
 /// The reach of a user on one document: the statuses of two reads and a write, and the numbers of hits and rows.

@@ -90,6 +90,9 @@ impl Change {
             Place::Range(_) | Place::End => false,
         };
         let is_new = match self {
+            Self::Create(all) | Self::Batch(all) if all.iter().any(|new| new.is_restricted) => {
+                return ProtocolRange::AUDITED_ACCESS;
+            }
             Self::Create(documents) => documents
                 .iter()
                 .any(|new| new.external_id.is_some() || new.origin != Origin::default()),
@@ -122,6 +125,9 @@ pub struct NewDocument {
     /// Set by a pipeline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trail: Option<Box<Trail>>,
+    /// Also restricts a document that exists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restricted: bool,
 }
 
 impl NewDocument {
@@ -137,6 +143,7 @@ impl NewDocument {
             external_id: None,
             origin: Origin::default(),
             trail: None,
+            is_restricted: false,
         }
     }
 

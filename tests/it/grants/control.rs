@@ -41,7 +41,7 @@ async fn an_editor_changes_no_schedule_of_a_pipeline() {
         team.send(&team.key, "PUT /v1/pipelines/nightly", steps).await?.ok(200)?;
         let documents = json!([{"id": "a", "content": "A text."}]);
         let run =
-            json!({"cron": "30 2 29 2 *", "run": {"pipeline": "nightly", "documents": documents}});
+            json!({"cron": "30 2 29 2 *", "pipeline": {"name": "nightly", "documents": documents}});
         let job = json!({"cron": "30 2 29 2 *", "job": {"type": "scan", "documents": documents}});
         for (new, status) in [(run, 403), (job, 200)] {
             let made = team.send(&team.key, "POST /v1/schedules", new).await?.ok(201)?;

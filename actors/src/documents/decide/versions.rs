@@ -41,11 +41,22 @@ pub(super) struct Manner<'a> {
 impl Decider<'_> {
     pub(super) async fn create(
         &self,
-        found: Option<Document>,
+        mut found: Option<Document>,
         mut new: NewDocument,
     ) -> Result<Written, Failure> {
         let lineage = new.trail.take().map(|trail| Lineage { document: new.id, trail: *trail });
+        let restricted = match &mut found {
+            Some(document) if new.is_restricted && !document.access.is_restricted => {
+                document.access.check(self.user, Action::Share).map_err(Failure::Denied)?;
+                document.access.is_restricted = true;
+                document.access.changes += 1;
+                Some(Write::put(document)?)
+            }
+            Some(_) | None => None,
+        };
         let mut written = self.create_or_update(found, new).await?;
+        // A new version has the new access too.
+        written.writes.extend(restricted.filter(|_| written.status == WriteStatus::Unchanged));
         written.writes.extend(lineage.as_ref().map(Write::put).transpose()?);
         Ok(written)
     }
@@ -56,7 +67,15 @@ impl Decider<'_> {
         new: NewDocument,
     ) -> Result<Written, Failure> {
         let NewDocument {
-            id, title, collection, metadata: value, text, external_id, origin, ..
+            id,
+            title,
+            collection,
+            metadata: value,
+            text,
+            external_id,
+            origin,
+            is_restricted,
+            ..
         } = new;
         if let Some(document) = found {
             // A client that knows the id replaces the whole document, and an import keeps what others have added.
@@ -77,7 +96,7 @@ impl Decider<'_> {
             updated_at: self.now,
             external_id,
             files: Vec::new(),
-            access: Access::of_creator(self.user),
+            access: Access { is_restricted, ..Access::of_creator(self.user) },
         };
         let mut writes = self.next_version(&mut document, None, origin)?;
         if let Some(record) = document.external_record() {

@@ -73,8 +73,13 @@ pub(super) fn labelled(object: &mut Object<'_, '_>) -> Option<NewDocument> {
     });
     check_title(object, "external_id", external_id.as_deref());
     let collection = collection(object);
+    let is_restricted = object.optional("restricted", |flag| {
+        flag.about("It exists only for its creator, admins and API keys until it is shared. `false` opens no document that exists")
+            .boolean()
+    });
+    let is_restricted = is_restricted.unwrap_or(false);
     let empty = NewDocument::new(new_id(), String::new());
-    Some(NewDocument { title, collection, metadata, external_id, ..empty })
+    Some(NewDocument { title, collection, metadata, external_id, is_restricted, ..empty })
 }
 
 /// Refuses a precondition on a write by external id, so that no client relies on one that is ignored.
