@@ -24,6 +24,9 @@ use books::{Books, DAY_S};
 const NODES: usize = 3;
 const YEAR_S: i64 = 365 * DAY_S;
 const WEEK_S: i64 = 7 * DAY_S;
+/// While clocks stay wrong the writes come in bursts, because `full` runs scenarios with time limits meanwhile.
+const BURST: Duration = Duration::from_secs(1);
+const REST: Duration = Duration::from_secs(19);
 /// The number of [`Fault`]s of clocks.
 pub(crate) const CLOCK_FAULTS: usize = 6;
 
@@ -124,11 +127,16 @@ impl Stage<'_> {
         let restarts = matches!(fault, Fault::AllAtAStart(_));
         self.pager.wait_quiet(page.alert).await?;
         let stats = Arc::new(RoundStats::default());
-        let working = begin_writes(writers, &stats).await?;
+        let mut working = begin_writes(writers, &stats).await?;
         let began = Instant::now();
         set_clocks(self.live, &nodes, offset_s, restarts).await?;
         let paged = self.pager.expect(self.live, (leader_at + 1) % NODES, &page, began).await?;
-        tokio::time::sleep(wrong.saturating_sub(began.elapsed())).await;
+        while began.elapsed() < wrong {
+            let writers = working.rest().await?;
+            tokio::time::sleep(REST.min(wrong.saturating_sub(began.elapsed()))).await;
+            working = writers.begin(&stats);
+            tokio::time::sleep(BURST).await;
+        }
         self.expect_untouched().await.context("with wrong clocks")?;
         set_clocks(self.live, &nodes, 0, restarts).await?;
         let (writers, checked) = check_writes(self.live, working, &stats).await?;
