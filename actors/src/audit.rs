@@ -21,6 +21,8 @@ use crate::metrics::metrics;
 use crate::remote::{Envelope, PeerTransport, ReplyFrame};
 use crate::router::Router;
 
+pub(crate) mod changes;
+
 /// Envelope kind: a [`Head`], answered with a [`Signature`].
 pub(crate) const KIND_SIGN: u16 = 5;
 /// Envelope kind: a [`Head`] and the [`Start`] of a chain that was cut, answered with a [`Signature`].
@@ -298,6 +300,7 @@ fn add(calls: &mut Vec<CallWithResponse>, call: CallWithResponse) {
         face(other) == face(call)
             && other.code == call.code
             && other.request_info.actor == call.request_info.actor
+            && other.request_info.details == call.request_info.details
     };
     if calls.len() >= SINGLE_MAX
         && let Some(other) = calls.iter_mut().rev().find(alike)
@@ -425,6 +428,7 @@ mod tests {
             ms: 1,
             idempotent: false,
             user_agent: String::new(),
+            details: Vec::new(),
         };
         let call = Call { request_info, code: code.to_owned(), replayed: false, count: 1 };
         CallWithResponse { call, response: Digest([1; 32]) }

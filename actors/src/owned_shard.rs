@@ -106,6 +106,19 @@ impl OwnedShard {
         Ok(())
     }
 
+    /// The audit record of a command that changes rights.
+    fn with_details(
+        &self,
+        request_info: &RequestInfo,
+        command: &Command,
+        now: protocol::Time,
+    ) -> Option<RequestInfo> {
+        let details = crate::audit::changes::of_command(&self.group.view(), command, now);
+        let is_wanted =
+            !details.is_empty() && self.supports_protocol(ProtocolRange::AUDITED_ACCESS);
+        is_wanted.then(|| RequestInfo { details, ..request_info.clone() })
+    }
+
     /// Replicates any command in this epoch. The caller performs its [invalidation](invalidation_of).
     pub(crate) async fn replicate(
         &self,
@@ -124,6 +137,8 @@ impl OwnedShard {
         let is_check = matches!(command, Command::Limits(_, limits::Command::Check { .. }));
         let origin = if request_info.is_some() || is_check { "request" } else { "system" };
         metrics().commands.with_label_values(&[origin]).inc();
+        let detailed = request_info.and_then(|it| self.with_details(it, command, at.time));
+        let request_info = detailed.as_ref().or(request_info);
         let proposal =
             Encoded::of(at, idempotency, command, request_info).map_err(ProposeError::from)?;
         let timer = metrics().proposal_seconds.start_timer();

@@ -1,10 +1,11 @@
 //! Audit records: one for each API call of a tenant, with its caller and its result.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::codec::extended;
+use crate::codec::Carrier;
 use crate::{Digest, KeyId, Outcome, Refusal, TenantId, Time};
 
+pub mod details;
 pub mod hash;
 pub mod retention;
 pub mod secrets;
@@ -36,11 +37,44 @@ pub struct RequestInfo {
     /// The header `User-Agent` in printable ASCII; empty without one. The hash of a record leaves it out, because
     /// released verifiers would report the record as changed.
     pub user_agent: String,
+    /// Empty before [`crate::versions::ProtocolRange::AUDITED_ACCESS`].
+    pub details: Vec<details::Detail>,
 }
 
-extended!(RequestInfo {
-    request, actor, [key + user_agent], method, path, address, body, status, ms, idempotent
-});
+/// Without a user agent and details, it has the bytes of the first release.
+impl Serialize for RequestInfo {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let Self { request, actor, method, path, address, body, status, ms, .. } = self;
+        let key = Carrier::of(self.key.as_ref(), &self.user_agent);
+        // A `bool` has the bytes of an `Option<()>`.
+        let idempotent = Carrier::of(self.idempotent.then_some(&()), &self.details);
+        (request, actor, key, method, path, address, body, status, ms, idempotent).serialize(to)
+    }
+}
+
+impl<'de> Deserialize<'de> for RequestInfo {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let (request, actor, key, method, path, address, body, status, ms, idempotent) =
+            Deserialize::deserialize(from)?;
+        let (key, user_agent) = Carrier::parts(key);
+        let (idempotent, details) = Carrier::<(), _>::parts(idempotent);
+        let idempotent = idempotent.is_some();
+        Ok(Self {
+            request,
+            actor,
+            key,
+            method,
+            path,
+            address,
+            body,
+            status,
+            ms,
+            idempotent,
+            user_agent,
+            details,
+        })
+    }
+}
 
 impl RequestInfo {
     /// Stands for a change that the cluster makes by itself.
@@ -58,6 +92,7 @@ impl RequestInfo {
             ms: 0,
             idempotent: false,
             user_agent: String::new(),
+            details: Vec::new(),
         }
     }
 }

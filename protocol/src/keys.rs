@@ -73,7 +73,13 @@ impl Scope {
         match self {
             Self::DocumentsRead => Some(Self::JobsRead),
             Self::DocumentsWrite => Some(Self::JobsWrite),
-            _ => None,
+            Self::Scan
+            | Self::JobsRead
+            | Self::JobsWrite
+            | Self::KeysRead
+            | Self::KeysWrite
+            | Self::UsageRead
+            | Self::AuditRead => None,
         }
     }
 

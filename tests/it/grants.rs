@@ -8,6 +8,7 @@ use tests::{Cluster, Options};
 use crate::stage::{call, on_shared_nodes, on_three_nodes, same, text, unlimited_account};
 
 mod answers;
+mod audit;
 mod commands;
 mod control;
 mod leaks;

@@ -5,8 +5,8 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 
-use protocol::documents::Document;
 use protocol::documents::search::{Encoder, Generations, Match, Tag};
+use protocol::documents::{Document, Policy};
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
 use protocol::people::UserId;
@@ -137,6 +137,18 @@ impl Corpus {
         id: &RecordId,
     ) -> Result<Option<C>, IndexError> {
         Ok(group.view().records.get(self.tenant, id).map(|record| record.value()).transpose()?)
+    }
+
+    /// Whether a document is restricted, or in a collection whose reads are recorded.
+    pub(super) fn is_audited(
+        &self,
+        group: &Group,
+        document: &Document,
+    ) -> Result<bool, IndexError> {
+        let policy =
+            document.collection.clone().map(|it| self.record::<Policy>(group, &Policy::record(it)));
+        Ok(document.access.is_restricted
+            || policy.transpose()?.flatten().is_some_and(|it| it.audit_reads))
     }
 
     /// Changes the state on a thread that may compute for long.
@@ -287,6 +299,7 @@ impl State {
             version,
             text,
             score,
+            is_audited: false,
         })
     }
 }

@@ -154,10 +154,18 @@ impl Indexes {
         let Ok(query) = query else { return Ok(SearchResponse::Documents(Vec::new())) };
         let corpus = self.current(group, tenant).await?;
         let state = Arc::clone(&corpus.state).read_owned().await;
-        self.compute(tenant, state, move |state, is_late| {
+        let found = self.compute(tenant, state, move |state, is_late| {
             documents(state, &query, selection, ranks, is_late)
-        })
-        .await
+        });
+        let mut found = found.await?;
+        if let SearchResponse::Documents(matches) = &mut found {
+            for of in matches {
+                if let Some(document) = corpus.record(group, &Document::record(of.id))? {
+                    of.is_audited = corpus.is_audited(group, &document)?;
+                }
+            }
+        }
+        Ok(found)
     }
 
     /// Waits until the text index of a tenant has all documents of the replica.
@@ -233,12 +241,13 @@ impl Indexes {
             Ok((ranked.collect::<Vec<_>>(), stems.into_iter().zip(weights).collect()))
         });
         let ((ranked, weights), mut passages) = (ranked.await?, Vec::new());
-        for (of, Ranked { passage, text: text_score, vector: vector_score, .. }) in ranked {
+        for (mut of, Ranked { passage, text: text_score, vector: vector_score, .. }) in ranked {
             // The record may be newer than the index.
-            if let Some(Document { title, metadata, access, .. }) =
-                corpus.record(group, &Document::record(of.id))?
-                && !user.as_ref().is_some_and(|user| access.excludes(user))
+            if let Some(document) = corpus.record::<Document>(group, &Document::record(of.id))?
+                && !user.as_ref().is_some_and(|user| document.access.excludes(user))
             {
+                of.is_audited = corpus.is_audited(group, &document)?;
+                let Document { title, metadata, .. } = document;
                 let bytes = passage.start as usize..passage.end as usize;
                 passages.push(PassageMatch {
                     of,

@@ -126,6 +126,7 @@ fn call(row: u64) -> Call {
         ms: 1,
         idempotent: false,
         user_agent: String::new(),
+        details: Vec::new(),
     };
     Call { request_info, code: "ok".to_owned(), replayed: false, count: 1 }
 }

@@ -19,7 +19,7 @@ mod certificate;
 mod list;
 
 /// The longest line of an export.
-const LINE_BYTES_MAX: usize = 64 << 10;
+const LINE_BYTES_MAX: usize = 4 << 20;
 /// The longest file with public keys.
 const TRUST_BYTES_MAX: u64 = 1 << 20;
 /// The longest export that is read as a whole.
@@ -36,6 +36,9 @@ pub enum Command {
         /// Export the cluster's own audit instead: changes by operators, and requests with unknown keys (operator)
         #[arg(long, env = "SKEP_OF_CLUSTER")]
         cluster: bool,
+        /// With the changed rights and the read documents; verifiers of earlier releases refuse such an export
+        #[arg(long, env = "SKEP_AUDIT_DETAILS", conflicts_with = "cluster")]
+        details: bool,
     },
     /// Show or set the days for which the records of the key's tenant are kept
     Retention {
@@ -59,9 +62,10 @@ pub enum Command {
 pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     match command {
         Command::List(args) => list::run(args, context).await,
-        Command::Export { cluster } => {
+        Command::Export { cluster, details } => {
             let text = match cluster {
                 true => context.for_operator().client()?.export_cluster_audit().await?,
+                false if details => context.client()?.export_audit_with_details().await?,
                 false => context.client()?.export_audit().await?,
             };
             Ok(context.output.line(text.trim_end())?)
@@ -156,11 +160,22 @@ struct Chain {
     /// Set if the export begins after records that retention has dropped.
     start: Option<Start>,
     checkpoint: Option<Checkpoint>,
+    /// Whether a record has shown its details.
+    has_details: bool,
+    /// The first record that has left them out.
+    omitting: Option<u64>,
 }
 
 impl Default for Chain {
     fn default() -> Self {
-        Self { seq: 0, head: NOTHING, start: None, checkpoint: None }
+        Self {
+            seq: 0,
+            head: NOTHING,
+            start: None,
+            checkpoint: None,
+            has_details: false,
+            omitting: None,
+        }
     }
 }
 
@@ -171,7 +186,8 @@ impl Chain {
             return Err(Fault::Inserted(next));
         }
         if let Some(start) = Some(line).filter(|_| self.seq == 0).and_then(start_of) {
-            *self = Self { seq: start.seq, head: start.hash, start: Some(start), checkpoint: None };
+            *self =
+                Self { seq: start.seq, head: start.hash, start: Some(start), ..Self::default() };
             return Ok(());
         }
         let checkpoint = serde_json::from_str::<Checkpoint>(line).ok();
@@ -189,7 +205,8 @@ impl Chain {
         let next = self.seq + 1;
         // The hash covers the flags as one joined text, so other flags could have the same hash.
         let known = FLAGS.iter().filter(|flag| record.flags.iter().any(|set| set == *flag));
-        let is_covered = known.eq(&record.flags) && record.user_agent.is_none();
+        let is_covered =
+            known.eq(&record.flags) && record.user_agent.is_none() && record.covers_details();
         let sound = is_covered && record.computed().to_string() == record.hash;
         if record.seq > next {
             return Err(if sound { Fault::Missing(next) } else { Fault::Changed(next) });
@@ -203,6 +220,11 @@ impl Chain {
         if record.prev != self.head.to_string() {
             // The record is intact in itself, but was not made for this place in the chain.
             return Err(Fault::Inserted(next));
+        }
+        self.has_details |= !record.details.is_empty();
+        self.omitting = self.omitting.or_else(|| record.omits_details().then_some(next));
+        if let Some(seq) = self.omitting.filter(|_| self.has_details) {
+            return Err(Fault::Changed(seq));
         }
         self.seq = next;
         self.head = record.computed();
@@ -225,14 +247,15 @@ impl Chain {
             Some(start) => format!("after {} dropped ones, {}", start.seq, self.seq - start.seq),
             None => self.seq.to_string(),
         };
+        let details = if self.has_details { " with their details" } else { "" };
         let Some(trust) = trust else {
             return Ok(format!(
-                "{records} records are whole; integrity only: without --trust no signature was checked"
+                "{records} records{details} are whole; integrity only: without --trust no signature was checked"
             ));
         };
         let signers = signers(&checkpoint, self.start, &self.head, trust)?;
         Ok(format!(
-            "{records} records are whole, signed by {signers} of {} nodes",
+            "{records} records{details} are whole, signed by {signers} of {} nodes",
             trust.nodes.len()
         ))
     }

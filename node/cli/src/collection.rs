@@ -23,6 +23,14 @@ pub enum Command {
         #[arg(long, env = "SKEP_LEGAL_HOLD", value_name = "BOOL", group = "rules")]
         legal_hold: Option<bool>,
     },
+    /// Set whether the audit records each read of the documents of a collection
+    AuditReads {
+        /// The name of the collection
+        name: String,
+        /// true or false
+        #[arg(action = clap::ArgAction::Set, value_name = "BOOL")]
+        is_on: bool,
+    },
     /// The rules of one collection
     Get {
         /// The name of the collection
@@ -40,6 +48,9 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
                 (no_retention || retention_days.is_some()).then_some(retention_days);
             let rules = CollectionRules { retention_days, legal_hold };
             vec![client.put_collection(&name, rules).await?.body]
+        }
+        Command::AuditReads { name, is_on } => {
+            vec![client.audit_collection_reads(&name, is_on).await?.body]
         }
         Command::Get { name } => vec![client.collection(&name).await?.body],
         Command::List => client::all_pages(async |cursor| client.collections(cursor).await).await?,

@@ -165,9 +165,16 @@ impl FromRequestParts<App> for Principal {
 pub struct Caller<const S: u8> {
     pub tenant: TenantId,
     pub principal: Principal,
+    pub(crate) context: Arc<Context>,
 }
 
 impl<const S: u8> Caller<S> {
+    /// The same caller, for a handler that has checked something else in place of the scope `T`.
+    #[must_use]
+    pub fn standing_for<const T: u8>(self) -> Caller<T> {
+        Caller { tenant: self.tenant, principal: self.principal, context: self.context }
+    }
+
     /// See [`Principal::metered_key`].
     pub fn key(&self) -> Option<&Arc<CachedKey>> {
         self.principal.metered_key()
@@ -242,14 +249,15 @@ impl<const S: u8> FromRequestParts<App> for Caller<S> {
             Principal::identify(parts, app, &|| tenant().unwrap_or(TenantId::CLUSTER)).await?;
         let guards = Guards::of_request(parts)?;
         admit::<S>(&principal, guards)?;
+        let context = context_of(parts)?;
         let Some(key) = principal.metered_key() else {
-            return Ok(Self { tenant: tenant()?, principal });
+            return Ok(Self { tenant: tenant()?, principal, context });
         };
         if named?.is_some() {
             return Err(headers::mistake(&X_TENANT_ID, "is for operators only"));
         }
         crate::closed::check(Some(key), guards.features())?;
-        Ok(Self { tenant: key.tenant.id, principal })
+        Ok(Self { tenant: key.tenant.id, principal, context })
     }
 }
 
@@ -280,7 +288,7 @@ impl FromRequestParts<App> for Operator {
 #[derive(Debug)]
 pub struct RequestHead {
     pub headers: HeaderMap,
-    address: Option<IpAddr>,
+    context: Arc<Context>,
     guards: Guards,
 }
 
@@ -292,13 +300,14 @@ impl RequestHead {
         tenant: TenantId,
     ) -> Result<Caller<S>, Problem> {
         let principal = self.principal(app).await?;
-        admit::<S>(&principal, self.guards).map(|()| Caller { tenant, principal })
+        admit::<S>(&principal, self.guards)?;
+        Ok(Caller { tenant, principal, context: Arc::clone(&self.context) })
     }
 
     #[boxed]
     async fn principal(&self, app: &App) -> Result<Principal, Problem> {
         let principal = Principal::of(app, &Credential::read(&self.headers)?, self.guards).await?;
-        principal.check_address(self.address)?;
+        principal.check_address(self.context.client().address)?;
         Ok(principal)
     }
 }
@@ -308,7 +317,7 @@ impl FromRequestParts<App> for RequestHead {
 
     async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Problem> {
         let guards = Guards::of_request(parts)?;
-        Ok(Self { headers: parts.headers.clone(), address: client_address(parts), guards })
+        Ok(Self { headers: parts.headers.clone(), context: context_of(parts)?, guards })
     }
 }
 
@@ -320,6 +329,11 @@ pub fn check_address(ip_allow: &Addresses, address: Option<IpAddr>) -> Result<()
 fn address_refused(address: Option<IpAddr>) -> Problem {
     let shown = address.map_or_else(|| "an unknown address".to_owned(), |known| known.to_string());
     Problem::new(Code::AddressRefused).detail(format!("ip_allow does not include {shown}"))
+}
+
+/// The context layer around all routes sets it.
+pub(crate) fn context_of(parts: &Parts) -> Result<Arc<Context>, Problem> {
+    parts.extensions.get().cloned().ok_or_else(|| Code::Internal.into())
 }
 
 pub(crate) fn client_address(parts: &Parts) -> Option<IpAddr> {

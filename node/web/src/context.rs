@@ -166,6 +166,7 @@ impl Context {
             ms: u32::try_from(self.started.elapsed().as_millis()).unwrap_or(u32::MAX),
             idempotent,
             user_agent: if self.audits_user_agent { user_agent.clone() } else { String::new() },
+            details: Vec::new(),
         }
     }
 }
@@ -327,9 +328,7 @@ async fn audit(auditor: &Auditor, context: &Context, response: Response) -> Resp
         return response;
     }
     let (response, digest) = hashed(response).await;
-    let actor = known.map_or_else(|| UNKNOWN.to_owned(), |known| known.actor.clone());
-    let body = context.body.get().copied().unwrap_or_else(|| Digest::of(b""));
-    let request_info = context.request_info(actor, known.and_then(|known| known.key), body, status);
+    let request_info = context.caller_info(status);
     let code = response.extensions().get::<Code>();
     let code = code.map_or("ok", |code| code.meaning().name).to_owned();
     let replayed = response.headers().contains_key(IDEMPOTENT_REPLAYED);

@@ -1,7 +1,11 @@
 //! The part of a tenant's data that one of its users reaches: documents by their grants, and its own records.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::documents::Document;
+use protocol::id::DocumentId;
 use protocol::people::{Member, UserId};
 use protocol::records::{IndexEntry, RecordKey};
 use protocol::versions::ProtocolRange;
@@ -10,6 +14,7 @@ use raft::boxed;
 
 use crate::app::App;
 use crate::auth::Caller;
+use crate::context::Context;
 use crate::error::{Code, Problem};
 use crate::query::Consistency;
 use crate::quoted::Quoted;
@@ -22,6 +27,8 @@ const LOOKUPS_AT_ONCE: usize = 16;
 pub struct Viewpoint {
     pub tenant: TenantId,
     user: Option<Member>,
+    /// The request whose reads are recorded; `None` for the cluster's own work.
+    context: Option<Arc<Context>>,
 }
 
 impl<const S: u8> Caller<S> {
@@ -32,7 +39,8 @@ impl<const S: u8> Caller<S> {
             // Another node may have the new version already, and may have restricted a document.
             app.sync_map().await?;
         }
-        Ok(Viewpoint { tenant: self.tenant, user: self.user().filter(|_| knows_grants()).cloned() })
+        let user = self.user().filter(|_| knows_grants()).cloned();
+        Ok(Viewpoint { tenant: self.tenant, user, context: Some(Arc::clone(&self.context)) })
     }
 }
 
@@ -40,7 +48,7 @@ impl Viewpoint {
     /// The viewpoint of an API key, which sees everything.
     #[must_use]
     pub fn of_tenant(tenant: TenantId) -> Self {
-        Self { tenant, user: None }
+        Self { tenant, user: None, context: None }
     }
 
     /// 403 for a user who is no admin.
@@ -85,6 +93,17 @@ impl Viewpoint {
         if self.limited_to().is_some() { Consistency::Linearizable } else { asked }
     }
 
+    /// Records that the caller is shown these [audited](App::is_audited) documents. Call it before they are.
+    #[boxed]
+    pub async fn record_reads(
+        &self,
+        app: &App,
+        documents: BTreeSet<DocumentId>,
+    ) -> Result<(), Problem> {
+        let Some(context) = &self.context else { return Ok(()) };
+        app.record_reads(self.tenant, context, documents).await
+    }
+
     /// Whether the caller may still read a stored answer.
     #[boxed]
     pub async fn sees_all(&self, app: &App, quoted: &Quoted) -> Result<bool, Problem> {
@@ -92,12 +111,21 @@ impl Viewpoint {
     }
 
     /// Those of the documents that are deleted or hidden from the caller. A limited user must not be able to tell the
-    /// two apart.
+    /// two apart. The others count as read.
     #[boxed]
     pub async fn hidden(&self, app: &App, quoted: Quoted) -> Result<Quoted, Problem> {
-        let lookups = quoted.0.into_iter().map(|id| self.if_hidden(app, id));
+        let lookups = quoted.0.into_iter().map(|id| self.look_up(app, id));
         let found: Vec<_> = stream::iter(lookups).buffered(LOOKUPS_AT_ONCE).try_collect().await?;
-        Ok(Quoted(found.into_iter().flatten().collect()))
+        let mut hidden = Quoted::default();
+        let mut audited = BTreeSet::new();
+        for sight in found {
+            match sight {
+                Sight::Hidden(id) => hidden.0.extend([id]),
+                Sight::Audited(id) => audited.extend([id]),
+                Sight::Plain => {}
+            }
+        }
+        self.record_reads(app, audited).await.map(|()| hidden)
     }
 
     /// Whether one of the documents is deleted.
@@ -110,11 +138,22 @@ impl Viewpoint {
         Ok(!Self::of_tenant(tenant).sees_all(app, quoted).await?)
     }
 
-    async fn if_hidden(&self, app: &App, id: String) -> Result<Option<String>, Problem> {
+    async fn look_up(&self, app: &App, id: String) -> Result<Sight, Problem> {
         let key = RecordKey::parse(&id).map_err(internal)?;
         let found = app.find::<Document>(self.tenant, key).await?;
-        Ok(found.is_none_or(|(document, _)| !self.sees(&document)).then_some(id))
+        let Some((document, _)) = found.filter(|(document, _)| self.sees(document)) else {
+            return Ok(Sight::Hidden(id));
+        };
+        let is_audited = self.context.is_some() && app.is_audited(self.tenant, &document).await?;
+        Ok(if is_audited { Sight::Audited(document.id) } else { Sight::Plain })
     }
+}
+
+/// A quoted document, for one caller.
+enum Sight {
+    Hidden(String),
+    Audited(DocumentId),
+    Plain,
 }
 
 /// A key that differs from that of every other user and name.

@@ -2,6 +2,7 @@
 
 pub mod admission;
 pub mod app;
+mod audit;
 pub mod auth;
 pub mod body;
 pub mod callbacks;

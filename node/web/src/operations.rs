@@ -167,7 +167,6 @@ impl<S: Clone + Send + Sync + 'static> Operations<S> {
     }
 
     /// The router, and the description of its operations.
-    #[must_use]
     pub fn split(self) -> (Router<S>, OpenApi) {
         OpenApiRouter::with_openapi(openapi::base()).merge(self.0).split_for_parts()
     }

@@ -7,8 +7,9 @@
 //! significant first. The first record's `prev` is 64 zeros.
 
 use protocol::Digest;
-use protocol::audit::ChainedRecord;
+pub use protocol::audit::details::{Action, Detail};
 use protocol::audit::hash::{FLAGS, Parts};
+use protocol::audit::{ChainedRecord, details};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -35,7 +36,7 @@ pub struct Record {
     /// `ok`, or the problem code.
     pub code: String,
     /// SHA-256 of the committed outcome in its stored form, or of the response body if no outcome was
-    /// committed; zeros if that was streamed.
+    /// committed; zeros if that was streamed. In a record with details, it covers them and `outcome_sha256`.
     pub response_sha256: String,
     pub ms: u32,
     /// `once`: the request had an `Idempotency-Key`. `replayed`: it got the stored response of an earlier call.
@@ -47,6 +48,12 @@ pub struct Record {
     /// The header `User-Agent`, in lists only. The hash does not cover it, so an export leaves it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user_agent: Option<String>,
+    /// The rights that the call has changed, and the audited documents that it has shown. An export has them on request.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<Detail>,
+    /// Only beside `details`: the value that `response_sha256` has in other records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outcome_sha256: Option<String>,
 }
 
 /// The last line of an export: the end of the chain, with signatures of nodes.
@@ -142,14 +149,32 @@ impl Record {
             request_sha256: note.body.to_string(),
             status: record.status,
             code: record.code.clone(),
-            response_sha256: record.response.to_string(),
+            response_sha256: details::covered(record.response, &note.details).to_string(),
             ms: note.ms,
             flags: set.map(|(name, _)| name.to_owned()).collect(),
             count: record.count,
             prev: prev.to_string(),
             hash: hash.to_string(),
             user_agent: Some(note.user_agent.clone()).filter(|agent| !agent.is_empty()),
+            details: note.details.clone(),
+            outcome_sha256: (!note.details.is_empty()).then(|| record.response.to_string()),
         }
+    }
+
+    /// Whether `response_sha256` covers the details, if the record shows any.
+    #[must_use]
+    pub fn covers_details(&self) -> bool {
+        let Some(outcome) = &self.outcome_sha256 else { return self.details.is_empty() };
+        let covered = |outcome| details::covered(outcome, &self.details).to_string();
+        !self.details.is_empty()
+            && Digest::parse(outcome).is_ok_and(|it| covered(it) == self.response_sha256)
+    }
+
+    /// Whether the record has details that it does not show.
+    #[must_use]
+    pub fn omits_details(&self) -> bool {
+        self.details.is_empty()
+            && Digest::parse(&self.response_sha256).is_ok_and(|it| it.0.starts_with(&details::MARK))
     }
 
     /// Computes the hash of the record from its fields.

@@ -14,6 +14,9 @@ pub struct DocumentCollection {
     pub retention_days: Option<u32>,
     /// No document of the collection can be deleted or erased, and retention waits.
     pub legal_hold: bool,
+    /// The audit records each read of its documents.
+    #[serde(default)]
+    pub audit_reads: bool,
     #[serde(flatten)]
     pub versioned: Versioned,
 }
@@ -22,7 +25,13 @@ impl Resource for Policy {
     type Shown = DocumentCollection;
 
     fn show(self, versioned: Versioned) -> DocumentCollection {
-        let Self { name, retention_days, legal_hold } = self;
-        DocumentCollection { name: name.to_string(), retention_days, legal_hold, versioned }
+        let Self { name, retention_days, legal_hold, audit_reads } = self;
+        DocumentCollection {
+            name: name.to_string(),
+            retention_days,
+            legal_hold,
+            audit_reads,
+            versioned,
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Lists and exports of audit records.
 
-pub use api::audit::AuditRetention;
+pub use api::audit::{Action, AuditRetention, Detail};
 use serde::{Deserialize, Serialize};
 
 use crate::{Answer, Call, Client, ClientError, List};
@@ -34,6 +34,9 @@ pub struct Record {
     /// The header `User-Agent`. The hash does not cover it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_agent: Option<String>,
+    /// The rights that the call has changed, and the audited documents that it has shown.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<Detail>,
 }
 
 /// Filter and order of a list of audit records. A missing field is no condition.
@@ -81,6 +84,13 @@ impl Client {
     pub async fn export_audit(&self) -> Result<String, ClientError> {
         let call = Call::get("/v1/audit/export").accept("application/x-ndjson");
         let body = self.fetch(call).await?.body;
+        Ok(String::from_utf8_lossy(&body).into_owned())
+    }
+
+    /// Like [`Client::export_audit`], with the details of the records.
+    pub async fn export_audit_with_details(&self) -> Result<String, ClientError> {
+        let call = Call::get("/v1/audit/export").query("details", Some(true));
+        let body = self.fetch(call.accept("application/x-ndjson")).await?.body;
         Ok(String::from_utf8_lossy(&body).into_owned())
     }
 

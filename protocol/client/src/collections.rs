@@ -38,4 +38,14 @@ impl Client {
         let call = Call::put(COLLECTIONS).segment(name).json(&rules)?;
         self.json(call.idempotency_key(new_idempotency_key())).await
     }
+
+    /// Sets whether the audit records the reads of a collection's documents.
+    pub async fn audit_collection_reads(
+        &self,
+        name: &str,
+        is_on: bool,
+    ) -> Result<Answer<DocumentCollection>, ClientError> {
+        let body = serde_json::json!({"audit_reads": is_on});
+        self.json(Call::put(COLLECTIONS).segment(name).json(&body)?.idempotent()).await
+    }
 }

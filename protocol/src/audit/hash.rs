@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::io::Write as _;
 
-use super::{ChainedRecord, Start};
+use super::{ChainedRecord, Start, details};
 use crate::{ClusterId, Digest, TenantId};
 
 /// Flags of a record, in this order: the request had an `Idempotency-Key`; it got the stored response of an
@@ -35,7 +35,7 @@ impl ChainedRecord {
         parts.shown(note.body);
         parts.shown(record.status);
         parts.text(&record.code);
-        parts.shown(record.response);
+        parts.shown(details::covered(record.response, &note.details));
         parts.shown(note.ms);
         let [idempotency, replayed] = FLAGS;
         parts.text(match (note.idempotent, record.replayed) {

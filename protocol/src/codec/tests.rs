@@ -60,8 +60,23 @@ fn call_of(body: Digest) -> Call {
         ms: 2,
         idempotent: true,
         user_agent: String::new(),
+        details: Vec::new(),
     };
     Call { request_info, code: "rate_limited".to_owned(), replayed: false, count: 3 }
+}
+
+#[test]
+fn details_change_only_the_last_field_of_a_request() {
+    let plain = call_of(Digest([7; 32])).request_info;
+    let details = vec![audit::details::Detail::of(audit::details::Action::Read, "d".to_owned())];
+    let detailed = RequestInfo { details, ..plain.clone() };
+    let bytes = encode(&detailed).unwrap();
+    let released = encode(&plain).unwrap();
+    assert_eq!(
+        bytes.strip_prefix(&released[..released.len() - 1]),
+        Some(&[2, 1, 1, 3, 1, b'd', 0, 0][..])
+    );
+    assert_eq!(decode::<RequestInfo>(&bytes).unwrap(), detailed);
 }
 
 /// One event of each kind.

@@ -11,6 +11,9 @@ pub struct Policy {
     /// A document is deleted so many days after its newest version.
     pub retention_days: Option<u32>,
     pub legal_hold: bool,
+    /// Reads of its documents are recorded, as those of restricted documents are.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub audit_reads: bool,
 }
 
 impl Policy {

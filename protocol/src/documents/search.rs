@@ -226,6 +226,9 @@ pub struct Match {
     pub version: u64,
     pub text: Blob,
     pub score: f32,
+    /// The audit must record that the document is shown.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_audited: bool,
 }
 
 /// The best passages for a question.

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use protocol::audit::details::{Detail, NEW_KEY};
 use protocol::audit::{
     Call, CallWithResponse, ChainedRecord, Command, FilteredPage, Page, Record, RecordFilter,
     RecordQuery, RequestInfo, status_and_code,
@@ -24,6 +25,8 @@ pub(super) use retention::drop_old;
 const PAGE: u64 = 64;
 /// Records that are searched for one filtered page. The next page continues where this one ended.
 const SEARCHED_MAX: u64 = 5_000;
+/// A page ends after details of this size, so that it fits into a message.
+const DETAIL_BYTES_MAX: usize = 1 << 20;
 /// Hash before the first record, and hash of a response that was not hashed.
 const NOTHING: Digest = Digest([0; 32]);
 
@@ -86,10 +89,16 @@ impl Tables {
     pub fn page(&self, wanted: &RecordQuery, applied: u64) -> Page {
         let &RecordQuery { tenant, after, limit, ascending } = wanted;
         let limit = limit as usize;
-        let records = match ascending {
+        let mut records = match ascending {
             true => self.after(tenant, after, limit),
             false => self.before(tenant, after, limit),
         };
+        let mut bytes = 0;
+        records.retain(|linked| {
+            let fits = bytes < DETAIL_BYTES_MAX;
+            bytes += detail_bytes(linked);
+            fits
+        });
         let (seq, head) = self.head(tenant);
         Page { records, seq, head, applied }
     }
@@ -110,13 +119,17 @@ impl Tables {
             end = end.min(after);
         }
         let (mut chain, mut records, mut next) = (self.chain(tenant), Vec::new(), None);
+        let mut bytes = 0;
         for searched in 0..end.saturating_sub(begin) {
-            if records.len() == limit as usize || searched == SEARCHED_MAX {
+            let is_full = records.len() == limit as usize || bytes >= DETAIL_BYTES_MAX;
+            if is_full || searched == SEARCHED_MAX {
                 return FilteredPage { records, next };
             }
             let seq = if ascending { begin + searched } else { end - 1 - searched };
             next = Some(seq);
-            records.extend(chain.linked(seq).filter(|linked| filter.wants(&linked.record)));
+            let found = chain.linked(seq).filter(|linked| filter.wants(&linked.record));
+            bytes += found.as_ref().map_or(0, detail_bytes);
+            records.extend(found);
         }
         FilteredPage { records, next: None }
     }
@@ -178,6 +191,10 @@ impl Tables {
     }
 }
 
+fn detail_bytes(linked: &ChainedRecord) -> usize {
+    linked.record.request_info.details.iter().map(Detail::bytes).sum()
+}
+
 /// Reads records of one chain. It keeps the last page, which neighbouring records share.
 struct ChainReader<'t> {
     tables: &'t Tables,
@@ -231,7 +248,7 @@ pub(super) fn append_call(
     machine: &mut StateMachine,
     now: CommandTime,
     tenant: TenantId,
-    request_info: RequestInfo,
+    mut request_info: RequestInfo,
     applied: &Applied,
 ) -> bool {
     // A repeated creation proposes a new tenant id. The record belongs to the tenant that was created first.
@@ -242,6 +259,7 @@ pub(super) fn append_call(
     if !has_chain(machine, tenant) || applied.outcome == Err(Refusal::Changed) {
         return false;
     }
+    settle_details(&mut request_info.details, applied);
     let (status, code) = status_and_code(&applied.outcome, request_info.status);
     let response = match codec::encode(&applied.outcome) {
         Ok(bytes) => Digest::of(&bytes),
@@ -261,6 +279,18 @@ pub(super) fn append_call(
     });
     forwarding::send_next(machine, tenant);
     true
+}
+
+/// The owner has described a command before it knew the outcome.
+fn settle_details(details: &mut Vec<Detail>, applied: &Applied) {
+    if applied.outcome.is_err() || applied.replayed.is_some() {
+        details.clear();
+    }
+    if let Ok(Reply::Key(key)) = &applied.outcome
+        && let Some(created) = details.iter_mut().find(|detail| detail.target == NEW_KEY)
+    {
+        created.target = format!("{NEW_KEY}{}", key.id.0);
+    }
 }
 
 /// Records that the trial of a tenant has ended.
@@ -329,6 +359,7 @@ mod tests {
             ms: 0,
             idempotent: false,
             user_agent: String::new(),
+            details: Vec::new(),
         };
         tables.append(TENANT, |seq| Record {
             seq,

@@ -52,9 +52,10 @@ async fn an_erasure_of_nobody_is_refused() {
 
         for user in ["gone away", "present"] {
             let erase = desk.request(ERASE, &json!({"user": user}));
-            let erase = erase.header("Idempotency-Key", &user.replace(' ', "-"));
+            let erase = erase.header("Idempotency-Key", user.replace(' ', "-"));
             let erasure = erase.send(&cluster.url(1)).await?.ok(202)?;
             same("repeated", &erase.send(&cluster.url(2)).await?.ok(202)?, &erasure)?;
+            desk.send(ERASE, json!({"user": user})).await?.ok(202)?;
         }
         Ok(())
     })

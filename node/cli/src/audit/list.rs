@@ -1,6 +1,6 @@
 //! `skep audit list`: the audit records that match a filter.
 
-use client::audit::{Record, RecordFilter};
+use client::audit::{Detail, Record, RecordFilter};
 
 use crate::Context;
 use crate::failure::Failure;
@@ -72,9 +72,20 @@ fn print(records: &[Record], output: Output) -> Result<(), Failure> {
         let status = status.to_string();
         let count = count.to_string();
         let agent = record.user_agent.as_deref().unwrap_or_default();
-        let cells: [&str; 9] = [&seq, time, &call, &status, code, actor, address, &count, agent];
+        let details = Vec::from_iter(record.details.iter().map(shown)).join("; ");
+        let cells: [&str; 10] =
+            [&seq, time, &call, &status, code, actor, address, &count, agent, &details];
         Vec::from(cells.map(str::to_owned))
     });
-    let header = ["SEQ", "TIME", "CALL", "STATUS", "CODE", "CALLER", "ADDRESS", "COUNT", "AGENT"];
+    let header =
+        ["SEQ", "TIME", "CALL", "STATUS", "CODE", "CALLER", "ADDRESS", "COUNT", "AGENT", "DETAILS"];
     Ok(output.table(&header, rows.collect())?)
+}
+
+fn shown(Detail { action, target, before, after }: &Detail) -> String {
+    let line = format!("{} {target}", action.name());
+    if before == after {
+        return line;
+    }
+    format!("{line} [{}] to [{}]", before.join(" "), after.join(" "))
 }

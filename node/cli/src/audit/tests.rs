@@ -22,6 +22,7 @@ fn records(count: u64) -> Vec<Record> {
             ms: 3,
             idempotent: seq % 2 == 0,
             user_agent: String::new(),
+            details: Vec::new(),
         };
         let record = protocol::audit::Record {
             seq,

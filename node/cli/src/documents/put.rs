@@ -16,7 +16,7 @@ use crate::input;
 use crate::output::Output;
 use crate::unread::Report;
 
-const ONLY_TEXT: &str = "only its text is stored, because an upload needs the scope jobs:write; \
+const ONLY_TEXT: &str = "only its text is stored, because an upload needs the scope documents:write; \
                          a DOCX and its formatting are not kept";
 
 #[derive(Debug, clap::Args)]

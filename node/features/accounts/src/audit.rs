@@ -135,7 +135,9 @@ async fn listed(
         Listing { app, tenant, list: History::Audit, page, words: words.as_ref(), consistency };
     let rows = listing.rows_per_read();
     let ascending = page.order == Order::Ascending;
-    let is_filtered = *filter != RecordFilter::default();
+    // A page of records with details may end early, and only that of a filter says where it goes on.
+    let has_details = app.check_protocol(ProtocolRange::AUDITED_ACCESS).is_ok();
+    let is_filtered = has_details || *filter != RecordFilter::default();
     let read = |after: Option<u128>| async move {
         let after = after.map_or(if ascending { 0 } else { u64::MAX }, |after| after as u64);
         let wanted =
@@ -203,18 +205,36 @@ async fn chunk(app: &App, tenant: TenantId, after: u64) -> Result<Links, Problem
     Ok(links(app, wanted, Consistency::Linearizable).await?.value)
 }
 
+/// Query of an export.
+#[derive(Clone, Copy, Debug, Default)]
+struct ExportQuery {
+    has_details: bool,
+}
+
+impl FromQuery for ExportQuery {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let has_details = parameters.flag("details");
+        parameters.about(
+            "details",
+            "With the details of the records. Verifiers of earlier releases refuse those",
+        );
+        Some(Self { has_details })
+    }
+}
+
 /// Export the tenant's audit, one record per line, with a checkpoint that a quorum has signed
 #[utoipa::path(get, path = "/v1/audit/export", tag = "audit",
     operation_id = "audit_export",
+    params(Query<ExportQuery>),
     responses((status = 200, description = "An `AuditRecord` per line, and a `Checkpoint` at the end. \
         A line of the type `start` comes first if retention has dropped records",
         body = String, content_type = "application/x-ndjson")))]
 async fn export(
     State(app): State<App>,
     caller: Caller<AUDIT_READ>,
-    _: NoQuery,
+    Query(query): Query<ExportQuery>,
 ) -> Result<Response, Problem> {
-    exported(app, caller.tenant).await
+    exported(app, caller.tenant, query).await
 }
 
 /// Export the cluster's own audit, in the same form
@@ -227,10 +247,10 @@ async fn cluster_export(
     _: Operator,
     _: NoQuery,
 ) -> Result<Response, Problem> {
-    exported(app, TenantId::CLUSTER).await
+    exported(app, TenantId::CLUSTER, ExportQuery::default()).await
 }
 
-async fn exported(app: App, tenant: TenantId) -> Result<Response, Problem> {
+async fn exported(app: App, tenant: TenantId, query: ExportQuery) -> Result<Response, Problem> {
     let first = chunk(&app, tenant, 0).await?;
     let start = start_of(&first);
     let end = checkpoint(&app, tenant, &first, start).await?;
@@ -249,7 +269,8 @@ async fn exported(app: App, tenant: TenantId) -> Result<Response, Problem> {
         let records = records.into_iter().filter(|linked| linked.record.seq <= last);
         let records: Vec<ChainedRecord> = records.collect();
         let sent = records.last()?.record.seq;
-        let text = records.iter().map(|linked| line(&hashed_fields(linked))).collect::<String>();
+        let text =
+            records.iter().map(|linked| line(&hashed_fields(linked, query))).collect::<String>();
         Some((Ok(Bytes::from(text)), Some((app, Vec::new(), sent, last))))
     });
     let end = futures::stream::once(async move { Ok(Bytes::from(line(&end))) });
@@ -276,8 +297,12 @@ fn start_line(Start { seq, hash }: Start) -> String {
 }
 
 /// A record with only the fields that its hash covers.
-fn hashed_fields(linked: &ChainedRecord) -> api::audit::Record {
-    api::audit::Record { user_agent: None, ..api::audit::Record::of(linked) }
+fn hashed_fields(linked: &ChainedRecord, query: ExportQuery) -> api::audit::Record {
+    let record = api::audit::Record { user_agent: None, ..api::audit::Record::of(linked) };
+    if query.has_details {
+        return record;
+    }
+    api::audit::Record { details: Vec::new(), outcome_sha256: None, ..record }
 }
 
 fn line<T: serde::Serialize>(row: &T) -> String {

@@ -4,7 +4,6 @@ use api::List;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use protocol::features::Feature;
 use protocol::limits::Policy;
 use protocol::operators::Right;
 use protocol::plans::{Limits, Plan};
@@ -202,6 +201,7 @@ pub(crate) fn limits(limits: &Limits) -> api::tenants::Limits {
 
 #[cfg(test)]
 mod tests {
+
     use protocol::features::Feature;
 
     use super::*;

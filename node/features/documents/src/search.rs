@@ -16,6 +16,7 @@ use protocol::documents::Unit;
 use protocol::documents::search::{
     self as owner, DEFAULT_ENCODER, Encoder, Match, Mode, PassageMatch, Passages, Tag,
 };
+use protocol::id::DocumentId;
 use protocol::jobs::Blob;
 use protocol::prices::Meter;
 use protocol::versions::ProtocolRange;
@@ -121,6 +122,9 @@ pub struct Hit {
     vector_score: Option<f32>,
     /// A scan finds an attack in the passage or in the title.
     pub quarantined: bool,
+    /// Its document, if the audit records that it is shown.
+    #[serde(skip)]
+    audited: Option<DocumentId>,
 }
 
 request_schemas!(Search = "SearchPassages");
@@ -229,6 +233,9 @@ impl Search {
         } else {
             self.retrieve(app, viewpoint).await?
         };
+        viewpoint
+            .record_reads(app, found.hits.iter().filter_map(|hit| hit.audited).collect())
+            .await?;
         let passages = found.hits.iter().map(|hit| hit.text.clone()).collect();
         let titles = found.hits.iter().map(|hit| hit.title.clone()).collect();
         let attacks = quarantine::of_hits(app, tenant, passages, titles).await?;
@@ -332,7 +339,7 @@ fn hits_in(
     let mut counted = 0;
     let mut start = 0;
     for PassageMatch { of, title, bytes, text_score, vector_score, .. } in matches {
-        let Match { id, version, score, .. } = of;
+        let Match { id, version, score, is_audited, .. } = of;
         let text = whole.get(bytes.clone())?.to_owned();
         start += Unit::Char.count(whole.get(counted..bytes.start)?);
         counted = bytes.start;
@@ -349,6 +356,7 @@ fn hits_in(
             text_score,
             vector_score,
             quarantined: false,
+            audited: is_audited.then_some(id),
         };
         hits.push((hit, outline.unwrap_or_default()));
     }

@@ -17,6 +17,7 @@ use crate::users::Deletion;
 use crate::{directory, sso};
 
 const USERS: &str = "/v1/users/";
+const ERASURES: &str = "/v1/erasures";
 /// Pages of the audit that are searched for the deletion of a user. Each covers up to 5,000 records.
 const AUDIT_PAGES_MAX: usize = 200;
 
@@ -58,8 +59,10 @@ impl UserErasure {
 /// erased.
 async fn check_deleted(app: &App, tenant: TenantId, name: &RecordKey) -> Result<(), Problem> {
     let is_address = name.as_str().contains('@');
-    if is_deletion_audited(app, tenant, name).await?.unwrap_or(!is_address) {
-        return Ok(());
+    for path in [USERS, ERASURES] {
+        if is_deletion_audited(app, tenant, path, name).await?.unwrap_or(!is_address) {
+            return Ok(());
+        }
     }
     let detail = match is_address {
         true => "must be the name of the user, not the address",
@@ -72,17 +75,21 @@ async fn check_deleted(app: &App, tenant: TenantId, name: &RecordKey) -> Result<
 async fn is_deletion_audited(
     app: &App,
     tenant: TenantId,
+    path: &str,
     name: &RecordKey,
 ) -> Result<Option<bool>, Problem> {
     let filter = RecordFilter {
-        path: Some(USERS.to_owned()),
-        status: Some((200, 200)),
+        path: Some(path.to_owned()),
+        status: Some((200, 202)),
         ..RecordFilter::default()
     };
+    let target = format!("user:{name}");
     let is_deletion = |link: &ChainedRecord| {
         let call = &link.record.request_info;
         let segment = call.path.trim_start_matches(USERS).trim_end_matches('?');
-        call.method == "DELETE" && percent_decode_str(segment).eq(name.as_str().bytes())
+        // The records of earlier releases have no details.
+        call.details.iter().any(|detail| detail.target == target)
+            || (call.method == "DELETE" && percent_decode_str(segment).eq(name.as_str().bytes()))
     };
     let mut query = RecordQuery { tenant, after: u64::MAX, limit: 1_000, ascending: false };
     for _ in 0..AUDIT_PAGES_MAX {

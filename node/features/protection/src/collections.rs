@@ -53,6 +53,7 @@ impl Collection for LatestHold {
 struct Rules {
     retention_days: Option<Option<u32>>,
     legal_hold: Option<bool>,
+    audit_reads: Option<bool>,
 }
 
 request_schemas!(Rules = "PutDocumentCollection");
@@ -66,7 +67,10 @@ impl FromShape for Rules {
         let legal_hold = object.optional("legal_hold", |hold| {
             hold.about("No document of the collection can be deleted").boolean()
         });
-        Some(Self { retention_days, legal_hold })
+        let audit_reads = object.optional("audit_reads", |flag| {
+            flag.about("The audit records each read, hit and citation of its documents").boolean()
+        });
+        Some(Self { retention_days, legal_hold, audit_reads })
     }
 }
 
@@ -120,12 +124,15 @@ async fn put(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
     let name = key(path)?;
-    let Rules { retention_days, legal_hold } = body.value;
+    let Rules { retention_days, legal_hold, audit_reads } = body.value;
     // A retention deletes documents.
     if retention_days.flatten().is_some() && !caller.scopes().has(Scope::DocumentsWrite) {
         return Err(lacks_scope(Scope::DocumentsWrite));
     }
     app.check_protocol(ProtocolRange::PROTECTION)?;
+    if audit_reads == Some(true) {
+        app.check_protocol(ProtocolRange::AUDITED_ACCESS)?;
+    }
     let checks = app.checks(caller.tenant, Policy::record(name.clone()), &conditions).await?;
     let decide = || async {
         let found = app.find::<Policy>(caller.tenant, name.clone()).await?;
@@ -134,6 +141,7 @@ async fn put(
             name: name.clone(),
             retention_days: retention_days.unwrap_or(before.retention_days),
             legal_hold: legal_hold.unwrap_or(before.legal_hold),
+            audit_reads: audit_reads.unwrap_or(before.audit_reads),
         };
         let mut transaction = Transaction { checks: checks.clone(), ..Transaction::default() };
         transaction.replace(&policy, version).map_err(internal)?;

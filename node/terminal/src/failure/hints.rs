@@ -45,7 +45,8 @@ pub fn for_user(hint: String) -> String {
 /// The scope for whose lack a request is refused.
 pub fn missing_scope(problem: &Problem) -> Option<&str> {
     let (_, scope) = problem.detail.split_once("lacks the scope ")?;
-    (problem.code == "scope_missing").then_some(scope)
+    // Of two scopes, the narrower one comes last.
+    scope.rsplit(' ').next().filter(|_| problem.code == "scope_missing")
 }
 
 /// The role on a document for whose lack a request is refused.

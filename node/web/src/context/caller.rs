@@ -3,9 +3,23 @@
 use std::time::Duration;
 
 use axum::body::HttpBody as _;
+use axum::http::StatusCode;
 use axum::response::Response;
+use protocol::audit::RequestInfo;
 use protocol::billing::{Resources, Tally};
-use protocol::{KeyId, TenantId};
+use protocol::{Digest, KeyId, TenantId};
+
+use super::{Context, UNKNOWN};
+
+impl Context {
+    /// The request as the audit records it, with the caller and the body as far as they are known.
+    pub(crate) fn caller_info(&self, status: StatusCode) -> RequestInfo {
+        let known = self.caller();
+        let actor = known.map_or_else(|| UNKNOWN.to_owned(), |known| known.actor.clone());
+        let body = self.body.get().copied().unwrap_or_else(|| Digest::of(b""));
+        self.request_info(actor, known.and_then(|known| known.key), body, status)
+    }
+}
 
 /// The caller, as far as the credential check has identified it.
 #[derive(Debug, Clone)]

@@ -38,6 +38,7 @@ fn refused(path: &str, status: u16, count: u32) -> Command {
         ms: 0,
         idempotent: false,
         user_agent: String::new(),
+        details: Vec::new(),
     };
     let call = Call { request_info, code: "rate_limited".to_owned(), replayed: false, count };
     Command::Audit(ACME, audit::Command::Append(vec![call]))

@@ -74,12 +74,12 @@ async fn user_without_scope<const S: u8>(
     if refusal.code() != Code::ScopeMissing {
         return Err(refusal.clone());
     }
-    let Caller::<ANY> { tenant, principal } = match Caller::from_request_parts(parts, app).await {
+    let caller = match Caller::<ANY>::from_request_parts(parts, app).await {
         Ok(caller) => caller,
         Err(problem) if problem.code().meaning().retryable => return Err(problem),
         Err(_) => return Err(refusal.clone()),
     };
-    let may_use_grants = match &principal {
+    let may_use_grants = match &caller.principal {
         Principal::User(UserToken::Session(_)) => true,
         // A token never allows more than the API key that has issued it.
         Principal::User(token @ UserToken::Issued(_)) => {
@@ -87,9 +87,8 @@ async fn user_without_scope<const S: u8>(
         }
         Principal::ApiKey(_) | Principal::Operator(_) => false,
     };
-    let caller = Caller { tenant, principal };
     if may_use_grants && caller.viewpoint(app).await?.user().is_some() {
-        return Ok(caller);
+        return Ok(caller.standing_for());
     }
     Err(refusal.clone())
 }

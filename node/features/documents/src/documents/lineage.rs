@@ -17,7 +17,7 @@ use web::operations::{Guards, Operations, handler};
 use web::portable::Kind;
 use web::query::{Consistency, NoQuery, key};
 
-use super::{Granted, Named, stored_document};
+use super::{Granted, Named, shown_document};
 
 pub(super) fn operations() -> Operations {
     Operations::new().with(handler!(lineage), Guards::READ)
@@ -45,7 +45,7 @@ async fn lineage(
     let id = key(path)?;
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, served) =
-        stored_document(&app, &viewpoint, id, Consistency::Linearizable).await?;
+        shown_document(&app, &viewpoint, id, Consistency::Linearizable).await?;
     let mut shown = match app.find::<Lineage>(caller.tenant, Lineage::record(id).key).await? {
         Some((lineage, _)) => of_run(lineage.trail),
         None => of_client(&document),

@@ -65,6 +65,21 @@ pub async fn stored_document(
     if viewpoint.sees(&document) { Ok((document, served)) } else { Err(Problem::not_found()) }
 }
 
+/// Like [`stored_document`], for a request that shows its content. The audit records that, if the document asks for it.
+#[boxed]
+pub async fn shown_document(
+    app: &App,
+    viewpoint: &Viewpoint,
+    id: DocumentId,
+    consistency: Consistency,
+) -> Result<(Document, Served), Problem> {
+    let (document, served) = stored_document(app, viewpoint, id, consistency).await?;
+    if app.is_audited(viewpoint.tenant, &document).await? {
+        viewpoint.record_reads(app, [id].into()).await?;
+    }
+    Ok((document, served))
+}
+
 /// A page of the documents that exist for a caller. Neither its length nor `has_more` depends on hidden ones, so it
 /// reads past all of them.
 pub(super) async fn visible_documents(
@@ -128,7 +143,9 @@ pub async fn change_documents(
         Change::Delete { .. } | Change::Share { .. } | Change::Redline { is_dry_run: true, .. }
     );
     let demand = storing(change.bytes());
-    let change = match caller.viewpoint(app).await?.user() {
+    let is_dry_run = matches!(change, Change::Redline { is_dry_run: true, .. });
+    let viewpoint = caller.viewpoint(app).await?;
+    let change = match viewpoint.user() {
         Some(user) => Change::ByUser(Box::new(user.clone()), Box::new(change)),
         None => change,
     };
@@ -163,6 +180,10 @@ pub async fn change_documents(
         unpacked.map_err(|error| Problem::from(error).outcome(Outcome::Unknown))?
     };
     written.quoted.0.extend(changed.quoted());
+    if is_dry_run {
+        // Its differences quote the texts, so it counts as a read.
+        viewpoint.hidden(app, written.quoted.clone()).await?;
+    }
     Ok((written, changed))
 }
 

@@ -1,5 +1,6 @@
 //! Full-text search with one hit for each occurrence. The owner ranks documents, and this node finds the places.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use actors::indexes::SearchResponse;
@@ -62,6 +63,8 @@ pub struct Found {
     hits: Vec<Occurrence>,
     next: Option<Position>,
     served: Option<Served>,
+    /// The documents of the hits whose reads the audit records.
+    audited: BTreeSet<DocumentId>,
 }
 
 impl Found {
@@ -151,7 +154,7 @@ async fn respond(
     let list = format!("search {:?}", within.as_ref().ok());
     let from =
         page.after(&cursors, &scope, &list)?.and_then(|position| codec::decode(&position).ok());
-    let Found { hits, next, served } =
+    let Found { hits, next, served, .. } =
         find.run(app, viewpoint, within?, from.unwrap_or_default(), page.limit).await?;
     metering::count(app, caller, metering::Request::Uncounted).await?;
     let next = next
@@ -174,6 +177,19 @@ impl Find {
     }
 
     async fn run(
+        &self,
+        app: &App,
+        viewpoint: &Viewpoint,
+        within: Option<DocumentId>,
+        from: Position,
+        limit: usize,
+    ) -> Result<Found, Problem> {
+        let mut found = self.page(app, viewpoint, within, from, limit).await?;
+        viewpoint.record_reads(app, std::mem::take(&mut found.audited)).await?;
+        Ok(found)
+    }
+
+    async fn page(
         &self,
         app: &App,
         viewpoint: &Viewpoint,
@@ -213,6 +229,7 @@ impl Find {
                         return Ok(Found { next: Some((rank, number)), ..found });
                     }
                     found.hits.push(hit);
+                    found.audited.extend(document.is_audited.then_some(document.id));
                 }
                 (rank, skip, read) =
                     (rank + 1, 0, read + document.text.bytes.max(INLINE_BYTES_MAX));
@@ -235,8 +252,14 @@ impl Find {
             let (document, served) =
                 stored_document(app, viewpoint, id, Consistency::Linearizable).await?;
             let is_wanted = self.collection.is_none() || self.collection == document.collection;
-            let only =
-                Match { id, version: document.version, text: document.text.blob, score: 1.0 };
+            let is_audited = app.is_audited(viewpoint.tenant, &document).await?;
+            let only = Match {
+                id,
+                version: document.version,
+                text: document.text.blob,
+                score: 1.0,
+                is_audited,
+            };
             return Ok((is_wanted.then_some(only).into_iter().collect(), served));
         }
         let query = self.text.clone();

@@ -87,7 +87,10 @@ impl SignIn {
         let address = AddressKey::of(app, &email)?;
         let guess = Guess::begin(app, context, address).await?;
         let accounts = directory::accounts(app, address, tenant.as_ref()).await?;
-        let mut matched = guess.judge(app, &password, accounts).await?;
+        let mut matched = guess.judge(app, &password, accounts.clone()).await?;
+        for Account { tenant, user, .. } in accounts.iter().filter(|_| matched.is_empty()) {
+            app.record_failed_sign_in(*tenant, context, &user.name);
+        }
         if matched.len() > 1 {
             let mut tenants = Vec::new();
             for account in matched {
