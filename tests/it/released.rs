@@ -159,8 +159,9 @@ async fn data_of(client: &Client, digest: ResultsDigest) -> Result<Value> {
         jobs.push(json!([job.id, job.status, job.counts.done]));
         results.insert(job.id, json!(digest(&lines)?.to_string()));
     }
-    // The last line of an export is its checkpoint.
-    let audit = client.export_audit().await?.lines().count() - 1;
+    // The last line of an export is its checkpoint. This test's reads of restricted documents add records.
+    let export = client.export_audit_with_details().await?;
+    let audit = export.lines().filter(|line| !line.contains(r#""action":"read""#)).count() - 1;
     let usage = usage(client).await?;
     Ok(json!({"keys": keys, "jobs": jobs, "usage": usage, "results": results, "audit": audit}))
 }

@@ -18,15 +18,25 @@ use raft::boxed;
 use crate::app::App;
 use crate::context::Context;
 use crate::error::{Code, Problem};
+use crate::query::Consistency;
+use crate::records::internal;
 
 impl App {
     /// Whether reads of a document are recorded.
     #[boxed]
-    pub async fn is_audited(&self, tenant: TenantId, document: &Document) -> Result<bool, Problem> {
+    pub async fn is_audited(
+        &self,
+        tenant: TenantId,
+        document: &Document,
+        consistency: Consistency,
+    ) -> Result<bool, Problem> {
         let collection = document.collection.clone().filter(|_| !document.access.is_restricted);
         let Some(collection) = collection else { return Ok(document.access.is_restricted) };
-        let found = self.find::<Policy>(tenant, collection).await?;
-        Ok(found.is_some_and(|(policy, _)| policy.audit_reads))
+        match self.record(tenant, Policy::record(collection), consistency).await {
+            Ok((record, _)) => Ok(record.value::<Policy>().map_err(internal)?.audit_reads),
+            Err(problem) if problem.code() == Code::NotFound => Ok(false),
+            Err(problem) => Err(problem),
+        }
     }
 
     /// Records that a request shows these documents.

@@ -373,15 +373,6 @@ async fn operator_key(
     found.ok_or_else(Problem::unauthenticated)
 }
 
-/// 403 that names the scopes of which a caller needs one.
-#[must_use]
-pub fn lacks_scope(scope: Scope) -> Problem {
-    match scope.included_in() {
-        Some(wider) => Problem::scope_missing(format_args!("{} or {}", wider.name(), scope.name())),
-        None => Problem::scope_missing(scope.name()),
-    }
-}
-
 fn lacks(right: Right) -> Problem {
     let detail = format!("the operator key lacks the right {}", right.name());
     Problem::new(Code::ScopeMissing).detail(detail)
@@ -428,7 +419,7 @@ fn admit<const S: u8>(caller: &Principal, guards: Guards) -> Result<(), Problem>
     }
     let wanted = Scope::ALL.into_iter().find(|scope| *scope as u8 == S);
     match wanted.filter(|&scope| !caller.scopes().has(scope)) {
-        Some(scope) => Err(lacks_scope(scope)),
+        Some(scope) => Err(Problem::lacks(scope)),
         None => Ok(()),
     }
 }

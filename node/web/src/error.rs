@@ -6,6 +6,7 @@
 
 mod blobs;
 mod code;
+mod scopes;
 
 use actors::shares::Busy;
 pub use api::error::{InvalidField, Outcome};

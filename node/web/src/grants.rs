@@ -144,7 +144,8 @@ impl Viewpoint {
         let Some((document, _)) = found.filter(|(document, _)| self.sees(document)) else {
             return Ok(Sight::Hidden(id));
         };
-        let is_audited = self.context.is_some() && app.is_audited(self.tenant, &document).await?;
+        let is_audited = self.context.is_some()
+            && app.is_audited(self.tenant, &document, Consistency::Linearizable).await?;
         Ok(if is_audited { Sight::Audited(document.id) } else { Sight::Plain })
     }
 }

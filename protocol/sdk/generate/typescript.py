@@ -32,6 +32,8 @@ IMPORTS = {
     "lists": ["List", "listing", "type Listing"],
     "streams": ["type Bytes"],
 }
+# Queries of methods that were released without one. They follow the options, so that released calls keep working.
+LATER_QUERIES = {"AuditExportQuery"}
 
 
 def files(document: Document) -> dict[str, str]:
@@ -133,7 +135,9 @@ def method(operation: Operation) -> str:
             kind, sent = operation.question.name, "body: { ...body, stream: true }"
         arguments.append(f"body: {kind}" if operation.needs_body else f"body: {kind} = {{}}")
         call.append(sent)
+    has_later_query = False
     if query := operation.query:
+        has_later_query = query.name in LATER_QUERIES
         arguments.append(
             f"query: {query.name}" if query.is_total else f"query: {query.name} = {{}}"
         )
@@ -157,7 +161,7 @@ def method(operation: Operation) -> str:
     }[operation.reading]
     if operation.is_listing:
         result, run = f"Listing<{item}>", "listing(this.client, "
-    arguments.append("options?: CallOptions")
+    arguments.insert(len(arguments) - (has_later_query), "options?: CallOptions")
     start, doc = f"  {camel(operation.name)}(", comment(operation.doc, "  ")
     if not operation.question or operation.reading == "answer":
         head = bracketed(start, arguments, f"): {result} {{", indent=2)

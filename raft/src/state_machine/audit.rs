@@ -340,6 +340,7 @@ pub(super) fn apply(
 #[cfg(test)]
 mod tests {
     use protocol::Time;
+    use protocol::audit::details::Action;
 
     use super::*;
     use crate::state_machine::table::Rows as _;
@@ -347,6 +348,10 @@ mod tests {
     pub(super) const TENANT: TenantId = TenantId(7);
 
     pub(super) fn append(tables: &mut Tables) {
+        append_with(tables, Vec::new());
+    }
+
+    fn append_with(tables: &mut Tables, details: Vec<Detail>) {
         let request_info = RequestInfo {
             request: "req_1".to_owned(),
             actor: "operator".to_owned(),
@@ -359,7 +364,7 @@ mod tests {
             ms: 0,
             idempotent: false,
             user_agent: String::new(),
-            details: Vec::new(),
+            details,
         };
         tables.append(TENANT, |seq| Record {
             seq,
@@ -372,6 +377,17 @@ mod tests {
             replayed: false,
             count: 1,
         });
+    }
+
+    #[test]
+    fn a_page_ends_after_large_details_and_says_where_it_goes_on() {
+        let mut tables = Tables::default();
+        let half = Detail::of(Action::Read, "d".repeat(DETAIL_BYTES_MAX / 2));
+        (0..5).for_each(|_| append_with(&mut tables, vec![half.clone()]));
+        let wanted = RecordQuery { tenant: TENANT, after: 0, limit: 100, ascending: true };
+        assert_eq!(tables.page(&wanted, 0).records.len(), 2);
+        let found = tables.find(&wanted, &RecordFilter::default());
+        assert_eq!((found.records.len(), found.next), (2, Some(2)));
     }
 
     #[test]

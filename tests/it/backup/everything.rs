@@ -114,6 +114,7 @@ async fn fill(cluster: &Cluster, site: &Site) -> Result<Ids> {
     let schedule = json!({"cron": "30 2 1 1 *",
         "job": {"type": "scan", "documents": [{"id": "a", "content": "hello"}]}});
     let watch = json!({"url": site.url("/page"), "every_s": 86_400, "threshold": 0.01});
+    create("PUT /v1/users/former", json!({"role": "viewer"})).await?;
     let mut ids = Ids::from([
         ("tenants", cluster.tenant()?.id.clone()),
         ("keys", "1".to_owned()),

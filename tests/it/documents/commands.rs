@@ -202,7 +202,7 @@ async fn a_key_that_may_only_write_imports_but_cannot_prune() {
         desk.key = key.api_key.context("no key")?;
         desk.prints(IMPORT, &["docs/a.txt created 1"]).await?;
         desk.prints(IMPORT, &["docs/a.txt existing 1"]).await?;
-        desk.shell().says(&[(PRUNE, 3, "needs the scope jobs:read")]).await
+        desk.shell().says(&[(PRUNE, 3, "needs the scope documents:read")]).await
     })
     .await;
 }

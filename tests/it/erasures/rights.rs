@@ -38,15 +38,15 @@ async fn an_erasure_needs_the_rights_of_its_deletions() {
 }
 
 #[tier::api]
-async fn an_erasure_of_nobody_is_refused() {
+async fn an_erasure_of_an_unknown_user_is_refused() {
     on_shared_nodes(async |cluster| {
-        let desk = Desk::of(cluster, &unlimited_account(cluster, "erases nobody").await?);
-        let user = json!({"name": "gone away", "email": "gone@example.com", "role": "editor"});
+        let desk = Desk::of(cluster, &unlimited_account(cluster, "erases a stranger").await?);
+        let user = json!({"name": "gone away", "email": "gone@example.com", "role": "editor", "password": "a password for a test"});
         desk.send("POST /v1/users", user).await?.ok(201)?;
         desk.send("DELETE /v1/users/gone%20away", Value::Null).await?.ok(200)?;
         desk.user("present", "editor").await?;
-        for nobody in ["gone@example.com", "gone", "presnet"] {
-            desk.send(ERASE, json!({"user": nobody})).await?.problem(422, "validation")?;
+        for unknown in ["gone@example.com", "gone", "presnet"] {
+            desk.send(ERASE, json!({"user": unknown})).await?.problem(422, "validation")?;
         }
         same("list", &desk.get("/v1/erasures").await?.ok(200)?["data"], &json!([]))?;
 

@@ -186,32 +186,3 @@ async fn an_export_has_the_details_on_request_and_its_chain_covers_them() {
     })
     .await;
 }
-
-#[tier::api]
-async fn large_details_fit_into_the_pages_of_a_list_and_an_export() {
-    on_shared_nodes(async |cluster| {
-        let team = Team::on(cluster).await?;
-        let name = "n".repeat(200);
-        let author = team.user(&name, "editor").await?;
-        let documents = vec![json!({"text": "A note.", "restricted": true}); 1_000];
-        for _ in 0..5 {
-            let batch = json!({"documents": documents});
-            team.send(&author, "POST /v1/documents/batch", batch).await?.ok(200)?;
-        }
-        team.user("last", "viewer").await?;
-        let client = cluster.client_of(1, &team.key)?;
-        let filter = client::audit::RecordFilter::default();
-        let first = client.find_audit(&filter, Some(500), None).await?.body;
-        ensure!(first.next_cursor.is_some(), "{} records are on one page", first.data.len());
-        let listed =
-            client::all_pages(async |cursor| client.find_audit(&filter, Some(500), cursor).await)
-                .await?;
-        same("listed", listed.iter().map(|record| record.details.len()).sum(), 5_002)?;
-        same(
-            "exported",
-            client.export_audit_with_details().await?.matches("\"created\"").count(),
-            5_002,
-        )
-    })
-    .await;
-}

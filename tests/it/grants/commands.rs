@@ -82,7 +82,7 @@ async fn a_user_without_a_scope_is_sent_to_an_admin() {
         let desk = Desk::of(cluster, "viewer").await?;
         let id = desk.store("a", None).await?;
         desk.write("z.txt", "new")?;
-        let hint = "can give you a role with the scope jobs:write, or a grant";
+        let hint = "can give you a role with the scope documents:write, or a grant";
         desk.shell().says(&[(&format!("documents put {id} z.txt"), 3, hint)]).await
     })
     .await;

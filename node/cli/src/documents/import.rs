@@ -96,7 +96,7 @@ impl Import {
             Ok(known) => return (known, Ok(Access::ReadAndWrite)),
             Err(error) if error.status() != Some(403) => Err(needing("external ids", error)),
             Err(error) if self.prune || self.dry_run => Err(Failure::from(error).with_hint(
-                "--prune and --dry-run list the collection, which needs the scope jobs:read",
+                "--prune and --dry-run list the collection, which needs the scope documents:read",
             )),
             Err(_) => Ok(Access::WriteOnly),
         };

@@ -12,6 +12,7 @@ mod plans;
 mod prices;
 mod tenants;
 mod usage;
+mod webhook_rights;
 mod webhooks;
 mod whoami;
 

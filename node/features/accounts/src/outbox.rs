@@ -80,7 +80,7 @@ async fn retry(
 ) -> Result<Response, Problem> {
     let Segments((id,)) = path?;
     let write = caller.idempotent_write(&idempotency, body.digests);
-    crate::webhooks::check_control(&app, &caller, WebhookId::of_message(id)).await?;
+    crate::webhook_rights::check_control(&app, &caller, WebhookId::of_message(id)).await?;
     let (written, delivery) = retry_message(&app, caller.tenant, id, &write).await?;
     Ok(written.respond(StatusCode::OK, &OutboxMessage::from(delivery)))
 }

@@ -10,12 +10,10 @@ use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 use protocol::TenantId;
-use protocol::documents::EVENT_TYPES;
 use protocol::features::Feature;
 use protocol::id::MessageId;
-use protocol::keys::Scope;
 use protocol::outbox::State::History;
-use protocol::outbox::{AUDIT_RECORDED, Delivery, WebhookId};
+use protocol::outbox::{Delivery, WebhookId};
 use protocol::records::{Check, Collection, RecordId, RecordKey, Write};
 use protocol::versions::ProtocolRange;
 use protocol::webhooks::{EVENTS, PreviousSecret, Webhook};
@@ -33,6 +31,7 @@ use web::query::{NoQuery, Page, Query, Read, Segments};
 use web::records::internal;
 
 use crate::outbox::{list_messages, retry_message};
+use crate::webhook_rights::{check_control, check_events};
 
 pub(crate) mod portable;
 
@@ -176,35 +175,6 @@ async fn create(
     let shown =
         api::webhooks::Webhook { secret: Some(secret), ..webhook.show(written.versioned()?) };
     Ok(written.respond(StatusCode::CREATED, &shown))
-}
-
-/// 403 for a caller who may not get these events.
-async fn check_events(
-    app: &App,
-    caller: &Caller<JOBS_WRITE>,
-    events: &[RecordKey],
-) -> Result<(), Problem> {
-    let has_audit = events.iter().any(|event| event.as_str() == AUDIT_RECORDED);
-    if has_audit && !caller.scopes().has(Scope::AuditRead) {
-        return Err(Problem::scope_missing(Scope::AuditRead.name()));
-    }
-    if events.iter().any(|event| EVENT_TYPES.contains(&event.as_str())) {
-        // A webhook also gets the events of restricted documents.
-        caller.viewpoint(app).await?.check_unlimited()?;
-    }
-    Ok(())
-}
-
-/// 403 for a caller who could not have created the webhook. Its events never change, and its id is not used again.
-pub(crate) async fn check_control(
-    app: &App,
-    caller: &Caller<JOBS_WRITE>,
-    id: WebhookId,
-) -> Result<(), Problem> {
-    match app.find::<Webhook>(caller.tenant, Webhook::key_of(id)).await? {
-        Some((webhook, _)) => check_events(app, caller, &webhook.events).await,
-        None => Ok(()),
-    }
 }
 
 /// The record of the webhook in the path, if the caller may change it.

@@ -12,7 +12,7 @@ use protocol::records::{Collection, RecordKey, Transaction, Write};
 use protocol::versions::ProtocolRange;
 use serde::{Deserialize, Serialize};
 use web::app::App;
-use web::auth::{Caller, DOCUMENTS_READ, KEYS_WRITE, lacks_scope};
+use web::auth::{Caller, DOCUMENTS_READ, KEYS_WRITE};
 use web::conditions::{Conditions, tagged};
 use web::error::Problem;
 use web::idempotency::Idempotency;
@@ -127,7 +127,7 @@ async fn put(
     let Rules { retention_days, legal_hold, audit_reads } = body.value;
     // A retention deletes documents.
     if retention_days.flatten().is_some() && !caller.scopes().has(Scope::DocumentsWrite) {
-        return Err(lacks_scope(Scope::DocumentsWrite));
+        return Err(Problem::lacks(Scope::DocumentsWrite));
     }
     app.check_protocol(ProtocolRange::PROTECTION)?;
     if audit_reads == Some(true) {

@@ -38,7 +38,8 @@ pub fn without_key() -> String {
 /// A hint as it applies to a user, whose rights come from a role and not from a key.
 pub fn for_user(hint: String) -> String {
     let Some(scope) = hint.strip_prefix(MAKE_A_KEY) else { return hint };
-    let grant = if scope.starts_with("jobs:") { ", or a grant on a single document" } else { "" };
+    let grant =
+        if scope.starts_with("documents:") { ", or a grant on a single document" } else { "" };
     format!("an admin of the tenant can give you a role with the scope {scope}{grant}")
 }
 

@@ -14,7 +14,6 @@ use raft::boxed;
 use serde::Serialize;
 
 use super::{App, RoutedResponse, refused, unanswered};
-use crate::auth::lacks_scope;
 use crate::error::{self, Code, Problem};
 use crate::idempotency::IdempotentWrite;
 use crate::limit_headers;
@@ -242,8 +241,8 @@ impl ProposedChange {
 pub fn denied(denial: Denial) -> Problem {
     match denial {
         Denial::Hidden => Problem::not_found(),
-        Denial::Scope(Scope::JobsRead) => lacks_scope(Scope::DocumentsRead),
-        Denial::Scope(_) => lacks_scope(Scope::DocumentsWrite),
+        Denial::Scope(Scope::JobsRead) => Problem::lacks(Scope::DocumentsRead),
+        Denial::Scope(_) => Problem::lacks(Scope::DocumentsWrite),
         Denial::Role(role) => {
             let role = api::documents::DocumentRole::from(role).name();
             Problem::new(Code::ScopeMissing)

@@ -23,6 +23,7 @@ from .types import (
     AnonymizeAnswer,
     AnonymizeTexts,
     AuditClusterListQuery,
+    AuditExportQuery,
     AuditListQuery,
     AuditRecord,
     AuditRetention,
@@ -353,11 +354,11 @@ class AuditApi(Resource):
         call = Call("GET", "/v1/audit", query=query)
         return Pages(self._client, AuditRecord, call)
 
-    def export(self) -> Iterator[str]:
+    def export(self, **query: Unpack[AuditExportQuery]) -> Iterator[str]:
         """Export the tenant's audit, one record per line, with a checkpoint that a quorum has
         signed.
         """
-        call = Call("GET", "/v1/audit/export")
+        call = Call("GET", "/v1/audit/export", query=query)
         return self._client.lines(call)
 
     def retention(self) -> AuditRetention:

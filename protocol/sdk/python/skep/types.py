@@ -12,6 +12,8 @@ if TYPE_CHECKING:
     from typing_extensions import NotRequired
 
 Action = Literal["allow", "quarantine"]
+#: The kind of a detail.
+AuditAction = Literal["created", "changed", "deleted", "read", "sign_in_failed"]
 BackupState = Literal["running", "complete", "failed", "cut_off", "damaged"]
 CertificateRotationStatus = Literal["none", "running", "completed"]
 CertificateRotationStep = Literal["prepare", "accept", "switch", "retire"]
@@ -87,6 +89,8 @@ Scope = Literal[
     "keys:write",
     "usage:read",
     "audit:read",
+    "documents:read",
+    "documents:write",
 ]
 #: The class of a text: that of its most sensitive entity, whether or not this was replaced.
 Sensitivity = Literal["public", "internal", "sensitive", "restricted"]
@@ -265,6 +269,26 @@ class AuditClusterListQuery(TypedDict, total=False):
     """Words, phrases in quotes, `prefix*` and `fuzzy~1` in any field"""
 
 
+@dataclass(frozen=True, kw_only=True)
+class AuditDetail:
+    """What a call has done to one user, role, key, document or collection."""
+
+    action: AuditAction
+    after: list[str]
+    """The same after the call."""
+    before: list[str]
+    """The role of a user, the scopes of a role or a key, the access of a document, or the rules of
+    a collection.
+    """
+    target: str
+    """`user:NAME`, `role:NAME`, `key:NUMBER`, `document:ID` or `collection:NAME`."""
+
+
+class AuditExportQuery(TypedDict, total=False):
+    details: bool | None
+    """With the details of the records. Verifiers of earlier releases refuse those"""
+
+
 class AuditListQuery(TypedDict, total=False):
     consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
@@ -299,6 +323,10 @@ class AuditRecord:
     """`ok`, or the problem code."""
     count: int
     """Number of equal calls that this record stands for; above 1 only in a flood of requests."""
+    details: list[AuditDetail] | None = None
+    """The rights that the call has changed, and the audited documents that it has shown. An export
+    has them on request.
+    """
     flags: list[str]
     """`once`: the request had an `Idempotency-Key`. `replayed`: it got the stored response of an
     earlier call.
@@ -309,13 +337,16 @@ class AuditRecord:
     key_id: int | None = None
     method: str
     ms: int
+    outcome_sha256: str | None = None
+    """Only beside `details`: the value that `response_sha256` has in other records."""
     path: str
     prev: str
     request_id: str
     request_sha256: str
     response_sha256: str
     """SHA-256 of the committed outcome in its stored form, or of the response body if no outcome
-    was committed; zeros if that was streamed.
+    was committed; zeros if that was streamed. In a record with details, it covers them and
+    `outcome_sha256`.
     """
     seq: int
     """Number in the chain, from 1, without gaps."""
@@ -435,6 +466,10 @@ class BatchDocument(TypedDict):
     """Your own name for it. If the collection has it, the call makes the next version"""
     metadata: NotRequired[Mapping[str, Any] | None]
     """An object of at most 16 KiB"""
+    restricted: NotRequired[bool | None]
+    """It exists only for its creator, admins and API keys until it is shared. `false` opens no
+    document that exists
+    """
     text: str
     title: NotRequired[str | None]
 
@@ -736,6 +771,10 @@ class CreateDocument(TypedDict, total=False):
     """An uploaded file, instead of `text`"""
     metadata: Mapping[str, Any] | None
     """An object of at most 16 KiB"""
+    restricted: bool | None
+    """It exists only for its creator, admins and API keys until it is shared. `false` opens no
+    document that exists
+    """
     text: str | None
     title: str | None
 
@@ -751,7 +790,7 @@ class CreateKey(TypedDict):
     """Addresses and ranges from which requests are allowed; empty: all"""
     name: str
     overrides: NotRequired[KeyLimitOverrides | None]
-    scopes: NotRequired[Sequence[Literal["scan", "jobs:read", "jobs:write", "keys:read", "keys:write", "usage:read", "audit:read"]] | None]
+    scopes: NotRequired[Sequence[Literal["scan", "jobs:read", "jobs:write", "keys:read", "keys:write", "usage:read", "audit:read", "documents:read", "documents:write"]] | None]
     """Rights of the key; without them it has those of the caller"""
 
 
@@ -2883,6 +2922,8 @@ class PutDocumentAccess(TypedDict):
 
 
 class PutDocumentCollection(TypedDict, total=False):
+    audit_reads: bool | None
+    """The audit records each read, hit and citation of its documents"""
     legal_hold: bool | None
     """No document of the collection can be deleted"""
     retention_days: int | None
@@ -3008,7 +3049,7 @@ class PutRegion(TypedDict):
 
 
 class PutRole(TypedDict):
-    scopes: Sequence[Literal["scan", "jobs:read", "jobs:write", "keys:read", "keys:write", "usage:read", "audit:read"]]
+    scopes: Sequence[Literal["scan", "jobs:read", "jobs:write", "keys:read", "keys:write", "usage:read", "audit:read", "documents:read", "documents:write"]]
 
 
 class PutTenantConfig(TypedDict):
@@ -4433,6 +4474,8 @@ class Dataset(Versioned):
 class DocumentCollection(Versioned):
     """The rules of a collection of documents."""
 
+    audit_reads: bool | None = None
+    """The audit records each read of its documents."""
     legal_hold: bool
     """No document of the collection can be deleted or erased, and retention waits."""
     name: str

@@ -15,6 +15,7 @@ import type {
   AnonymizeAnswer,
   AnonymizeTexts,
   AuditClusterListQuery,
+  AuditExportQuery,
   AuditListQuery,
   AuditRecord,
   AuditRetention,
@@ -317,8 +318,8 @@ export class AuditApi extends Resource {
   }
 
   /** Export the tenant's audit, one record per line, with a checkpoint that a quorum has signed. */
-  export(options?: CallOptions): AsyncGenerator<string> {
-    return this.client.lines({ method: 'GET', path: '/v1/audit/export', options });
+  export(options?: CallOptions, query: AuditExportQuery = {}): AsyncGenerator<string> {
+    return this.client.lines({ method: 'GET', path: '/v1/audit/export', query, options });
   }
 
   /** The retention of the tenant's audit records. */

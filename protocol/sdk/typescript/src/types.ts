@@ -144,6 +144,9 @@ export interface Assessment {
   verdict: string;
 }
 
+/** The kind of a detail. */
+export type AuditAction = 'created' | 'changed' | 'deleted' | 'read' | 'sign_in_failed';
+
 export interface AuditClusterListQuery {
   /** Most items on the page; 50 if absent */
   limit?: number | null | undefined;
@@ -163,6 +166,25 @@ export interface AuditClusterListQuery {
   until?: Date | string | null | undefined;
   /** Words, phrases in quotes, `prefix*` and `fuzzy~1` in any field */
   q?: string | null | undefined;
+}
+
+/** What a call has done to one user, role, key, document or collection. */
+export interface AuditDetail {
+  action: AuditAction;
+  /** The same after the call. */
+  after: string[];
+  /**
+   * The role of a user, the scopes of a role or a key, the access of a document, or the rules of a
+   * collection.
+   */
+  before: string[];
+  /** `user:NAME`, `role:NAME`, `key:NUMBER`, `document:ID` or `collection:NAME`. */
+  target: string;
+}
+
+export interface AuditExportQuery {
+  /** With the details of the records. Verifiers of earlier releases refuse those */
+  details?: boolean | null | undefined;
 }
 
 export interface AuditListQuery {
@@ -198,6 +220,11 @@ export interface AuditRecord {
   /** Number of equal calls that this record stands for; above 1 only in a flood of requests. */
   count: number;
   /**
+   * The rights that the call has changed, and the audited documents that it has shown. An export
+   * has them on request.
+   */
+  details?: AuditDetail[];
+  /**
    * `once`: the request had an `Idempotency-Key`. `replayed`: it got the stored response of an
    * earlier call.
    */
@@ -208,13 +235,16 @@ export interface AuditRecord {
   key_id?: number | null;
   method: string;
   ms: number;
+  /** Only beside `details`: the value that `response_sha256` has in other records. */
+  outcome_sha256?: string | null;
   path: string;
   prev: string;
   request_id: string;
   request_sha256: string;
   /**
    * SHA-256 of the committed outcome in its stored form, or of the response body if no outcome was
-   * committed; zeros if that was streamed.
+   * committed; zeros if that was streamed. In a record with details, it covers them and
+   * `outcome_sha256`.
    */
   response_sha256: string;
   /** Number in the chain, from 1, without gaps. */
@@ -326,6 +356,11 @@ export interface BatchDocument {
   external_id?: string;
   /** An object of at most 16 KiB */
   metadata?: Record<string, any>;
+  /**
+   * It exists only for its creator, admins and API keys until it is shared. `false` opens no
+   * document that exists
+   */
+  restricted?: boolean;
   text: string;
   title?: string;
 }
@@ -608,6 +643,11 @@ export interface CreateDocument {
   file_id?: string;
   /** An object of at most 16 KiB */
   metadata?: Record<string, any>;
+  /**
+   * It exists only for its creator, admins and API keys until it is shared. `false` opens no
+   * document that exists
+   */
+  restricted?: boolean;
   text?: string;
   title?: string;
 }
@@ -624,7 +664,7 @@ export interface CreateKey {
   name: string;
   overrides?: KeyLimitOverrides;
   /** Rights of the key; without them it has those of the caller */
-  scopes?: ('scan' | 'jobs:read' | 'jobs:write' | 'keys:read' | 'keys:write' | 'usage:read' | 'audit:read')[];
+  scopes?: ('scan' | 'jobs:read' | 'jobs:write' | 'keys:read' | 'keys:write' | 'usage:read' | 'audit:read' | 'documents:read' | 'documents:write')[];
 }
 
 export interface CreateMbom {
@@ -836,6 +876,8 @@ export interface DocumentBatch {
 
 /** The rules of a collection of documents. */
 export interface DocumentCollection extends Versioned {
+  /** The audit records each read of its documents. */
+  audit_reads?: boolean;
   /** No document of the collection can be deleted or erased, and retention waits. */
   legal_hold: boolean;
   name: string;
@@ -2714,6 +2756,8 @@ export interface PutDocumentAccess {
 }
 
 export interface PutDocumentCollection {
+  /** The audit records each read, hit and citation of its documents */
+  audit_reads?: boolean;
   /** No document of the collection can be deleted */
   legal_hold?: boolean;
   /** Days from the newest version of a document to its deletion; `null` keeps documents */
@@ -2840,7 +2884,7 @@ export interface PutRegion {
 }
 
 export interface PutRole {
-  scopes: ('scan' | 'jobs:read' | 'jobs:write' | 'keys:read' | 'keys:write' | 'usage:read' | 'audit:read')[];
+  scopes: ('scan' | 'jobs:read' | 'jobs:write' | 'keys:read' | 'keys:write' | 'usage:read' | 'audit:read' | 'documents:read' | 'documents:write')[];
 }
 
 export interface PutTenantConfig {
@@ -3443,7 +3487,9 @@ export type Scope =
   | 'keys:read'
   | 'keys:write'
   | 'usage:read'
-  | 'audit:read';
+  | 'audit:read'
+  | 'documents:read'
+  | 'documents:write';
 
 export interface SearchPassages {
   collection?: string;

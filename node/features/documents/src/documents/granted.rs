@@ -7,7 +7,7 @@ use protocol::id::DocumentId;
 use protocol::keys::Scope;
 use web::app::App;
 use web::auth::users::UserToken;
-use web::auth::{ANY, Caller, DOCUMENTS_READ, DOCUMENTS_WRITE, Principal, lacks_scope};
+use web::auth::{ANY, Caller, DOCUMENTS_READ, DOCUMENTS_WRITE, Principal};
 use web::error::{Code, Problem};
 use web::query::{Consistency, Segments};
 
@@ -56,7 +56,7 @@ impl Redliner {
             if self.0.scopes().has(Scope::DocumentsWrite) || problem.code().meaning().retryable {
                 return problem;
             }
-            lacks_scope(Scope::DocumentsWrite)
+            Problem::lacks(Scope::DocumentsWrite)
         })
     }
 }

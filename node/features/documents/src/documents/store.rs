@@ -74,7 +74,7 @@ pub async fn shown_document(
     consistency: Consistency,
 ) -> Result<(Document, Served), Problem> {
     let (document, served) = stored_document(app, viewpoint, id, consistency).await?;
-    if app.is_audited(viewpoint.tenant, &document).await? {
+    if app.is_audited(viewpoint.tenant, &document, viewpoint.consistency(consistency)).await? {
         viewpoint.record_reads(app, [id].into()).await?;
     }
     Ok((document, served))

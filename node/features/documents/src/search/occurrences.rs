@@ -252,7 +252,8 @@ impl Find {
             let (document, served) =
                 stored_document(app, viewpoint, id, Consistency::Linearizable).await?;
             let is_wanted = self.collection.is_none() || self.collection == document.collection;
-            let is_audited = app.is_audited(viewpoint.tenant, &document).await?;
+            let is_audited =
+                app.is_audited(viewpoint.tenant, &document, Consistency::Linearizable).await?;
             let only = Match {
                 id,
                 version: document.version,

@@ -11,7 +11,7 @@ use protocol::keys::Scope;
 use protocol::records::{Check, Collection, Query, RecordId, RecordKey, Transaction, Write};
 use protocol::{Refusal, TenantId};
 use web::app::{App, denied, refused};
-use web::auth::{Caller, DOCUMENTS_WRITE, lacks_scope};
+use web::auth::{Caller, DOCUMENTS_WRITE};
 use web::error::Problem;
 use web::grants::Viewpoint;
 use web::query::PAGE_LIMIT_MAX;
@@ -114,7 +114,7 @@ async fn delete_user(
 ) -> Result<UserErasure, Problem> {
     let mut needed = [Scope::DocumentsWrite, Scope::KeysWrite].into_iter();
     if let Some(missing) = needed.find(|&scope| !caller.scopes().has(scope)) {
-        return Err(lacks_scope(missing));
+        return Err(Problem::lacks(missing));
     }
     let mut first = UserErasure::of(app, caller, name.clone()).await?;
     let latest = LatestHold {}.key();

@@ -1,0 +1,39 @@
+//! Who may create a webhook. Only such a caller changes or deletes it, or sends its messages again.
+
+use protocol::documents::EVENT_TYPES;
+use protocol::keys::Scope;
+use protocol::outbox::{AUDIT_RECORDED, WebhookId};
+use protocol::records::RecordKey;
+use protocol::webhooks::Webhook;
+use web::app::App;
+use web::auth::{Caller, JOBS_WRITE};
+use web::error::Problem;
+
+/// 403 for a caller who may not get these events.
+pub(crate) async fn check_events(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    events: &[RecordKey],
+) -> Result<(), Problem> {
+    let has_audit = events.iter().any(|event| event.as_str() == AUDIT_RECORDED);
+    if has_audit && !caller.scopes().has(Scope::AuditRead) {
+        return Err(Problem::scope_missing(Scope::AuditRead.name()));
+    }
+    if events.iter().any(|event| EVENT_TYPES.contains(&event.as_str())) {
+        // A webhook also gets the events of restricted documents.
+        caller.viewpoint(app).await?.check_unlimited()?;
+    }
+    Ok(())
+}
+
+/// 403 for a caller who could not have created the webhook. Its events never change, and its id is not used again.
+pub(crate) async fn check_control(
+    app: &App,
+    caller: &Caller<JOBS_WRITE>,
+    id: WebhookId,
+) -> Result<(), Problem> {
+    match app.find::<Webhook>(caller.tenant, Webhook::key_of(id)).await? {
+        Some((webhook, _)) => check_events(app, caller, &webhook.events).await,
+        None => Ok(()),
+    }
+}
