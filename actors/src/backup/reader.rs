@@ -121,11 +121,12 @@ impl BackupReader {
             }
         }
         let clusters: BTreeSet<ClusterId> = found.iter().map(|&(.., cluster)| cluster).collect();
-        if let Some((.., newest)) = found.iter().max().filter(|_| clusters.len() > 1) {
+        if clusters.len() > 1 {
+            // The dates of backups do not say which cluster is the later one, because its clocks may have been wrong.
             let all: Vec<String> = clusters.iter().map(ClusterId::to_string).collect();
             return Err(BackupReadError::None(format!(
-                "{location} has backups of the clusters {}: name one with --cluster; \
-                 the newest backup is of {newest}",
+                "{location} has backups of the clusters {}: name one with --cluster. A restore gives a cluster a \
+                 new id; `node.json` in a data directory has it",
                 all.join(", ")
             )));
         }
