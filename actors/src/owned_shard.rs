@@ -106,17 +106,23 @@ impl OwnedShard {
         Ok(())
     }
 
-    /// The audit record of a command that changes rights.
+    /// The audit record of a command that changes rights. It has one even without a request, as in an erasure or an
+    /// import.
     fn with_details(
         &self,
-        request_info: &RequestInfo,
+        request_info: Option<&RequestInfo>,
         command: &Command,
         now: protocol::Time,
     ) -> Option<RequestInfo> {
         let details = crate::audit::changes::of_command(&self.group.view(), command, now);
-        let is_wanted =
-            !details.is_empty() && self.supports_protocol(ProtocolRange::AUDITED_ACCESS);
-        is_wanted.then(|| RequestInfo { details, ..request_info.clone() })
+        if details.is_empty() || !self.supports_protocol(ProtocolRange::AUDITED_ACCESS) {
+            return None;
+        }
+        let request_info = match request_info {
+            Some(request_info) => request_info.clone(),
+            None => RequestInfo::of_system(format!("/v1/tenants/{}", command.tenant()?)),
+        };
+        Some(RequestInfo { details, ..request_info })
     }
 
     /// Replicates any command in this epoch. The caller performs its [invalidation](invalidation_of).
@@ -137,7 +143,7 @@ impl OwnedShard {
         let is_check = matches!(command, Command::Limits(_, limits::Command::Check { .. }));
         let origin = if request_info.is_some() || is_check { "request" } else { "system" };
         metrics().commands.with_label_values(&[origin]).inc();
-        let detailed = request_info.and_then(|it| self.with_details(it, command, at.time));
+        let detailed = self.with_details(request_info, command, at.time);
         let request_info = detailed.as_ref().or(request_info);
         let proposal =
             Encoded::of(at, idempotency, command, request_info).map_err(ProposeError::from)?;

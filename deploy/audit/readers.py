@@ -83,7 +83,7 @@ def main() -> None:
         sys.exit("retention has dropped the first records, and with them the rights that they gave")
     lines = [json.dumps(line) for line in timeline(records, f"document:{sys.argv[2]}")]
     if not lines:
-        sys.exit("no record has details on this document: export with --details")
+        sys.exit("no record has details on this document: check its id, and export with --details")
     print("\n".join(lines))
 
 

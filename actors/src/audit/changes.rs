@@ -1,6 +1,6 @@
 //! Describes the rights that a command changes, for its audit record.
 //!
-//! The owner does this for every audited command, so no route, facade or sign-in can leave a change out. Its replica has
+//! The owner does this for every command, so no route, facade or sign-in can leave a change out. Its replica has
 //! the state before the change: a transaction on these records is refused if they have changed since they were read.
 
 use protocol::audit::details::{Detail, NEW_KEY};

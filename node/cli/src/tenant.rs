@@ -59,7 +59,7 @@ pub enum Command {
     },
     /// Change a tenant; fields without a flag stay as they are
     Update(Update),
-    /// Suspend a tenant: its keys are refused on every node
+    /// Suspend a tenant: its keys do no more work on any node
     Suspend {
         /// The tenant's id
         id: String,

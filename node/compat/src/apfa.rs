@@ -11,7 +11,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use documents::answers::{Ask, PASSAGES_DEFAULT, conversation};
 use documents::search::{Hit, PASSAGES_MAX, Search, indexes, metering};
-use documents::{Granted, Named, shown_document};
+use documents::{Granted, Named, stored_document};
 use protocol::TenantId;
 use protocol::documents::Document;
 use protocol::documents::search::{Mode, Tag};
@@ -140,7 +140,8 @@ async fn get(
 ) -> Result<axum::Json<Value>, Problem> {
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, _) =
-        shown_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
+        stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
+    viewpoint.record_read(&app, &document, Consistency::Linearizable).await?;
     Ok(axum::Json(shown(&document)))
 }
 
@@ -305,7 +306,7 @@ async fn similar(
 ) -> Result<Response, Problem> {
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, _) =
-        shown_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
+        stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
     let (grant, counted) = caller.admit_counted(&app, metering::demand()).await?;
     let read =
         documents::history::text_at(&app, caller.tenant, &document, document.version).await?;

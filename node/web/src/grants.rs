@@ -104,6 +104,20 @@ impl Viewpoint {
         app.record_reads(self.tenant, context, documents).await
     }
 
+    /// Records that the caller is shown a document, if it is audited. It is the last step before the response.
+    #[boxed]
+    pub async fn record_read(
+        &self,
+        app: &App,
+        document: &Document,
+        consistency: Consistency,
+    ) -> Result<(), Problem> {
+        if !app.is_audited(self.tenant, document, self.consistency(consistency)).await? {
+            return Ok(());
+        }
+        self.record_reads(app, [document.id].into()).await
+    }
+
     /// Whether the caller may still read a stored answer.
     #[boxed]
     pub async fn sees_all(&self, app: &App, quoted: &Quoted) -> Result<bool, Problem> {

@@ -10,7 +10,7 @@ use crate::stage::call;
 
 const SECRET: &str = "confidential";
 /// The beginnings of all paths that such a key may read.
-const ALLOWED: [&str; 17] = [
+const ALLOWED: [&str; 18] = [
     "/admin/v1/backups",
     "/admin/v1/cluster",
     "/admin/v1/encryption",
@@ -19,6 +19,7 @@ const ALLOWED: [&str; 17] = [
     "/admin/v1/regions",
     "/admin/v1/shards",
     "/admin/v1/trust",
+    "/sentineldf/v1/usage/me",
     "/v1/exports/models",
     "/v1/limits",
     "/v1/models",

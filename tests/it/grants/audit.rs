@@ -8,7 +8,7 @@ use tests::raw::Request;
 
 use super::{Team, grant};
 use crate::cli::Shell;
-use crate::stage::{eventually, on_shared_nodes, same};
+use crate::stage::{eventually, on_shared_nodes, same, text};
 
 mod readers;
 
@@ -111,6 +111,7 @@ async fn a_read_of_an_audited_document_is_recorded_before_it_is_answered() {
                 (format!("GET /v1/documents/search?q={word}"), Value::Null),
                 (format!("GET /redline/documents/{id}"), Value::Null),
                 (format!("GET /apfa/documents/{id}"), Value::Null),
+                ("GET /v1/export?user=reader".to_owned(), Value::Null),
                 ("POST /v1/search".to_owned(), json!({"query": word})),
                 (
                     "POST /v1/answers".to_owned(),
@@ -128,6 +129,9 @@ async fn a_read_of_an_audited_document_is_recorded_before_it_is_answered() {
             ];
             let wanted = format!("user:reader read document:{id}");
             let mut count = 0;
+            for missing in ["?version=9", "/diff?to=9", "/export?format=html&to=9"] {
+                team.get(&reader, &format!("{one}{missing}")).await?.problem(404, "not_found")?;
+            }
             for (line, body) in reads {
                 same(&line, team.send(&reader, &line, body).await?.status, 200)?;
                 count += usize::from(is_audited);
@@ -136,6 +140,24 @@ async fn a_read_of_an_audited_document_is_recorded_before_it_is_answered() {
             }
         }
         Ok(())
+    })
+    .await;
+}
+
+#[tier::api]
+async fn the_erasure_of_a_user_records_the_end_of_its_restricted_documents() {
+    on_shared_nodes(async |cluster| {
+        let team = Team::on(cluster).await?;
+        let author = team.user("author", "editor").await?;
+        let id = team.create(&author, json!({"text": "A diary.", "restricted": true})).await?;
+        let erasure = team.send(&team.key, "POST /v1/erasures", json!({"user": "author"})).await?;
+        let client = cluster.client_of(0, &team.key)?;
+        crate::erasures::completed(&client, &text(&erasure.ok(202)?, "id")?).await?;
+        same(
+            "the last detail",
+            team.details().await?.pop(),
+            Some(format!("system deleted document:{id} restricted")),
+        )
     })
     .await;
 }

@@ -46,7 +46,7 @@ use fields::{Content, Patch, PutText, check_unconditional};
 pub use fields::{Create, NewText, check_title, metadata, new_id, text};
 pub use granted::{Granted, Redliner};
 pub use list::all;
-pub use store::{change_documents, required_version, shown_document, store_batch, stored_document};
+pub use store::{change_documents, required_version, store_batch, stored_document};
 use write::Request;
 
 const ALL: &str = "/v1/documents";
@@ -186,7 +186,7 @@ pub async fn read(
     conditions: &Conditions,
 ) -> Result<Response, Problem> {
     let tenant = viewpoint.tenant;
-    let (document, served) = shown_document(app, viewpoint, id, consistency).await?;
+    let (document, served) = stored_document(app, viewpoint, id, consistency).await?;
     let metadata = stored_metadata(&app.system.blobs.of(tenant), document.metadata).await;
     let metadata = content_of(id, metadata)?;
     let mut shown = StoredDocument::seen_by(viewpoint.user(), document.clone(), Value::Null);
@@ -207,7 +207,12 @@ pub async fn read(
     // Only short fields pass through a `Value`.
     let text = shown.text.take();
     let shown = Shown { document: WithStored::new(shown, "metadata", metadata), text };
-    conditions.select((Extension(served), axum::Json(shown)).into_response(), version)
+    let response =
+        conditions.select((Extension(served), axum::Json(shown)).into_response(), version)?;
+    if response.status() == StatusCode::OK {
+        viewpoint.record_read(app, &document, consistency).await?;
+    }
+    Ok(response)
 }
 
 /// Replace the text of a document, by a text or an uploaded file

@@ -8,8 +8,8 @@ pub mod search;
 
 pub use documents::{
     Create, Granted, NUMBER_MAX, Named, NewText, Parts, Redliner, all, change_documents,
-    check_title, history, metadata, new_id, read, redline, remove, required_version,
-    shown_document, store_batch, store_new, stored_document, text,
+    check_title, history, metadata, new_id, read, redline, remove, required_version, store_batch,
+    store_new, stored_document, text,
 };
 
 /// The operations of this crate.

@@ -24,7 +24,7 @@ use web::records::internal;
 
 use super::granted::Granted;
 use super::history::DIFFS;
-use super::{NUMBER_MAX, Named, content_of, shown_document};
+use super::{NUMBER_MAX, Named, content_of, stored_document};
 
 mod clauses;
 mod compose;
@@ -88,7 +88,7 @@ async fn get(
     let tenant = caller.tenant;
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, served) =
-        shown_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
+        stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
     let to = wanted.to.unwrap_or(document.version);
     if wanted.from.max(wanted.to) > Some(document.version) {
         return Err(Problem::not_found());
@@ -100,6 +100,7 @@ async fn get(
         Format::Original => original(&app, tenant, &document, to).await?,
         Format::Docx | Format::Html => tracked(&app, tenant, &document, wanted).await?,
     };
+    viewpoint.record_read(&app, &document, Consistency::Linearizable).await?;
     Ok((Extension(served), download).into_response())
 }
 

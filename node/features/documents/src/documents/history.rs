@@ -32,7 +32,7 @@ use super::granted::Granted;
 use super::redline::CHANGES_MAX;
 use super::write::Request;
 use super::{NUMBER_MAX, Named, content_of, store};
-use crate::documents::store::{required_version, shown_document, stored_document, values};
+use crate::documents::store::{required_version, stored_document, values};
 
 /// Diffs and exports that a node computes at a time. One of long texts takes a second and many times their memory.
 pub(super) static DIFFS: LazyLock<Pool> = LazyLock::new(|| Pool::new("diffs", 2, 1));
@@ -125,7 +125,7 @@ pub async fn version_page(
         .map(u64::from_be_bytes);
     let Segments((id,)) = path?;
     let viewpoint = caller.viewpoint(app).await?;
-    let (document, _) = shown_document(app, &viewpoint, id, consistency).await?;
+    let (document, _) = stored_document(app, &viewpoint, id, consistency).await?;
     let after =
         after.unwrap_or(if page.order == Order::Ascending { 0 } else { document.version + 1 });
     let query =
@@ -143,6 +143,7 @@ pub async fn version_page(
     let shown: Vec<_> = own.by_ref().take(page.limit).map(show).collect();
     let last = shown.last().filter(|_| is_cut || own.next().is_some());
     let next = last.map(|last| page.next(&cursors, &scope, &list, &last.version.to_be_bytes()));
+    viewpoint.record_read(app, &document, consistency).await?;
     Ok((Extension(rows.served), axum::Json(List::new(shown, next))).into_response())
 }
 
@@ -179,7 +180,7 @@ async fn diff(
     let turn = DIFFS.take(caller.tenant, 1, READ_WAIT).await?;
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, served) =
-        shown_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
+        stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
     let to = to.unwrap_or(document.version);
     // The turn bounds the memory of both texts.
     let old = text_at(&app, caller.tenant, &document, from.unwrap_or(to - 1).max(1)).await?.text;
@@ -189,6 +190,7 @@ async fn diff(
         compute(bytes, move || (super::diff::diff(&old, &new, unit, CHANGES_MAX), turn))
             .await
             .map_err(internal)?;
+    viewpoint.record_read(&app, &document, Consistency::Linearizable).await?;
     Ok((Extension(served), axum::Json(DocumentDiff { changes })).into_response())
 }
 

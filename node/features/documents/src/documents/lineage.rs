@@ -17,7 +17,7 @@ use web::operations::{Guards, Operations, handler};
 use web::portable::Kind;
 use web::query::{Consistency, NoQuery, key};
 
-use super::{Granted, Named, shown_document};
+use super::{Granted, Named, stored_document};
 
 pub(super) fn operations() -> Operations {
     Operations::new().with(handler!(lineage), Guards::READ)
@@ -45,7 +45,7 @@ async fn lineage(
     let id = key(path)?;
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, served) =
-        shown_document(&app, &viewpoint, id, Consistency::Linearizable).await?;
+        stored_document(&app, &viewpoint, id, Consistency::Linearizable).await?;
     let mut shown = match app.find::<Lineage>(caller.tenant, Lineage::record(id).key).await? {
         Some((lineage, _)) => of_run(lineage.trail),
         None => of_client(&document),
@@ -64,6 +64,7 @@ async fn lineage(
         .extend(stored.filter(|stored| stored != now).map(|stored| step("edit", None, stored)));
     let encoder = encoder_of(&app, caller.tenant, &document).await?;
     shown.steps.extend(encoder.map(|encoder| step("embed", Some(encoder), now.clone())));
+    viewpoint.record_read(&app, &document, Consistency::Linearizable).await?;
     Ok((Extension(served), Json(shown)).into_response())
 }
 

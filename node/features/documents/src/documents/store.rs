@@ -65,21 +65,6 @@ pub async fn stored_document(
     if viewpoint.sees(&document) { Ok((document, served)) } else { Err(Problem::not_found()) }
 }
 
-/// Like [`stored_document`], for a request that shows its content. The audit records that, if the document asks for it.
-#[boxed]
-pub async fn shown_document(
-    app: &App,
-    viewpoint: &Viewpoint,
-    id: DocumentId,
-    consistency: Consistency,
-) -> Result<(Document, Served), Problem> {
-    let (document, served) = stored_document(app, viewpoint, id, consistency).await?;
-    if app.is_audited(viewpoint.tenant, &document, viewpoint.consistency(consistency)).await? {
-        viewpoint.record_reads(app, [id].into()).await?;
-    }
-    Ok((document, served))
-}
-
 /// A page of the documents that exist for a caller. Neither its length nor `has_more` depends on hidden ones, so it
 /// reads past all of them.
 pub(super) async fn visible_documents(

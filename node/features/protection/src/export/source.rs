@@ -1,8 +1,10 @@
 //! The reads of an export. Each is repeated for a while, so that an export outlasts a change of the owner.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use axum::body::Bytes;
+use protocol::documents::Document;
 use protocol::jobs::Blob;
 use protocol::people::UserId;
 use protocol::records::{Query, Record, RecordId, RecordKey};
@@ -11,7 +13,9 @@ use tokio::time::{Instant, sleep};
 use web::app::App;
 use web::error::{Code, Problem};
 use web::grants::Viewpoint;
+use web::query::Consistency;
 use web::reads::{self, OwnerRead};
+use web::records::internal;
 
 /// Rows of one read.
 pub(super) const PAGE: u32 = 100;
@@ -41,6 +45,26 @@ impl Source {
 
     pub(super) async fn read<T>(&self, read: impl Fn() -> OwnerRead<T>) -> Result<T, Problem> {
         Ok(repeated(|| self.app.fetch(read())).await?.value)
+    }
+
+    /// Records that the audited ones of these documents are exported.
+    pub(super) async fn record_reads(
+        &self,
+        documents: &[(RecordId, Record)],
+    ) -> Result<(), Problem> {
+        let mut audited = BTreeSet::new();
+        let mut by_rule = BTreeMap::new();
+        for (_, record) in documents {
+            let document: Document = record.value().map_err(internal)?;
+            let rule = (document.access.is_restricted, document.collection.clone());
+            if !by_rule.contains_key(&rule) {
+                let ask =
+                    || self.app.is_audited(self.tenant(), &document, Consistency::Linearizable);
+                by_rule.insert(rule.clone(), repeated(ask).await?);
+            }
+            audited.extend(by_rule[&rule].then_some(document.id));
+        }
+        repeated(|| self.viewpoint.record_reads(&self.app, audited.clone())).await
     }
 
     pub(super) async fn blob(&self, blob: Blob) -> Result<Bytes, Problem> {

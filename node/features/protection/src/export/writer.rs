@@ -89,10 +89,16 @@ impl Writer<'_> {
         let source = self.source;
         let mut cursor = Cursor::new(kind.name, None, PAGE);
         while let Some(page) = cursor.next(source).await? {
+            let mut exported = Vec::new();
             for (id, record) in page {
-                if !source.user.as_ref().map_or(Ok(true), |user| kind.is_owner(&record, user))? {
-                    continue;
+                if source.user.as_ref().map_or(Ok(true), |user| kind.is_owner(&record, user))? {
+                    exported.push((id, record));
                 }
+            }
+            if kind.name == Document::NAME {
+                source.record_reads(&exported).await?;
+            }
+            for (id, record) in exported {
                 if kind.name == Document::NAME {
                     self.document(id, &record).await?;
                     continue;
