@@ -2,7 +2,9 @@
 import { call, may, session, signOut } from '../api.js';
 import { Field, Head, Loaded, Select, Ticks, ask, html, listOf, secret, soft, tell, useData, when } from '../parts.js';
 
-export const SCOPES = ['scan', 'jobs:read', 'jobs:write', 'keys:read', 'keys:write', 'usage:read', 'audit:read', 'documents:read', 'documents:write'];
+export const SCOPES = ['scan', 'jobs:read', 'jobs:write', 'keys:read', 'keys:write', 'usage:read', 'audit:read'];
+/** Adds the scopes for documents that those for jobs include. @param {string[]} scopes */
+export const withNarrower = (scopes) => [...new Set([...scopes, ...scopes.map((scope) => scope.replace('jobs:', 'documents:'))])];
 const OVERLAPS = [
   ['0', 'at once'],
   ['3600', 'in an hour'],
@@ -27,7 +29,7 @@ export function KeyTable({ keys, reload, tenant }) {
         <b>${key.name}</b>${key.key_id === own && html` <span class="tag">this session</span>`}
         ${key.ip_allow?.length > 0 && html`<p class="small quiet">only from ${key.ip_allow.join(', ')}</p>`}</td>
       <td data-label="Key" class="id">${key.key_prefix}</td>
-        <td data-label="Scopes" class="small">${key.scopes.length === SCOPES.length ? 'all' : key.scopes.flatMap((scope, i) => [i ? ', ' : '', soft(scope)])}</td>
+        <td data-label="Scopes" class="small">${SCOPES.every((scope) => key.scopes.includes(scope)) ? 'all' : key.scopes.flatMap((scope, i) => [i ? ', ' : '', soft(scope)])}</td>
       <td data-label="Created">${when(key.created_at)}</td>
         <td data-label="Last used">${key.last_used_at ? when(key.last_used_at) : html`<span class="quiet">not yet</span>`}</td>
         <td data-label="Expires">${key.expires_at ? when(key.expires_at) : html`<span class="quiet">never</span>`}</td>
@@ -52,7 +54,7 @@ export function create(reload, tenant) {
   ask(
     'New key',
     html`<${Field} label="Name" name="name" required maxlength="200" autofocus />
-    <${Ticks} label="Scopes" name="scopes" options=${mine} chosen=${mine.filter((scope) => !scope.startsWith('keys:'))} />
+    <${Ticks} label="Scopes" name="scopes" options=${withNarrower(mine)} chosen=${mine.filter((scope) => !scope.startsWith('keys:'))} />
     <${Field} label="Expires on (never, if empty)" name="expires" type="date" />
     <${AddressField} />`,
     {

@@ -1,7 +1,7 @@
 // The roles of a tenant: three fixed ones, and its own sets of scopes.
 import { call, session } from '../api.js';
 import { Table, quiet, useRoute, write } from '../lists.js';
-import { SCOPES } from '../pages/keys.js';
+import { SCOPES, withNarrower } from '../pages/keys.js';
 import { Field, Loaded, Ticks, ask, html } from '../parts.js';
 import { followRole } from '../session.js';
 import { manage, word } from './common.js';
@@ -23,7 +23,7 @@ export const Roles = () => html`<${Loaded} data=${useRoute('roles', {})}>${(/** 
 /** Changes a role, or without one creates it. @param {Row} [role] */
 export function editRole(role) {
   const nameOf = (/** @type {FormData} */ form) => role?.name ?? String(form.get('name')).trim();
-  const options = [...new Set([...(session.value.scopes ?? SCOPES), ...(role?.scopes ?? [])])];
+  const options = withNarrower([...(session.value.scopes ?? SCOPES), ...(role?.scopes ?? [])]);
   ask(role ? `Change ${role.name}` : 'New role', html`${!role && html`<${Field} label="Name" name="name" required maxlength="200" autofocus />`}
     <${Ticks} label="Scopes" name="scopes" options=${options} chosen=${role?.scopes ?? ['jobs:read']} />
     <p class="quiet">A role with keys:write is that of an admin: it manages users, and sees all documents and sessions.</p>`, {
