@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tells from an export of the audit who could read a document, and who did.
 
     skep audit export --details > audit.ndjson
