@@ -39,6 +39,8 @@ pub(crate) const FAILPOINTS: [&str; 12] = [
 /// Number of rounds that cover every victim at every failpoint.
 pub(crate) const ROUNDS: u32 = (FAILPOINTS.len() * VICTIMS.len()) as u32;
 const VICTIMS: [Victim; 4] = [Victim::Executor, Victim::MetaLeader, Victim::Source, Victim::Target];
+/// A removal may pass a failpoint by: a node that leads no shard transfers none. Such a round is checked and repeated.
+const ATTEMPTS_MAX: u32 = 5;
 const NODES: usize = 4;
 const VOTERS: usize = 3;
 /// Time limit until the node is removed and every shard has its voters again.
@@ -68,14 +70,21 @@ pub(crate) async fn run(run: &Run, rounds: Range<u32>) -> Result<()> {
     for number in rounds.map(|number| number as usize) {
         let place = FAILPOINTS[number % FAILPOINTS.len()];
         let victim = VICTIMS[number / FAILPOINTS.len() % VICTIMS.len()];
-        let mut live = Live::start(NODES, &[]).await?;
-        let done = Box::pin(round(&mut live, place, victim, run.seed ^ number as u64)).await;
-        let done = done.with_context(|| format!("death of {victim:?} at {place}"));
-        if let Ok((died, line)) = &done {
-            deaths += died;
-            run.report.line(&format!("{place:>15}, {victim:?}: {line}"));
+        let before = deaths;
+        for _ in 0..ATTEMPTS_MAX {
+            let mut live = Live::start(NODES, &[]).await?;
+            let done = Box::pin(round(&mut live, place, victim, run.seed ^ number as u64)).await;
+            let done = done.with_context(|| format!("death of {victim:?} at {place}"));
+            if let Ok((died, line)) = &done {
+                deaths += died;
+                run.report.line(&format!("{place:>15}, {victim:?}: {line}"));
+            }
+            live.end(done.map(drop), run.keep, run.report).await?;
+            if deaths > before {
+                break;
+            }
         }
-        live.end(done.map(drop), run.keep, run.report).await?;
+        ensure!(deaths > before, "no node has reached {place} in {ATTEMPTS_MAX} attempts");
     }
     run.report.summary(&format!(
         "kill-during-move: {count} rounds held in {} s, {deaths} deaths at their places, lost 0",
@@ -102,7 +111,6 @@ async fn round(live: &mut Live, place: &str, victim: Victim, seed: u64) -> Resul
     let began = Instant::now();
     let leaving = live.cluster.name(NODES - 1);
     let deaths = heal(live, victim, &leaving).await?;
-    ensure!(deaths > 0, "nobody came to the place");
     let healed = began.elapsed();
     disarm(&mut live.cluster).await?;
     let mut writers = working.rest().await?;
