@@ -145,6 +145,8 @@ async fn a_restart_is_no_fault_and_a_wrong_peer_address_is_one() {
             let log = std::fs::read_to_string(cluster.data(node).join("log/skep.log"))?;
             ensure!(!log.contains("fault found"), "node {node} has found a fault");
         }
+        // Nodes get their numbers in the order in which they join.
+        let name = cluster.launcher().name(2);
         cluster.stop(2).await?;
         let nowhere = format!("127.0.0.1:{}", free_ports(1)?[0].peer);
         cluster
@@ -153,12 +155,14 @@ async fn a_restart_is_no_fault_and_a_wrong_peer_address_is_one() {
         cluster.launcher().start(2)?;
         eventually("the new address", WITHIN, async || {
             let nodes = cluster.admin(0)?.cluster().await?.body.nodes;
-            same("the address", &nodes[2].peer, &nowhere)
+            let moved = nodes.iter().find(|node| node.id == name);
+            same("the address", moved.map(|node| &node.peer), Some(&nowhere))
         })
         .await?;
         // The others may have connected before they learned the address. Blobs need a new connection.
         eventually("a job", WITHIN, async || submit(cluster, 1).await).await?;
-        is_reported(cluster, 0, "unreachable", "it cannot reach these running nodes: n3").await
+        let words = format!("it cannot reach these running nodes: {name}");
+        is_reported(cluster, 0, "unreachable", &words).await
     })
     .await;
 }

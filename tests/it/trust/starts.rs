@@ -95,7 +95,8 @@ async fn a_node_whose_disk_is_set_back_to_a_snapshot_is_reported() {
         std::fs::remove_dir_all(cluster.data(2))?;
         copy(snapshot.path(), &cluster.data(2))?;
         cluster.launcher().start(2)?;
-        is_reported(cluster, 2, "replica_stuck", "n3: it applies no entries of group").await
+        let words = format!("{}: it applies no entries of group", cluster.launcher().name(2));
+        is_reported(cluster, 2, "replica_stuck", &words).await
     })
     .await;
 }
