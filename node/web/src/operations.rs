@@ -24,7 +24,7 @@ use crate::openapi;
 /// Extension of the API document that names the right which an operator key needs.
 const OPERATOR_RIGHT: &str = "x-operator-right";
 
-/// What is checked before an operation runs. The scope of a tenant's caller is in the handler's
+/// The checks that run before an operation. The scope of a tenant's caller is in the handler's
 /// [`Caller`](crate::auth::Caller).
 #[derive(Clone, Copy, Debug)]
 pub struct Guards {
@@ -36,7 +36,7 @@ pub struct Guards {
     pub(crate) needs_majority: bool,
 }
 
-/// Who may call an operation.
+/// The kind of caller that an operation admits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Callers {
     /// It takes no credential, or checks a password or a signature itself.

@@ -21,7 +21,8 @@ impl Team<'_> {
         for record in records {
             let actor = if record.actor.starts_with("sk_") { "key" } else { &record.actor };
             for client::audit::Detail { action, target, before, after } in &record.details {
-                let (before, after) = (before.join(","), after.join(","));
+                let before = before.join(",");
+                let after = after.join(",");
                 let line = format!("{actor} {} {target} {before} > {after}", action.name());
                 lines.push(line.trim_end_matches([' ', '>']).replace("  ", " "));
             }

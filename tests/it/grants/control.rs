@@ -1,4 +1,4 @@
-//! Nobody controls what they may not create.
+//! A change of a webhook, a schedule or a hold needs the right that its creation needs.
 
 use serde_json::{Value, json};
 

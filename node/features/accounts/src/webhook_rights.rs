@@ -1,4 +1,4 @@
-//! Who may create a webhook. Only such a caller changes or deletes it, or sends its messages again.
+//! The rights that a webhook needs. Creating, changing and deleting it, and sending its messages again, need the same.
 
 use protocol::documents::EVENT_TYPES;
 use protocol::keys::Scope;
