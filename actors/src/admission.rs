@@ -1,11 +1,10 @@
 //! Admits work before it begins. The owner of a shard decides, from its state and without a log entry.
-//!
-//! Storing a blob, fetching, parsing and embedding take a [`Grant`], so code that has not asked does not compile.
 
 use std::time::Duration;
 
+use base::clock;
+use base::grant::Grant;
 use protocol::admission::{Demand, Room};
-use protocol::jobs::Assignment;
 use protocol::nodes::ClusterMap;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
@@ -16,7 +15,7 @@ use raft::state_machine::StateMachine;
 use crate::owned_shard::OwnedShard;
 use crate::owner_request::{OwnerError, OwnerResult};
 use crate::router::Router;
-use crate::{clock, state_query};
+use crate::state_query;
 
 /// Time for the release of a concurrency slot to arrive. A client's next request can be faster than that.
 const RELEASE_WAIT: Duration = Duration::from_millis(50);
@@ -24,51 +23,6 @@ const RELEASE_WAIT: Duration = Duration::from_millis(50);
 /// is behind, so few bytes are stored in vain.
 const SMALL_BYTES_MAX: u64 = 4 << 10;
 const REPLICA_AGE_MAX: Duration = Duration::from_secs(1);
-
-/// Proof that the limits of a tenant have admitted a piece of work. Only this module makes one.
-#[derive(Clone, Copy, Debug)]
-pub struct Grant {
-    tenant: TenantId,
-    room: Room,
-}
-
-impl Grant {
-    #[must_use]
-    pub fn tenant(self) -> TenantId {
-        self.tenant
-    }
-
-    /// The stored bytes of the tenant and their limit, at the time of the admission.
-    #[must_use]
-    pub fn room(self) -> Room {
-        self.room
-    }
-
-    /// A task was admitted with its job, and no limit refuses its results.
-    pub(crate) fn of_task(task: Assignment) -> Self {
-        Self::unlimited(task.tenant)
-    }
-
-    /// A search that reaches the owner was admitted by the node that took the request.
-    pub(crate) fn of_search(tenant: TenantId) -> Self {
-        Self::unlimited(tenant)
-    }
-
-    /// An erasure stores a record again without the deleted content, which no limit may prevent.
-    #[must_use]
-    pub fn of_erasure(tenant: TenantId) -> Self {
-        Self::unlimited(tenant)
-    }
-
-    /// The models of the operator count for no tenant.
-    pub(crate) fn of_cluster() -> Self {
-        Self::unlimited(TenantId::CLUSTER)
-    }
-
-    fn unlimited(tenant: TenantId) -> Self {
-        Self { tenant, room: Room::default() }
-    }
-}
 
 /// The answer to a demand.
 #[derive(Debug)]
@@ -86,7 +40,7 @@ impl Answer {
         let OwnerResponse::Admitted(room) = response else {
             return Self::Withheld { response, owner };
         };
-        Self::Granted(Grant { tenant, room })
+        Self::Granted(Grant::admitted(tenant, room))
     }
 }
 
@@ -100,7 +54,7 @@ pub async fn ask(
 ) -> Result<Answer, OwnerError> {
     // Owners of earlier releases check the limits only in the log entry.
     if map.protocol_version < ProtocolRange::ADMISSION {
-        return Ok(Answer::Granted(Grant::unlimited(tenant)));
+        return Ok(Answer::Granted(Grant::admitted(tenant, Room::default())));
     }
     let is_small_job = demand.priority.is_some() && (1..=SMALL_BYTES_MAX).contains(&demand.bytes);
     let group = map.shard_of(tenant);
@@ -110,7 +64,7 @@ pub async fn ask(
         && let OwnerResponse::Admitted(room) = read.response
         && read.age <= REPLICA_AGE_MAX
     {
-        return Ok(Answer::Granted(Grant { tenant, room }));
+        return Ok(Answer::Granted(Grant::admitted(tenant, room)));
     }
     let routed = router.request(group, request).await;
     Ok(Answer::of(tenant, routed.result?, routed.owner))
@@ -141,5 +95,5 @@ pub fn may_work(view: &StateMachine, tenant: TenantId) -> Result<Grant, Refusal>
     let time = clock::now().max(view.time);
     let now = CommandTime { time, monotonic: view.monotonic, ..CommandTime::default() };
     view.may_work(tenant, state_query::stamp(view, tenant, now))?;
-    Ok(Grant::unlimited(tenant))
+    Ok(Grant::admitted(tenant, Room::default()))
 }

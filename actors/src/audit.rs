@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use base::metrics::metrics;
 use bytes::Bytes;
 use ed25519_dalek::{Signer as _, SigningKey};
 use protocol::audit::{CALLS_MAX, Call, CallWithResponse, Command, Head, Signature, Start, key_id};
@@ -12,12 +13,10 @@ use protocol::erasure::{Order, Report};
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
 use protocol::{ClusterId, GroupId, NodeId, Refusal, TenantId, codec, nodes};
-use raft::NodeHost;
-use raft::boxed;
+use raft::{NodeHost, boxed};
 use tokio::sync::Notify;
 use tracing::{debug, warn};
 
-use crate::metrics::metrics;
 use crate::remote::{Envelope, PeerTransport, ReplyFrame};
 use crate::router::Router;
 
@@ -344,12 +343,6 @@ impl Signer {
     pub(crate) fn sign_report(&self, order: &Order, report: &mut Report) {
         report.key_id = key_id(&self.key.verifying_key().to_bytes());
         report.sig = self.key.sign(&report.signed(self.cluster, order)).to_bytes().to_vec();
-    }
-
-    /// Signs bytes with a secret key.
-    #[must_use]
-    pub fn sign_bytes(secret: &[u8; 32], bytes: &[u8]) -> [u8; 64] {
-        SigningKey::from_bytes(secret).sign(bytes).to_bytes()
     }
 
     /// Signs the ends of a chain if this node's replica has the same ones; otherwise returns `None`.

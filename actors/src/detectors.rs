@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::pepper::Pepper;
 use futures::{StreamExt as _, TryStreamExt as _};
 use inference::ModelIdentity;
 use protocol::TenantId;
@@ -14,7 +15,6 @@ use crate::cache::{
     CacheScope, ModelCacheKeys, ModelOutput, ResultCache, ScopedCacheKeys, ScoredText,
 };
 use crate::models::{Loaded, Scored};
-use crate::pepper::Pepper;
 use crate::slots::{Scanned, SlotError, Slots, WindowScores};
 use crate::texts::Texts;
 

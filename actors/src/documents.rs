@@ -7,6 +7,10 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
+use base::grant::Grant;
+use base::metrics::metrics;
+use base::shares::Pool;
+use blobs::{BlobError, Blobs};
 use http::StatusCode;
 use protocol::admission::{Demand, Payer};
 use protocol::audit::RequestInfo;
@@ -24,13 +28,10 @@ use raft::Group;
 use tokio::sync::OwnedMutexGuard;
 use tracing::{error, warn};
 
-use crate::admission::{self, Answer, Grant};
-use crate::blobs::{BlobError, Blobs};
+use crate::admission::{self, Answer};
 use crate::indexes::Indexes;
-use crate::metrics::metrics;
 use crate::owned_shard::OwnedShard;
 use crate::owner_request::{OwnerError, OwnerResult};
-use crate::shares::Pool;
 
 mod decide;
 pub mod edit;
@@ -75,30 +76,29 @@ impl DocumentStore {
         request: ChangeRequest,
     ) -> OwnerResult {
         let group = owned.group.id();
-        let reason =
-            match crate::blobs::operation(Box::pin(self.propose(&owned, tenant, request))).await {
-                Ok(response) => return Ok(response),
-                Err(Failure::TooLarge { what, limit, got }) => {
-                    NotProposed::TooLarge { what: what.to_owned(), limit, got }
-                }
-                Err(Failure::Denied(denial)) => NotProposed::Denied(denial),
-                Err(Failure::Blob(error)) if error.is_full() => NotProposed::DiskFull,
-                Err(Failure::Blob(BlobError::TooLarge { .. })) => return Err(OwnerError::TooLarge),
-                Err(Failure::Owner(error)) => return Err(error),
-                Err(Failure::Busy(busy) | Failure::Blob(BlobError::Share(busy))) => {
-                    return Err(OwnerError::busy(group, busy));
-                }
-                Err(Failure::Blob(
-                    error @ (BlobError::NoQuorum { .. } | BlobError::Missing(_) | BlobError::NoMap),
-                )) => {
-                    warn!(%tenant, %error, "documents not changed");
-                    return Err(OwnerError::NoQuorum { group });
-                }
-                Err(error) => {
-                    error!(%tenant, %error, "documents not changed");
-                    return Err(OwnerError::Internal { group });
-                }
-            };
+        let reason = match blobs::operation(Box::pin(self.propose(&owned, tenant, request))).await {
+            Ok(response) => return Ok(response),
+            Err(Failure::TooLarge { what, limit, got }) => {
+                NotProposed::TooLarge { what: what.to_owned(), limit, got }
+            }
+            Err(Failure::Denied(denial)) => NotProposed::Denied(denial),
+            Err(Failure::Blob(error)) if error.is_full() => NotProposed::DiskFull,
+            Err(Failure::Blob(BlobError::TooLarge { .. })) => return Err(OwnerError::TooLarge),
+            Err(Failure::Owner(error)) => return Err(error),
+            Err(Failure::Busy(busy) | Failure::Blob(BlobError::Share(busy))) => {
+                return Err(OwnerError::busy(group, busy));
+            }
+            Err(Failure::Blob(
+                error @ (BlobError::NoQuorum { .. } | BlobError::Missing(_) | BlobError::NoMap),
+            )) => {
+                warn!(%tenant, %error, "documents not changed");
+                return Err(OwnerError::NoQuorum { group });
+            }
+            Err(error) => {
+                error!(%tenant, %error, "documents not changed");
+                return Err(OwnerError::Internal { group });
+            }
+        };
         Ok(OwnerResponse::DocumentsUnchanged(reason))
     }
 

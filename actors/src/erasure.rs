@@ -8,22 +8,21 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use base::node_keys::NodeKeys;
+use blobs::Blobs;
 use bytes::Bytes;
 use futures::future::join_all;
 use protocol::erasure::{Order, Report};
 use protocol::nodes::ClusterMap;
 use protocol::{NodeId, ReplicaId, TenantId, Time, codec};
-use raft::NodeHost;
-use raft::boxed;
+use raft::{NodeHost, boxed};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::audit::Signer;
-use crate::blobs::Blobs;
 use crate::cache::ResultCache;
 use crate::indexes::Indexes;
-use crate::node_keys::NodeKeys;
 use crate::remote::{Envelope, PeerTransport, ReplyFrame};
 use crate::router::Router;
 
@@ -210,7 +209,7 @@ impl Erasure {
             let mut report = Report {
                 node,
                 replica: replica_on(map, order, node),
-                at: crate::clock::now(),
+                at: base::clock::now(),
                 stores: stores.iter().map(ToString::to_string).collect(),
                 key_id: String::new(),
                 sig: Vec::new(),

@@ -42,7 +42,7 @@ impl OpenedEpochs {
             epoch: owner.epoch,
             gap_ms: gap.map(|gap| gap.as_millis() as u64),
         };
-        if self.0.try_send(Event { at: crate::clock::now(), change }).is_err() {
+        if self.0.try_send(Event { at: base::clock::now(), change }).is_err() {
             warn!(group = %group.id(), epoch = owner.epoch.0, "too many events wait: one is lost");
         }
     }
@@ -139,7 +139,7 @@ fn presence_change(node: NodeId, recorded: Option<Presence>, state: PeerState) -
         }
         PeerState::Up { .. } | PeerState::Down { .. } => return None,
     };
-    let at = crate::clock::now().0.saturating_sub(ago.as_millis() as u64);
+    let at = base::clock::now().0.saturating_sub(ago.as_millis() as u64);
     Some(Event { at: Time(at), change })
 }
 

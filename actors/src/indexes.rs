@@ -10,6 +10,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use base::shares::{Busy, Permit, Pool, share_of_cores};
+use blobs::{BlobError, Blobs};
 use encryption::Keyring;
 use protocol::documents::Document;
 use protocol::records::Collection as _;
@@ -20,10 +22,8 @@ use tokio::sync::OnceCell;
 use tokio::task::{JoinError, spawn_blocking};
 use tracing::warn;
 
-use crate::blobs::{BlobError, Blobs};
 use crate::owner_request::OwnerError;
 use crate::router::Router;
-use crate::shares::{Busy, Permit, Pool, share_of_cores};
 
 mod backlog;
 mod commit;

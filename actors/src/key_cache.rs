@@ -10,6 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
+use base::clock;
+use base::metrics::metrics;
+use base::pepper::Pepper;
 use bytes::Bytes;
 use protocol::jobs::NodeInstance;
 use protocol::keys::{ApiKey, LIVE_PREFIX};
@@ -18,10 +21,7 @@ use protocol::{Digest, GroupId, TenantId, codec};
 use raft::boxed;
 use tokio::sync::Semaphore;
 
-use crate::clock;
-use crate::metrics::metrics;
 use crate::owner_request::OwnerError;
-use crate::pepper::Pepper;
 use crate::remote::{Envelope, PeerTransport, ReplyFrame};
 use crate::router::Router;
 

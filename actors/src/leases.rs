@@ -7,11 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use base::clock;
 use protocol::jobs::NodeInstance;
 use protocol::owner::Epoch;
 use protocol::peer::LeaseId;
 
-use crate::clock;
 use crate::key_cache::OWNER_LEASE;
 
 #[cfg(test)]

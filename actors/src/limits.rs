@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
+use base::clock;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use protocol::GroupId;
@@ -17,7 +18,6 @@ use protocol::peer::LeaseId;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tokio::sync::oneshot::Sender;
 
-use crate::clock;
 use crate::handle::Handle;
 use crate::leases::{Confirmation, FrozenLease, Leases, NodeLease, Renewal};
 use crate::owned_shard::OwnedShard;

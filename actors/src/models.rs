@@ -9,18 +9,17 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
+use base::metrics::metrics;
+use base::pepper::Pepper;
+use blobs::Blobs;
 use inference::process::{Launch, Process};
 use protocol::Digest;
 use protocol::models::{ModelId, Version};
 use protocol::nodes::ClusterMap;
-use raft::NodeHost;
-use raft::boxed;
+use raft::{NodeHost, boxed};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use crate::blobs::Blobs;
-use crate::metrics::metrics;
-use crate::pepper::Pepper;
 use crate::remote::PeerTransport;
 
 mod fetch;

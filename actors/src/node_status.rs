@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use base::clock;
+use blobs::BlobWatermarks;
 use bytes::Bytes;
 use futures::future::join_all;
 use protocol::jobs::NodeInstance;
@@ -16,13 +18,12 @@ use raft::{Group, NodeHost};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
-use crate::blobs::BlobWatermarks;
+use crate::idle;
 use crate::jobs::workers::{KIND_DISK_FULL, KIND_LOAD};
 use crate::jobs::{WorkerLoad, WorkerState, Workers};
 use crate::remote::{Envelope, PeerState, PeerTransport};
 use crate::slots::Slots;
 use crate::work::Worker;
-use crate::{clock, idle};
 
 /// Interval between two reports while the load changes.
 const INTERVAL: Duration = Duration::from_millis(100);

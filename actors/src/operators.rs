@@ -7,12 +7,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use base::clock;
 use protocol::operators::OperatorKey;
 use protocol::{Digest, GroupId};
-use raft::NodeHost;
-use raft::boxed;
+use raft::{NodeHost, boxed};
 
-use crate::clock;
 use crate::key_cache::{NODE_LEASE, OWNER_LEASE};
 use crate::leases::wait_until;
 use crate::owner_request::OwnerError;

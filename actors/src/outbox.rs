@@ -5,6 +5,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::clock;
+use base::metrics::metrics;
+use base::pepper::Pepper;
+use fetch::outbound::{Outbound, RETRY_AFTER_MAX, Request, Response};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use protocol::TenantId;
@@ -13,11 +17,7 @@ use protocol::outbox::{Command, Delivery, Event};
 use serde_json::json;
 use tracing::{debug, warn};
 
-use crate::clock;
-use crate::metrics::metrics;
-use crate::outbound::{Outbound, RETRY_AFTER_MAX, Request, Response};
 use crate::owned_shard::OwnedShard;
-use crate::pepper::Pepper;
 
 mod mail;
 mod receiver;

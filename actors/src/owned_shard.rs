@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use base::clock::ShardClock;
+use base::metrics::metrics;
 use protocol::audit::RequestInfo;
 use protocol::command::Encoded;
 use protocol::idempotency::IdempotencyRecord;
@@ -15,8 +17,6 @@ use protocol::{Command, CommandTime, KeyId, Refusal, TenantId, keys, limits, ten
 use raft::state_machine::StateMachine;
 use raft::{Group, ProposeError};
 
-use crate::clock::ShardClock;
-use crate::metrics::metrics;
 use crate::owner_request::{OwnerError, OwnerResult};
 use crate::router::Router;
 use crate::state_query::{self, StateQuery};

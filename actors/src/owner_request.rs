@@ -1,13 +1,12 @@
 //! A request to the owner of a group, and the errors when it gets no answer.
 
+use base::shares::Busy;
 use protocol::id::DocumentId;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::{GroupId, NodeId};
 use raft::{ProposeError, ReadError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
-
-use crate::shares::Busy;
 
 /// Why an owner did not answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

@@ -201,11 +201,6 @@ impl ClusterTransport {
         self.core.sessions.up(peer).map_or(0, |link| link.window.depth())
     }
 
-    /// Requests of all peers that this node is handling.
-    pub fn inbound_depth(&self) -> usize {
-        self.core.gateway_state.depth()
-    }
-
     /// Returns when the gateway or the node server has ended, by [`Self::stop`] or a fault. After a fault the
     /// transport no longer works, and the node should stop.
     #[boxed]

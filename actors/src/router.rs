@@ -5,22 +5,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, RwLock, RwLockWriteGuard};
 use std::time::Duration;
 
+use base::pepper::Pepper;
+use base::{clock, trace};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use opentelemetry::KeyValue;
 use protocol::nodes::ClusterMap;
 use protocol::peer::{OwnerRequest, OwnerResponse, ShardBacklog};
 use protocol::{CommandTime, GroupId, NodeId, TenantId, codec};
-use raft::boxed;
-use raft::{Group, NodeHost};
+use raft::{Group, NodeHost, boxed};
 use tokio::time::Instant;
 
-use crate::clock;
 use crate::owner_request::{OwnerError, OwnerResult};
-use crate::pepper::Pepper;
 use crate::remote::{CallFailure, Envelope, PeerTransport, ReplyFrame};
 use crate::state_query::StateQuery;
-use crate::trace;
 
 mod replicas;
 
@@ -112,7 +110,8 @@ impl Router {
     }
 
     /// The cluster map, once it is known.
-    pub(crate) fn map(&self) -> Option<Arc<ClusterMap>> {
+    #[must_use]
+    pub fn map(&self) -> Option<Arc<ClusterMap>> {
         self.inner.host.map().borrow().clone()
     }
 
@@ -128,7 +127,8 @@ impl Router {
     }
 
     /// Pepper for the digests of secrets, once the cluster map is known.
-    pub(crate) fn pepper(&self) -> Option<Pepper> {
+    #[must_use]
+    pub fn pepper(&self) -> Option<Pepper> {
         let map = self.map()?;
         Some(Pepper::new(&map.secrets.pepper))
     }

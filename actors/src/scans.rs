@@ -7,6 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
+use base::metrics::metrics;
+use base::pepper::Pepper;
+use base::trace;
 use bytes::Bytes;
 use inference::ModelIdentity;
 use opentelemetry::KeyValue;
@@ -22,12 +25,9 @@ use tracing::debug;
 
 use crate::cache::{CacheScope, ModelCacheKeys, ScopedCacheKeys};
 use crate::jobs::Workers;
-use crate::metrics::metrics;
-use crate::pepper::Pepper;
 use crate::remote::{Envelope, PAYLOAD_MAX, PAYLOAD_NORMAL_MAX, PeerTransport, ReplyFrame};
 use crate::slots::{Scanned, SlotError, Slots};
 use crate::texts::Texts;
-use crate::trace;
 use crate::work::Worker;
 
 /// Envelope kind: [`RemoteScan`], answered with the results, or with `None` by a node that declines.

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::shares::{Permit, Pool};
+use base::trace;
 use futures::future::BoxFuture;
 use protocol::owner::Owner;
 use protocol::peer::{OwnerRequest, OwnerResponse};
@@ -23,9 +25,8 @@ use crate::outbox::Outbox;
 use crate::owned_shard::{OwnedShard, invalidation_of};
 use crate::owner_request::{OwnerError, OwnerResult, PendingRequest, send};
 use crate::router::{LocalOwner, Router};
-use crate::shares::{Permit, Pool};
 use crate::tenants::{self, TenantActor, Tenants};
-use crate::{timers, trace};
+use crate::timers;
 
 /// Requests of one shard that wait or are being replicated, per actor, at most.
 const REQUESTS_MAX: usize = 2048;

@@ -5,6 +5,9 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
+use base::metrics::metrics;
+use base::shares::{Permit, Pool};
+use base::tallies::{self, measures};
 use inference::{ModelIdentity, Scanner, Verdict};
 use protocol::TenantId;
 use protocol::models::Source;
@@ -15,9 +18,7 @@ use tracing::{error, warn};
 
 use crate::bounded::{BoundedMessage, BoundedRef, MailboxPermit, NoMessage, TrySendError};
 use crate::document_time::DocumentTime;
-use crate::metrics::metrics;
 use crate::models::{Loaded, Scored};
-use crate::shares::{Permit, Pool};
 use crate::task_lines::ResultSource;
 use crate::texts::Texts;
 
@@ -367,13 +368,16 @@ fn run(
         busy.begin(if work.is_scan() { texts.len() } else { 0 });
         let began = Instant::now();
         // The caller may have stopped waiting.
-        crate::tallies::timed(tenant, || match work {
+        let measure = |model: &ModelIdentity, failed| {
+            measures::model(&model.name, &model.version, began.elapsed(), texts.len(), failed);
+        };
+        tallies::timed(tenant, || match work {
             Work::Scan(source, reply) => {
                 let scanned = scan(scanner, source, &texts);
                 hold(delay * texts.len() as u32);
                 pace.record(texts.len(), began.elapsed());
                 let failed = scanned.iter().filter(|scanned| scanned.is_err()).count();
-                crate::measures::model(scanner.identity(), began.elapsed(), texts.len(), failed);
+                measure(scanner.identity(), failed);
                 let _ = reply.send(scanned);
             }
             Work::Judge(source, scores, reply) => {
@@ -383,12 +387,7 @@ fn run(
                 let scored = model.score(&texts.iter().collect::<Vec<_>>());
                 hold(delay * texts.len() as u32);
                 let done = scored.iter().flatten().filter(|scored| scored.is_ok()).count();
-                crate::measures::model(
-                    model.identity(),
-                    began.elapsed(),
-                    texts.len(),
-                    texts.len() - done,
-                );
+                measure(model.identity(), texts.len() - done);
                 let _ = reply.send(scored);
             }
         });

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use blobs::Blobs;
 use bytes::Bytes;
 use protocol::nodes::ClusterMap;
 use protocol::{GroupId, Name, ReplicaId, codec};
@@ -15,7 +16,6 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 use tracing::debug;
 
-use crate::blobs::Blobs;
 use crate::remote::{Envelope, PeerTransport};
 
 /// Envelope kind: the lag of each copy on the sender in milliseconds. It gets no answer.

@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use base::calendar;
 use protocol::admission::{Demand, Payer};
 use protocol::audit::RecordQuery;
 use protocol::jobs::Job;
@@ -12,8 +13,6 @@ use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::tenants::Tenant;
 use protocol::{CommandTime, JobId, Refusal, TenantId};
 use raft::state_machine::{Direction, StateMachine};
-
-use crate::calendar;
 
 mod tenants;
 

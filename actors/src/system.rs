@@ -13,26 +13,24 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use blobs::Blobs;
+use fetch::extract::Extractor;
+use fetch::outbound::Outbound;
 use futures::future::join_all;
 use protocol::audit::{Head, Signature, Start};
 use protocol::jobs::NodeInstance;
 use protocol::{GroupId, NodeId};
 use ractor::{Actor, ActorProcessingErr};
-use raft::NodeHost;
-use raft::boxed;
 use raft::members::PeerHealth as _;
+use raft::{NodeHost, boxed};
 use tokio::sync::watch;
 use tracing::error;
 
 use crate::audit::{self, Signer};
-use crate::backup::Backups;
-use crate::blobs::Blobs;
 use crate::bounded::BoundedRef;
 use crate::cache::ResultCache;
 use crate::documents::DocumentStore;
 use crate::erasure::{self, Erasure, ErasureDeps};
-use crate::events;
-use crate::extract::Extractor;
 use crate::indexes::{Encoders, Indexes};
 use crate::jobs::Workers;
 use crate::key_cache::KeyCache;
@@ -40,16 +38,16 @@ use crate::models::Models;
 use crate::node_stats::ClusterStats;
 use crate::node_status::{PeerHealthView, StatusReporter};
 use crate::operators::OperatorKeys;
-use crate::outbound::Outbound;
 use crate::outbox::Outbox;
-use crate::peer_heartbeat;
 use crate::remote::PeerTransport;
 use crate::router::Router;
 use crate::scans::ScanRouter;
 use crate::shard::ShardDeps;
 use crate::slots::Slots;
 use crate::standby::Standbys;
+use crate::work::workload::Workloads;
 use crate::work::{Worker, WorkerDeps};
+use crate::{events, peer_heartbeat};
 
 mod inbound;
 mod restarts;
@@ -81,7 +79,7 @@ pub struct SystemDeps {
     /// Directory of the search indexes.
     pub index_dir: PathBuf,
     pub signer: Signer,
-    pub backups: Backups,
+    pub workloads: Workloads,
     pub outbox: Outbox,
     pub erasure: erasure::Settings,
 }
@@ -103,7 +101,7 @@ pub struct System {
     pub operators: OperatorKeys,
     pub cluster_stats: ClusterStats,
     pub standbys: Standbys,
-    pub backups: Backups,
+    pub workloads: Workloads,
     pub erasure: Erasure,
     pub outbound: Outbound,
     pub extractor: Extractor,
@@ -169,7 +167,7 @@ impl System {
             operators,
             cluster_stats,
             standbys: Standbys::default(),
-            backups: deps.backups,
+            workloads: deps.workloads,
             erasure,
             outbound: deps.outbox.outbound,
             extractor,
@@ -208,7 +206,6 @@ impl System {
         self.scans.set_transport(Arc::clone(transport));
         self.cache.set_transport(Arc::clone(transport));
         self.key_cache.set_transport(Arc::clone(transport));
-        self.backups.set_transport(Arc::clone(transport));
         self.models.start(transport);
         self.erasure.start(Arc::clone(transport));
         tokio::spawn(peer_heartbeat::heartbeat_new_peers(
@@ -283,6 +280,7 @@ impl SystemDeps {
             slots: self.slots.clone(),
             models: self.models.clone(),
             extractor,
+            workloads: self.workloads.clone(),
             blobs: self.blobs.clone(),
             cache: self.cache.clone(),
             router: self.router.clone(),

@@ -7,6 +7,7 @@ use api::anonymize::AnonymizeOptions;
 use api::files::Unread;
 use api::jobs::{Label, Record};
 use api::scan::Provenance;
+use blobs::BLOB_BYTES_MAX;
 use bytes::Bytes;
 use formats::{Origin, Place};
 use inference::ModelIdentity;
@@ -14,7 +15,6 @@ use protocol::documents::Stage;
 use protocol::{Digest, Name};
 use serde::{Deserialize, Serialize};
 
-use crate::blobs::BLOB_BYTES_MAX;
 use crate::cache::{CachedResult, ModelOutput, ScoredText};
 
 /// A document of a job.
@@ -172,7 +172,8 @@ impl ResultSource {
         !self.labels.is_empty()
     }
 
-    pub(crate) fn named(model: &str, engine: &str) -> Self {
+    #[must_use]
+    pub fn named(model: &str, engine: &str) -> Self {
         // Cannot fail for a string.
         let json = |text: &str| serde_json::to_string(text).unwrap_or_default();
         let fields = format!(r#""model":{},"engine":{}"#, json(model), json(engine)).into();

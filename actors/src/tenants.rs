@@ -13,18 +13,18 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use base::clock;
+use base::metrics::metrics;
 use futures::future::join_all;
 use protocol::peer::Invalidation;
 use protocol::{GroupId, TenantId};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tokio::sync::oneshot::Sender;
 
-use crate::clock;
 use crate::handle::Handle;
 use crate::key_cache::{KeyCache, OWNER_LEASE};
 use crate::leases::{Confirmation, FrozenLease, NodeLease, wait_until};
 use crate::limits::RateLimits;
-use crate::metrics::metrics;
 use crate::owner_request::{OwnerError, send};
 
 pub(crate) mod background;

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::clock;
 use futures::future::join_all;
 use protocol::records::timers::TimerId;
 use protocol::{Command, TenantId};
 use tracing::debug;
 
-use crate::clock;
 use crate::jobs::answers::note_end_of;
 use crate::owned_shard::OwnedShard;
 

@@ -5,11 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bytes::Bytes;
+use base::metrics::metrics;
+use base::pepper::Pepper;
+use blobs::Blobs;
+use fetch::extract::Extractor;
 use futures::{StreamExt as _, TryStreamExt as _};
 use inference::ModelIdentity;
 use protocol::jobs::{
-    Assignment, Blob, Command, FailureCause, FailureCode, NodeInstance, TaskResult, TaskSpec,
+    Assignment, Command, FailureCause, FailureCode, NodeInstance, TaskResult, TaskSpec,
 };
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::{GroupId, JobId, TenantId};
@@ -17,15 +20,10 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use crate::admission::Grant;
-use crate::blobs::Blobs;
 use crate::cache::{CacheScope, ModelCacheKeys, ResultCache, ScopedCacheKeys, ScoredText};
-use crate::extract::Extractor;
 use crate::jobs::{WorkerLoad, Workers};
-use crate::metrics::metrics;
 use crate::models::Models;
 use crate::owner_request::OwnerError;
-use crate::pepper::Pepper;
 use crate::router::Router;
 use crate::slots::{Scanned, SlotError, Slots};
 use crate::task_lines;
@@ -38,6 +36,7 @@ mod prefetch;
 pub mod workload;
 
 use prefetch::PrefetchTime;
+use workload::Workloads;
 
 /// Tasks on this node at a time, at most, including those whose results no owner has accepted yet.
 const TASKS_MAX: usize = 256;
@@ -58,8 +57,6 @@ const CHUNKS_AT_ONCE: usize = 2;
 /// Time for which a result is offered to an owner that does not answer.
 const OFFER_TIMEOUT: Duration = Duration::from_secs(60);
 const OFFER_PAUSE: Duration = Duration::from_millis(200);
-/// Pause before a result is offered to full disks again.
-const FULL_PAUSE: Duration = Duration::from_secs(2);
 /// Pause before a full slot is tried again.
 const SLOT_PAUSE: Duration = Duration::from_millis(5);
 /// Interval between two heartbeats to the owners of running tasks.
@@ -81,6 +78,7 @@ pub(crate) struct WorkerDeps {
     pub(crate) slots: Slots,
     pub(crate) models: Models,
     pub(crate) extractor: Extractor,
+    pub(crate) workloads: Workloads,
     pub(crate) blobs: Blobs,
     pub(crate) cache: ResultCache,
     pub(crate) router: Router,
@@ -95,6 +93,7 @@ struct Inner {
     blobs: Blobs,
     cache: ResultCache,
     extractor: Extractor,
+    workloads: Workloads,
     router: Router,
     workers: Workers,
     running: Mutex<BTreeMap<Key, RunningTask>>,
@@ -123,7 +122,8 @@ impl Worker {
     /// Creates the worker and starts to fetch tasks.
     #[must_use]
     pub(crate) fn start(deps: WorkerDeps) -> Self {
-        let WorkerDeps { me, slots, models, extractor, blobs, cache, router, workers } = deps;
+        let WorkerDeps { me, slots, models, extractor, workloads, blobs, cache, router, workers } =
+            deps;
         let turns = Semaphore::new(TURNS_PER_SLOT * slots.settings().slots.max(1));
         let inner = Inner {
             me,
@@ -132,6 +132,7 @@ impl Worker {
             blobs,
             cache,
             extractor,
+            workloads,
             router,
             workers,
             running: Mutex::default(),
@@ -157,8 +158,8 @@ impl Worker {
         self.running().insert(key, held);
         let local_worker = self.clone();
         tokio::spawn(async move {
-            let run = crate::blobs::operation(local_worker.run(task));
-            crate::shares::in_turns(|| Some(task.tenant), run).await;
+            let run = blobs::operation(local_worker.run(task));
+            base::shares::in_turns(|| Some(task.tenant), run).await;
             let mut running = local_worker.running();
             if running.get(&key).is_some_and(|held| held.attempt == task.attempt) {
                 running.remove(&key);
@@ -222,7 +223,7 @@ impl Worker {
     async fn run(&self, task: Assignment) {
         let Some(group) = self.inner.router.group_of(task.tenant) else { return };
         let Assignment { tenant, job, task: number, attempt, .. } = task;
-        let request = match self.make(group, task).await {
+        let request = match self.make(task).await {
             Ok(request) => request,
             Err(TaskError::Unwanted) => {
                 info!(%job, task = number, attempt, "task cancelled by its owner");
@@ -241,17 +242,19 @@ impl Worker {
     }
 
     /// Runs a task, and returns the request that reports its result.
-    async fn make(&self, group: GroupId, task: Assignment) -> Result<OwnerRequest, TaskError> {
+    async fn make(&self, task: Assignment) -> Result<OwnerRequest, TaskError> {
         // The semaphore is never closed. Tasks that wait here hold no documents in memory. The extractor has limits of
         // its own, and a slow site must not keep the slots idle.
         let turns = u32::from(!task.work.kind.fetches());
-        let turn = self.inner.turns.acquire_many(turns).await.map_err(text)?;
+        let turn = self.inner.turns.acquire_many(turns).await.map_err(failed)?;
         let timer = metrics().task_seconds.start_timer();
         let began = Instant::now();
-        let documents = task_lines::read(&self.input(task).await?).map_err(text)?;
+        let documents = task_lines::read(&self.blob(task, task.input).await?).map_err(failed)?;
         self.inner.prefetch_time.read(began.elapsed());
-        let workload::Output { lines, counts, next } =
-            workload::of(task.work.kind).run(self, task, documents).await?;
+        let workload = self.inner.workloads.of(task.work.kind);
+        let workload =
+            workload.ok_or_else(|| failed("this node cannot run the type of the job"))?;
+        let workload::Output { lines, counts, next } = workload.run(self, task, documents).await?;
         timer.observe_duration();
         let _turn = (lines.len() > SMALL_RESULT_BYTES_MAX || next.is_some()).then_some(turn);
         if began.elapsed() < GATHER_INTERVAL && self.inner.turns.available_permits() == 0 {
@@ -260,7 +263,7 @@ impl Worker {
             ticks.tick().await;
             ticks.tick().await;
         }
-        let store = |content| self.store(group, task, content);
+        let store = |content| self.store(task, content);
         let Assignment { tenant, job, task, attempt, .. } = task;
         let output = store(lines).await?;
         let result = TaskResult { output, ..counts };
@@ -271,29 +274,6 @@ impl Worker {
         let next = TaskSpec { input, documents };
         let command = Command::Continue { job, task, attempt, result, next };
         Ok(OwnerRequest::propose(Box::new(protocol::Command::Job(tenant, command))))
-    }
-
-    /// Stores a blob of a task. While the disks are full it waits, because the job was accepted and must not fail.
-    async fn store(
-        &self,
-        group: GroupId,
-        task: Assignment,
-        content: Bytes,
-    ) -> Result<Blob, TaskError> {
-        loop {
-            match self.inner.blobs.put_in(group, Grant::of_task(task), content.clone()).await {
-                Err(error) if error.is_full() => tokio::time::sleep(FULL_PAUSE).await,
-                stored => return stored.map_err(text),
-            }
-            if !self.change(task, |_| {}) {
-                return Err(TaskError::Unwanted);
-            }
-        }
-    }
-
-    async fn input(&self, task: Assignment) -> Result<Bytes, TaskError> {
-        let group = self.inner.router.group_of(task.tenant).ok_or(TaskError::Ended)?;
-        self.inner.blobs.get(group, task.tenant, task.input).await.map_err(text)
     }
 
     /// Returns one result per text, from the result cache or from the slots.
@@ -324,7 +304,7 @@ impl Worker {
 
     fn cache_scope(&self, task: Assignment) -> Result<(Pepper, CacheScope), TaskError> {
         let pepper =
-            self.inner.router.pepper().ok_or_else(|| text("the cluster map is not known"))?;
+            self.inner.router.pepper().ok_or_else(|| failed("the cluster map is not known"))?;
         Ok((pepper, CacheScope::of(task.tenant, task.shares_cache)))
     }
 
@@ -439,7 +419,7 @@ async fn with_room<T, F: Future<Output = Result<T, SlotError>>>(
             Ok(results) => return Ok(results),
             Err(SlotError::Overloaded) => tokio::time::sleep(SLOT_PAUSE).await,
             Err(SlotError::Ended) => return Err(TaskError::Ended),
-            Err(error @ SlotError::NoModel(_)) => return Err(text(error)),
+            Err(error @ SlotError::NoModel(_)) => return Err(failed(error)),
         }
     }
 }
@@ -454,6 +434,7 @@ pub enum TaskError {
     Failed(String),
 }
 
-fn text(error: impl std::fmt::Display) -> TaskError {
+/// The failure of an attempt.
+pub fn failed(error: impl std::fmt::Display) -> TaskError {
     TaskError::Failed(error.to_string())
 }

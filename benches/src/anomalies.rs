@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use actors::analyses::{FINDING, Kind, Observation, Source};
+use analyses::sources::{FINDING, Kind, Observation, Source};
 use anyhow::{Context, Result, anyhow, ensure};
 use protocol::Time;
 use protocol::records::RecordKey;

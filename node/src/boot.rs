@@ -9,16 +9,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use actors::audit::Signer;
-use actors::backup::Backups;
-use actors::blobs::{Blobs, OpenError};
 use actors::cache::ResultCache;
 use actors::jobs::Workers;
 use actors::models::Models;
-use actors::node_keys::NodeKeys;
-use actors::remote::{ClusterTransport, Inbound, PeerId, PeerTransport, Settings};
+use actors::remote::{ClusterTransport, PeerId, PeerTransport, Settings};
 use actors::router::Router;
 use actors::slots::{self, Slots};
 use actors::system::{PeerRequestHandler, System, SystemDeps};
+use backup::Backups;
+use base::node_keys::NodeKeys;
+use blobs::{Blobs, OpenError};
 use config::Config;
 use inference::{Options, Scanner};
 use protocol::jobs::NodeInstance;
@@ -113,6 +113,7 @@ pub struct Node {
     pub config: Config,
     pub host: Arc<NodeHost>,
     pub system: System,
+    pub backups: Backups,
     pub transport: ClusterTransport,
     pub http: TcpListener,
     /// Connections over which nodes of other regions relay requests.
@@ -212,7 +213,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     tokio::spawn(space.clone().watch(data.clone()));
     let storage = storage(&config, &data, &space, &keys);
     let host = open_host(storage, &data, log, lost, &mut file, peers, raft.handle()).await?;
-    actors::clock::follow(Arc::clone(&host), unless_zero(config.cluster.clock_jump_max_s));
+    base::clock::follow(Arc::clone(&host), unless_zero(config.cluster.clock_jump_max_s));
     peer_services.raft.set(Arc::clone(&host));
     let cookie = file.cookie().ok_or_else(|| failed("node.json has no cookie"))?;
     let was_member = membership::watch_membership(&host);
@@ -224,7 +225,8 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let me = NodeInstance { node: identity.node, incarnation: identity.start.incarnation };
     let signer = Signer::new(identity.node, identity.cluster, &secret);
     let system = start_actors(&config, &data, keys, &host, blobs, signer, me).await?;
-    let transport = connect(&host, &system, &peer_services, me, cookie).await?;
+    let backups = Backups::start_schedule(&system, backup_settings(&config));
+    let transport = connect(&system, &backups, &peer_services, me, cookie).await?;
     let replace_after = unless_zero(config.cluster.replace_after_s);
     let peer_health: Arc<dyn PeerHealth> = Arc::new(system.peer_health());
     raft.handle().spawn(raft::monitor::run(Arc::clone(&host), Arc::clone(&peer_health)));
@@ -235,6 +237,7 @@ pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
         config,
         host,
         system,
+        backups,
         transport,
         http,
         relayed,
@@ -258,10 +261,6 @@ async fn start_actors(
     let models = Models::open(Arc::clone(host), blobs.clone(), settings);
     let models = models.map_err(|cause| BootError::Io { what: "models".to_owned(), cause })?;
     let router = Router::new(Arc::clone(host));
-    let backups =
-        Backups::new(Arc::clone(host), router.clone(), blobs.clone(), backup_settings(config));
-    tokio::spawn(backups.clone().schedule());
-    tokio::spawn(backups.clone().watch_location());
     tokio::spawn(keys.clone().watch_root_key());
     let workers = Workers::new(me);
     let cache = ResultCache::start(me.node, cache_settings(config, data, host), workers.clone());
@@ -276,7 +275,7 @@ async fn start_actors(
         cache,
         index_dir: data.join("index"),
         signer,
-        backups,
+        workloads: crate::features::all().workloads(),
         outbox: outbox(config),
         erasure: erasure_settings(config, data, keys),
     });
@@ -306,7 +305,7 @@ async fn open_host(
             log
         }
     };
-    let clock = actors::clock::now;
+    let clock = base::clock::now;
     let host = NodeHost::open(wal, found.groups, Arc::clone(&peers), runtime, storage, clock);
     let host = host.await.map_err(not_hosted)?;
     let meta = host.damage().into_iter().find(|damage| damage.group == Some(GroupId::META));
@@ -444,12 +443,13 @@ async fn start_slots(config: &Config) -> Result<Slots, BootError> {
 
 /// Connects the actors of this node with those of all nodes in the cluster map.
 async fn connect(
-    host: &Arc<NodeHost>,
     system: &System,
+    backups: &Backups,
     services: &PeerServices,
     me: NodeInstance,
     cookie: [u8; 32],
 ) -> Result<ClusterTransport, BootError> {
+    let host = &system.host;
     let peers = Arc::clone(host.peers());
     let dial: actors::remote::Dial = Arc::new(move |node| {
         let peers = Arc::clone(&peers);
@@ -460,7 +460,7 @@ async fn connect(
     let me = PeerId { node: me.node.0, incarnation: me.incarnation };
     // The cookie is a second factor: TLS has verified the certificate of the peer before a stream arrives here.
     let cookie = Digest::of(cookie).to_string();
-    let gate: Arc<dyn Inbound> = Arc::new(PeerRequestHandler::of(system));
+    let gate = backups.before(PeerRequestHandler::of(system));
     let started = ClusterTransport::start(Settings { me, cookie, dial }, gate).await;
     let transport = started.map_err(|error| failed(&error.to_string()))?;
     let mut map = host.map();
@@ -469,6 +469,7 @@ async fn connect(
     services.open_to_actors(transport.clone());
     let shared: Arc<dyn PeerTransport> = Arc::new(transport.clone());
     system.connect(&shared);
+    backups.set_transport(shared);
     let follower = transport.clone();
     let me = host.node();
     tokio::spawn(async move {

@@ -14,7 +14,8 @@ pub(crate) fn of(config: &Config) -> FrontDoor {
     let limiter = &config.auth.limiter;
     FrontDoor {
         proxies: Proxies { trusted: config.http.trusted_proxies.clone(), header },
-        cors: Cors { origins: config.http.cors_origins.clone() },
+        cors: Cors { origins: config.http.cors_origins.clone(), closed_paths: &[cluster::INIT] },
+        interfaces: compat::INTERFACES,
         limiter: Limiter::new(LimiterSettings {
             failures_max: limiter.failures_max,
             window: Duration::from_secs(limiter.window_s.max(1).into()),

@@ -142,7 +142,7 @@ impl NodeFile {
         let write = || {
             let mut text = serde_json::to_vec_pretty(self)?;
             text.push(b'\n');
-            actors::node_keys::replace(&path, &text)
+            base::node_keys::replace(&path, &text)
         };
         write().map_err(|error: io::Error| IdentityError::Io(path.clone(), error))
     }

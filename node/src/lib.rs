@@ -2,6 +2,7 @@
 
 pub mod boot;
 pub mod commands;
+mod features;
 mod front_door;
 mod identity;
 mod log_filter;

@@ -1,8 +1,12 @@
-//! Keeps log filters working that name modules of the crate `node` which are now in other crates.
+//! Keeps log filters working that name modules of the crates `node` and `actors` which are now in other crates.
 
 /// The crates with the modules of `node::http`.
 const HTTP_CRATES: [&str; 8] =
     ["web", "accounts", "analyses", "cluster", "documents", "jobs", "pages", "compat"];
+
+/// Modules of `actors` that log and are now in other crates, each with its present target.
+const FROM_ACTORS: [(&str, &str); 3] =
+    [("backup", "backup"), ("blobs", "blobs"), ("clock", "base::clock")];
 
 /// Adds the present targets to each directive that names an earlier one.
 pub(crate) fn with_present_targets(filter: &str) -> String {
@@ -17,6 +21,13 @@ pub(crate) fn with_present_targets(filter: &str) -> String {
 }
 
 fn present(target: &str) -> Vec<String> {
+    if target == "actors" {
+        return FROM_ACTORS.map(|(_, now)| now.to_owned()).into();
+    }
+    if let Some(module) = target.strip_prefix("actors::") {
+        let moved = |(earlier, now)| Some(format!("{now}{}", module.strip_prefix(earlier)?));
+        return FROM_ACTORS.into_iter().filter_map(moved).collect();
+    }
     if ["node", "node::http"].contains(&target) {
         let crates = HTTP_CRATES.into_iter().map(|name| format!("{name}::"));
         return crates.chain(["server".to_owned()]).collect();
@@ -51,6 +62,8 @@ mod tests {
         for (earlier, now) in [
             ("node=debug", "documents::=debug"),
             ("node::http", "server"),
+            ("actors=debug", "backup=debug"),
+            ("actors::blobs::gc=off", "blobs::gc=off"),
             ("node::http::serve::tls=off", "server::tls=off"),
             ("node::http::uploads=trace", "jobs::uploads=trace"),
             ("node::cli::serve=warn", "node::commands::serve=warn"),

@@ -8,11 +8,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use actors::audit::Signer;
-use actors::backup::{BackupLocation, BackupReadError, BackupReader, Gaps, Manifest, ModelFiles};
-use actors::blobs;
-use actors::node_keys::{NodeKeys, NodeKeysError};
-use actors::root_key::RootKeys;
 use api::backups::BackupLoss;
+use backup::{BackupLocation, BackupReadError, BackupReader, Gaps, Manifest, ModelFiles};
+use base::node_keys::{NodeKeys, NodeKeysError};
+use base::root_key::RootKeys;
 use encryption::Keyring;
 use protocol::jobs::Blob;
 use protocol::nodes::{ClusterMap, Registration, StartId};
@@ -30,7 +29,7 @@ use sources::Sources;
 
 /// The backup to restore.
 #[derive(Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct Selection {
     pub from: BackupLocation,
     /// `None`: the newest.
     pub backup: Option<BackupId>,
@@ -122,7 +121,7 @@ pub(crate) struct VerifiedBackup {
 }
 
 /// Reads and checks a backup like the first step of a restore, blobs of earlier backups included.
-pub(crate) async fn check(wanted: &Wanted) -> Result<VerifiedBackup, RestoreError> {
+pub(crate) async fn check(wanted: &Selection) -> Result<VerifiedBackup, RestoreError> {
     let sources = Sources::find(wanted).await?;
     // A container with a read-only root still has `/dev/shm`.
     let staging = tempfile::tempdir()
@@ -141,7 +140,7 @@ pub(crate) async fn check(wanted: &Wanted) -> Result<VerifiedBackup, RestoreErro
 }
 
 /// Restores a backup into a directory that is empty or does not exist.
-pub(crate) async fn restore(wanted: &Wanted, data: &Path) -> Result<Restored, RestoreError> {
+pub(crate) async fn restore(wanted: &Selection, data: &Path) -> Result<Restored, RestoreError> {
     must_be_empty(data)?;
     let sources = Sources::find(wanted).await?;
     let claim = TargetDirectory::take(data)?;
@@ -203,7 +202,7 @@ async fn make(
 /// The identity of the new node and its cluster: new keys, and an id that no node of the old cluster had.
 fn create_identity(map: &ClusterMap, data: &Path) -> Result<(RestorePlan, NodeFile), RestoreError> {
     let cluster = ClusterId(uuid::Uuid::now_v7().as_u128());
-    let now = actors::clock::wall();
+    let now = base::clock::wall();
     let start_id = StartId(rand::random());
     let cookie = rand::random();
     identity::save_authority(data, &CertificateAuthority::generate(cluster, now)?)?;
@@ -235,7 +234,7 @@ async fn map_of(source: &BackupReader, staging: &Path) -> Result<ClusterMap, Res
 
 async fn fetch_blobs(
     source: &BackupReader,
-    group: &actors::backup::Group,
+    group: &backup::Group,
     plan: &RestorePlan,
     keys: &Keyring,
     data: &Path,

@@ -24,6 +24,7 @@ pub use change::{
     Rules, Target, Update,
 };
 pub use copies::{KeptResult, Receipt, SourceUpload, UPLOAD_KEPT_MS};
+pub use event::Tombstone;
 pub use lineage::{Lineage, Stage, Trail};
 pub use policy::Policy;
 
@@ -124,6 +125,14 @@ impl Document {
         (protocol >= ProtocolRange::FEED).then(|| Write::Publish(event()))
     }
 
+    /// The writes that tell of its deletion.
+    pub fn announce_deletion(&self, protocol: u16) -> impl Iterator<Item = Write> + use<> {
+        let is_kept = self.access.is_restricted && protocol >= ProtocolRange::AUDITED_ACCESS;
+        let last = DocumentEvent::new(Happening::Deleted, self);
+        let tombstone = is_kept.then(|| Write::put(&Tombstone(last)).ok()).flatten();
+        self.event(Happening::Deleted, protocol).into_iter().chain(tombstone)
+    }
+
     /// The file that has the formatting of a version: the newest one up to it, or else the first one.
     #[must_use]
     pub fn file_of(&self, version: u64) -> Option<&KeptFile> {
@@ -194,6 +203,15 @@ pub struct Version {
     pub text: Option<Blob>,
     #[serde(default, skip_serializing_if = "Remark::is_empty")]
     pub remark: Remark,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced: Option<Box<Replaced>>,
+}
+
+/// The title and the metadata before a change under a legal hold.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replaced {
+    pub title: Option<String>,
+    pub metadata: serde_json::Value,
 }
 
 /// The words of a client about a version.

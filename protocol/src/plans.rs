@@ -1,17 +1,16 @@
-//! Plans, limits and overrides of tenants.
+//! Plans: the limits, prices and features of tenants.
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
 use crate::codec::extended;
-use crate::features::Features;
-use crate::limits::Policies;
 use crate::prices::{Meter, Price, Pricing, Rate, Rounding, Unit};
 use crate::versions::ProtocolRange;
 use crate::{Name, Time};
 
+mod limits;
 mod stored;
+
+pub use limits::{LIMITS, Limit, Limits, Override, Overrides};
 
 /// Most plans in a cluster.
 pub const PLANS_MAX: usize = 200;
@@ -23,8 +22,6 @@ pub const SHARED_CACHE: &str = "shared_cache";
 const CACHED_SHARE: u64 = 10;
 /// Most models that a plan can list.
 pub const PLAN_MODELS_MAX: usize = 64;
-/// Largest weight of a tenant.
-pub const WEIGHT_MAX: u64 = 100;
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// The built-in plans, which every new cluster has.
@@ -216,137 +213,6 @@ impl BuiltInPlan {
             models: None,
             default_model: None,
             pricing: Pricing::default(),
-        }
-    }
-}
-
-/// Override of one limit: the value of the plan, unlimited, or a number.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Override {
-    #[default]
-    Plan,
-    Unlimited,
-    Limit(u64),
-}
-
-impl Override {
-    /// The effective limit, given that of the plan.
-    #[must_use]
-    pub fn over(self, plan: Option<u64>) -> Option<u64> {
-        match self {
-            Self::Plan => plan,
-            Self::Unlimited => None,
-            Self::Limit(limit) => Some(limit),
-        }
-    }
-}
-
-/// Overrides of a tenant.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "stored::Overrides", into = "stored::Overrides")]
-pub struct Overrides {
-    pub rate: Override,
-    pub burst: Override,
-    pub key_rate: Override,
-    pub key_burst: Override,
-    pub per_minute: Override,
-    pub per_day: Override,
-    pub per_month: Override,
-    pub concurrency: Override,
-    pub budget: Override,
-    pub max_documents: Override,
-    pub max_bytes: Override,
-    pub max_backlog: Override,
-    pub max_running: Override,
-    pub weight: Override,
-    pub retention_days: Override,
-    pub max_stored_bytes: Override,
-    pub user_rate: Override,
-    pub user_burst: Override,
-    pub events_retention_days: Override,
-    pub questions_retention_days: Override,
-    /// Limits in shadow mode; `None` is as in the plan.
-    pub shadow: Option<Policies>,
-}
-
-/// Effective limits of a tenant. `None` is unlimited.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "stored::Limits", into = "stored::Limits")]
-pub struct Limits {
-    /// Requests per second of the tenant.
-    pub rate: Option<u64>,
-    pub burst: Option<u64>,
-    /// Requests per second of one key.
-    pub key_rate: Option<u64>,
-    pub key_burst: Option<u64>,
-    /// Requests per minute.
-    pub per_minute: Option<u64>,
-    /// Requests per calendar day.
-    pub per_day: Option<u64>,
-    /// Units (documents) per calendar month.
-    pub per_month: Option<u64>,
-    /// Requests that run at the same time.
-    pub concurrency: Option<u64>,
-    /// Money per calendar month, in cents.
-    pub budget: Option<u64>,
-    /// Documents in one request.
-    pub max_documents: Option<u64>,
-    /// Bytes of one request's body.
-    pub max_bytes: Option<u64>,
-    /// Documents without a result in all jobs of the tenant.
-    pub max_backlog: Option<u64>,
-    /// Tasks of the tenant's jobs that run at the same time.
-    pub max_running: Option<u64>,
-    /// Weight of the tenant when inference time is shared, 1 to [`WEIGHT_MAX`]. `None` is the weight of the
-    /// built-in plan with the same name, and 1 for other plans.
-    pub weight: Option<u64>,
-    /// Days after which finished jobs and their results are deleted.
-    pub retention_days: Option<u64>,
-    /// Bytes of all records, blobs and jobs of the tenant, in one copy.
-    pub max_stored_bytes: Option<u64>,
-    /// Requests per second of all sessions of one user.
-    pub user_rate: Option<u64>,
-    pub user_burst: Option<u64>,
-    /// Days for which the feed keeps an event. Here `None` is a default, and not unlimited.
-    pub events_retention_days: Option<u64>,
-    /// The same for the log of questions; with 0 there is none.
-    pub questions_retention_days: Option<u64>,
-    /// The features that the plan closes. A flag of the tenant overrides this.
-    pub disabled_features: Features,
-    /// Limits in shadow mode: they count requests and never reject them.
-    pub shadow: Policies,
-}
-
-impl Overrides {
-    /// The effective limits of a tenant with this plan.
-    #[must_use]
-    pub fn over(&self, plan: &Plan) -> Limits {
-        let limits = plan.limits;
-        Limits {
-            rate: self.rate.over(limits.rate),
-            burst: self.burst.over(limits.burst),
-            key_rate: self.key_rate.over(limits.key_rate),
-            key_burst: self.key_burst.over(limits.key_burst),
-            per_minute: self.per_minute.over(limits.per_minute),
-            per_day: self.per_day.over(limits.per_day),
-            per_month: self.per_month.over(limits.per_month),
-            concurrency: self.concurrency.over(limits.concurrency),
-            budget: self.budget.over(limits.budget),
-            max_documents: self.max_documents.over(limits.max_documents),
-            max_bytes: self.max_bytes.over(limits.max_bytes),
-            max_backlog: self.max_backlog.over(limits.max_backlog),
-            max_running: self.max_running.over(limits.max_running),
-            weight: self.weight.over(limits.weight),
-            retention_days: self.retention_days.over(limits.retention_days),
-            max_stored_bytes: self.max_stored_bytes.over(limits.max_stored_bytes),
-            user_rate: self.user_rate.over(limits.user_rate),
-            user_burst: self.user_burst.over(limits.user_burst),
-            events_retention_days: self.events_retention_days.over(limits.events_retention_days),
-            questions_retention_days: self
-                .questions_retention_days
-                .over(limits.questions_retention_days),
-            disabled_features: limits.disabled_features,
-            shadow: self.shadow.unwrap_or(limits.shadow),
         }
     }
 }

@@ -45,7 +45,7 @@ const FEATURES: &str = "node/features/";
 /// Libraries that no feature may use.
 const ABOVE_FEATURES: [&str; 5] = ["compat", "clap", "cli", "terminal", "launch"];
 /// Crates that may use features besides the features themselves.
-const USE_FEATURES: [&str; 2] = ["node", "node/compat"];
+const USE_FEATURES: [&str; 3] = ["benches", "node", "node/compat"];
 /// Features, each with the features that it may use. No other feature uses another.
 const BUILD_ON: [(&str, &[&str]); 5] = [
     ("node/features/analytics", &["documents"]),
@@ -62,7 +62,15 @@ const NAME_OWNER_RESPONSE: [&str; 4] = [
     "node/web/src/reads/",
 ];
 /// The crates whose `async` functions other crates await.
-const BOXED_IN: [&str; 3] = ["actors/src/", "node/web/src/", FEATURES];
+const BOXED_IN: [&str; 7] = [
+    "actors/src/",
+    "actors/backup/",
+    "actors/base/",
+    "actors/blobs/",
+    "actors/fetch/",
+    "node/web/src/",
+    FEATURES,
+];
 /// A warm limit check awaits these, and allocates nothing. What they call on a miss is boxed.
 const UNBOXED: [&str; 2] = ["pub async fn authenticate(", "pub async fn spend("];
 

@@ -14,7 +14,7 @@ mod imports;
 mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 37] = [
+const CRATES: [&str; 41] = [
     "protocol",
     "protocol/api",
     "protocol/boxed",
@@ -22,6 +22,10 @@ const CRATES: [&str; 37] = [
     "protocol/encryption",
     "raft",
     "actors",
+    "actors/backup",
+    "actors/base",
+    "actors/blobs",
+    "actors/fetch",
     "actors/formats",
     "actors/inference",
     "actors/search",

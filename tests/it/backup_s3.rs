@@ -86,8 +86,8 @@ impl Setting {
     }
 
     /// Runs a restore over TLS, with credentials from environment variables.
-    async fn restore(&self, wanted: &Wanted<'_>, data: &Path) -> Result<Ended> {
-        let Wanted { place, backup, secret, trusts, timeout_s } = *wanted;
+    async fn restore(&self, wanted: &RestoreArgs<'_>, data: &Path) -> Result<Ended> {
+        let RestoreArgs { place, backup, secret, trusts, timeout_s } = *wanted;
         let mut command = Command::new(tests::binary()?);
         command.args(["cluster", "restore", "--output", "json", "--from"]);
         command.arg(format!("s3://{place}")).arg("--data").arg(data).stdin(Stdio::null());
@@ -110,7 +110,7 @@ impl Setting {
     }
 
     /// Checks that a restore fails with this exit code and reason, and leaves no files.
-    async fn refuses(&self, wanted: &Wanted<'_>, code: i32, why: &str) -> Result<()> {
+    async fn refuses(&self, wanted: &RestoreArgs<'_>, code: i32, why: &str) -> Result<()> {
         let dir = tempfile::tempdir()?;
         let data = dir.path().join("data");
         let ended = self.restore(wanted, &data).await?;
@@ -123,7 +123,7 @@ impl Setting {
 
 /// Arguments of a restore from the bucket.
 #[derive(Clone, Copy)]
-struct Wanted<'a> {
+struct RestoreArgs<'a> {
     place: &'a str,
     backup: Option<&'a str>,
     secret: &'a str,
@@ -132,7 +132,7 @@ struct Wanted<'a> {
     timeout_s: u16,
 }
 
-impl<'a> Wanted<'a> {
+impl<'a> RestoreArgs<'a> {
     /// A restore that succeeds, also on a busy machine.
     fn of(place: &'a str, backup: &'a Backup) -> Self {
         Self { place, backup: Some(&backup.id), secret: SECRET, trusts: true, timeout_s: 30 }
@@ -180,7 +180,7 @@ async fn replace_by_restore(
     drop(cluster);
     let home = tempfile::tempdir()?;
     let place = format!("{BUCKET}/one/");
-    let wanted = Wanted::of(&place, backup);
+    let wanted = RestoreArgs::of(&place, backup);
     let ended = setting.restore(&wanted, &home.path().join("node-0/data")).await?;
     ensure!(ended.code == Some(0), "{ended:?}");
     let text: Value = serde_json::from_str(&ended.stdout)?;
@@ -334,11 +334,11 @@ async fn a_restore_that_cannot_read_its_backup_says_why_and_leaves_no_files() ->
     let backup = back_up(&cluster, 0).await?;
     drop(cluster);
     let (one, elsewhere) = (format!("{BUCKET}/one"), format!("{BUCKET}/elsewhere"));
-    let wanted = Wanted::of(&one, &backup);
-    let wrong = Wanted { secret: WRONG, ..wanted };
-    let bucket = Wanted { place: "skep-nobody/one", ..wanted };
-    let empty = Wanted { place: &elsewhere, backup: None, ..wanted };
-    let untrusting = Wanted { trusts: false, ..wanted };
+    let wanted = RestoreArgs::of(&one, &backup);
+    let wrong = RestoreArgs { secret: WRONG, ..wanted };
+    let bucket = RestoreArgs { place: "skep-nobody/one", ..wanted };
+    let empty = RestoreArgs { place: &elsewhere, backup: None, ..wanted };
+    let untrusting = RestoreArgs { trusts: false, ..wanted };
     tokio::try_join!(
         setting.refuses(&wrong, 1, "refused with 403 SignatureDoesNotMatch"),
         setting.refuses(&bucket, 1, "refused with 404 NoSuchBucket"),
@@ -355,7 +355,7 @@ async fn a_restore_that_cannot_read_its_backup_says_why_and_leaves_no_files() ->
     setting.refuses(&wanted, 5, "group-3: it is damaged").await?;
     server.swap(file, Some(whole));
     server.set_delay(Duration::from_secs(5));
-    setting.refuses(&Wanted { timeout_s: 1, ..wanted }, 1, "no answer within 1 s").await
+    setting.refuses(&RestoreArgs { timeout_s: 1, ..wanted }, 1, "no answer within 1 s").await
 }
 
 #[tier::faults]

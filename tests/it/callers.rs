@@ -193,7 +193,7 @@ async fn the_last_use_of_a_key_is_replicated() {
         same("a key that was not used", &made["last_used_at"], &Value::Null)?;
         let target = format!("/v1/keys/{}", made["key_id"]);
         let key = text(&made, "api_key")?;
-        let began = actors::clock::wall().to_minute().to_string();
+        let began = base::clock::wall().to_minute().to_string();
         call(cluster, 1, &key, "GET", "/v1/usage", None).await?.ok(200)?;
         let mut owner = None;
         let seen = until("the last use", REPORTED_WITHIN, async || {

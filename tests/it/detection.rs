@@ -200,7 +200,7 @@ async fn the_report_of_an_unfinished_job_is_refused() {
     on_shared_nodes(async |cluster| {
         let key = account(cluster, "too early", json!({})).await?.key;
         let client = cluster.clients_of(&key)?;
-        let later = protocol::Time(actors::clock::wall().0 + 3_600_000).to_string();
+        let later = protocol::Time(base::clock::wall().0 + 3_600_000).to_string();
         let job = NewJob { run_at: Some(later), ..NewJob::scan(vec![Document::new("a", "b")]) };
         let report = format!("/v1/jobs/{}/report", client.submit_job(&job, "later").await?.id);
         call(cluster, 2, &key, "GET", &report, None).await?.problem(409, "conflict").map(drop)

@@ -11,6 +11,7 @@ mod answers;
 mod audit;
 mod commands;
 mod control;
+mod copies;
 mod leaks;
 mod roles;
 

@@ -42,7 +42,7 @@ async fn find(
 async fn jobs_and_audit_records_are_found_after_changes_and_a_failover() {
     on_three_nodes(Options::default(), async |cluster| {
         let client = cluster.clients()?;
-        let run_at = actors::clock::wall().plus_ms(3_600_000).to_string();
+        let run_at = base::clock::wall().plus_ms(3_600_000).to_string();
         let submit = async |number: usize| {
             let name = if [5, 6, 7, 1_080].contains(&number) { "Annual report" } else { "daily" };
             let body = json!({"type": "scan", "name": name, "run_at": run_at, "documents": [{"id": "a", "content": "a"}]});

@@ -14,6 +14,7 @@ use crate::stage::{on_shared_nodes, same, text};
 
 mod callers;
 mod documents;
+mod doors;
 mod guards;
 
 use callers::{Caller, Holder, Tenant};

@@ -15,7 +15,7 @@ use tests::{Cluster, Options, Probe, corpus, until};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::stage::{same, shared_nodes, skipped};
+use crate::stage::{call, eventually, same, shared_nodes, skipped};
 
 const REFUSED_WITHIN: Duration = Duration::from_secs(10);
 const UPGRADED_WITHIN: Duration = Duration::from_secs(60);
@@ -172,7 +172,28 @@ async fn the_release_before_and_this_one_work_in_one_cluster() -> Result<()> {
     let completed = jobs.await??;
     let listed = all_pages(async |cursor| client.jobs(None, cursor).await).await?;
     same("jobs", listed.len(), completed)?;
+    verify_audit(&cluster, &previous).await?;
     cluster.digests().await.map(drop)
+}
+
+/// Makes a record with details, and lets the verifier of the previous release check the export.
+async fn verify_audit(cluster: &Cluster, previous: &Path) -> Result<()> {
+    let key = &cluster.tenant()?.api_key;
+    let restricted = serde_json::json!({"text": "a", "restricted": true});
+    // The protocol version rises some time after the last node has started.
+    eventually("a restricted document", UPGRADED_WITHIN, async || {
+        call(cluster, 0, key, "POST", "/v1/documents", Some(&restricted)).await?.ok(201)
+    })
+    .await?;
+    let export =
+        async |query| call(cluster, 1, key, "GET", &format!("/v1/audit/export{query}"), None).await;
+    ensure!(export("?details=true").await?.text().contains("document:"), "no details");
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, export("").await?.text().as_bytes())?;
+    let mut verify = tokio::process::Command::new(previous);
+    let verified = verify.args(["audit", "verify"]).arg(file.path()).output().await?;
+    ensure!(verified.status.success(), "{verified:?}");
+    Ok(())
 }
 
 /// Runs one job after another, with the retries of the client. Returns their number.

@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use actors::node_keys::NodeKeys;
-use actors::root_key::RootKeys;
+use base::node_keys::NodeKeys;
+use base::root_key::RootKeys;
 use encryption::Keyring;
 use encryption::file::{EncryptedFile, key_of};
 

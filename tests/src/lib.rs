@@ -21,6 +21,7 @@ pub mod events;
 pub mod host;
 pub mod raw;
 pub mod residency;
+pub mod routes;
 pub mod tree;
 
 pub use launch::corpus;

@@ -26,9 +26,7 @@ pub use question::{in_context, subject, terms};
 use quotes::Form;
 pub use weights::Feature;
 
-/// Below this support, the documents do not answer a question.
-pub const SUPPORT_MIN: f32 = 0.5;
-/// The same for sentences that are chosen by their words, of which many right ones get a support near one half.
+/// Below this support, a sentence that is chosen by its words does not answer. Many right ones get about one half.
 const WORDS_SUPPORT_MIN: f32 = 0.45;
 /// Least support of a second or third sentence.
 const FURTHER_SUPPORT_MIN: f32 = 0.25;

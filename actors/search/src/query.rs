@@ -57,7 +57,7 @@ pub(crate) struct Phrase {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    Wanted,
+    Scored,
     /// It may stand in for the phrase before it.
     Alternative,
     Excluded,
@@ -118,8 +118,8 @@ impl Query {
         let mut is_open = false;
         for (phrase, &end) in self.phrases.iter().zip(ends) {
             match phrase.role {
-                Role::Wanted if is_open => return false,
-                Role::Wanted => is_open = end == 0,
+                Role::Scored if is_open => return false,
+                Role::Scored => is_open = end == 0,
                 Role::Alternative => is_open &= end == 0,
                 Role::Excluded => {}
             }
@@ -169,7 +169,7 @@ impl Query {
 
 fn phrases(syntax: Syntax, text: &str) -> Result<Vec<Phrase>, BadQuery> {
     let mut phrases = Vec::<Phrase>::new();
-    let mut role = Role::Wanted;
+    let mut role = Role::Scored;
     for (number, part) in text.split(['"', '“', '”', '„']).enumerate() {
         let is_quoted = number % 2 == 1;
         let terms = if is_quoted { vec![part] } else { part.split_whitespace().collect() };
@@ -177,7 +177,7 @@ fn phrases(syntax: Syntax, text: &str) -> Result<Vec<Phrase>, BadQuery> {
             let is_operator = syntax == Syntax::Boolean && !is_quoted;
             let follows_wanted = phrases.last().is_some_and(|last| last.role != Role::Excluded);
             if is_operator && term == "OR" {
-                if role != Role::Wanted || !follows_wanted {
+                if role != Role::Scored || !follows_wanted {
                     return Err(BadQuery::Alternative);
                 }
                 role = Role::Alternative;
@@ -194,7 +194,7 @@ fn phrases(syntax: Syntax, text: &str) -> Result<Vec<Phrase>, BadQuery> {
                 role = Role::Excluded;
             }
             if !patterns.is_empty() {
-                phrases.push(Phrase { patterns, role: std::mem::replace(&mut role, Role::Wanted) });
+                phrases.push(Phrase { patterns, role: std::mem::replace(&mut role, Role::Scored) });
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::text::{Error, Scores, Visible, Wanted};
+use crate::text::{Error, Scored, Scores, Visible};
 use crate::vectors::{Filter, VectorIndex};
 use crate::{IsLate, Passage};
 
@@ -45,7 +45,7 @@ pub fn rank(
     let named = vectors.iter().map(|hit| hit.0).collect();
     // Without vectors, the order of the words is final.
     let best = if by_vector.is_some() { DEPTH } else { limit };
-    let scores = index.score_passages(stems, Wanted { best, filter, named: &named }, is_late)?;
+    let scores = index.score_passages(stems, Scored { best, filter, named: &named }, is_late)?;
     let Some(Scores { best: texts, named: mut by_text, weights }) = scores else { return Ok(None) };
     by_text.extend(texts.iter().copied());
     let [best_text, best_vector] =

@@ -22,7 +22,7 @@ mod store;
 mod tokenizer;
 mod visible;
 
-pub(crate) use scores::{Scores, Wanted};
+pub(crate) use scores::{Scored, Scores};
 pub use store::{Error, OldFiles, Outdated, Store};
 pub use visible::Visible;
 

@@ -10,6 +10,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use base::metrics::metrics;
 use encryption::Keyring;
 use protocol::codec;
 use protocol::versions::CACHE;
@@ -19,7 +20,6 @@ use tracing::{info, warn};
 
 use super::memory::CachedResult;
 use super::names::Key;
-use crate::metrics::metrics;
 
 /// Requests in the queue of the thread. While it is full, results are not stored and lookups find nothing.
 const ORDERS_MAX: usize = 1024;

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use base::clock;
+use base::metrics::metrics;
 use futures::future::join_all;
 use protocol::NodeId;
 use tokio::time::Instant;
@@ -12,8 +14,6 @@ use super::memory::{CachedResult, ENTRY_BYTES_MAX, WORTH_DISK_US};
 use super::names::Key;
 use super::peers::{CacheQuery, CacheReply, QUESTION_KEYS_MAX};
 use super::single_flight::{ComputeGuard, FlightRole, ResultWaiter};
-use crate::clock;
-use crate::metrics::metrics;
 
 /// Longest wait for the disk.
 pub(super) const DISK_TIMEOUT: Duration = Duration::from_millis(50);

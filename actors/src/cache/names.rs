@@ -4,12 +4,11 @@
 
 use std::hash::{Hash, Hasher};
 
+use base::pepper::Pepper;
 use inference::ModelIdentity;
 use protocol::models::Source;
 use protocol::{Digest, NodeId, TenantId};
 use serde::{Deserialize, Serialize};
-
-use crate::pepper::Pepper;
 
 /// The key of a cached result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use base::clock;
+use base::metrics::metrics;
 use protocol::Digest;
 use protocol::usage::Cached;
 use raft::boxed;
@@ -13,8 +15,6 @@ use super::lookup::{Found, OtherCompute, Reserved};
 use super::memory::{CachedResult, ModelOutput};
 use super::names::{Key, ScopedCacheKeys};
 use super::{COMPUTE_MAX, ResultCache};
-use crate::clock;
-use crate::metrics::metrics;
 use crate::texts::{self, Texts};
 
 /// Time that is added to twice the expected time of a computation.

@@ -1,12 +1,12 @@
 //! Tests of the result cache on one node: separation of tenants, shared computations and failures.
 
+use base::pepper::Pepper;
 use futures::future::join;
 use inference::ModelIdentity;
 use protocol::jobs::NodeInstance;
 use protocol::{Digest, TenantId};
 
 use super::*;
-use crate::pepper::Pepper;
 use crate::slots::Scanned;
 use crate::task_lines;
 use crate::texts::{self, Texts};

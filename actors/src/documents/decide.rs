@@ -2,11 +2,14 @@
 //! becomes a check that fails, so that the log audits it and a repeated request gets its first response.
 
 use api::documents::{BatchResult, RedlineResult, StoredDocument, WriteStatus};
+use base::grant::Grant;
+use base::shares::{Busy, Pool};
+use blobs::{BlobError, Blobs};
 use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::codec::CodecError;
 use protocol::documents::{
-    Access, Action, Change, Denial, Document, Happening, NewDocument, OnRefusal, Place, Redline,
+    Access, Action, Change, Denial, Document, NewDocument, OnRefusal, Place, Redline,
     WHOLE_TEXT_EVERY,
 };
 use protocol::id::DocumentId;
@@ -17,10 +20,7 @@ use raft::Group;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinError;
 
-use crate::admission::Grant;
-use crate::blobs::{BlobError, Blobs};
 use crate::owner_request::OwnerError;
-use crate::shares::{Busy, Pool};
 
 mod versions;
 
@@ -234,7 +234,7 @@ impl Decider<'_> {
                     self.require(id, if_version, Action::Delete, &mut decision)?
                 {
                     decision.writes = document.records().map(Write::Delete).collect();
-                    decision.writes.extend(document.event(Happening::Deleted, self.protocol));
+                    decision.writes.extend(document.announce_deletion(self.protocol));
                 }
             }
             Change::Redline { documents, unit, base, on_refusal, remark, is_dry_run } => {

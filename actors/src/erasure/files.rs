@@ -6,6 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::node_keys::NodeKeysError;
+use blobs::OPERATION_MAX;
 use futures::future::{join_all, try_join_all};
 use protocol::nodes::{self, ClusterMap};
 use protocol::peer::{OwnerRequest, OwnerResponse};
@@ -17,9 +19,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::{Answer, Erasure, Question};
-use crate::blobs::OPERATION_MAX;
 use crate::indexes::IndexError;
-use crate::node_keys::NodeKeysError;
 
 /// The folders of a data directory that have content of tenants.
 pub(super) const STORES: [&str; 6] = ["blobs", "cache", "checkpoint", "damaged", "index", "wal"];

@@ -84,7 +84,7 @@ impl Erasure {
 
     async fn due_in(&self) -> Duration {
         let last = self.deps.settings.keys.progress().await.erased_until;
-        let now = crate::clock::wall();
+        let now = base::clock::wall();
         // A time in the future is from a clock that was wrong.
         let since = if last > now { u64::MAX } else { now.ms_since(last) };
         (self.within() / 2).saturating_sub(Duration::from_millis(since))
@@ -94,10 +94,10 @@ impl Erasure {
         if !self.due_in().await.is_zero() {
             return Ok(());
         }
-        let began = crate::clock::wall();
+        let began = base::clock::wall();
         self.erase(None).await?;
         self.deps.settings.keys.record(|progress| progress.erased_until = began).await?;
-        info!(took_ms = crate::clock::wall().ms_since(began), "deleted content erased");
+        info!(took_ms = base::clock::wall().ms_since(began), "deleted content erased");
         Ok(())
     }
 

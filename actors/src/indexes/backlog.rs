@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use base::shares::{Permit, Pool};
 use protocol::TenantId;
 use protocol::documents::{Change, Document};
 use protocol::id::DocumentId;
@@ -15,7 +16,6 @@ use tracing::debug;
 
 use super::Indexes;
 use crate::owner_request::OwnerError;
-use crate::shares::{Permit, Pool};
 
 /// Bytes of the texts that wait for the index: of all tenants, and of one. A search waits 6 s for those of its tenant.
 const BYTES_MAX: usize = 256 << 20;

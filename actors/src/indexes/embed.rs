@@ -9,7 +9,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::admission::Grant;
+use base::grant::Grant;
 use futures::future::try_join_all;
 use protocol::documents::Document;
 use protocol::documents::search::{DEFAULT_ENCODER, Generation, Generations, Vectors};

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use base::grant::Grant;
 use protocol::documents::search::Encoder;
 use raft::boxed;
 
 use super::IndexError;
-use crate::admission::Grant;
 use crate::cache::{CacheScope, ModelCacheKeys, ModelOutput, ResultCache, ScoredText};
 use crate::models::{Models, NotReady};
 use crate::router::Router;
@@ -15,10 +15,10 @@ use crate::slots::Slots;
 /// The parts of a node that compute vectors.
 #[derive(Debug)]
 pub struct Encoders {
-    pub(crate) models: Models,
+    pub models: Models,
     pub(crate) slots: Slots,
     pub(crate) cache: ResultCache,
-    pub(crate) router: Router,
+    pub router: Router,
 }
 
 impl Encoders {

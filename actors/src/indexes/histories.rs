@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use base::shares::CpuTime;
 use protocol::audit::Start;
 use protocol::documents::search::{History, HistoryQuery};
 use protocol::owner::Epoch;
@@ -19,7 +20,6 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
 use super::{IndexError, Indexes, SearchResponse};
-use crate::shares::CpuTime;
 
 const IDLE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// Longest wait of a search for the build that it starts. Then it uses the blocks that are ready.

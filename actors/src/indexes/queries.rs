@@ -6,6 +6,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use api::search::IndexStatus;
+use base::grant::Grant;
+use base::shares::{Busy, CpuTime, Permit};
+use blobs::BlobError;
 use futures::future::BoxFuture;
 use protocol::documents::Document;
 use protocol::documents::search::{
@@ -26,12 +29,9 @@ use tracing::{debug, warn};
 
 use super::corpus::{Corpus, SpaceId, State};
 use super::{IndexError, Indexes};
-use crate::admission::Grant;
-use crate::blobs::BlobError;
 use crate::models::NotReady;
 use crate::owner_request::{OwnerError, OwnerResult};
 use crate::router::LocalIndexes;
-use crate::shares::{Busy, CpuTime, Permit};
 
 /// Longest wait for the text index. The node of the client waits 8 s for the answer.
 const TEXTS_TIMEOUT: Duration = Duration::from_secs(6);
@@ -297,7 +297,7 @@ impl Indexes {
             // The thread holds the place, because it goes on when the caller has gone.
             let _place = place;
             let mut time = CpuTime::OF_SEARCH;
-            crate::tallies::timed(tenant, || time.spend(|is_late| search(&state, is_late)))
+            base::tallies::timed(tenant, || time.spend(|is_late| search(&state, is_late)))
         });
         computed.await?
     }

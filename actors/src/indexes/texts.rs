@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use blobs::{BlobError, TenantBlobs};
 use futures::future::try_join_all;
 use protocol::documents::Document;
 use protocol::documents::search::Tag;
@@ -20,7 +21,6 @@ use super::corpus::{
     Corpus, Prepared, State, TAGS_IN_MEMORY_MAX, Tags, key_of, readers, tags_key_of,
 };
 use super::{IndexError, Indexes};
-use crate::blobs::{BlobError, TenantBlobs};
 
 /// Records that are read while the replica cannot apply entries.
 const PAGE: usize = 256;

@@ -56,7 +56,7 @@ impl Indexes {
         let Some(group) = group else { return Ok(false) };
         self.read_texts(&group, corpus).await?;
         while self.load_vectors(&group, corpus).await? {}
-        Ok(group.is_owner() && crate::blobs::operation(self.build(&group, corpus)).await?)
+        Ok(group.is_owner() && blobs::operation(self.build(&group, corpus)).await?)
     }
 
     /// Loads some stored vectors. Returns whether there may be more.

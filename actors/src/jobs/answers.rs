@@ -1,5 +1,6 @@
 //! Answers requests about jobs from the state of the shard, and proposes the changes that they ask for.
 
+use base::metrics::metrics;
 use protocol::audit::RequestInfo;
 use protocol::idempotency::IdempotencyRecord;
 use protocol::jobs::{self, Command, Counts, FailureCause, TaskResult, TaskState};
@@ -10,7 +11,6 @@ use raft::state_machine::StateMachine;
 use tracing::info;
 
 use crate::limits::fit;
-use crate::metrics::metrics;
 use crate::owned_shard::OwnedShard;
 use crate::owner_request::{OwnerError, OwnerResult};
 

@@ -3,9 +3,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use base::metrics::metrics;
 use protocol::TenantId;
-
-use crate::metrics::metrics;
 
 /// Wait times that are kept per tenant.
 const SAMPLES_MAX: usize = 128;

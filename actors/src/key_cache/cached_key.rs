@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use base::clock;
 use protocol::billing::Tally;
 use protocol::peer::{AdmissionMode, Caller, KeyView, LimitState, Restrictions};
 use protocol::tenants::Status;
@@ -17,7 +18,6 @@ use tokio::sync::Notify;
 
 use super::lease::GroupLease;
 use super::terms::{LimitPolicies, PackedTightestLimit, TightestLimit};
-use crate::clock;
 
 /// The time of an event that never happens.
 const NEVER: u64 = u64::MAX;
@@ -230,7 +230,7 @@ impl CachedKey {
     pub(super) fn tally_checks(&self) {
         let requests = self.checks.swap(0, Ordering::Relaxed);
         if requests > 0 {
-            crate::tallies::add(
+            base::tallies::add(
                 (self.tenant.id, Some(self.key)),
                 Tally { requests, ..Tally::default() },
             );

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use base::metrics::metrics;
 use protocol::limits::{Command, ConcurrencySlot, Policy, RETURNED_BATCHES_MAX, ReturnedQuota};
 use protocol::peer::{AdmissionMode, LimitsView, OwnerRequest, OwnerResponse};
 use protocol::{GroupId, NodeId, Refusal, Reply, TenantId};
@@ -13,7 +14,6 @@ use tokio::time::Instant;
 
 use super::cached_key::{Admitted, CachedKey};
 use super::{KeyCache, clock};
-use crate::metrics::metrics;
 use crate::owner_request::OwnerError;
 
 /// Longest wait of a request for a quota batch.

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use base::tallies;
+use base::tallies::measures;
 use protocol::billing::{TALLIES_MAX, Tallied, Tally};
 use protocol::measures::{MEASURES_MAX, Measured};
 use protocol::nodes::ClusterMap;
@@ -10,7 +12,6 @@ use protocol::versions::ProtocolRange;
 use protocol::{Command, GroupId};
 
 use super::KeyCache;
-use crate::{measures, tallies};
 
 /// Interval between two reports of meters, and between two of resources.
 const METERS_EVERY_US: u64 = 5_000_000;

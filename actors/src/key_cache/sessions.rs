@@ -5,6 +5,8 @@
 
 use std::sync::{Arc, Weak};
 
+use base::clock;
+use base::metrics::metrics;
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::people::Member;
 use protocol::records::RecordKey;
@@ -12,8 +14,6 @@ use protocol::{Digest, TenantId, Time};
 use raft::boxed;
 
 use super::{CachedKey, KeyCache, KeyLookupError};
-use crate::clock;
-use crate::metrics::metrics;
 
 /// Cached tokens of one node. Another one costs a check of its signature and a request to the owner.
 pub(super) const TOKENS_MAX: usize = 100_000;

@@ -118,7 +118,7 @@ impl Table {
         if self.fence() != fence {
             return None;
         }
-        let now_us = crate::clock::boot_us();
+        let now_us = base::clock::boot_us();
         let same = |other: &&Arc<CachedKey>| other.digest == key.digest && other.is_valid(now_us);
         if let Some(other) = part.get(&number).filter(same) {
             return Some(Arc::clone(other));
@@ -188,7 +188,7 @@ impl Table {
 
 /// Makes room: removes the half of the keys that was idle longest.
 fn evict(part: &mut Part) -> Vec<Arc<CachedKey>> {
-    let now_us = crate::clock::boot_us();
+    let now_us = base::clock::boot_us();
     let mut idle: Vec<_> = part.values().map(|key| key.idle_for(now_us)).collect();
     let middle = idle.len() / 2;
     let (_, median, _) = idle.select_nth_unstable(middle);

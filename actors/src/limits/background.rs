@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::metrics::metrics;
 use protocol::versions::ProtocolRange;
 use protocol::{Command, Effect};
 use tokio::sync::broadcast::error::RecvError;
 use tracing::debug;
 
 use super::RateLimits;
-use crate::metrics::metrics;
 use crate::owned_shard::OwnedShard;
 
 /// Interval between two checks for nodes that hold quota without a lease.

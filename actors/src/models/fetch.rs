@@ -5,6 +5,8 @@ use std::io::{self, BufReader, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
+use base::grant::Grant;
+use blobs::BlobError;
 use bytes::Bytes;
 use inference::bundle::{self, BundleError, Manifest};
 use inference::process::Process;
@@ -15,8 +17,6 @@ use protocol::{GroupId, TenantId};
 use raft::boxed;
 
 use super::{Models, dir_of};
-use crate::admission::Grant;
-use crate::blobs::BlobError;
 
 /// File in which the parts of an artefact are joined.
 const INCOMING: &str = "incoming.tar";

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use base::metrics::metrics;
 use inference::ModelIdentity;
 use inference::process::{BatchError, Launch, Process};
 use protocol::models::{Task, Version};
@@ -13,7 +14,6 @@ use tracing::warn;
 
 use super::{Key, locked};
 use crate::document_time::DocumentTime;
-use crate::metrics::metrics;
 use crate::task_lines::ResultSource;
 
 /// Documents that ended a process and are remembered, so that each does it only once on this node.

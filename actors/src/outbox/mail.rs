@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use base::pepper::Pepper;
 use lettre::message::header::ContentType;
 use lettre::message::{Mailbox, Message as MimeMessage};
 use lettre::transport::smtp::client::{Tls, TlsParameters};
@@ -17,7 +18,6 @@ use serde::{Deserialize, Serialize};
 use url::Url;
 
 use super::receiver::{seal, unseal};
-use crate::pepper::Pepper;
 
 /// Longest time for one mail, from connecting to the server's last reply.
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use base::pepper::Pepper;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use protocol::TenantId;
@@ -14,7 +15,6 @@ use ring::hmac;
 use tracing::debug;
 
 use crate::owned_shard::OwnedShard;
-use crate::pepper::Pepper;
 
 const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(10);
 

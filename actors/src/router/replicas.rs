@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use base::metrics::metrics;
 use futures::future::BoxFuture;
 use protocol::documents::search::Request;
 use protocol::peer::OwnerRequest;
@@ -12,7 +13,6 @@ use raft::Group;
 use rand::seq::IteratorRandom as _;
 
 use super::{ALIVE_WITHIN, Routed, Router};
-use crate::metrics::metrics;
 use crate::owner_request::{OwnerError, OwnerResult};
 
 /// The search indexes of this node.

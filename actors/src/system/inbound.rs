@@ -3,6 +3,7 @@
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
+use base::trace;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -14,7 +15,6 @@ use tracing::{debug, error};
 
 use super::System;
 use crate::audit::{KIND_SIGN, KIND_SIGN_FROM, Signer};
-use crate::backup::{Backups, KIND_BACKUP, KIND_BACKUP_PART};
 use crate::cache::{KIND_CACHE, ResultCache};
 use crate::erasure::{Erasure, KIND_ERASURE};
 use crate::jobs::backlog::KIND_BACKLOG;
@@ -28,7 +28,6 @@ use crate::remote::{Envelope, Inbound, PeerId, ReplyFrame};
 use crate::router::{KIND_OWNER_REQUEST, Router};
 use crate::scans::{self, KIND_SCAN, KIND_SOURCED_SCAN, KIND_TENANT_SCAN, ScanRouter, SourcedScan};
 use crate::standby::{KIND_STANDBY, Standbys};
-use crate::trace;
 
 /// Handles the requests and reports of other nodes.
 #[derive(Debug, Clone)]
@@ -41,7 +40,6 @@ pub struct PeerRequestHandler {
     key_cache: KeyCache,
     cluster_stats: ClusterStats,
     standbys: Standbys,
-    backups: Backups,
     erasure: Erasure,
     signer: Signer,
     host: Arc<NodeHost>,
@@ -60,7 +58,6 @@ impl PeerRequestHandler {
             key_cache: system.key_cache.clone(),
             cluster_stats: system.cluster_stats.clone(),
             standbys: system.standbys.clone(),
-            backups: system.backups.clone(),
             erasure: system.erasure.clone(),
             signer: system.signer.clone(),
             host: Arc::clone(&system.host),
@@ -139,14 +136,6 @@ impl Inbound for PeerRequestHandler {
                     }
                     Err(_) => ReplyFrame::Internal,
                 },
-                KIND_BACKUP => match handler.backups.serve(&envelope.payload).await {
-                    Some(answer) => ReplyFrame::Ok(Bytes::from(answer)),
-                    None => ReplyFrame::Internal,
-                },
-                KIND_BACKUP_PART => match handler.backups.serve_part(&envelope.payload).await {
-                    Some(answer) => ReplyFrame::Ok(Bytes::from(answer)),
-                    None => ReplyFrame::Internal,
-                },
                 KIND_ERASURE => match handler.erasure.serve(&envelope.payload).await {
                     Some(answer) => ReplyFrame::Ok(Bytes::from(answer)),
                     None => ReplyFrame::Internal,
@@ -191,7 +180,7 @@ impl Inbound for PeerRequestHandler {
         let worker = NodeInstance { node: NodeId(from.node), incarnation: from.incarnation };
         match codec::decode::<WorkerLoad>(&envelope.payload) {
             Ok(load) => {
-                crate::clock::record_peer_clock(worker.node, load.wall);
+                base::clock::record_peer_clock(worker.node, load.wall);
                 self.workers.record(worker, load);
             }
             Err(error) => debug!(%error, "load of a peer not decoded"),

@@ -1,6 +1,7 @@
 //! Answers requests about the tenants and keys of a shard. Each runs in a task of its own, which waits for the quorum
 //! and for other nodes in place of the actor.
 
+use base::clock;
 use protocol::audit::RequestInfo;
 use protocol::idempotency::IdempotencyRecord;
 use protocol::peer::{Invalidation, OwnerRequest, OwnerResponse};
@@ -8,7 +9,6 @@ use protocol::{Command, TenantId};
 
 use super::Tenants;
 use super::callers::{self, Credential};
-use crate::clock;
 use crate::leases::{NodeLease, OWNER_LEASE_US, wait_until};
 use crate::owned_shard::{OwnedShard, invalidation_of};
 use crate::owner_request::{OwnerError, OwnerResult};

@@ -9,7 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::jobs::{Assignment, TASK_DOCUMENTS_MAX};
 use protocol::models::{ModelId, Task};
 
-use super::{CHUNKS_AT_ONCE, TaskError, Worker, text, with_room};
+use super::{CHUNKS_AT_ONCE, TaskError, Worker, failed, with_room};
 use crate::cache::ScoredText;
 use crate::detectors::Detector;
 use crate::models::{Key, Loaded};
@@ -60,14 +60,14 @@ impl Worker {
             return Err(TaskError::Unwanted);
         }
         let (places, texts): (Vec<usize>, Vec<String>) = chunk.into_iter().unzip();
-        let keys = self.inner.models.choose(model, &texts).map_err(text)?;
+        let keys = self.inner.models.choose(model, &texts).map_err(failed)?;
         let mut by_version: BTreeMap<Key, Vec<Placed>> = BTreeMap::new();
         for (key, placed) in keys.into_iter().zip(places.into_iter().zip(texts)) {
             by_version.entry(key).or_default().push(placed);
         }
         let mut done = Vec::with_capacity(count as usize);
         for (key, placed) in by_version {
-            let loaded = self.inner.models.ready(key).await.map_err(text)?;
+            let loaded = self.inner.models.ready(key).await.map_err(failed)?;
             let (places, texts): (Vec<usize>, Vec<String>) = placed.into_iter().unzip();
             let scored = self.score_cached(task, &loaded, texts).await?;
             let by = |(place, scored)| (place, scored, Arc::clone(&loaded));

@@ -1,4 +1,4 @@
-//! A workload defines a type of job: input, price, and the code that turns documents into results. Leases, retries,
+//! A workload defines a type of job: its input, and the code that turns documents into results. Leases, retries,
 //! fair shares, metering, events, callbacks and the storage of results are the same for all.
 
 use bytes::Bytes;
@@ -10,35 +10,36 @@ use protocol::versions::ProtocolRange;
 use super::{TaskError, Worker};
 use crate::task_lines::Document;
 
-mod analyze;
-mod anonymize;
-pub mod crawl;
 mod embed;
-mod extract;
-mod retries;
 mod scan;
+mod services;
 mod split;
 
-/// The workload of a type.
-#[must_use]
-pub fn of(kind: JobType) -> &'static dyn Workload {
-    match kind {
-        JobType::Scan => &scan::Scan,
-        JobType::Embed => &embed::Embed,
-        JobType::Analyze => &analyze::Analyze,
-        JobType::Extract => &extract::Extract,
-        JobType::Crawl => &crawl::Crawl,
-        JobType::Anonymize => &anonymize::Anonymize,
+/// The workloads of a node, by the type of their jobs.
+#[derive(Clone, Debug)]
+pub struct Workloads(Vec<(JobType, &'static dyn Workload)>);
+
+impl Workloads {
+    /// Those that features have declared, and those that only run a model.
+    #[must_use]
+    pub fn new(declared: &[(JobType, &'static dyn Workload)]) -> Self {
+        let of_models: [(_, &dyn Workload); 2] =
+            [(JobType::Scan, &scan::Scan), (JobType::Embed, &embed::Embed)];
+        Self([&of_models, declared].concat())
+    }
+
+    #[must_use]
+    pub fn of(&self, kind: JobType) -> Option<&'static dyn Workload> {
+        self.0.iter().find(|(of, _)| *of == kind).map(|(_, workload)| *workload)
     }
 }
 
 /// One type of job.
-pub trait Workload: Sync {
-    /// Price of a document, in per cent of the prices of the plan.
-    fn price_percent(&self) -> u16;
-
+pub trait Workload: std::fmt::Debug + Sync {
     /// Refuses a submission that the type cannot run. `model` is what its model computes.
-    fn check(&self, model: ModelTask, documents: &[Document]) -> Result<(), InvalidInput>;
+    fn check(&self, _model: ModelTask, _documents: &[Document]) -> Result<(), InvalidInput> {
+        Ok(())
+    }
 
     /// The first protocol version whose workers understand this input, if they know the type.
     fn protocol_version(&self, _documents: &[Document]) -> u16 {
@@ -65,8 +66,8 @@ pub struct InvalidInput {
 /// The results of a task as lines of JSON, and what they count for.
 #[derive(Debug)]
 pub struct Output {
-    pub(super) lines: Bytes,
-    pub(super) counts: TaskResult,
+    pub lines: Bytes,
+    pub counts: TaskResult,
     /// The input of a task that the result adds to the job, and its number of documents.
-    pub(super) next: Option<(Bytes, u32)>,
+    pub next: Option<(Bytes, u32)>,
 }

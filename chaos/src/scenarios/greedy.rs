@@ -5,8 +5,6 @@
 //!
 //! Memory and disks are observed, not limited: the peak of each node's own process, and its files after each route.
 
-mod routes;
-mod samples;
 mod watch;
 
 use std::collections::BTreeMap;
@@ -18,10 +16,10 @@ use futures::future::join_all;
 use launch::{Probe, until};
 use serde_json::{Value, json};
 use tests::raw::{Request, Response, send_bytes};
+use tests::routes::{self, Ids, Input, Route, SMALL_BYTES, id_of};
 
 use super::{Run, TestTenant, put_plan};
 use crate::live::Live;
-use routes::{Ids, Input, Route};
 use watch::{Neighbour, Site};
 
 const NODES: usize = 3;
@@ -38,8 +36,6 @@ const NEIGHBOUR_BYTES: u64 = 256;
 const CERTIFICATE_BYTES: u64 = 8 << 10;
 /// The log and the checkpoints grow in steps.
 const STEP_BYTES: u64 = 64 << 20;
-/// The size of a request in which nothing has grown.
-const SMALL_BYTES: usize = 64;
 /// Time in which the second tenant's p99 on a quiet cluster is measured.
 const QUIET: Duration = Duration::from_secs(5);
 /// Admitted work has ended when nothing was stored or fetched for this long.
@@ -99,7 +95,8 @@ async fn play(run: &Run, live: &Live, site: &Site, bytes: usize) -> Result<()> {
     let ((), mut quiet) = game.neighbour.during(tokio::time::sleep(QUIET)).await;
     let quiet_p99 = watch::p99(&mut quiet.times);
     run.report.summary(&format!("greedy: {} routes; quiet p99 {quiet_p99:.1?}", routes.len()));
-    let ids = game.fixtures(&routes).await?;
+    let ids =
+        routes::fixtures(&routes, &live.cluster.url(0), &game.greedy.key, &site.address).await?;
     let mut inputs = Vec::new();
     for route in &routes {
         inputs.push(game.largest(route, &ids, bytes).await?);
@@ -118,45 +115,11 @@ impl Game<'_> {
         request.send(&self.live.cluster.url(0)).await
     }
 
-    /// Creates one small thing of each kind, for the routes that name one.
-    async fn fixtures(&self, routes: &[Route<'_>]) -> Result<Ids> {
-        let mut ids = Ids::from([("site", format!("http://{}", self.site.address))]);
-        ids.extend(
-            ["users", "roles", "datasets", "sources", "collections"]
-                .map(|kind| (kind, "web".to_owned())),
-        );
-        let create = async |name: &str, ids: &Ids| {
-            let route = routes.iter().find(|route| route.name() == name).context("no route")?;
-            let response =
-                self.send(route.input(ids, SMALL_BYTES).request(&self.greedy.key)).await?;
-            ensure!(response.status < 300, "{name}: {}", response.text());
-            response.json()
-        };
-        let former = Request::new("PUT", "/v1/users/former").json(r#"{"role": "viewer"}"#);
-        self.send(former.bearer(&self.greedy.key)).await?.ok(200)?;
-        for (kind, name) in samples::FIXTURES {
-            let id = id_of(&create(name, &ids).await?);
-            ids.entry(kind).or_insert_with(|| id.unwrap_or_default());
-        }
-        let text = |upload: &Value, pointer| {
-            upload.pointer(pointer).and_then(Value::as_str).map(str::to_owned).context("no upload")
-        };
-        let target = |upload: &Value| {
-            let url = text(upload, "/upload_urls/0/upload_url")?;
-            anyhow::Ok(url[url.find("/signed/").context("another URL")?..].to_owned())
-        };
-        let upload = create("POST /v1/uploads", &ids).await?;
-        ids.insert("signed", target(&upload)?);
-        create(routes::PUT_FILE, &ids).await?;
-        ids.insert("uploads", text(&upload, "/upload_urls/0/file_id")?);
-        ids.insert("upload", text(&upload, "/job_id")?);
-        // Other routes complete the first file, after which it takes no content.
-        ids.insert("signed", target(&create("POST /v1/uploads", &ids).await?)?);
-        Ok(ids)
-    }
-
     /// Makes the input of a route smaller by a quarter until the route takes it.
     async fn largest(&mut self, route: &Route<'_>, ids: &Ids, mut bytes: usize) -> Result<Input> {
+        // Deletions name nothing that exists: the other routes need it. The scenario deletes what those create.
+        let nothing = Ids::new();
+        let ids = if route.method == "DELETE" { &nothing } else { ids };
         loop {
             let input = route.input(ids, bytes);
             if route.is_endless() {
@@ -364,9 +327,4 @@ impl Game<'_> {
     async fn new_blob_bytes(&self) -> Result<Vec<f64>> {
         self.live.counters("skep_blob_bytes_received_total").await
     }
-}
-
-fn id_of(created: &Value) -> Option<String> {
-    let id = created.get("id").or_else(|| created.get("key_id"))?;
-    Some(id.as_str().map_or_else(|| id.to_string(), str::to_owned))
 }

@@ -30,7 +30,7 @@ pub enum Command {
         job: String,
     },
     /// Print the results of a job; with -o json one whole record per line
-    Results(results::Wanted),
+    Results(results::ResultsArgs),
     /// Show how many documents of a job have which risk and which reasons
     Summary {
         /// The job's id

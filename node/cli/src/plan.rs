@@ -6,6 +6,7 @@ use client::billing::Pricing;
 use client::plans::{Limits, Plan, PlanDetails};
 use client::{Client, ClientError};
 use protocol::models::BUILT_IN;
+use protocol::plans::{LIMITS, Limit};
 use serde_json::{Map, Value};
 
 use crate::failure::{Exit, Failure};
@@ -189,35 +190,19 @@ fn print(plan: &PlanDetails, output: Output) -> Result<(), Failure> {
 }
 
 fn fields(details: &PlanDetails) -> Vec<Vec<String>> {
-    let PlanDetails { plan, retention_days, max_stored_bytes, .. } = details;
-    let limits = &plan.limits;
+    let plan = &details.plan;
     let listed = |words: &[String]| {
         if words.is_empty() { "none".to_owned() } else { words.join(",") }
     };
-    let rows = [
-        ("name", plan.name.clone()),
-        ("version", plan.version.to_string()),
-        ("rate", shown(limits.rate)),
-        ("burst", shown(limits.burst)),
-        ("key_rate", shown(limits.key_rate)),
-        ("key_burst", shown(limits.key_burst)),
-        ("user_rate", shown(details.user_rate)),
-        ("user_burst", shown(details.user_burst)),
-        ("per_minute", shown(limits.per_minute)),
-        ("per_day", shown(limits.per_day)),
-        ("per_month", shown(limits.per_month)),
-        ("concurrency", shown(limits.concurrency)),
-        ("budget (cents)", shown(limits.budget)),
-        ("max_documents", shown(limits.max_documents)),
-        ("max_bytes", shown(limits.max_bytes)),
-        ("max_backlog", shown(limits.max_backlog)),
-        ("max_running", shown(limits.max_running)),
-        ("weight", limits.weight.map_or_else(|| "as shipped".to_owned(), |n| n.to_string())),
-        ("retention_days", shown(*retention_days)),
-        ("max_stored_bytes", shown(*max_stored_bytes)),
-        ("events_retention_days", details.events_retention_days.unwrap_or(7).to_string()),
-        ("questions_retention_days", details.questions_retention_days.unwrap_or(30).to_string()),
-        ("shadow", listed(&limits.shadow)),
+    let values = serde_json::json!(details);
+    let limit = |limit: &Limit| match (limit.name, values[limit.name].as_u64().or(limit.default)) {
+        ("budget", cents) => ("budget (cents)", shown(cents)),
+        ("weight", None) => ("weight", "as shipped".to_owned()),
+        (name, value) => (name, shown(value)),
+    };
+    let first = [("name", plan.name.clone()), ("version", plan.version.to_string())];
+    let last = [
+        ("shadow", listed(&plan.limits.shadow)),
         ("unit price", dollars(plan.unit_price_micros)),
         ("cached price", dollars(plan.cached_price_micros)),
         ("features", listed(&plan.features)),
@@ -226,7 +211,8 @@ fn fields(details: &PlanDetails) -> Vec<Vec<String>> {
         ("models", plan.models.as_deref().map_or_else(|| "all".to_owned(), listed)),
         ("default_model", plan.default_model.clone().unwrap_or_else(|| BUILT_IN.to_owned())),
     ];
-    let rows = rows.into_iter().map(|(name, value)| vec![name.to_owned(), value]);
+    let rows = first.into_iter().chain(LIMITS.iter().map(limit)).chain(last);
+    let rows = rows.map(|(name, value)| vec![name.to_owned(), value]);
     rows.chain(prices(&details.pricing)).collect()
 }
 

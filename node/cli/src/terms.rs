@@ -2,6 +2,8 @@
 
 use std::str::FromStr;
 
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use protocol::plans::LIMITS;
 use serde_json::{Map, Value};
 
 /// A limit on the command line.
@@ -31,103 +33,51 @@ impl From<LimitValue> for Value {
     }
 }
 
-/// Every limit is a number, or `unlimited`.
-#[derive(Debug, Default, clap::Args)]
-#[command(next_help_heading = "Limits, each a number or `unlimited`")]
-pub(super) struct LimitFlags {
-    /// Requests per second of the tenant
-    #[arg(long, env = "SKEP_RATE", value_name = "N")]
-    rate: Option<LimitValue>,
-    /// Requests that the tenant can send in a burst
-    #[arg(long, env = "SKEP_BURST", value_name = "N")]
-    burst: Option<LimitValue>,
-    /// Requests per second of one key
-    #[arg(long, env = "SKEP_KEY_RATE", value_name = "N")]
-    key_rate: Option<LimitValue>,
-    /// Requests that one key can send in a burst
-    #[arg(long, env = "SKEP_KEY_BURST", value_name = "N")]
-    key_burst: Option<LimitValue>,
-    /// Requests per second of all sessions of one user
-    #[arg(long, env = "SKEP_USER_RATE", value_name = "N")]
-    user_rate: Option<LimitValue>,
-    /// Requests that the sessions of one user can send in a burst
-    #[arg(long, env = "SKEP_USER_BURST", value_name = "N")]
-    user_burst: Option<LimitValue>,
-    /// Requests per minute
-    #[arg(long, env = "SKEP_PER_MINUTE", value_name = "N")]
-    per_minute: Option<LimitValue>,
-    /// Requests per day of the tenant's time zone
-    #[arg(long, env = "SKEP_PER_DAY", value_name = "N")]
-    per_day: Option<LimitValue>,
-    /// Documents per month of the tenant's time zone
-    #[arg(long, env = "SKEP_PER_MONTH", value_name = "N")]
-    per_month: Option<LimitValue>,
-    /// Requests that run at the same time
-    #[arg(long, env = "SKEP_CONCURRENCY", value_name = "N")]
-    concurrency: Option<LimitValue>,
-    /// Cents per month of the tenant's time zone
-    #[arg(long, env = "SKEP_BUDGET", value_name = "N")]
-    budget: Option<LimitValue>,
-    /// Documents in one request
-    #[arg(long, env = "SKEP_MAX_DOCUMENTS", value_name = "N")]
-    max_documents: Option<LimitValue>,
-    /// Bytes of one request
-    #[arg(long, env = "SKEP_MAX_BYTES", value_name = "N")]
-    max_bytes: Option<LimitValue>,
-    /// Documents that may be queued in all jobs
-    #[arg(long, env = "SKEP_MAX_BACKLOG", value_name = "N")]
-    max_backlog: Option<LimitValue>,
-    /// Tasks of jobs that run at the same time
-    #[arg(long, env = "SKEP_MAX_RUNNING", value_name = "N")]
-    max_running: Option<LimitValue>,
-    /// Share of the nodes' time relative to other tenants, 1 to 100
-    #[arg(long, env = "SKEP_WEIGHT", value_name = "N")]
-    weight: Option<LimitValue>,
-    /// Days after which finished jobs and their results are deleted
-    #[arg(long, env = "SKEP_RETENTION_DAYS", value_name = "N")]
-    retention_days: Option<LimitValue>,
-    /// Bytes of texts, versions, metadata, uploads, jobs and vectors
-    #[arg(long, env = "SKEP_MAX_STORED_BYTES", value_name = "N")]
-    max_stored_bytes: Option<LimitValue>,
-    /// Days for which the feed keeps an event; `unlimited` gives the default of 7
-    #[arg(long, env = "SKEP_EVENTS_RETENTION_DAYS", value_name = "N")]
-    events_retention_days: Option<LimitValue>,
-    /// Days for which the log keeps a question, 0 for no log; `unlimited` gives the default of 30
-    #[arg(long, env = "SKEP_QUESTIONS_RETENTION_DAYS", value_name = "N")]
-    questions_retention_days: Option<LimitValue>,
-    /// Policies that count and never refuse, separated by commas; `none` for none
-    #[arg(long, env = "SKEP_SHADOW", value_name = "POLICY", value_delimiter = ',')]
-    shadow: Option<Vec<String>>,
-}
+const HEADING: &str = "Limits, each a number or `unlimited`";
+const SHADOW: &str = "shadow";
+
+/// The fields of the API for the flags that are given. Each of [`LIMITS`] has a flag.
+#[derive(Debug, Default)]
+pub(super) struct LimitFlags(Map<String, Value>);
 
 impl LimitFlags {
-    /// The fields of the API for the given flags.
     pub(super) fn given(self) -> Map<String, Value> {
-        let limits = [
-            ("rate", self.rate),
-            ("burst", self.burst),
-            ("key_rate", self.key_rate),
-            ("key_burst", self.key_burst),
-            ("user_rate", self.user_rate),
-            ("user_burst", self.user_burst),
-            ("per_minute", self.per_minute),
-            ("per_day", self.per_day),
-            ("per_month", self.per_month),
-            ("concurrency", self.concurrency),
-            ("budget", self.budget),
-            ("max_documents", self.max_documents),
-            ("max_bytes", self.max_bytes),
-            ("max_backlog", self.max_backlog),
-            ("max_running", self.max_running),
-            ("weight", self.weight),
-            ("retention_days", self.retention_days),
-            ("max_stored_bytes", self.max_stored_bytes),
-            ("events_retention_days", self.events_retention_days),
-            ("questions_retention_days", self.questions_retention_days),
-        ];
-        let limits = limits.into_iter().filter_map(|(name, most)| Some((name, most?.into())));
-        let shadow = self.shadow.map(|shadow| ("shadow", words(&shadow)));
-        limits.chain(shadow).map(|(name, value)| (name.to_owned(), value)).collect()
+        self.0
+    }
+}
+
+impl clap::Args for LimitFlags {
+    fn augment_args(command: Command) -> Command {
+        // clap wants names that last as long as the process.
+        let flag = |name: &'static str| {
+            let variable = format!("SKEP_{}", name.to_uppercase());
+            Arg::new(name).long(&*name.replace('_', "-").leak()).env(&*variable.leak())
+        };
+        let limits = LIMITS.iter().map(|limit| {
+            let help = limit.about.replace("`null`", "`unlimited`");
+            flag(limit.name).value_name("N").value_parser(LimitValue::from_str).help(help)
+        });
+        let shadow =
+            flag(SHADOW).value_name("POLICY").value_delimiter(',').action(ArgAction::Append);
+        let help = "Policies that count and never refuse, separated by commas; `none` for none";
+        command.next_help_heading(HEADING).args(limits).arg(shadow.help(help))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl clap::FromArgMatches for LimitFlags {
+    fn from_arg_matches(given: &ArgMatches) -> Result<Self, clap::Error> {
+        let value = |name| Some((name, Value::from(*given.get_one::<LimitValue>(name)?)));
+        let limits = LIMITS.iter().filter_map(|limit| value(limit.name));
+        let shadow = given.get_many(SHADOW).map(|it| (SHADOW, words(&Vec::from_iter(it.cloned()))));
+        Ok(Self(limits.chain(shadow).map(|(name, value)| (name.to_owned(), value)).collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, given: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(given).map(|flags| self.0.extend(flags.0))
     }
 }
 

@@ -1,13 +1,13 @@
 //! `/anno`: extraction, crawls and search in the shapes that clients of Anno expect.
 
-use actors::admission::Grant;
-use actors::extract::{ExtractError, Format, Options};
 use api::extract::{ContentNode, Extraction};
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use axum::routing::{get, post};
+use base::grant::Grant;
+use fetch::extract::{ExtractError, Format, Options};
 use futures::StreamExt as _;
 use pages::extract;
 use protocol::Digest;
@@ -20,7 +20,7 @@ use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
-use web::replies::Once;
+use web::replies::IdempotentRequest;
 
 mod crawl_status;
 mod jobs;
@@ -122,8 +122,8 @@ impl Batch {
     ) -> Result<Response, Problem> {
         caller.check_size(self.urls.len(), body.bytes)?;
         let write = caller.idempotent_write(idempotency, body);
-        let once =
-            Once::new(app, caller, idempotency, body).demand(extract::demand(self.urls.len()));
+        let once = IdempotentRequest::new(app, caller, idempotency, body)
+            .demand(extract::demand(self.urls.len()));
         once.media_type(NDJSON)
             .respond(|grant| self.fetch(app, caller, grant, &write, arrange))
             .await
@@ -147,7 +147,7 @@ impl Batch {
             uses_cache: self.uses_cache,
         };
         let pages = futures::stream::iter(self.urls.clone()).map(|url| async move {
-            let began = actors::clock::now().0;
+            let began = base::clock::now().0;
             let page = app.system.extractor.url(grant, &url, options).await;
             (page.as_ref().map_or_else(failure, |page| events(page, began)), page)
         });
@@ -266,7 +266,7 @@ fn events(page: &Extraction, began_ms: u64) -> Vec<Value> {
     let nodes = page.nodes.as_deref().unwrap_or_default();
     let metadata = json!({
         "url": source.url, "finalUrl": source.final_url, "status": 200, "contentType": source.content_type,
-        "fetchTimestamp": began_ms, "durationMs": actors::clock::now().0.saturating_sub(began_ms),
+        "fetchTimestamp": began_ms, "durationMs": base::clock::now().0.saturating_sub(began_ms),
         "fromCache": source.not_modified, "rendered": false, "title": page.title,
     });
     let confidence = json!({"overallConfidence": page.confidence});

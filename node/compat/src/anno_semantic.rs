@@ -25,7 +25,7 @@ use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, WithStored, request_schemas};
 use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
-use web::replies::Once;
+use web::replies::IdempotentRequest;
 
 const COLLECTION: &str = "anno";
 /// The levels of summaries. The first two are the default.
@@ -168,7 +168,8 @@ async fn find(
     idempotency: Idempotency,
     body: Json<Semantic>,
 ) -> Result<Response, Problem> {
-    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(metering::demand());
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
+        .demand(metering::demand());
     let compute = async |grant| {
         let (Semantic(search, least), mut seen) = (body.value, HashSet::new());
         let (limit, search) = (search.limit, Search { limit: PASSAGES_MAX, ..search });
@@ -203,7 +204,8 @@ async fn rag(
     body: Json<Rag>,
 ) -> Result<Response, Problem> {
     let Rag { ask, least, levels } = body.value;
-    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(ask.demand(&caller)?);
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
+        .demand(ask.demand(&caller)?);
     let compute = async |grant| {
         let (admitted, mut draft) =
             ask.retrieve(&app, &caller, grant, &idempotency, body.digests).await?;

@@ -27,7 +27,7 @@ use web::json::{FromShape, Json, Object, WithStored, request_schemas};
 use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, NoQuery, Parameters, Query, time};
 use web::records::internal;
-use web::replies::Once;
+use web::replies::IdempotentRequest;
 
 use self::listing::shown;
 
@@ -99,7 +99,7 @@ async fn advice(
     body: Json<Advice>,
 ) -> Result<Response, Problem> {
     let demand = body.value.0.demand(&caller)?;
-    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(demand);
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests).demand(demand);
     let compute = async |grant| {
         let (admitted, draft) =
             body.value.0.retrieve(&app, &caller, grant, &idempotency, body.digests).await?;
@@ -160,7 +160,7 @@ async fn status(
 
 /// Query of the search for documents.
 #[derive(Debug)]
-struct Wanted {
+struct SearchQuery {
     search: Search,
     offset: usize,
     limit: usize,
@@ -168,7 +168,7 @@ struct Wanted {
     created_ms: RangeInclusive<u64>,
 }
 
-impl FromQuery for Wanted {
+impl FromQuery for SearchQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let query = parameters.required("query", |text| match text.chars().count() {
             1..=QUERY_CHARS_MAX => Ok(text.to_owned()),
@@ -256,12 +256,12 @@ fn results(hits: &[Hit], least: f32) -> Vec<WithStored<&RawValue>> {
 
 /// APFA: find documents
 #[utoipa::path(get, path = "/apfa/documents/search", tag = "facades", operation_id = "apfa_search",
-    params(Query<Wanted>),
+    params(Query<SearchQuery>),
     responses((status = 200, description = "`results` and `total_results`", body = Value)))]
 async fn find(
     State(app): State<App>,
     caller: Caller<DOCUMENTS_READ>,
-    Query(Wanted { search, offset, limit, least, created_ms }): Query<Wanted>,
+    Query(SearchQuery { search, offset, limit, least, created_ms }): Query<SearchQuery>,
 ) -> Result<Response, Problem> {
     let (grant, counted) = caller.admit_counted(&app, metering::demand()).await?;
     let viewpoint = caller.viewpoint(&app).await?;
@@ -358,7 +358,8 @@ async fn semantic(
     idempotency: Idempotency,
     body: Json<Semantic>,
 ) -> Result<Response, Problem> {
-    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(metering::demand());
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
+        .demand(metering::demand());
     let compute = async |grant| {
         let Semantic(search, limit) = body.value;
         let (admitted, found) =

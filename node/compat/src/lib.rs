@@ -1,13 +1,15 @@
 //! The APIs of other products, on top of the features.
 
+use web::collections::{Erase, Export};
+use web::declaration::Declaration;
 use web::operations::Operations;
-use web::sweep::Sweeper;
 
 mod anno;
 mod anno_semantic;
 mod apfa;
 mod checkout;
 mod guardrail;
+mod interfaces;
 mod mcp;
 mod messages;
 mod openai;
@@ -15,11 +17,20 @@ mod redline;
 mod sentinel;
 mod smartcompute;
 
-/// Removes what the records of this crate keep of deleted documents and erased users.
-pub const SWEEPER: Sweeper = |sweep| Box::pin(apfa::background::sweep(sweep));
+pub use interfaces::INTERFACES;
 
-/// The operations of this crate.
-pub fn operations() -> Operations {
+/// What this crate adds to a node.
+#[must_use]
+pub fn declaration() -> Declaration {
+    Declaration::of(operations)
+        .collection::<apfa::background::AdviceRequest>(
+            Export::Never,
+            Erase::With(|it| Box::pin(apfa::background::sweep(it))),
+        )
+        .collection::<sentinel::background::JobFiles>(Export::Never, Erase::NoPersonalData)
+}
+
+fn operations() -> Operations {
     Operations::new()
         .merge(anno::operations())
         .merge(redline::operations())

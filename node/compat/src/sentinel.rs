@@ -3,7 +3,7 @@
 
 use web::operations::Operations;
 
-mod background;
+pub(crate) mod background;
 mod bills;
 mod probes;
 mod reports;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use actors::analyses::{FINDING, Kind, combined};
+use analyses::sources::{FINDING, Kind, combined};
 use analyses::{Analyze, Method, Optimize, Preferences, StoredAnalysis, Tuning, data};
 use api::analyses::Analysis;
 use axum::Extension;

@@ -1,7 +1,7 @@
 //! The settings `encryption.*`: where the root key is.
 
-use actors::backup::S3;
-use actors::root_key::{RootKeySettings, RootKeys};
+use backup::S3;
+use base::root_key::{RootKeySettings, RootKeys};
 use serde::Deserialize;
 
 use crate::ConfigError;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use actors::backup::{BackupLocation, S3};
-use actors::root_key::RootKeys;
+use backup::{BackupLocation, S3};
+use base::root_key::RootKeys;
 use formats::text::{self, TextError};
 use inference::EngineChoice;
 use protocol::addresses::Addresses;
@@ -200,7 +200,7 @@ pub struct Backup {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Fetch {
-    pub allow: actors::outbound::AllowList,
+    pub allow: fetch::outbound::AllowList,
     pub timeout_s: u16,
     pub max_mib: u16,
     pub host_rate: u32,

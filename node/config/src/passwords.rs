@@ -1,6 +1,6 @@
 //! Keeps the secrets of settings out of all output.
 
-use actors::root_key::Reference;
+use base::root_key::Reference;
 use toml::{Table, Value};
 
 use crate::{place, secrets};

@@ -37,7 +37,7 @@ impl Payments {
             ("return_url", &self.return_url),
         ];
         for (name, url) in urls.into_iter().filter(|(_, url)| !url.is_empty()) {
-            actors::outbound::parse_url(url)
+            fetch::outbound::parse_url(url)
                 .map_err(|error| ConfigError::Value(format!("payments.{name} {error}")))?;
         }
         let is_stripe = self.provider == PaymentProvider::Stripe;

@@ -1,6 +1,6 @@
 //! The settings that are or contain a secret. Each may be a reference, which is read when the settings are loaded.
 
-use actors::root_key::{Reference, RootKeyError};
+use base::root_key::{Reference, RootKeyError};
 use serde::Deserialize;
 use toml::{Table, Value};
 

@@ -189,7 +189,7 @@ impl Inner {
             return Ok(());
         }
         let Loaded { server, digest, valid } = self.files.check(&contents)?;
-        let now = actors::clock::median_wall_clock();
+        let now = base::clock::median_wall_clock();
         let expires_at = *valid.end();
         if !valid.contains(&now) && self.current().valid.contains(&now) {
             return Err(CertificateError::Untimely { from: *valid.start(), until: expires_at });

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
-use actors::root_key::{RootKeyError, RootKeys};
+use base::root_key::{RootKeyError, RootKeys};
 use cli::plain::plain;
 use futures::future::BoxFuture;
 use protocol::nodes::{JoinToken, Registration};

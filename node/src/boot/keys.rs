@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use actors::node_keys::{NodeKeys, NodeKeysError};
-use actors::root_key::{RootKeyError, RootKeys};
+use base::node_keys::{NodeKeys, NodeKeysError};
+use base::root_key::{RootKeyError, RootKeys};
 use protocol::versions::ProtocolRange;
 use tracing::warn;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use actors::root_key::RootKeys;
+use base::root_key::RootKeys;
 use protocol::nodes::{Command, Directory, JoinToken, Registration, SHARDS, Secrets, StartId};
 use protocol::{ClusterId, NodeId, Refusal, ReplicaId};
 use raft::NodeHost;
@@ -180,7 +180,7 @@ pub(super) async fn join_or_bootstrap(
         }
         None => {
             let cluster = ClusterId(uuid::Uuid::now_v7().as_u128());
-            let authority = CertificateAuthority::generate(cluster, actors::clock::wall());
+            let authority = CertificateAuthority::generate(cluster, base::clock::wall());
             let authority = authority.map_err(|error| failed(&error.to_string()))?;
             let node = NodeId(1);
             let cookie = rand::random();
@@ -196,7 +196,7 @@ pub(super) async fn join_or_bootstrap(
 
 fn member(file: NodeFile, credentials: Credentials, term: Duration) -> Result<Member, BootError> {
     let identity = file.identity().ok_or_else(|| failed("node.json has no identity"))?;
-    let trust = Trust::with_credentials(identity, credentials, term, actors::clock::wall);
+    let trust = Trust::with_credentials(identity, credentials, term, base::clock::wall);
     Ok(Member { file, trust: trust.map_err(|error| failed(&error.to_string()))? })
 }
 

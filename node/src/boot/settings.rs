@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use actors::backup::{self, BackupLocation};
-use actors::node_keys::NodeKeys;
-use actors::outbound::{self, Outbound};
 use actors::outbox::Outbox;
 use actors::slots::Slots;
-use actors::{blobs, cache, erasure, models};
+use actors::{cache, erasure, models};
+use backup::BackupLocation;
+use base::node_keys::NodeKeys;
 use config::Config;
+use fetch::outbound::{self, Outbound};
 use inference::process::Launch;
 use raft::NodeHost;
 use raft::node::Storage;

@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
-use actors::node_keys::NodeKeys;
+use base::node_keys::NodeKeys;
 use cli::failure::{Exit, Failure};
 use cli::output::Output;
 use protocol::GroupId;

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use actors::backup::{BackupReadError, ModelFiles};
 use api::backups::BackupLoss;
+use backup::{BackupReadError, ModelFiles};
 use cli::failure::{Exit, Failure};
 use cli::output::Output;
 use protocol::{BackupId, ClusterId};
 
 use crate::commands::settings::Settings;
-use crate::restore::{self, RestoreError, Restored, VerifiedBackup, Wanted};
+use crate::restore::{self, RestoreError, Restored, Selection, VerifiedBackup};
 
 const RESUME: &str = "webhooks, callbacks, schedules and watches wait for: skep cluster resume";
 
@@ -83,7 +83,7 @@ pub(super) async fn run(args: Args, output: Output) -> Result<(), Failure> {
     let from = location("--from", &from)?;
     let models = if without_models { ModelFiles::Optional } else { ModelFiles::Required };
     let root = settings.root_keys()?;
-    let wanted = Wanted { from, backup, cluster, models, root, regions };
+    let wanted = Selection { from, backup, cluster, models, root, regions };
     let Some(data) = data.filter(|_| !check) else {
         let sound = restore::check(&wanted).await.map_err(failure)?;
         if output.is_json() {

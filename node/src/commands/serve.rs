@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use actors::System;
 use actors::audit::Auditor;
-use actors::metrics::metrics;
 use actors::remote::ClusterTransport;
+use base::metrics::metrics;
 use cli::failure::{Exit, Failure};
 use cluster::autoscale::Monitor;
 use cluster::cluster_metrics::ClusterState;
@@ -32,7 +32,7 @@ use web::restart::RestartSignal;
 use super::settings::{Settings, shard_count};
 use crate::boot::{self, BootError, Join, StartOptions};
 use crate::identity::NodeFile;
-use crate::{front_door, log_filter, routes};
+use crate::{features, front_door, log_filter, routes};
 
 /// How long a stopping node tries to write its last audit records.
 const AUDIT_DRAIN: Duration = Duration::from_secs(2);
@@ -267,13 +267,13 @@ fn failure(error: BootError) -> Failure {
 }
 
 async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failure> {
-    let boot::Node { config, system, transport, http: listener, .. } = &node;
+    let boot::Node { config, system, backups, transport, http: listener, .. } = &node;
     let monitor = Monitor::start(data);
     let metrics = metrics_of(system, transport, monitor.clone());
     let metrics = metrics.map_err(|error| Failure::failed(error.to_string()))?;
     let tls = Tls::start(&config.http.tls, &metrics);
     let tls = tls.map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
-    let status = NodeStatus::new(system.clone(), transport.clone(), tls.clone());
+    let status = NodeStatus::new(system.clone(), backups.clone(), transport.clone(), tls.clone());
     let reads = config.audit.reads_per_mille;
     let auditor = Auditor::start(Arc::clone(&system.host), system.router.clone(), reads);
     let http_state = HttpState {
@@ -284,25 +284,19 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
     };
     let restart = RestartSignal::default();
     let stop = CancellationToken::new();
+    let features = features::all().into_state(config, data);
+    let mut features = features.map_err(|why| Failure::new(Exit::Usage, why))?;
+    features.insert(Arc::new(monitor));
     let app = App::from(Parts {
         system: system.clone(),
+        backups: backups.clone(),
         http_state: http_state.clone(),
         transport: transport.clone(),
         restart: restart.clone(),
         streams: Streams::until(stop.clone()),
-        features: routes::features(config, data, monitor)
-            .map_err(|why| Failure::new(Exit::Usage, why))?,
+        features,
     });
-    let recurring = [
-        jobs::schedules::start(&app),
-        protection::start_erasures(&app, compat::SWEEPER),
-        protection::start_passes(&app, compat::SWEEPER),
-        pages::watches::start(&app),
-        cluster::encryption::start(&app),
-        billing::start_exports(&app),
-        pipelines::start(&app),
-        feed::start(&app),
-    ];
+    let background = features::all().run(&app);
     let router = routes::routes(app.clone(), config.http.console)
         .map_err(|error| Failure::failed(error.to_string()))?;
     let router = regions::relaying(router, app, &node.relayed);
@@ -338,7 +332,7 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
         Err(failure) => error!(reason = failure.message, "stopping"),
     }
     stop.cancel();
-    drop(recurring);
+    drop(background);
     let drained = async { tokio::join!(serving, node.relayed.drained()).0 };
     match tokio::time::timeout_at(deadline - AUDIT_DRAIN, drained).await {
         Ok(Ok(())) => {}

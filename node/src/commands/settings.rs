@@ -27,7 +27,7 @@ struct Pairs(Vec<(String, String)>);
 
 impl Settings {
     /// The root keys, for a command that reads encrypted files without a node.
-    pub(super) fn root_keys(&self) -> Result<actors::root_key::RootKeys, Failure> {
+    pub(super) fn root_keys(&self) -> Result<base::root_key::RootKeys, Failure> {
         let root = config::root_keys(&self.sources(&[]));
         root.map_err(|error| Failure::new(Exit::Usage, error.to_string()))
     }

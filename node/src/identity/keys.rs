@@ -131,6 +131,6 @@ fn read(path: &Path) -> Result<Option<Vec<String>>, IdentityError> {
 
 fn write(path: &Path, words: &[String]) -> Result<(), IdentityError> {
     let text = format!("{FORMAT} {}\n", words.join(" "));
-    actors::node_keys::replace(path, text.as_bytes())
+    base::node_keys::replace(path, text.as_bytes())
         .map_err(|error| IdentityError::Io(path.to_owned(), error))
 }

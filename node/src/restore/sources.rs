@@ -3,9 +3,9 @@
 
 use std::path::Path;
 
-use actors::backup::{BackupReadError, BackupReader, Gaps, Group, Manifest, ModelFiles};
+use backup::{BackupReadError, BackupReader, Gaps, Group, Manifest, ModelFiles};
 
-use super::Wanted;
+use super::Selection;
 
 /// The locations that a restore reads.
 pub(super) struct Sources {
@@ -16,7 +16,7 @@ pub(super) struct Sources {
 }
 
 impl Sources {
-    pub(super) async fn find(wanted: &Wanted) -> Result<Self, BackupReadError> {
+    pub(super) async fn find(wanted: &Selection) -> Result<Self, BackupReadError> {
         let main =
             BackupReader::find(&wanted.from, wanted.backup, wanted.cluster, &wanted.root).await?;
         let Manifest { backup, parts: listed, .. } = main.manifest();

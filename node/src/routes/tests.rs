@@ -15,7 +15,8 @@ const VALIDATOR: &str = "SKEP_OPENAPI_VALIDATOR";
 
 /// The API document of all routes.
 fn document() -> Value {
-    let (_, described) = docs::publish(super::table()).unwrap();
+    let (_, described) =
+        docs::publish(crate::features::all().operations(), compat::INTERFACES).unwrap();
     serde_json::to_value(described).unwrap()
 }
 

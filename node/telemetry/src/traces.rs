@@ -6,8 +6,8 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use actors::trace::SCOPE;
 use axum::http::{HeaderMap, Method, StatusCode};
+use base::trace::SCOPE;
 use futures::future::Either;
 use opentelemetry::trace::{
     FutureExt as _, SpanBuilder, SpanKind, Status, TraceContextExt as _, Tracer as _,

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use actors::admission::{self, Answer, Grant};
+use actors::admission::{self, Answer};
 use actors::key_cache::{CachedKey, SpendOutcome};
 use axum::response::{IntoResponse, Response};
+use base::grant::Grant;
 use protocol::TenantId;
 use protocol::admission::{Demand, Payer};
 use protocol::jobs::NodeInstance;

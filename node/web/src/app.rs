@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actors::key_cache::SLOT_WAIT_MS;
-use actors::metrics::metrics;
-use actors::pepper::Pepper;
 use actors::remote::ClusterTransport;
 use actors::{OwnerError, StaleRead, System};
 use axum::extract::FromRef;
 use axum::http::Extensions;
+use backup::Backups;
+use base::metrics::metrics;
+use base::pepper::Pepper;
 use protocol::limits::Policy;
 use protocol::nodes::ClusterMap;
 use protocol::peer::{OwnerRequest, OwnerResponse};
@@ -43,6 +44,7 @@ pub struct App {
 #[derive(Debug)]
 pub struct Parts {
     pub system: System,
+    pub backups: Backups,
     pub http_state: HttpState,
     pub transport: ClusterTransport,
     pub restart: RestartSignal,

@@ -347,7 +347,7 @@ fn count_outage(parts: &Parts, problem: &Problem) {
         && let Ok(key) = keys::ApiKey::parse(credential.expose())
         && let Some(context) = parts.extensions.get::<Arc<Context>>()
     {
-        actors::measures::request(key.tenant(), context.started.elapsed(), true);
+        base::tallies::measures::request(key.tenant(), context.started.elapsed(), true);
     }
 }
 

@@ -6,10 +6,10 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use actors::shares::{Permit, Pool, step_aside};
 use axum::body::Body;
 use axum::http::HeaderMap;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
+use base::shares::{Permit, Pool, step_aside};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
 use protocol::TenantId;

@@ -1,6 +1,6 @@
 //! Checks the URLs that tenants give, and makes the secrets of their callbacks.
 
-use actors::pepper::Pepper;
+use base::pepper::Pepper;
 use protocol::TenantId;
 use raft::boxed;
 

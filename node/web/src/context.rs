@@ -11,8 +11,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use actors::audit::Auditor;
-use actors::metrics::metrics;
-use actors::shares::{in_turns, over_bytes};
 use axum::Router;
 use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::extract::{MatchedPath, Request, State};
@@ -20,6 +18,8 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_LENGTH, VARY, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
+use base::metrics::metrics;
+use base::shares::{in_turns, over_bytes};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::ready;
@@ -97,11 +97,13 @@ pub struct Context {
     pub body: OnceLock<Digest>,
     /// Present if unknown fields and parameters are ignored instead of refused.
     pub ignored: Option<Ignored>,
+    interface: Option<&'static Interface>,
 }
 
 impl Context {
     fn new(request: &Request, trace: Trace, http_state: &HttpState) -> Self {
         let client = Client::of(request, &http_state.front_door.proxies);
+        let interface = Interface::of(http_state.front_door.interfaces, request.uri().path());
         Self {
             request_id: request_id().into(),
             trace,
@@ -112,7 +114,8 @@ impl Context {
             is_excused: AtomicBool::new(false),
             caller: OnceLock::new(),
             body: OnceLock::new(),
-            ignored: Interface::of(request.uri().path()).map(|_| Ignored::default()),
+            ignored: interface.map(|_| Ignored::default()),
+            interface,
         }
     }
 
@@ -186,7 +189,7 @@ pub fn layered(router: Router, http_state: HttpState) -> Router {
 /// A new request id: time-ordered, so that logs of several nodes sort.
 pub fn request_id() -> String {
     // Uses the random numbers of this thread: `Uuid::now_v7` asks the kernel each time.
-    let id = uuid::Builder::from_unix_timestamp_millis(actors::clock::now().0, &rand::random());
+    let id = uuid::Builder::from_unix_timestamp_millis(base::clock::now().0, &rand::random());
     ["req_", &base62_of_u128(id.into_uuid().as_u128())].concat()
 }
 
@@ -229,7 +232,7 @@ async fn around(
     let (answer, busy) = if let Some(preflight) = page_access.preflight(&request) {
         (Ok(preflight), Duration::ZERO)
     } else {
-        let handler = RequestSpan::run(span.as_ref(), actors::blobs::operation(next.run(request)));
+        let handler = RequestSpan::run(span.as_ref(), blobs::operation(next.run(request)));
         in_turns(tenant, AssertUnwindSafe(handler).catch_unwind()).await
     };
     drop(active);
@@ -241,13 +244,13 @@ async fn around(
         Some(caller) => {
             caller.spend(busy, request_bytes, &response);
             let has_failed = response.status().is_server_error();
-            actors::measures::request(caller.tenant, context.started.elapsed(), has_failed);
+            base::tallies::measures::request(caller.tenant, context.started.elapsed(), has_failed);
             crate::memory::counted(response, caller.tenant, &method).await
         }
         None => response,
     };
     let response = count_failure(response, &http_state, &context);
-    let mut response = rendered(response, &path, &context.request_id, &method);
+    let mut response = rendered(response, &path, &context, &method);
     if let Some(challenge) = challenge(&response, has_token) {
         response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
     }
@@ -258,8 +261,8 @@ async fn around(
         response = over_bytes(tenant(), bytes, Box::pin(audit(auditor, &context, response))).await;
     }
     decorate(&mut response, &http_state, &context);
-    if let Some(interface) = Interface::of(&path) {
-        interface.decorate(response.headers_mut(), client_id.as_deref());
+    if let Some(interface) = context.interface {
+        (interface.decorate)(response.headers_mut(), client_id.as_deref());
     }
     page_access.announce(response.headers_mut());
 
@@ -362,19 +365,20 @@ pub async fn hashed(response: Response) -> (Response, Digest) {
 }
 
 /// Turns the problem of a handler, or an error of the framework, into problem+json.
-fn rendered(mut response: Response, path: &str, request_id: &str, method: &Method) -> Response {
+fn rendered(mut response: Response, path: &str, context: &Context, method: &Method) -> Response {
     let problem = response.extensions_mut().remove::<Problem>();
     let status = response.status();
     let problem = match problem {
-        Some(problem) => problem.for_path(path),
+        Some(problem) => problem,
         None if response.extensions().get::<ProtocolError>().is_some() => return response,
         None if status.is_client_error() || status.is_server_error() => {
             Problem::new(Code::of_status(status))
         }
         None => return response,
     };
+    let problem = problem.through(context.interface);
     let code = problem.code();
-    let mut answer = problem.respond(path, request_id);
+    let mut answer = problem.respond(path, &context.request_id);
     answer.extensions_mut().insert(code);
     if method == Method::HEAD {
         // The length is that of the response to GET.

@@ -15,6 +15,7 @@ use utoipa::openapi::{OpenApi, ResponseBuilder};
 use utoipa_swagger_ui::{Config, SwaggerUi};
 
 use crate::error::{Code, Problem};
+use crate::foreign::Interface;
 use crate::openapi;
 use crate::operations::{Guards, Operations, handler};
 use crate::query::{FromSegment, NoQuery, Segments};
@@ -71,6 +72,7 @@ async fn problem(
 /// Completes a route table: adds the API document and the pages that show it.
 pub fn publish<S: Clone + Send + Sync + 'static>(
     table: Operations<S>,
+    interfaces: &'static [Interface],
 ) -> Result<(Router<S>, OpenApi), serde_json::Error> {
     let (router, mut described) = table.split();
     for (path, id, summary, kind) in [
@@ -91,7 +93,7 @@ pub fn publish<S: Clone + Send + Sync + 'static>(
         let item = PathItem::new(HttpMethod::Get, operation);
         described.paths.paths.insert(path.to_owned(), item);
     }
-    let described = openapi::document(described);
+    let described = openapi::document(described, interfaces);
     let router = router.merge(openapi::router(&described)?).merge(pages());
     Ok((router, described))
 }

@@ -4,7 +4,7 @@
 //! the change that gives it the domain may still commit. Invariant: the claims that count are of one tenant, or of
 //! attempts at one request, of which only one is carried out.
 
-use actors::host_names::parse;
+use base::host_names::parse;
 use protocol::records::{Check, Collection, RecordId, RecordKey, Transaction, Write};
 use protocol::versions::ProtocolRange;
 use protocol::{Digest, Name, TenantId, Time};
@@ -54,7 +54,7 @@ pub async fn assign(
     let Some(domain) = Domain::of(app, domain.map_or("", Name::as_str))? else {
         return proposal.await?.written();
     };
-    let until = actors::clock::now().plus_ms(PENDING_MS);
+    let until = base::clock::now().plus_ms(PENDING_MS);
     let request = app.idempotency_record(write, None)?.map(|record| record.key);
     let claim = Claim { tenant, pending: Some(Pending { until, request }) };
     if let Err(problem) = domain.update(None, Some(claim)).await {
@@ -78,7 +78,7 @@ fn taken() -> Problem {
 
 /// The record of a domain in the directory.
 #[derive(Debug, Serialize, Deserialize)]
-struct Claims {
+pub(crate) struct Claims {
     /// The keyed hash of the domain.
     key: RecordKey,
     claims: Vec<Claim>,
@@ -178,7 +178,7 @@ impl<'a> Domain<'a> {
     /// The claims that count. The time is taken first, so a claim that has expired has no change after the read of its
     /// tenant.
     async fn counting(&self, claims: Vec<Claim>) -> Result<Vec<Claim>, Problem> {
-        let now = actors::clock::now();
+        let now = base::clock::now();
         let mut counting = Vec::new();
         for claim in claims {
             let settled = Claim { pending: None, ..claim };

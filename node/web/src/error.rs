@@ -8,7 +8,6 @@ mod blobs;
 mod code;
 mod scopes;
 
-use actors::shares::Busy;
 pub use api::error::{InvalidField, Outcome};
 use api::limits::unit_parameter;
 use api::whoami::TenantOfKey;
@@ -16,6 +15,7 @@ use axum::body::Body;
 use axum::http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
+use base::shares::Busy;
 use protocol::id::DocumentId;
 use protocol::limits::Policy;
 
@@ -23,8 +23,7 @@ pub use self::blobs::unstored;
 pub use self::code::{Code, Meaning};
 use crate::foreign::Interface;
 use crate::limit_headers::Tightest;
-use crate::served::Served;
-use crate::served::{IDEMPOTENT_REPLAYED, NotInLog};
+use crate::served::{IDEMPOTENT_REPLAYED, NotInLog, Served};
 
 /// Media type of every error.
 pub const PROBLEM_JSON: &str = "application/problem+json";
@@ -49,6 +48,7 @@ pub struct Problem {
 /// The optional details of a problem.
 #[derive(Debug, Clone, Default)]
 struct More {
+    interface: Option<&'static Interface>,
     detail: Option<String>,
     outcome: Option<Outcome>,
     mistakes: Vec<InvalidField>,
@@ -333,11 +333,12 @@ impl Problem {
             && matches!(policy, Some(None | Some(Policy::PerDay | Policy::PerMonth)))
     }
 
-    /// Clients of APFA repeat a 429, and take 402 for a plan that is used up.
-    pub(crate) fn for_path(mut self, path: &str) -> Self {
-        if self.is_used_up() && Interface::of(path) == Some(Interface::Apfa) {
+    /// The problem as the clients of an interface get it.
+    pub(crate) fn through(mut self, interface: Option<&'static Interface>) -> Self {
+        if self.is_used_up() && interface.is_some_and(|it| it.is_used_up_402) {
             self.code = Code::PlanLimit;
         }
+        self.more.interface = interface;
         self
     }
 
@@ -393,8 +394,12 @@ impl Problem {
         let mut body = self.body(instance, request_id);
         loop {
             // A struct of strings and integers always serializes; an empty body beats a panic.
-            let bytes = match Interface::of(instance) {
-                Some(interface) => interface.problem(&body).to_string().into_bytes(),
+            let bytes = match self.more.interface {
+                Some(interface) => {
+                    let mut fields = serde_json::json!(body);
+                    (interface.extend)(&mut fields, &body);
+                    fields.to_string().into_bytes()
+                }
                 None => serde_json::to_vec(&body).unwrap_or_default(),
             };
             if bytes.len() < BODY_BYTES_MAX || body.errors.pop().is_none() {

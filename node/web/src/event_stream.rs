@@ -5,11 +5,11 @@ use std::convert::Infallible;
 use std::str::FromStr;
 use std::time::Duration;
 
-use actors::shares::{Permit, Pool};
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderName};
 use axum::response::{IntoResponse, Response};
+use base::shares::{Permit, Pool};
 use bytes::Bytes;
 use protocol::TenantId;
 use serde::Serialize;

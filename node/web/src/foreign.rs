@@ -4,11 +4,8 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
-use axum::http::header::{X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
-use serde_json::{Value, json};
-
-use crate::served::X_REQUEST_ID;
+use serde_json::Value;
 
 /// The fields and parameters of the request that had no effect, separated by commas.
 pub const SKEP_IGNORED: HeaderName = HeaderName::from_static("skep-ignored");
@@ -16,87 +13,31 @@ pub const SKEP_IGNORED: HeaderName = HeaderName::from_static("skep-ignored");
 pub(crate) const NAMES_MAX: usize = 20;
 const NAME_BYTES_MAX: usize = 64;
 
-/// The interface of another program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Interface {
-    Anno,
-    Apfa,
-    Lakera,
-    LiteLlm,
-    OpenAi,
-    Redlining,
-    SentinelDf,
-    SmartCompute,
+/// The interface of another program, and how its responses differ from skep's.
+#[derive(Debug)]
+pub struct Interface {
+    /// The first segment of its paths.
+    pub prefix: &'static str,
+    /// Adds the headers that its clients expect. It gets their own request id, made printable.
+    pub decorate: fn(&mut HeaderMap, Option<&str>),
+    /// Adds the fields that its clients read to a problem.
+    pub extend: fn(&mut Value, &api::error::Problem),
+    /// Its clients repeat a 429, and take 402 for a plan that is used up.
+    pub is_used_up_402: bool,
 }
 
 impl Interface {
-    /// The interface whose prefix a path has.
+    /// An interface whose responses have skep's headers and problems.
     #[must_use]
-    pub fn of(path: &str) -> Option<Self> {
-        Some(match path.split('/').nth(1)? {
-            "anno" => Self::Anno,
-            "apfa" => Self::Apfa,
-            "lakera" => Self::Lakera,
-            "litellm" => Self::LiteLlm,
-            "openai" => Self::OpenAi,
-            "redline" => Self::Redlining,
-            "sentineldf" => Self::SentinelDf,
-            "smartcompute" => Self::SmartCompute,
-            _ => return None,
-        })
+    pub const fn plain(prefix: &'static str) -> Self {
+        Self { prefix, decorate: |_, _| {}, extend: |_, _| {}, is_used_up_402: false }
     }
 
-    /// Adds the headers that the clients of this interface expect. `client_id` is their own request id, made printable.
-    pub(crate) fn decorate(self, headers: &mut HeaderMap, client_id: Option<&str>) {
-        let id = if self == Self::Anno {
-            headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-            headers.insert(X_FRAME_OPTIONS, HeaderValue::from_static("DENY"));
-            client_id.filter(|id| !id.is_empty())
-        } else {
-            let own = headers.get(X_REQUEST_ID).filter(|_| self == Self::SentinelDf);
-            own.and_then(|id| id.to_str().ok()).map(alphanumeric)
-        };
-        if let Some(Ok(id)) = id.map(HeaderValue::from_str) {
-            headers.insert(X_REQUEST_ID, id);
-        }
+    /// The interface whose prefix a path has.
+    pub(crate) fn of(all: &'static [Self], path: &str) -> Option<&'static Self> {
+        let first = path.split('/').nth(1)?;
+        all.iter().find(|interface| interface.prefix == first)
     }
-
-    /// A problem with the additional fields that the clients of this interface read.
-    pub(crate) fn problem(self, problem: &api::error::Problem) -> Value {
-        let mut fields = json!(problem);
-        match self {
-            Self::Anno => {
-                let code = if problem.status == 400 { "invalid_request" } else { &problem.code };
-                fields["error"] = code.into();
-                fields["message"] = problem.detail.as_str().into();
-                fields["retryAfter"] = problem.retry_after_ms.map(|ms| ms.div_ceil(1000)).into();
-            }
-            Self::OpenAi => {
-                let kind =
-                    if problem.status < 500 { "invalid_request_error" } else { "server_error" };
-                let first = problem.errors.first();
-                let message = first.map(|first| format!("{}: {}", first.pointer, first.detail));
-                fields["error"] = json!({
-                    "message": message.as_ref().unwrap_or(&problem.detail),
-                    "type": kind,
-                    "code": problem.code,
-                    "param": first.and_then(|first| first.pointer.split('/').nth(1)),
-                });
-            }
-            Self::SentinelDf => {
-                fields["request_id"] = alphanumeric(&problem.request_id).into();
-                if problem.status == 404 {
-                    fields["detail"] = "not found".into();
-                }
-            }
-            Self::Apfa | Self::Lakera | Self::LiteLlm | Self::Redlining | Self::SmartCompute => {}
-        }
-        fields
-    }
-}
-
-fn alphanumeric(request_id: &str) -> &str {
-    request_id.trim_start_matches("req_")
 }
 
 /// Response extension of an error whose body another protocol prescribes, so that it does not become a problem.

@@ -18,4 +18,5 @@ pub struct FrontDoor {
     pub proxies: Proxies,
     pub cors: Cors,
     pub limiter: Limiter,
+    pub interfaces: &'static [crate::foreign::Interface],
 }

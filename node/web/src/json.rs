@@ -36,10 +36,10 @@ pub mod tree;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-use actors::shares::{Permit, Pool};
 use axum::extract::{FromRequest, Request};
 use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
+use base::shares::{Permit, Pool};
 use bytes::Bytes;
 use protocol::hash::Blake3;
 use protocol::{Digest, TenantId};
@@ -148,9 +148,7 @@ impl<S: Sync, T: FromShape> FromRequest<S> for Json<T> {
         if length <= INLINE_BYTES_MAX {
             return parse();
         }
-        actors::shares::compute(length, parse)
-            .await
-            .map_err(|_panic| Problem::new(Code::Internal))?
+        base::shares::compute(length, parse).await.map_err(|_panic| Problem::new(Code::Internal))?
     }
 }
 

@@ -1,5 +1,8 @@
 //! The parts that all routes share: authentication, parsing, errors and requests to owners. They know no feature.
 
+use collections::{Erase, Export};
+use declaration::Declaration;
+
 pub mod admission;
 pub mod app;
 mod audit;
@@ -7,8 +10,10 @@ pub mod auth;
 pub mod body;
 pub mod callbacks;
 pub mod closed;
+pub mod collections;
 pub mod conditions;
 pub mod context;
+pub mod declaration;
 pub mod docs;
 pub mod domains;
 pub mod error;
@@ -41,8 +46,17 @@ pub mod served;
 pub mod signed;
 pub mod status;
 pub mod sweep;
+pub mod timers;
 
 pub use raft::boxed;
+
+/// The records that all features share.
+#[must_use]
+pub fn declaration() -> Declaration {
+    Declaration::of(|| health::operations().merge(docs::operations()))
+        .collection::<replies::KeptReply>(Export::Never, Erase::With(|it| replies::sweep(it)))
+        .collection::<domains::Claims>(Export::Never, Erase::NoPersonalData)
+}
 
 #[cfg(test)]
 mod tests;

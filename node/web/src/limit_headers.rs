@@ -1,8 +1,8 @@
 //! The headers that show what is left of the limits.
 
 use actors::key_cache::TightestLimit;
-use actors::metrics::metrics;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use base::metrics::metrics;
 use protocol::limits::Policy;
 use protocol::peer::LimitsView;
 
@@ -72,7 +72,7 @@ impl Tightest<'_> {
             headers.insert(RATELIMIT_POLICY, policies);
             headers.insert(RATELIMIT, state);
         }
-        let reset_at = actors::clock::now().0 / 1000 + reset_s;
+        let reset_at = base::clock::now().0 / 1000 + reset_s;
         for (name, value) in OLDER.into_iter().zip([limit, remaining, reset_at]) {
             headers.insert(name, HeaderValue::from(value));
         }

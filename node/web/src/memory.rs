@@ -3,10 +3,10 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use actors::shares::{Permit, Pool, step_aside};
 use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::http::Method;
 use axum::response::{IntoResponse as _, Response};
+use base::shares::{Permit, Pool, step_aside};
 use bytes::Bytes;
 use protocol::TenantId;
 use protocol::peer::OwnerRequest;

@@ -22,7 +22,7 @@
 //! | `rate_limit_hits_total{org_id}` | `rate_limit_hits_total{policy}` |
 //! | `system` | `build_info{version}` |
 //!
-//! The metrics of the actors are in `actors::metrics`, those of the cluster's state in the feature `cluster`. Renamed
+//! The metrics of the actors are in `base::metrics`, those of the cluster's state in the feature `cluster`. Renamed
 //! metrics keep their earlier names: `earlier`.
 
 mod earlier;

@@ -112,12 +112,12 @@ pub(crate) fn operations_mut(
 
 /// Completes the bodies and the responses of every operation. A response is added only if the handler does not
 /// describe that status itself.
-pub fn document(mut openapi: OpenApi) -> OpenApi {
+pub fn document(mut openapi: OpenApi, interfaces: &'static [Interface]) -> OpenApi {
     let mut components = openapi.components.take().unwrap_or_default();
     for (path, item) in &mut openapi.paths.paths {
         for (_, operation) in operations_mut(item) {
             settle_body(operation, &components);
-            if Interface::of(path).is_some() {
+            if Interface::of(interfaces, path).is_some() {
                 describe_as_lenient(operation);
             }
             let shared = RefOr::Ref(Ref::from_response_name("Problem"));

@@ -1,5 +1,4 @@
-//! The collections that move with a tenant to another cluster. Each feature declares a [`Kind`] for its own, and a
-//! collection without one stays out of exports.
+//! The collections that move with a tenant to another cluster. Each of them is declared with a [`Kind`].
 //!
 //! Invariant: an import stores only a value that its type has parsed and its kind has checked. Index entries, blobs and
 //! timers come from that value and never from the file.
@@ -23,10 +22,6 @@ use crate::records::internal;
 /// The clock of another cluster may be so far ahead.
 const SKEW_MS: u64 = 86_400_000;
 
-/// The kinds of all features, in the order in which they are exported and imported.
-#[derive(Debug)]
-pub struct Kinds(pub Vec<Kind>);
-
 /// Declares how the records of one collection leave and arrive.
 pub struct Kind {
     pub name: &'static str,
@@ -38,25 +33,25 @@ pub struct Kind {
     revise: Option<Revise>,
 }
 
-type Check = dyn Fn(&RawValue, &mut Arrival<'_>) -> Result<Write, Problem> + Send + Sync;
+type Check = dyn Fn(&RawValue, &mut ImportContext<'_>) -> Result<Write, Problem> + Send + Sync;
 type IsOwner = dyn Fn(&Record, &UserId) -> Result<bool, Problem> + Send + Sync;
-type Show = dyn Fn(&Record) -> Result<Departure, Problem> + Send + Sync;
+type Show = dyn Fn(&Record) -> Result<Exported, Problem> + Send + Sync;
 /// Removes what the caller of an export may not see from a record.
 pub type Revise = for<'a> fn(&'a App, &'a Viewpoint, &'a Record) -> Revised<'a>;
-pub type Revised<'a> = BoxFuture<'a, Result<Departure, Problem>>;
+pub type Revised<'a> = BoxFuture<'a, Result<Exported, Problem>>;
 /// Checks the content of the blob at a place of [`Collection::blobs`]. It gets each blob once, in that order.
 pub type ContentCheck = Box<dyn FnMut(usize, &[u8]) -> Result<(), Problem> + Send>;
 
 impl Kind {
     /// `check` refuses a value that the API would refuse, and replaces what is valid only in the other cluster.
     pub fn new<C: Collection + 'static>(
-        check: fn(&mut C, &mut Arrival<'_>) -> Result<(), Problem>,
+        check: fn(&mut C, &mut ImportContext<'_>) -> Result<(), Problem>,
     ) -> Self {
-        let check = move |value: &RawValue, arrival: &mut Arrival<'_>| {
+        let check = move |value: &RawValue, import: &mut ImportContext<'_>| {
             // The error of the parser may quote content.
             let mut value: C = serde_json::from_str(value.get()).map_err(|_| invalid("value"))?;
-            check(&mut value, arrival)?;
-            require(value.key() == *arrival.key, "key")?;
+            check(&mut value, import)?;
+            require(value.key() == *import.key, "key")?;
             Write::put(&value).map_err(internal)
         };
         Self {
@@ -64,7 +59,7 @@ impl Kind {
             has_owners: false,
             check: Box::new(check),
             is_owner: Box::new(|_, _| Ok(false)),
-            show: Box::new(Departure::as_stored),
+            show: Box::new(Exported::as_stored),
             revise: None,
         }
     }
@@ -84,7 +79,7 @@ impl Kind {
         let show = move |record: &Record| {
             let mut value = record.value().map_err(internal)?;
             clean(&mut value);
-            Departure::of(&value)
+            Exported::of(&value)
         };
         Self { show: Box::new(show), ..self }
     }
@@ -100,12 +95,12 @@ impl Kind {
 
     /// A record as the export of a caller has it.
     #[boxed]
-    pub async fn depart(
+    pub async fn export(
         &self,
         app: &App,
         viewpoint: &Viewpoint,
         record: &Record,
-    ) -> Result<Departure, Problem> {
+    ) -> Result<Exported, Problem> {
         match self.revise {
             Some(revise) => revise(app, viewpoint, record).await,
             None => (self.show)(record),
@@ -113,8 +108,12 @@ impl Kind {
     }
 
     /// The write that stores a value of a file.
-    pub fn arrive(&self, value: &RawValue, arrival: &mut Arrival<'_>) -> Result<Write, Problem> {
-        (self.check)(value, arrival)
+    pub fn import(
+        &self,
+        value: &RawValue,
+        import: &mut ImportContext<'_>,
+    ) -> Result<Write, Problem> {
+        (self.check)(value, import)
     }
 }
 
@@ -126,14 +125,14 @@ impl fmt::Debug for Kind {
 
 /// A record in an export.
 #[derive(Debug)]
-pub struct Departure {
+pub struct Exported {
     pub value: Box<RawValue>,
     pub blobs: Vec<Blob>,
     /// The content of the only blob, if it was made for the export.
     pub made: Option<Bytes>,
 }
 
-impl Departure {
+impl Exported {
     pub fn as_stored(record: &Record) -> Result<Self, Problem> {
         let value = record.value().map_err(internal)?;
         Ok(Self { value, blobs: record.content.blobs.clone(), made: None })
@@ -145,18 +144,18 @@ impl Departure {
 }
 
 /// The context of one record of an import, and the things that its kind asks for.
-pub struct Arrival<'a> {
+pub struct ImportContext<'a> {
     pub app: &'a App,
     pub tenant: TenantId,
     pub key: &'a RecordKey,
     /// The largest request that the plan of the tenant allows.
     pub request_bytes_max: Option<u64>,
-    pub wants: Wants,
+    pub steps: ImportSteps,
 }
 
 /// The things that an import must do for one record.
 #[derive(Default)]
-pub struct Wants {
+pub struct ImportSteps {
     pub content: Option<ContentCheck>,
     /// Records that follow from this one. Like the record itself, they must not exist yet.
     pub derived: Vec<Write>,
@@ -178,17 +177,17 @@ pub struct Parent {
 
 type Fits = dyn Fn(&[u8]) -> bool + Send + Sync;
 
-impl Arrival<'_> {
+impl ImportContext<'_> {
     /// Sets the check of the record's blobs.
     pub fn content(
         &mut self,
         check: impl FnMut(usize, &[u8]) -> Result<(), Problem> + Send + 'static,
     ) {
-        self.wants.content = Some(Box::new(check));
+        self.steps.content = Some(Box::new(check));
     }
 
     pub fn derive(&mut self, value: &impl Collection) -> Result<(), Problem> {
-        self.wants.derived.push(Write::put(value).map_err(internal)?);
+        self.steps.derived.push(Write::put(value).map_err(internal)?);
         Ok(())
     }
 
@@ -199,13 +198,13 @@ impl Arrival<'_> {
         fits: impl Fn(&P) -> bool + Send + Sync + 'static,
     ) {
         let fits = move |json: &[u8]| serde_json::from_slice(json).is_ok_and(|value| fits(&value));
-        self.wants.parent = Some(Parent { id: RecordId::of::<P>(key), fits: Box::new(fits) });
+        self.steps.parent = Some(Parent { id: RecordId::of::<P>(key), fits: Box::new(fits) });
     }
 
     /// Checks the form of an address that the record makes the node call.
     pub fn calls(&mut self, url: &str) -> Result<(), Problem> {
-        let parsed = actors::outbound::parse_url(url).map_err(|_| invalid("url"))?;
-        self.wants.urls.push(url.to_owned());
+        let parsed = fetch::outbound::parse_url(url).map_err(|_| invalid("url"))?;
+        self.steps.urls.push(url.to_owned());
         require(parsed.as_str() == url, "url")
     }
 
@@ -216,15 +215,15 @@ impl Arrival<'_> {
     }
 }
 
-impl fmt::Debug for Arrival<'_> {
+impl fmt::Debug for ImportContext<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Arrival")
+        f.write_str("ImportContext")
     }
 }
 
-impl fmt::Debug for Wants {
+impl fmt::Debug for ImportSteps {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Wants")
+        f.write_str("ImportSteps")
     }
 }
 
@@ -248,7 +247,7 @@ pub fn invalid(field: &str) -> Problem {
 /// Whether a time lies at most `ahead_ms` in the future.
 #[must_use]
 pub fn is_within(time: Time, ahead_ms: u64) -> bool {
-    time <= actors::clock::now().plus_ms(ahead_ms + SKEW_MS)
+    time <= base::clock::now().plus_ms(ahead_ms + SKEW_MS)
 }
 
 /// Whether a text is absent or has at most so many characters.

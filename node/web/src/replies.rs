@@ -6,12 +6,12 @@
 //! quotes a document that is now hidden from its user. Every other caller gets 410 once a quoted document is deleted.
 //! A plan with a price for requests bills the repetition only if there was no room or a document is hidden.
 
-use actors::admission::Grant;
-use actors::shares::Permit;
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
+use base::grant::Grant;
+use base::shares::Permit;
 use bytes::Bytes;
 use protocol::admission::{Demand, REPLY_COLLECTIONS};
 use protocol::idempotency::RETENTION_MS;
@@ -40,7 +40,7 @@ use crate::sweep::{Sweep, deletion_of};
 
 /// The record of a response. Its names are those of the first release, which kept only extracted pages.
 #[derive(Serialize, Deserialize)]
-struct KeptReply {
+pub(crate) struct KeptReply {
     key: RecordKey,
     /// `None` after a quoted document was deleted.
     #[serde(rename = "page")]
@@ -79,7 +79,7 @@ impl Collection for KeptReply {
 
 /// A request whose response is computed once.
 #[derive(Debug)]
-pub struct Once<'a, const S: u8> {
+pub struct IdempotentRequest<'a, const S: u8> {
     app: &'a App,
     caller: &'a Caller<S>,
     idempotency: &'a Idempotency,
@@ -92,14 +92,14 @@ pub struct Once<'a, const S: u8> {
 /// The next step of an admitted request.
 #[derive(Debug)]
 pub enum Step {
-    Compute(Keeper),
+    Compute(ReplySlot),
     /// The outcome and the response body of the first request.
     Repeat(Box<CommittedWrite>, Bytes),
 }
 
 /// The place for the response of a request. It has no key if the response is not kept.
 #[derive(Debug)]
-pub struct Keeper {
+pub struct ReplySlot {
     pub grant: Grant,
     /// The documents that the response quotes.
     pub quoted: Quoted,
@@ -108,7 +108,7 @@ pub struct Keeper {
     key: Option<RecordKey>,
 }
 
-impl<'a, const S: u8> Once<'a, S> {
+impl<'a, const S: u8> IdempotentRequest<'a, S> {
     /// A request without units or content, whose success is a 200 with JSON.
     pub fn new(
         app: &'a App,
@@ -147,23 +147,23 @@ impl<'a, const S: u8> Once<'a, S> {
         compute: impl FnOnce(Grant) -> F,
     ) -> Result<Response, Problem> {
         let Self { app, status, media_type, .. } = self;
-        let mut keeper = match self.admit().await? {
-            Step::Compute(keeper) => keeper,
+        let mut slot = match self.admit().await? {
+            Step::Compute(slot) => slot,
             Step::Repeat(first, body) => {
                 let mut response = first.respond_written(status, body.into());
                 response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
                 return Ok(response);
             }
         };
-        let response = Box::pin(compute(keeper.grant)).await?;
-        if keeper.key.is_none() || response.headers().contains_key(IDEMPOTENT_REPLAYED) {
+        let response = Box::pin(compute(slot.grant)).await?;
+        if slot.key.is_none() || response.headers().contains_key(IDEMPOTENT_REPLAYED) {
             return Ok(response);
         }
         let (mut head, body) = response.into_parts();
-        keeper.quoted = head.extensions.remove().unwrap_or_default();
-        keeper.source = head.extensions.remove();
+        slot.quoted = head.extensions.remove().unwrap_or_default();
+        slot.source = head.extensions.remove();
         let body = axum::body::to_bytes(body, usize::MAX).await.map_err(internal)?;
-        keeper.keep(app, body.clone()).await;
+        slot.keep(app, body.clone()).await;
         Ok(Response::from_parts(head, Body::from(body)))
     }
 
@@ -184,7 +184,7 @@ impl<'a, const S: u8> Once<'a, S> {
                     Err(problem) if takes_units && key.is_some() => Err(problem),
                     _ => {
                         let key = key.filter(|_| has_room.is_ok());
-                        Ok(Step::Compute(Keeper::new(grant, user_of(caller), key)))
+                        Ok(Step::Compute(ReplySlot::new(grant, user_of(caller), key)))
                     }
                 };
             }
@@ -208,11 +208,11 @@ impl<'a, const S: u8> Once<'a, S> {
             // The first request still runs, or its node has stopped. The tenant has paid for it already.
             let grant = app.grant(tenant, Demand::default()).await?;
             if grant.room().check_reply().is_ok() {
-                return Ok(Step::Compute(Keeper::new(grant, None, None)));
+                return Ok(Step::Compute(ReplySlot::new(grant, None, None)));
             }
         }
         let (grant, _) = caller.admit_counted(app, Demand::default()).await?;
-        Ok(Step::Compute(Keeper::new(grant, None, None)))
+        Ok(Step::Compute(ReplySlot::new(grant, None, None)))
     }
 }
 
@@ -307,7 +307,7 @@ impl<'a> NamedReply<'a> {
         let Self { app, tenant, user, key } = self;
         let Ok(grant) = app.grant(tenant, Demand::default()).await else { return };
         if grant.room().check_reply().is_ok() && app.check_disk(body.len() as u64).is_ok() {
-            Keeper::new(grant, user, Some(key)).keep(app, body).await;
+            ReplySlot::new(grant, user, Some(key)).keep(app, body).await;
         }
     }
 
@@ -322,7 +322,7 @@ impl<'a> NamedReply<'a> {
     }
 }
 
-impl Keeper {
+impl ReplySlot {
     fn new(grant: Grant, user: Option<UserId>, key: Option<RecordKey>) -> Self {
         Self { grant, quoted: Quoted::default(), source: None, user, key }
     }
@@ -335,7 +335,7 @@ impl Keeper {
         let tenant = grant.tenant();
         let kept = async {
             let body = Some(app.system.blobs.put(grant, body).await?);
-            let expires_at = actors::clock::now().plus_ms(RETENTION_MS);
+            let expires_at = base::clock::now().plus_ms(RETENTION_MS);
             let mut checks = quoted.checks(user.as_ref());
             checks.extend(source.clone().map(|id| (id, Check::Exists)));
             let kept = KeptReply { key, body, expires_at, quoted, user, source, is_traced: true };

@@ -81,7 +81,7 @@ impl FromRequestParts<App> for Signed {
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let given = parts.uri.query().unwrap_or_default();
-        let (tenant, until) = claims(given, actors::clock::now()).ok_or(Code::SignatureInvalid)?;
+        let (tenant, until) = claims(given, base::clock::now()).ok_or(Code::SignatureInvalid)?;
         let method = if parts.method == Method::HEAD { &Method::GET } else { &parts.method };
         // Hashes are compared, so that the time of the comparison says nothing about the signature.
         let is_genuine =

@@ -12,9 +12,8 @@ use protocol::people::UserId;
 use protocol::records::{
     Check, Collection, IndexEntry, Page, Query, RecordId, RecordKey, Transaction, Write,
 };
-use protocol::{TenantId, Time};
-use raft::Group;
-use raft::boxed;
+use protocol::{Digest, TenantId, Time};
+use raft::{Group, boxed};
 use serde::{Deserialize, Serialize};
 
 use crate::app::App;
@@ -36,6 +35,8 @@ pub struct Sweep {
     pub tenant: TenantId,
     /// Set if an erasure has asked for the sweep.
     pub erased: Option<Erased>,
+    /// The key under which the directory lists the erased user.
+    pub address: Option<Digest>,
 }
 
 /// The subject of an erasure.
@@ -62,6 +63,12 @@ impl ErasedUser {
 }
 
 impl Sweep {
+    /// A sweep that no erasure has asked for.
+    #[must_use]
+    pub fn new(app: App, group: Group, tenant: TenantId) -> Self {
+        Self { app, group, tenant, erased: None, address: None }
+    }
+
     /// Whether one of the documents is deleted. An erased one counts even if a new document has got its id.
     pub fn is_gone<'a>(&self, documents: impl IntoIterator<Item = &'a String>) -> bool {
         let view = self.group.view();

@@ -57,7 +57,7 @@ fn app() -> (Router, Arc<Node>) {
     let node = Arc::new(Node::default());
     let http_state = edge(node.clone());
     let table = health::operations().merge(docs::operations());
-    let (router, _) = docs::publish(table).unwrap();
+    let (router, _) = docs::publish(table, &[]).unwrap();
     let router = router
         .route("/things/{id}", routing::get(thing).post(thing))
         .route("/panics", routing::get(async || panics()))

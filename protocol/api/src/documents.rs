@@ -177,6 +177,17 @@ pub struct DocumentVersion {
     pub author_name: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
+    /// Present if this version has changed the title or the metadata under a legal hold.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced: Option<ReplacedFields>,
+}
+
+/// The title and the metadata of a document before a change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ReplacedFields {
+    pub title: Option<String>,
+    #[schema(value_type = Object)]
+    pub metadata: Value,
 }
 
 /// A part of a text: `start` is included, `end` is not.

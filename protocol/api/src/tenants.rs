@@ -54,6 +54,34 @@ pub struct Limits {
     pub shadow: Vec<String>,
 }
 
+impl From<protocol::plans::Limits> for Limits {
+    fn from(limits: protocol::plans::Limits) -> Self {
+        Self {
+            rate: limits.rate,
+            burst: limits.burst,
+            key_rate: limits.key_rate,
+            key_burst: limits.key_burst,
+            user_rate: limits.user_rate,
+            user_burst: limits.user_burst,
+            per_minute: limits.per_minute,
+            per_day: limits.per_day,
+            per_month: limits.per_month,
+            concurrency: limits.concurrency,
+            budget: limits.budget,
+            max_documents: limits.max_documents,
+            max_bytes: limits.max_bytes,
+            max_backlog: limits.max_backlog,
+            max_running: limits.max_running,
+            weight: limits.weight,
+            retention_days: limits.retention_days,
+            max_stored_bytes: limits.max_stored_bytes,
+            events_retention_days: limits.events_retention_days,
+            questions_retention_days: limits.questions_retention_days,
+            shadow: limits.shadow.iter().map(|policy| policy.name().to_owned()).collect(),
+        }
+    }
+}
+
 /// A tenant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Tenant {

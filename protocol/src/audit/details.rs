@@ -13,7 +13,7 @@ pub const NEW_KEY: &str = "key:";
 /// The beginning of every hash that covers details, so that a verifier notices when they are left out.
 pub const MARK: [u8; 8] = [0xde; 8];
 
-/// What a call has done to one user, role, key, document or collection.
+/// The effect of a call on one user, role, key, document or collection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = AuditDetail)]

@@ -1,10 +1,13 @@
 //! Makes the event of a document, and decides who sees it.
 
+use serde::{Deserialize, Serialize};
+
 use super::Document;
 use crate::Digest;
 use crate::id::DocumentId;
 use crate::outbox::{DocumentEvent, Happening};
 use crate::people::UserId;
+use crate::records::{Collection, RecordKey};
 
 impl DocumentEvent {
     #[must_use]
@@ -25,6 +28,21 @@ impl DocumentEvent {
     #[must_use]
     pub fn was_seen_by(&self, user: &UserId) -> bool {
         self.readers.as_ref().is_none_or(|readers| readers.contains(&reader(self.id, user)))
+    }
+}
+
+/// The last event of a restricted document. It decides who sees the earlier ones, and is kept as long as they are.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Tombstone(pub DocumentEvent);
+
+impl Collection for Tombstone {
+    const NAME: &'static str = "document_tombstones";
+    const IS_PERSONAL: bool = false;
+    /// No limit may refuse a deletion.
+    const RECORDS_MAX: u64 = u64::MAX;
+
+    fn key(&self) -> RecordKey {
+        RecordKey::of_id(self.0.id)
     }
 }
 

@@ -55,6 +55,16 @@ impl JobType {
         }
     }
 
+    /// Price of a document, in per cent of the prices of the plan.
+    #[must_use]
+    pub fn price_percent(self) -> u16 {
+        match self {
+            Self::Scan | Self::Extract | Self::Crawl | Self::Anonymize => 100,
+            Self::Embed => 50,
+            Self::Analyze => 10,
+        }
+    }
+
     /// The name in the API.
     #[must_use]
     pub fn name(self) -> &'static str {

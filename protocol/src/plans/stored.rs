@@ -1,236 +1,137 @@
-//! Stored form of limits and overrides. Invariant: values without the fields that were added later are
-//! encoded as before these fields existed.
+//! Stored form of limits and overrides. Invariant: values without the limits that were added later are encoded as
+//! before these limits existed.
 
 use std::array::from_fn;
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::Override;
+use super::{LIMITS, Override};
 use crate::features::Features;
 use crate::limits::Policies;
 
-/// An `Option` that was later extended by more fields. Without them, it is encoded like the `Option`.
-#[derive(Clone, Copy, Serialize, Deserialize)]
+/// Limits of the first release. Those with higher numbers are in an [`ExtendedOption`].
+const FIRST: usize = 12;
+const CLOSED_FEATURES: usize = 18;
+
+/// The limits that are set, by their numbers.
+type Values<L> = BTreeMap<usize, L>;
+
+/// An `Option` with the limits from number [`FIRST`] on. Without them, it is encoded like the `Option`. The first
+/// variant that has room for them is written, so that earlier releases can read it.
+#[derive(Clone, Serialize, Deserialize)]
 enum ExtendedOption<T, L> {
     Nothing,
     Just(T),
-    /// With `max_running` and `weight`.
     Two(Option<T>, [L; 2]),
-    /// Also with `retention_days`.
     Three(Option<T>, [L; 3]),
-    /// Also with `max_stored_bytes`.
     Four(Option<T>, [L; 4]),
-    /// Also with `user_rate`, `user_burst` and `disabled_features`, which a tenant cannot override.
     Seven(Option<T>, [L; 7]),
-    /// Also with `events_retention_days` and `questions_retention_days`.
     Nine(Option<T>, [L; 9]),
+    Numbered(Option<T>, Values<L>),
 }
 
 impl<T, L: Copy + Default + PartialEq> ExtendedOption<T, L> {
-    fn of(value: Option<T>, more: [L; 9]) -> Self {
-        let [first, second, third, fourth, ..] = more;
-        let [seven @ .., _, _] = more;
-        match more.iter().rposition(|&field| field != L::default()) {
+    fn of(value: Option<T>, mut more: Values<L>) -> Self {
+        more.retain(|&number, limit| number >= FIRST && *limit != L::default());
+        match more.last_key_value().map(|(last, _)| last - FIRST) {
             None => value.map_or(Self::Nothing, Self::Just),
-            Some(0 | 1) => Self::Two(value, [first, second]),
-            Some(2) => Self::Three(value, [first, second, third]),
-            Some(3) => Self::Four(value, [first, second, third, fourth]),
-            Some(4..=6) => Self::Seven(value, seven),
-            Some(_) => Self::Nine(value, more),
+            Some(0 | 1) => Self::Two(value, row(&more, FIRST)),
+            Some(2) => Self::Three(value, row(&more, FIRST)),
+            Some(3) => Self::Four(value, row(&more, FIRST)),
+            Some(4..=6) => Self::Seven(value, row(&more, FIRST)),
+            Some(7 | 8) => Self::Nine(value, row(&more, FIRST)),
+            Some(_) => Self::Numbered(value, more),
         }
     }
 
-    fn parts(self) -> (Option<T>, [L; 9]) {
-        let padded = |fields: &[L]| from_fn(|index| fields.get(index).copied().unwrap_or_default());
+    fn value(self) -> Option<T> {
         match self {
-            Self::Nothing => (None, padded(&[])),
-            Self::Just(value) => (Some(value), padded(&[])),
-            Self::Two(value, more) => (value, padded(&more)),
-            Self::Three(value, more) => (value, padded(&more)),
-            Self::Four(value, more) => (value, padded(&more)),
-            Self::Seven(value, more) => (value, padded(&more)),
-            Self::Nine(value, more) => (value, more),
+            Self::Nothing => None,
+            Self::Just(value) => Some(value),
+            Self::Two(value, _)
+            | Self::Three(value, _)
+            | Self::Four(value, _)
+            | Self::Seven(value, _)
+            | Self::Nine(value, _)
+            | Self::Numbered(value, _) => value,
         }
+    }
+
+    /// The limit with a number from [`FIRST`] on.
+    fn limit(&self, number: usize) -> L {
+        let more: &[L] = match self {
+            Self::Nothing | Self::Just(_) => &[],
+            Self::Two(_, more) => more,
+            Self::Three(_, more) => more,
+            Self::Four(_, more) => more,
+            Self::Seven(_, more) => more,
+            Self::Nine(_, more) => more,
+            Self::Numbered(_, more) => return more.get(&number).copied().unwrap_or_default(),
+        };
+        more.get(number - FIRST).copied().unwrap_or_default()
     }
 }
 
-/// The encoded layout of a tenant's overrides. `shadow` also carries the field that was added later.
-#[derive(Clone, Copy, Serialize, Deserialize)]
+/// The limits with consecutive numbers.
+fn row<L: Copy + Default, const N: usize>(values: &Values<L>, first: usize) -> [L; N] {
+    from_fn(|index| values.get(&(first + index)).copied().unwrap_or_default())
+}
+
+/// The encoded layout of a tenant's overrides.
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Overrides {
-    rate: Override,
-    burst: Override,
-    key_rate: Override,
-    key_burst: Override,
-    per_minute: Override,
-    per_day: Override,
-    per_month: Override,
-    concurrency: Override,
-    budget: Override,
-    max_documents: Override,
-    max_bytes: Override,
-    max_backlog: Override,
+    first: [Override; FIRST],
     shadow: ExtendedOption<Policies, Override>,
 }
 
 impl From<super::Overrides> for Overrides {
-    fn from(of: super::Overrides) -> Self {
-        let more = [
-            of.max_running,
-            of.weight,
-            of.retention_days,
-            of.max_stored_bytes,
-            of.user_rate,
-            of.user_burst,
-            Override::Plan,
-            of.events_retention_days,
-            of.questions_retention_days,
-        ];
-        Self {
-            rate: of.rate,
-            burst: of.burst,
-            key_rate: of.key_rate,
-            key_burst: of.key_burst,
-            per_minute: of.per_minute,
-            per_day: of.per_day,
-            per_month: of.per_month,
-            concurrency: of.concurrency,
-            budget: of.budget,
-            max_documents: of.max_documents,
-            max_bytes: of.max_bytes,
-            max_backlog: of.max_backlog,
-            shadow: ExtendedOption::of(of.shadow, more),
-        }
+    fn from(mut of: super::Overrides) -> Self {
+        let values = LIMITS.iter().map(|it| (it.number, *(it.in_overrides)(&mut of))).collect();
+        Self { first: row(&values, 0), shadow: ExtendedOption::of(of.shadow, values) }
     }
 }
 
 impl From<Overrides> for super::Overrides {
-    fn from(of: Overrides) -> Self {
-        let (shadow, more) = of.shadow.parts();
-        let [
-            max_running,
-            weight,
-            retention_days,
-            max_stored_bytes,
-            user_rate,
-            user_burst,
-            _,
-            events_retention_days,
-            questions_retention_days,
-        ] = more;
-        Self {
-            rate: of.rate,
-            burst: of.burst,
-            key_rate: of.key_rate,
-            key_burst: of.key_burst,
-            per_minute: of.per_minute,
-            per_day: of.per_day,
-            per_month: of.per_month,
-            concurrency: of.concurrency,
-            budget: of.budget,
-            max_documents: of.max_documents,
-            max_bytes: of.max_bytes,
-            max_backlog: of.max_backlog,
-            max_running,
-            weight,
-            retention_days,
-            max_stored_bytes,
-            user_rate,
-            user_burst,
-            events_retention_days,
-            questions_retention_days,
-            shadow,
+    fn from(Overrides { first, shadow }: Overrides) -> Self {
+        let mut overrides = Self::default();
+        for limit in LIMITS {
+            *(limit.in_overrides)(&mut overrides) =
+                first.get(limit.number).copied().unwrap_or_else(|| shadow.limit(limit.number));
         }
+        Self { shadow: shadow.value(), ..overrides }
     }
 }
 
-/// The encoded layout of limits. `max_backlog` also carries the field that was added later.
-#[derive(Clone, Copy, Serialize, Deserialize)]
+/// The encoded layout of limits. The last limit of the first release carries the later ones.
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Limits {
-    rate: Option<u64>,
-    burst: Option<u64>,
-    key_rate: Option<u64>,
-    key_burst: Option<u64>,
-    per_minute: Option<u64>,
-    per_day: Option<u64>,
-    per_month: Option<u64>,
-    concurrency: Option<u64>,
-    budget: Option<u64>,
-    max_documents: Option<u64>,
-    max_bytes: Option<u64>,
+    first: [Option<u64>; FIRST - 1],
     max_backlog: ExtendedOption<u64, Option<u64>>,
     shadow: Policies,
 }
 
 impl From<super::Limits> for Limits {
-    fn from(of: super::Limits) -> Self {
-        let disabled = Some(of.disabled_features.0).filter(|&set| set != 0);
-        let more = [
-            of.max_running,
-            of.weight,
-            of.retention_days,
-            of.max_stored_bytes,
-            of.user_rate,
-            of.user_burst,
-            disabled,
-            of.events_retention_days,
-            of.questions_retention_days,
-        ];
-        Self {
-            rate: of.rate,
-            burst: of.burst,
-            key_rate: of.key_rate,
-            key_burst: of.key_burst,
-            per_minute: of.per_minute,
-            per_day: of.per_day,
-            per_month: of.per_month,
-            concurrency: of.concurrency,
-            budget: of.budget,
-            max_documents: of.max_documents,
-            max_bytes: of.max_bytes,
-            max_backlog: ExtendedOption::of(of.max_backlog, more),
-            shadow: of.shadow,
-        }
+    fn from(mut of: super::Limits) -> Self {
+        let closed = (CLOSED_FEATURES, Some(of.disabled_features.0).filter(|&set| set != 0));
+        let values = LIMITS.iter().map(|it| (it.number, *(it.in_limits)(&mut of)));
+        let values = values.chain([closed]).collect();
+        let first = row(&values, 0);
+        Self { first, max_backlog: ExtendedOption::of(of.max_backlog, values), shadow: of.shadow }
     }
 }
 
 impl From<Limits> for super::Limits {
-    fn from(of: Limits) -> Self {
-        let (max_backlog, more) = of.max_backlog.parts();
-        let [
-            max_running,
-            weight,
-            retention_days,
-            max_stored_bytes,
-            user_rate,
-            user_burst,
-            disabled,
-            events_retention_days,
-            questions_retention_days,
-        ] = more;
-        Self {
-            rate: of.rate,
-            burst: of.burst,
-            key_rate: of.key_rate,
-            key_burst: of.key_burst,
-            per_minute: of.per_minute,
-            per_day: of.per_day,
-            per_month: of.per_month,
-            concurrency: of.concurrency,
-            budget: of.budget,
-            max_documents: of.max_documents,
-            max_bytes: of.max_bytes,
-            max_backlog,
-            max_running,
-            weight,
-            retention_days,
-            max_stored_bytes,
-            user_rate,
-            user_burst,
-            events_retention_days,
-            questions_retention_days,
-            disabled_features: Features(disabled.unwrap_or_default()),
-            shadow: of.shadow,
+    fn from(Limits { first, max_backlog, shadow }: Limits) -> Self {
+        let disabled_features = Features(max_backlog.limit(CLOSED_FEATURES).unwrap_or_default());
+        let mut limits = Self { disabled_features, shadow, ..Self::default() };
+        for limit in LIMITS {
+            *(limit.in_limits)(&mut limits) = match limit.number {
+                FIRST.. => max_backlog.limit(limit.number),
+                number => first.get(number).copied().flatten(),
+            };
         }
+        Self { max_backlog: max_backlog.value(), ..limits }
     }
 }
 
@@ -278,5 +179,26 @@ mod tests {
             let overrides = plans::Overrides { max_running: more, ..overrides };
             assert_eq!(codec::decode(&codec::encode(&overrides).unwrap()), Ok(overrides));
         }
+    }
+
+    #[test]
+    fn each_limit_has_a_number_of_its_own_and_is_read_as_written() {
+        let mut limits = plans::Limits { disabled_features: Features(5), ..Default::default() };
+        let mut overrides = plans::Overrides::default();
+        for (value, limit) in (100..).zip(plans::LIMITS) {
+            *(limit.in_limits)(&mut limits) = Some(value);
+            *(limit.in_overrides)(&mut overrides) = Override::Limit(value);
+            assert_eq!(codec::decode(&codec::encode(&limits).unwrap()), Ok(limits));
+            assert_eq!(codec::decode(&codec::encode(&overrides).unwrap()), Ok(overrides));
+        }
+    }
+
+    #[test]
+    fn a_limit_with_a_new_number_needs_no_new_variant() {
+        let values = [(3, Some(1_u64)), (13, Some(2)), (20, None), (40, Some(3))];
+        let bytes = codec::encode(&super::ExtendedOption::of(Some(9_u64), values.into())).unwrap();
+        let read: super::ExtendedOption<u64, Option<u64>> = codec::decode(&bytes).unwrap();
+        assert_eq!([13, 20, 40].map(|number| read.limit(number)), [Some(2), None, Some(3)]);
+        assert_eq!(read.value(), Some(9));
     }
 }

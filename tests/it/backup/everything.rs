@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use actors::backup::{BackupLocation, BackupReader};
 use anyhow::{Context, Result, ensure};
+use backup::{BackupLocation, BackupReader};
 use protocol::records::Query;
 use protocol::{Digest, TenantId};
 use raft::state_machine::owners::{BlobOwner, OwnerCursor};
@@ -279,6 +279,9 @@ async fn fill_documents(cluster: &Cluster) -> Result<String> {
         documents.push(json!({"id": other, "changes": [change]}));
     }
     send(cluster, "POST /v1/documents/redline", json!({"documents": documents})).await?;
+    let restricted = json!({"text": "It is deleted.", "restricted": true});
+    let deleted = text(&send(cluster, "POST /v1/documents", restricted).await?, "id")?;
+    send(cluster, &format!("DELETE /v1/documents/{deleted}"), Value::Null).await?;
     Ok(id)
 }
 

@@ -12,7 +12,7 @@ use crate::stage::listen;
 
 /// Answers every path with a page that changes each time.
 pub(crate) struct Site {
-    pub(super) address: String,
+    pub(crate) address: String,
     is_failing: AtomicBool,
     paths: Mutex<Vec<String>>,
 }

@@ -80,7 +80,7 @@ async fn a_new_limit_counts_what_the_tenant_has_stored_before() -> Result<()> {
 async fn a_job_that_has_not_ended_cannot_be_deleted() -> Result<()> {
     let cluster = shared_nodes().await?;
     let key = &cluster.tenant()?.api_key;
-    let run_at = actors::clock::wall().plus_ms(3_600_000).to_string();
+    let run_at = base::clock::wall().plus_ms(3_600_000).to_string();
     let job = json!({"type": "scan", "run_at": run_at, "documents": [{"id": "a", "content": "x"}]});
     let id = text(&send_as(&cluster, key, "POST /v1/jobs", job).await?.ok(202)?, "id")?;
     let delete = format!("DELETE /v1/jobs/{id}");

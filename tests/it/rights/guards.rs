@@ -15,7 +15,7 @@ use crate::openapi::{Operation, all_operations};
 use crate::stage::{Account, account, call, on_shared_nodes, operator, same, text};
 
 /// The tools of MCP, each with its operation.
-const TOOLS: [(&str, &str); 8] = [
+pub(super) const TOOLS: [(&str, &str); 8] = [
     ("anonymize", "scan_anonymize"),
     ("ask", "answers_create"),
     ("extract", "extract_content"),
@@ -27,7 +27,7 @@ const TOOLS: [(&str, &str); 8] = [
 ];
 
 /// The ids of operations by their headings.
-fn stated() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
+pub(super) fn stated() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
     let sections = include_str!("guards.txt").split("\n[").filter_map(|it| it.split_once(']'));
     sections.map(|(heading, ids)| (heading, ids.split_whitespace().collect())).collect()
 }
@@ -76,7 +76,8 @@ async fn a_closed_feature_refuses_its_operations_at_every_door() {
         let stated = stated();
         for (id, _) in operations.iter().filter(|(_, operation)| operation.method != "GET") {
             let mut listed = stated.iter().filter(|(_, ids)| ids.contains(id.as_str()));
-            ensure!(listed.any(|(&it, _)| it != "while suspended"), "{id} is not in guards.txt");
+            let is_stated = listed.any(|(it, _)| it.starts_with("closed") || *it == "stays open");
+            ensure!(is_stated, "{id} is not in guards.txt");
         }
         for feature in Feature::ALL.map(Feature::name) {
             let plan = client::new_idempotency_key();

@@ -16,7 +16,7 @@ use crate::vectors::Filter;
 use crate::{IsLate, Passage, best};
 
 /// The passages whose scores a search needs.
-pub(crate) struct Wanted<'a> {
+pub(crate) struct Scored<'a> {
     /// The number of the best ones that the filter allows.
     pub(crate) best: usize,
     pub(crate) filter: Filter<'a>,
@@ -36,7 +36,7 @@ pub(crate) struct Scores {
 
 /// Keeps the wanted passages of those that it is shown.
 struct Collector<'a> {
-    wanted: Wanted<'a>,
+    wanted: Scored<'a>,
     best: Vec<(Passage, f32)>,
     /// No passage with a lower score is among the best.
     threshold: f32,
@@ -47,7 +47,7 @@ impl Visible<'_> {
     pub(crate) fn score_passages(
         &self,
         stems: &[String],
-        wanted: Wanted<'_>,
+        wanted: Scored<'_>,
         is_late: IsLate<'_>,
     ) -> Result<Option<Scores>, Error> {
         let index = self.index;
@@ -94,7 +94,7 @@ impl Collector<'_> {
     }
 
     fn add(&mut self, passage: Passage, score: f32) {
-        let Wanted { best: count, filter, named } = self.wanted;
+        let Scored { best: count, filter, named } = self.wanted;
         if named.contains(&passage) {
             self.named.insert(passage, score);
         }

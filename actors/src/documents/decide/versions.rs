@@ -1,11 +1,13 @@
 //! The next version of one document: its records, and the blobs to which they refer.
 
 use api::documents::{RedlineResult, StoredDocument, WriteStatus};
+use base::grant::Grant;
+use base::shares::{Busy, Permit};
 use protocol::Digest;
 use protocol::documents::{
     Access, Action, Base, Document, ExternalId, FILES_KEPT, Happening, KeptFile, Lineage,
-    NewDocument, Origin, Redline, Remark, SourceUpload, Splice, Text, UPLOAD_KEPT_MS, Unit, Update,
-    VERSIONS_KEPT, Version, WHOLE_TEXT_EVERY,
+    NewDocument, Origin, Policy, Redline, Remark, Replaced, SourceUpload, Splice, Text,
+    UPLOAD_KEPT_MS, Unit, Update, VERSIONS_KEPT, Version, WHOLE_TEXT_EVERY,
 };
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
@@ -15,12 +17,10 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{Decider, Failure};
-use crate::admission::Grant;
 use crate::documents::LOCK_TIMEOUT;
 use crate::documents::edit::{self, Unfit};
 use crate::indexes::unless_lost;
 use crate::owner_request::OwnerError;
-use crate::shares::{Busy, Permit};
 
 /// A document after a change, and the writes that store it.
 pub(super) struct Written {
@@ -98,7 +98,7 @@ impl Decider<'_> {
             files: Vec::new(),
             access: Access { is_restricted, ..Access::of_creator(self.user) },
         };
-        let mut writes = self.next_version(&mut document, None, origin)?;
+        let mut writes = self.next_version(&mut document, None, origin, None)?;
         if let Some(record) = document.external_record() {
             writes.push(Write::put(&ExternalId { key: record.key, document: id })?);
         }
@@ -137,6 +137,8 @@ impl Decider<'_> {
             let document = StoredDocument::seen_by(self.user, before, metadata);
             return Ok(Written { document, status: WriteStatus::Unchanged, writes });
         }
+        let is_renamed = !is_same_metadata || document.title != before.title;
+        let replaced = if is_renamed { self.kept_by_hold(&before).await? } else { None };
         let origin = update.origin;
         let writes = match (old, update.text) {
             (Some(old), text) => {
@@ -145,13 +147,31 @@ impl Decider<'_> {
                 let bytes = text.len() + old.len();
                 let (undo, text) =
                     compute(bytes, move || (edit::difference(&text, &old), text)).await?;
-                self.set_text(&mut document, text, undo.as_slice(), origin).await?
+                self.set_text(&mut document, text, undo.as_slice(), origin, replaced).await?
             }
-            (None, Some(text)) => self.replace_lost_text(&mut document, text, origin).await?,
-            (None, None) => self.next_version(&mut document, None, origin)?,
+            (None, Some(text)) => {
+                self.replace_lost_text(&mut document, text, origin, replaced).await?
+            }
+            (None, None) => self.next_version(&mut document, None, origin, replaced)?,
         };
         let document = StoredDocument::seen_by(self.user, document, metadata);
         Ok(Written { document, status: WriteStatus::Changed, writes })
+    }
+
+    /// The title and the metadata of a document, if its collection is under a legal hold.
+    async fn kept_by_hold(&self, document: &Document) -> Result<Option<Box<Replaced>>, Failure> {
+        let policy = document.collection.clone().map(Policy::record);
+        let is_held = |id| {
+            let view = self.group.view();
+            let record = view.records.get(self.tenant, &id);
+            record.is_some_and(|record| record.content.indexes.contains(&Policy::held()))
+        };
+        if !policy.is_some_and(is_held) {
+            return Ok(None);
+        }
+        let metadata = unless_lost(self.blobs.of(self.tenant).object(document.metadata).await)?;
+        let metadata = metadata.unwrap_or_else(|| json!({}));
+        Ok(Some(Box::new(Replaced { title: document.title.clone(), metadata })))
     }
 
     pub(super) async fn redline(
@@ -206,7 +226,7 @@ impl Decider<'_> {
         let mut writes = Vec::new();
         if !is_same && !is_dry_run {
             let origin = Origin { remark: remark.clone(), ..Origin::default() };
-            writes = self.set_text(&mut document, edited.text, &edited.undo, origin).await?;
+            writes = self.set_text(&mut document, edited.text, &edited.undo, origin, None).await?;
         }
         let version = Some(document.version);
         Ok((RedlineResult { version, diff, ..result(status, edited.places) }, writes))
@@ -219,9 +239,10 @@ impl Decider<'_> {
         document: &mut Document,
         text: String,
         origin: Origin,
+        replaced: Option<Box<Replaced>>,
     ) -> Result<Vec<Write>, Failure> {
         let Document { id, version, text: Text { blob: lost, .. }, .. } = *document;
-        let mut writes = self.set_text(document, text, &[], origin).await?;
+        let mut writes = self.set_text(document, text, &[], origin, replaced).await?;
         if document.text.blob != lost {
             let last_whole = (version - 1) / WHOLE_TEXT_EVERY * WHOLE_TEXT_EVERY;
             let gone = (last_whole + 1..=version).map(|version| Version::record(id, version));
@@ -240,11 +261,12 @@ impl Decider<'_> {
         text: String,
         undo: &[Splice],
         origin: Origin,
+        replaced: Option<Box<Replaced>>,
     ) -> Result<Vec<Write>, Failure> {
         let undo = Some(&undo).filter(|undo| !undo.is_empty());
         let (text, undo) = tokio::try_join!(self.put_text(text), self.put_json(undo))?;
         document.text = text;
-        self.next_version(document, undo, origin)
+        self.next_version(document, undo, origin, replaced)
     }
 
     fn next_version(
@@ -252,6 +274,7 @@ impl Decider<'_> {
         document: &mut Document,
         undo: Option<Blob>,
         Origin { remark, file, upload }: Origin,
+        replaced: Option<Box<Replaced>>,
     ) -> Result<Vec<Write>, Failure> {
         let id = document.id;
         let version = document.version + 1;
@@ -270,6 +293,7 @@ impl Decider<'_> {
             undo,
             text,
             remark,
+            replaced,
         };
         let oldest = version
             .checked_sub(VERSIONS_KEPT)

@@ -7,13 +7,10 @@ use super::split::Split;
 use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Workload};
 
 /// The workload of the job type `embed`.
+#[derive(Debug)]
 pub(super) struct Embed;
 
 impl Workload for Embed {
-    fn price_percent(&self) -> u16 {
-        50
-    }
-
     fn check(&self, model: ModelTask, _: &[Document]) -> Result<(), InvalidInput> {
         if model != ModelTask::Encoder {
             return Err(InvalidInput {

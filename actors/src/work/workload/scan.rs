@@ -9,13 +9,10 @@ use super::{Document, InvalidInput, ModelTask, Output, TaskError, Worker, Worklo
 const WRONG_MODEL: &str = "must name a detector, a classifier or an encoder";
 
 /// The workload of the job type `scan`.
+#[derive(Debug)]
 pub(super) struct Scan;
 
 impl Workload for Scan {
-    fn price_percent(&self) -> u16 {
-        100
-    }
-
     fn check(&self, model: ModelTask, _: &[Document]) -> Result<(), InvalidInput> {
         if !model.scores_documents() {
             return Err(InvalidInput { pointer: "/model".to_owned(), detail: WRONG_MODEL });

@@ -19,7 +19,7 @@ mod table;
 use table::Printer;
 
 #[derive(Debug, clap::Args)]
-pub struct Wanted {
+pub struct ResultsArgs {
     /// The job's id
     job: String,
     /// done or failed
@@ -111,8 +111,8 @@ pub(super) async fn document(job: &str, id: &str, context: &Context) -> Result<(
     }
 }
 
-pub(super) async fn print(wanted: Wanted, context: &Context) -> Result<(), Failure> {
-    let Wanted { job, status, reason, risk_from, quarantine, strict } = wanted;
+pub(super) async fn print(wanted: ResultsArgs, context: &Context) -> Result<(), Failure> {
+    let ResultsArgs { job, status, reason, risk_from, quarantine, strict } = wanted;
     let filter = ResultFilter { status, reason, risk_from, quarantine };
     let mut lines = context.client()?.find_results_stream(&job, &filter).await?;
     let complete = lines.meta.complete;

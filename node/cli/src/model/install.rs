@@ -15,7 +15,7 @@ use inference::convert::{self, ConvertError, Precision, Recipe};
 use protocol::Digest;
 use protocol::models::{ARTEFACT_BYTES_MAX, Task};
 
-use self::catalogue::{Form, Wanted};
+use self::catalogue::{Form, Published};
 use self::fetch::Fetcher;
 use crate::Context;
 use crate::failure::{Exit, Failure};
@@ -85,7 +85,7 @@ pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
 }
 
 impl Args {
-    fn wanted(&self) -> Result<Vec<Wanted>, Failure> {
+    fn wanted(&self) -> Result<Vec<Published>, Failure> {
         let usage = |why: String| Failure::new(Exit::Usage, why);
         let Some(task) = self.task else {
             let set = catalogue::set(&self.model).ok_or_else(|| {
@@ -122,7 +122,11 @@ impl Args {
     }
 }
 
-async fn bundle_of(wanted: &Wanted, fetcher: &Fetcher, output: Output) -> Result<Bytes, Failure> {
+async fn bundle_of(
+    wanted: &Published,
+    fetcher: &Fetcher,
+    output: Output,
+) -> Result<Bytes, Failure> {
     for &(file, sha256) in wanted.files {
         fetcher.pinned(file, sha256).await?;
     }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use actors::outbound::parse_url;
 use actors::task_lines;
 use api::jobs::Record;
+use fetch::outbound::parse_url;
 use protocol::TenantId;
 use protocol::jobs::{Job, Status};
 use serde_json::{Value, json};
@@ -53,6 +53,6 @@ pub(super) fn is_blocked(record: &Record) -> bool {
 }
 
 fn elapsed_ms(job: &Job) -> u64 {
-    let end = if job.status.is_terminal() { job.updated_at } else { actors::clock::now() };
+    let end = if job.status.is_terminal() { job.updated_at } else { base::clock::now() };
     end.0.saturating_sub(job.created_at.0)
 }

@@ -1,12 +1,13 @@
 //! Crawls and jobs of Anno. Both are native jobs of the types `crawl` and `extract`.
 
 use actors::task_lines::Document;
-use actors::work::workload::crawl::{PATTERNS_MAX, Rules};
 use api::jobs::Record;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
+use jobs::copies;
 use jobs::submission::{Submit, callback_secret};
+use pages::workloads::crawl::{PATTERNS_MAX, Rules};
 use pages::{crawls, extract};
 use protocol::features::Feature;
 use protocol::jobs::{Command, Job, JobType, Priority, Status, TASK_ATTEMPTS_MAX};
@@ -133,9 +134,9 @@ fn options(object: &mut Object<'_, '_>, job: &mut Submit) -> Option<()> {
 }
 
 /// Query of a list: a status and a type.
-struct Wanted(Option<Status>, Option<&'static str>);
+struct JobsQuery(Option<Status>, Option<&'static str>);
 
-impl FromQuery for Wanted {
+impl FromQuery for JobsQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let statuses = Status::ALL.map(|status| (status.name(), status));
         Some(Self(parameters.one_of("status", &statuses), parameters.one_of("type", &TYPES)))
@@ -184,18 +185,18 @@ async fn submit(
     operation_id = "anno_list_crawls",
     responses((status = 200, description = "`jobs`, the newest first", body = Value)))]
 async fn list_crawls(app: State<App>, caller: Caller<JOBS_READ>, _: NoQuery) -> Answer {
-    list(app, caller, Query(Wanted(None, Some("crawl")))).await
+    list(app, caller, Query(JobsQuery(None, Some("crawl")))).await
 }
 
 /// The latest jobs
 #[utoipa::path(get, path = "/anno/v1/jobs", tag = "facades",
     operation_id = "anno_list_jobs",
-    params(Query<Wanted>),
+    params(Query<JobsQuery>),
     responses((status = 200, description = "`jobs`, the newest first", body = Value)))]
 async fn list(
     State(app): State<App>,
     caller: Caller<JOBS_READ>,
-    Query(Wanted(status, wanted)): Query<Wanted>,
+    Query(JobsQuery(status, wanted)): Query<JobsQuery>,
 ) -> Answer {
     app.check_protocol(ProtocolRange::WORKLOADS)?;
     let mut all = Vec::new();
@@ -244,6 +245,7 @@ async fn get(
     if !job.status.is_terminal() {
         return Ok(axum::Json(shown).into_response());
     }
+    copies::check_read(&app, &caller, job.id).await?;
     let all = jobs::pages::all(&app, caller.tenant, &job).await?;
     shown["result"] = json!({"pages": pages(&all.records)});
     Ok(axum::Json(shown).into_response())
@@ -265,6 +267,7 @@ async fn results(
         return Err(Problem::new(Code::Conflict).detail("the crawl is still running"));
     }
     let mut shown = shown(&job);
+    copies::check_read(&app, &caller, job.id).await?;
     let all = jobs::pages::all(&app, caller.tenant, &job).await?;
     shown["startUrl"] = crawl_status::start_url(&app, caller.tenant, &job).await.into();
     shown["stats"] = crawl_status::stats(&job, &all.records);
@@ -304,6 +307,7 @@ async fn cancel(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
     let job = find(&app, caller.tenant, path).await?.id;
+    copies::check_control(&app, &caller, job).await?;
     let command = protocol::Command::Job(caller.tenant, Command::Cancel { job });
     let response = app.propose(caller.tenant, command, &write, None, StatusCode::OK).await?;
     respond(response.written()?, StatusCode::OK)

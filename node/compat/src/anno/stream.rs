@@ -31,8 +31,7 @@ pub(super) async fn open(
     let handshake = Handshake::required(&head.headers)?;
     let place = app.feature::<Listeners>()?.enter(caller.tenant)?;
     handshake.respond(async move |mut socket| {
-        let fetched =
-            actors::blobs::operation(Box::pin(fetch(&app, &caller, head, &mut socket))).await;
+        let fetched = blobs::operation(Box::pin(fetch(&app, &caller, head, &mut socket))).await;
         let failure = |problem: Problem| {
             vec![event(
                 "error",

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use actors::admission::Grant;
-use actors::clock;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::clock;
+use base::grant::Grant;
 use documents::answers::{Draft, has_language_model};
 use protocol::admission::Demand;
 use protocol::jobs::Blob;
@@ -27,7 +27,7 @@ use web::json::Json;
 use web::query::{Keyed, NoQuery, key};
 use web::quoted::Quoted;
 use web::records::internal;
-use web::replies::{Once, reply_key};
+use web::replies::{IdempotentRequest, reply_key};
 use web::sweep::Sweep;
 
 use super::{Advice, advice_of};
@@ -38,7 +38,7 @@ const ANSWER_WITHIN_MS: u64 = 300_000;
 
 /// The record of a question, with the best answer so far.
 #[derive(Serialize, Deserialize)]
-pub(super) struct AdviceRequest {
+pub(crate) struct AdviceRequest {
     id: RecordKey,
     pub(super) created_at: Time,
     updated_at: Time,
@@ -84,7 +84,7 @@ pub(super) async fn start(
     body: Json<Advice>,
 ) -> Result<Response, Problem> {
     let demand = Demand { meter: body.value.0.demand(&caller)?.meter, ..storing(1) };
-    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(demand);
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests).demand(demand);
     let compute = async |grant| {
         let tenant = caller.tenant;
         let place = app.streams.enter(caller.tenant)?;
@@ -123,7 +123,7 @@ pub(super) async fn start(
                 let app = app.clone();
                 tokio::spawn(async move {
                     if let Err(problem) =
-                        actors::blobs::operation(Box::pin(request.finish(&app, grant, draft))).await
+                        blobs::operation(Box::pin(request.finish(&app, grant, draft))).await
                     {
                         warn!(%tenant, code = ?problem.code(), "advice of the model not stored");
                     }

@@ -17,7 +17,7 @@ use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, Keyed, NoQuery, Parameters, Query, Segments, key};
-use web::replies::Once;
+use web::replies::IdempotentRequest;
 
 use super::sources_of;
 
@@ -107,13 +107,13 @@ async fn create(
     body: Json<NewThread>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    let once = Once::new(&app, &caller, &idempotency, body.digests)
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
         .demand(storing(1))
         .status(StatusCode::CREATED);
     let compute = async |grant| {
         let NewThread(title) = body.value;
         let (written, name) = Thread::create(&app, &caller, grant, title.clone(), &write).await?;
-        let now = actors::clock::now();
+        let now = base::clock::now();
         let thread = Thread { name, title, created_at: now, updated_at: now, turns: Vec::new() };
         let mut shown = summary(&thread);
         let stored = written.versioned()?;

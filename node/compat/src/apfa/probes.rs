@@ -67,7 +67,7 @@ async fn health(State(app): State<App>, _: NoQuery) -> Json<Value> {
     });
     let degraded = checks.iter().filter(|check| !check.ok).map(|check| check.name);
     Json(json!({
-        "overall_status": status_of(&checks), "timestamp": actors::clock::now().to_string(),
+        "overall_status": status_of(&checks), "timestamp": base::clock::now().to_string(),
         "components": components.collect::<Value>(), "degraded_components": degraded.collect::<Value>(),
         "failed_components": [], "unknown_components": [], "not_configured_components": [],
     }))
@@ -78,7 +78,7 @@ async fn health(State(app): State<App>, _: NoQuery) -> Json<Value> {
     responses((status = 200, description = "`overall_system_health`, and no `agents`", body = Value)))]
 async fn agents(State(app): State<App>, _: NoQuery) -> Json<Value> {
     Json(json!({"overall_system_health": status_of(&app.http_state.status.checks()), "agents": [],
-        "response_time_ms": null, "timestamp": actors::clock::now().to_string()}))
+        "response_time_ms": null, "timestamp": base::clock::now().to_string()}))
 }
 
 fn status_of(checks: &[Check]) -> &'static str {

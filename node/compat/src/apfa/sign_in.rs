@@ -78,7 +78,7 @@ async fn token(
         "user_profile": profile(&stored, &user.name, user.email.as_deref(), scopes),
         "session_metadata": {"session_id": tokens.id, "user_id": user.name.as_str(), "is_active": true,
             "ip_address": client.address.map(|address| address.to_string()), "user_agent": client.user_agent,
-            "created_at": actors::clock::now().to_string(), "last_activity": actors::clock::now().to_string(),
+            "created_at": base::clock::now().to_string(), "last_activity": base::clock::now().to_string(),
             "security_flags": ["password_authenticated"]},
     });
     Ok((jar.set(&tokens.refresh_token, cookies::LIFETIME_S), axum::Json(shown)).into_response())

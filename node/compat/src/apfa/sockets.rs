@@ -107,7 +107,7 @@ async fn report(
     let mut is_first = true;
     loop {
         let request = background::find(app, &head.caller(app, tenant).await?, id.clone()).await?;
-        let now = actors::clock::now();
+        let now = base::clock::now();
         let is_open = request.is_processing(now);
         if std::mem::take(&mut is_first) || !is_open {
             let (stage, percent) = if is_open { ("processing", 0) } else { ("completed", 100) };

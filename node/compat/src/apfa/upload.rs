@@ -1,14 +1,14 @@
 //! APFA's uploads of documents as `multipart/form-data`.
 
-use actors::admission::Grant;
-use actors::parsers::{self, Content};
 use api::files::Unread;
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
+use base::grant::Grant;
 use bytes::Bytes;
 use documents::change_documents;
+use fetch::parsers::{self, Content};
 use formats::{Format, Options};
 use jobs::uploads;
 use memchr::memmem;
@@ -23,7 +23,7 @@ use web::error::{Code, Problem};
 use web::idempotency::Idempotency;
 use web::json::BodyDigests;
 use web::query::NoQuery;
-use web::replies::Once;
+use web::replies::IdempotentRequest;
 
 use super::listing::document_type;
 
@@ -56,7 +56,7 @@ pub(super) async fn upload(
     };
     let (digests, _) = checked(&caller, &form.bytes, &parts)?;
     let write = caller.idempotent_write(&idempotency, digests);
-    let once = Once::new(&app, &caller, &idempotency, digests)
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, digests)
         .demand(storing(1))
         .status(StatusCode::CREATED);
     let compute = async |grant| {
@@ -96,7 +96,7 @@ pub(super) async fn batch(
     }
     let (digests, digest) = checked(&caller, &form.bytes, &parts)?;
     let write = caller.idempotent_write(&idempotency, digests);
-    let once = Once::new(&app, &caller, &idempotency, digests)
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, digests)
         .demand(storing(1))
         .status(StatusCode::CREATED);
     let compute = async |grant| {

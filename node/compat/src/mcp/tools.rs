@@ -117,8 +117,8 @@ pub(super) struct Tools {
 
 impl Tools {
     pub(super) fn new(app: &App) -> Self {
-        let table = jobs::operations().merge(documents::operations()).merge(pages::operations());
-        let (router, document) = table.split();
+        let table = jobs::declaration().merge(documents::declaration()).merge(pages::declaration());
+        let (router, document) = table.operations().split();
         let document = json!(document);
         Self {
             router: web::context::complete(router.with_state(app.clone()), app.http_state.clone()),

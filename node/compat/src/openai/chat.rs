@@ -26,7 +26,7 @@ use web::event_stream::{self, EVENT_STREAM};
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::query::NoQuery;
-use web::replies::Once;
+use web::replies::IdempotentRequest;
 
 use super::OpenAiUsage;
 use crate::messages::{self, Message, Role};
@@ -147,7 +147,7 @@ pub(super) async fn complete(
         }
         Ok(written.complete(event_stream::of(Body::from(chat.events(&completion)))))
     };
-    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(demand);
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests).demand(demand);
     let once = if chat.is_streamed { once.media_type(EVENT_STREAM) } else { once };
     once.respond(compute).await
 }
@@ -195,7 +195,7 @@ impl Chat {
         OpenAiCompletion {
             id: answer.id,
             object: "chat.completion",
-            created: actors::clock::now().0 / 1_000,
+            created: base::clock::now().0 / 1_000,
             model: (self.collection.as_ref())
                 .map_or_else(|| MODEL.to_owned(), |name| format!("{MODEL}:{name}")),
             choices: vec![OpenAiChoice { index: 0, message, finish_reason: "stop" }],

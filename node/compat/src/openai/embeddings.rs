@@ -18,7 +18,7 @@ use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::query::NoQuery;
-use web::replies::Once;
+use web::replies::IdempotentRequest;
 
 use super::OpenAiUsage;
 
@@ -119,7 +119,7 @@ pub(super) async fn create(
         };
         Ok(written.respond(StatusCode::OK, &embeddings))
     };
-    let once = Once::new(&app, &caller, &idempotency, body.digests)
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
         .demand(web::admission::documents(texts.len()));
     once.respond(compute).await
 }

@@ -15,7 +15,7 @@ use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::query::NoQuery;
-use web::replies::Once;
+use web::replies::IdempotentRequest;
 
 use crate::messages::Content;
 
@@ -101,7 +101,8 @@ pub(super) async fn rerank(
         results.truncate(top_n);
         Ok(written.respond(StatusCode::OK, &OpenAiRanking { model: RERANKER, results }))
     };
-    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(metering::demand());
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
+        .demand(metering::demand());
     once.respond(compute).await
 }
 

@@ -5,6 +5,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use jobs::copies;
 use jobs::inputs::Inputs;
 use jobs::submission::{Submit, callback_secret, callback_url};
 use jobs::{Named, kept_until, result_lines, results, unread};
@@ -67,7 +68,7 @@ impl FromShape for ScanFiles {
 
 /// The files of a job, if some of them count as more than one document.
 #[derive(Serialize, Deserialize)]
-struct JobFiles {
+pub(crate) struct JobFiles {
     job: RecordKey,
     /// For each file, the number of documents up to its end.
     ends: Vec<u32>,
@@ -205,7 +206,7 @@ async fn status(
         Err(problem) if problem.code() == Code::NotFound => (1..=job.counts.total).collect(),
         found => found?.0.value::<JobFiles>().map_err(unread)?.ends,
     };
-    let until = actors::clock::now().plus_ms(RESULT_URL_MS);
+    let until = base::clock::now().plus_ms(RESULT_URL_MS);
     let result_url = origin.sign(
         &app,
         &Method::GET,
@@ -219,6 +220,8 @@ async fn status(
         .as_ref()
         .filter(|_| job.status == Status::Failed)
         .map(ToString::to_string);
+    let has_results = job.status.is_terminal()
+        && copies::may_read(&app, &caller.viewpoint(&app).await?, id).await?;
     let status = status_name(job.status);
     let body = api::uploads::AsyncScanStatus {
         job_id,
@@ -226,7 +229,7 @@ async fn status(
         progress: job.progress(),
         files_processed: processed(&job, &ends),
         files_total: ends.len() as u32,
-        result_url: job.status.is_terminal().then_some(result_url),
+        result_url: has_results.then_some(result_url),
         created_at: job.created_at.to_string(),
         updated_at: job.updated_at.to_string(),
         error: cause.or_else(|| (status == "failed").then(|| job.status.name().to_owned())),

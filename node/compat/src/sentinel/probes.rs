@@ -80,7 +80,7 @@ async fn health(State(app): State<App>, _: NoQuery) -> Json<Value> {
     let status = if is_ready { "ok" } else { "degraded" };
     Json(json!({
         "status": status, "uptime_seconds": STARTED.elapsed().as_secs_f64(),
-        "version": env!("CARGO_PKG_VERSION"), "timestamp": actors::clock::now().to_string(),
+        "version": env!("CARGO_PKG_VERSION"), "timestamp": base::clock::now().to_string(),
         "python_version": "", "installed": [],
     }))
 }

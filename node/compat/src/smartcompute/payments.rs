@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use actors::clock;
 use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::clock;
 use billing::payments::{Order, Payment};
 use billing::webhook::{self, Amount};
 use protocol::Name;

@@ -50,14 +50,14 @@ pub(crate) fn operations() -> Operations {
 }
 
 /// Query of a list of audit records: `?key=&path=&status=&since=&until=` and the parameters of every list.
-struct Wanted {
+struct AuditQuery {
     page: Page,
     filter: RecordFilter,
     /// Full-text search: words that a record must contain.
     words: Option<Words>,
 }
 
-impl FromQuery for Wanted {
+impl FromQuery for AuditQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let page = Page::read(parameters);
         let key = parameters.integer("key", 1..=u64::from(u32::MAX));
@@ -98,14 +98,14 @@ fn statuses(text: &str) -> Result<(u16, u16), &'static str> {
 /// Audit records of the tenant
 #[utoipa::path(get, path = LIST, tag = "audit",
     operation_id = "audit_list",
-    params(Query<Read<Wanted>>),
+    params(Query<Read<AuditQuery>>),
     responses((status = 200, body = List<api::audit::Record>,
         description = "A page. A filter that holds for few of many records may fill it in part, or \
             not at all: `next_cursor` goes on")))]
 async fn list(
     State(app): State<App>,
     caller: Caller<AUDIT_READ>,
-    Query(Read { query: wanted, consistency }): Query<Read<Wanted>>,
+    Query(Read { query: wanted, consistency }): Query<Read<AuditQuery>>,
 ) -> Result<Response, Problem> {
     listed(&app, caller.tenant, LIST, (&wanted, consistency)).await
 }
@@ -113,14 +113,14 @@ async fn list(
 /// Audit records of the cluster: changes and refusals of operators, and requests with unknown keys
 #[utoipa::path(get, path = CLUSTER_LIST, tag = "audit",
     operation_id = "audit_cluster_list",
-    params(Query<Wanted>),
+    params(Query<AuditQuery>),
     responses((status = 200, body = List<api::audit::Record>,
         description = "A page. A filter that holds for few of many records may fill it in part, or \
             not at all: `next_cursor` goes on")))]
 async fn cluster_list(
     State(app): State<App>,
     _: Operator,
-    Query(wanted): Query<Wanted>,
+    Query(wanted): Query<AuditQuery>,
 ) -> Result<Response, Problem> {
     listed(&app, TenantId::CLUSTER, CLUSTER_LIST, (&wanted, Consistency::Linearizable)).await
 }
@@ -129,7 +129,7 @@ async fn listed(
     app: &App,
     tenant: TenantId,
     route: &str,
-    (Wanted { page, filter, words }, consistency): (&Wanted, Consistency),
+    (AuditQuery { page, filter, words }, consistency): (&AuditQuery, Consistency),
 ) -> Result<Response, Problem> {
     let listing =
         Listing { app, tenant, list: History::Audit, page, words: words.as_ref(), consistency };

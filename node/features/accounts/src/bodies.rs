@@ -1,14 +1,13 @@
 //! Request bodies for tenants and plans.
 
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
 
 use protocol::Name;
 use protocol::addresses::Addresses;
 use protocol::features::Feature;
 use protocol::limits::{Policies, Policy};
 use protocol::plans::{
-    BuiltInPlan, FEATURES_MAX, Limits, Override, Overrides, PLAN_MODELS_MAX, Plan, WEIGHT_MAX,
+    BuiltInPlan, FEATURES_MAX, LIMITS, Limit, Limits, Override, Overrides, PLAN_MODELS_MAX, Plan,
 };
 use protocol::prices::{Meter, Price, Pricing};
 use protocol::tenants::Change;
@@ -17,11 +16,7 @@ use web::json::{FromShape, Item, Object, request_schemas};
 
 use crate::prices::{self, PRICE_MICROS_MAX};
 
-/// Largest value of a limit; a larger one is a mistake. A limit of 0 works like a suspension.
-const LIMIT_MAX: u64 = 1_000_000_000_000;
 const TRIAL_DAYS_MAX: u32 = 3_650;
-const STORED_BYTES_MAX: u64 = 1_000_000_000_000_000;
-const RETENTION_DAYS_MAX: u64 = 36_500;
 
 /// Body of `POST /v1/tenants`.
 #[derive(Debug)]
@@ -54,7 +49,7 @@ impl FromShape for Create {
 
 fn domain(item: Item<'_, '_>) -> Option<Name> {
     let about = "A host name that no other tenant has; it leads to the single sign-on";
-    item.about(about).example("example.com").parsed(actors::host_names::parse)
+    item.about(about).example("example.com").parsed(base::host_names::parse)
 }
 
 fn limit_overrides(item: Item<'_, '_>) -> Option<Overrides> {
@@ -62,86 +57,27 @@ fn limit_overrides(item: Item<'_, '_>) -> Option<Overrides> {
     item.named("LimitOverrides").about(about).object(overrides)
 }
 
-/// An override of one limit of the plan: `null` lifts the limit.
+/// An override of the limit with this name.
 pub(crate) fn one_override(object: &mut Object<'_, '_>, name: &str) -> Override {
-    override_within(object, name, 0..=LIMIT_MAX)
+    let limit = LIMITS.iter().find(|limit| limit.name == name);
+    limit.map_or(Override::Plan, |limit| override_of(object, limit))
 }
 
-fn override_within(
-    object: &mut Object<'_, '_>,
-    name: &str,
-    range: RangeInclusive<u64>,
-) -> Override {
-    match object.nullable(name, |limit| limit.about(meaning(name)).integer(range)) {
+/// `null` lifts the limit.
+fn override_of(object: &mut Object<'_, '_>, limit: &Limit) -> Override {
+    match object.nullable(limit.name, |it| it.about(limit.about).integer(limit.least..=limit.most))
+    {
         None => Override::Plan,
         Some(None) => Override::Unlimited,
         Some(Some(limit)) => Override::Limit(limit),
     }
 }
 
-/// What a limit counts, for the API document.
-fn meaning(limit: &str) -> &'static str {
-    match limit {
-        "rate" => "Requests of the tenant per second",
-        "burst" => "Requests of the tenant at once",
-        "key_rate" => "Requests of one API key per second",
-        "key_burst" => "Requests of one API key at once",
-        "user_rate" => "Requests of all sessions of one user per second",
-        "user_burst" => "Requests of all sessions of one user at once",
-        "per_minute" => "Requests per minute",
-        "per_day" => "Requests per calendar day in the tenant's time zone",
-        "per_month" => "Documents per calendar month in the tenant's time zone",
-        "concurrency" => "Requests that run at the same time",
-        "budget" => "Cents per calendar month",
-        "max_documents" => "Documents in one request",
-        "max_bytes" => "Bytes in one request",
-        "max_stored_bytes" => "Bytes of texts, versions, metadata, uploads, jobs and vectors",
-        "max_backlog" => "Documents that wait for a result",
-        "max_running" => "Tasks that run at the same time",
-        "weight" => "Share of inference time, relative to other tenants",
-        "retention_days" => "Days after which finished jobs and their results are deleted",
-        "events_retention_days" => "Days for which the feed keeps an event; `null` is 7",
-        "questions_retention_days" => {
-            "Days for which the log keeps a question; `null` is 30, and 0 keeps none"
-        }
-        _ => "",
-    }
-}
-
 fn overrides(object: &mut Object<'_, '_>) -> Option<Overrides> {
-    let mut limit = |name: &str| one_override(object, name);
-    let overrides = Overrides {
-        rate: limit("rate"),
-        burst: limit("burst"),
-        key_rate: limit("key_rate"),
-        key_burst: limit("key_burst"),
-        user_rate: limit("user_rate"),
-        user_burst: limit("user_burst"),
-        per_minute: limit("per_minute"),
-        per_day: limit("per_day"),
-        per_month: limit("per_month"),
-        concurrency: limit("concurrency"),
-        budget: limit("budget"),
-        max_documents: limit("max_documents"),
-        max_bytes: limit("max_bytes"),
-        max_backlog: limit("max_backlog"),
-        // With 0, no task of the tenant would ever run.
-        max_running: override_within(object, "max_running", 1..=LIMIT_MAX),
-        weight: override_within(object, "weight", 1..=WEIGHT_MAX),
-        retention_days: override_within(object, "retention_days", 1..=RETENTION_DAYS_MAX),
-        max_stored_bytes: override_within(object, "max_stored_bytes", 0..=STORED_BYTES_MAX),
-        events_retention_days: override_within(
-            object,
-            "events_retention_days",
-            1..=RETENTION_DAYS_MAX,
-        ),
-        questions_retention_days: override_within(
-            object,
-            "questions_retention_days",
-            0..=RETENTION_DAYS_MAX,
-        ),
-        shadow: None,
-    };
+    let mut overrides = Overrides::default();
+    for limit in LIMITS {
+        *(limit.in_overrides)(&mut overrides) = override_of(object, limit);
+    }
     let shadow = object.nullable("shadow", |limits| {
         policies(limits.about("Limits that count requests and never refuse them"))
     });

@@ -9,6 +9,7 @@ use protocol::addresses::Addresses;
 use protocol::keys::{
     ApiKey, Command, Key, KeyBudget, KeyOverrides, NewKey, RANDOM_BYTES, Scope, Scopes,
 };
+use protocol::plans::LIMITS;
 use protocol::versions::ProtocolRange;
 use protocol::{KeyId, Name, Refusal, Reply, TenantId, Time};
 use web::app::App;
@@ -30,24 +31,6 @@ mod published;
 const LIST: &str = "/v1/keys";
 /// Longest time for which a replaced key works beside its successor: a day.
 const OVERLAP_S_MAX: u64 = 86_400;
-/// Limits of the tenant as a whole, which an override for one key cannot set.
-const OF_THE_TENANT: [&str; 15] = [
-    "rate",
-    "burst",
-    "per_month",
-    "concurrency",
-    "max_documents",
-    "max_bytes",
-    "max_backlog",
-    "max_running",
-    "weight",
-    "retention_days",
-    "max_stored_bytes",
-    "user_rate",
-    "user_burst",
-    "events_retention_days",
-    "questions_retention_days",
-];
 
 /// The operations of this file.
 pub(crate) fn operations() -> Operations {
@@ -108,8 +91,8 @@ fn key_overrides(object: &mut Object<'_, '_>) -> Option<KeyOverrides> {
         per_day: limit("per_day"),
         budget: limit("budget").over(None).map(|cents| KeyBudget { cents, wallet: KeyId(0) }),
     };
-    for name in OF_THE_TENANT {
-        object.unsupported(name, "is a limit of the tenant, not of one key");
+    for limit in LIMITS.iter().filter(|limit| !limit.is_of_key) {
+        object.unsupported(limit.name, "is a limit of the tenant, not of one key");
     }
     Some(overrides)
 }

@@ -1,5 +1,10 @@
 //! Tenants, plans, keys, limits, usage, the audit and webhooks.
 
+use protocol::audit::retention::Retention;
+use protocol::features::Flags;
+use protocol::webhooks::Webhook;
+use web::collections::{Erase, Export};
+use web::declaration::Declaration;
 use web::operations::Operations;
 
 mod audit;
@@ -17,9 +22,26 @@ mod webhooks;
 mod whoami;
 
 pub use keys::published_routes as published_key_routes;
+use tenants::{config, flags};
 
-/// The operations of this crate.
-pub fn operations() -> Operations {
+/// What this crate adds to a node.
+#[must_use]
+pub fn declaration() -> Declaration {
+    let [current, kept, config_entries] = config::portable();
+    let [flags, flag_entries] = flags::portable();
+    let [last_id, webhooks] = webhooks::portable::kinds();
+    Declaration::of(operations)
+        .collection::<Retention>(Export::With(audit::retention::portable()), Erase::NoPersonalData)
+        .collection::<config::Current>(Export::With(current), Erase::Kept)
+        .collection::<config::Kept>(Export::With(kept), Erase::Kept)
+        .collection::<config::Entry>(Export::With(config_entries), Erase::NoPersonalData)
+        .collection::<Flags>(Export::With(flags), Erase::NoPersonalData)
+        .collection::<flags::Entry>(Export::With(flag_entries), Erase::NoPersonalData)
+        .collection::<webhooks::LastId>(Export::With(last_id), Erase::NoPersonalData)
+        .collection::<Webhook>(Export::With(webhooks), Erase::NoPersonalData)
+}
+
+fn operations() -> Operations {
     Operations::new()
         .merge(tenants::operations())
         .merge(plans::operations())
@@ -31,13 +53,4 @@ pub fn operations() -> Operations {
         .merge(usage::operations())
         .merge(audit::operations())
         .merge(operators::operations())
-}
-
-/// The collections of this crate that move with a tenant.
-pub fn portable() -> Vec<web::portable::Kind> {
-    let mut kinds = vec![audit::retention::portable()];
-    kinds.extend(tenants::config::portable());
-    kinds.extend(tenants::flags::portable());
-    kinds.extend(webhooks::portable::kinds());
-    kinds
 }

@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use protocol::limits::Policy;
 use protocol::operators::Right;
-use protocol::plans::{Limits, Plan};
+use protocol::plans::{LIMITS, Limits, Plan};
 use protocol::prices::Pricing;
 use protocol::versions::ProtocolRange;
 use protocol::{Name, Reply, nodes};
@@ -129,7 +129,7 @@ async fn adopt(app: &App, plan: &Plan) -> Result<(), Problem> {
 fn shown(plan: &Plan) -> api::plans::Plan {
     api::plans::Plan {
         name: plan.name.to_string(),
-        limits: limits(&plan.limits),
+        limits: plan.limits.into(),
         unit_price_micros: plan.price_micros,
         cached_price_micros: plan.cached_price_micros(),
         features: plan.features.iter().map(Name::to_string).collect(),
@@ -149,19 +149,10 @@ pub(crate) fn check_limits(app: &App, limits: &Limits) -> Result<(), Problem> {
 
 /// The protocol version that brought the newest of the limits that are set.
 fn needed_protocol(limits: &Limits) -> Option<u16> {
-    let newest_first = [
-        (
-            limits.events_retention_days.or(limits.questions_retention_days).is_some(),
-            ProtocolRange::FEED,
-        ),
-        (limits.user_rate.or(limits.user_burst).is_some(), ProtocolRange::PEOPLE),
-        (limits.shadow.has(Policy::UserRate), ProtocolRange::PEOPLE),
-        (!limits.disabled_features.is_empty(), ProtocolRange::PEOPLE),
-        (limits.max_stored_bytes.is_some(), ProtocolRange::ADMISSION),
-        (limits.retention_days.is_some(), ProtocolRange::RECORDS),
-        (limits.max_running.or(limits.weight).is_some(), ProtocolRange::JOB_LIFECYCLE),
-    ];
-    newest_first.into_iter().find_map(|(is_set, version)| is_set.then_some(version))
+    let mut limits = *limits;
+    let is_of_people = limits.shadow.has(Policy::UserRate) || !limits.disabled_features.is_empty();
+    let set = LIMITS.iter().filter(|limit| (limit.in_limits)(&mut limits).is_some());
+    set.map(|limit| limit.since).chain(is_of_people.then_some(ProtocolRange::PEOPLE)).max()
 }
 
 /// The features that a plan closes, as the API shows them.
@@ -169,39 +160,8 @@ pub(crate) fn disabled_features(plan: &Plan) -> Vec<String> {
     plan.limits.disabled_features.iter().map(|feature| feature.name().to_owned()).collect()
 }
 
-/// Limits as the API shows them.
-pub(crate) fn limits(limits: &Limits) -> api::tenants::Limits {
-    let Limits { rate, burst, key_rate, key_burst, per_minute, per_day, per_month, .. } = *limits;
-    let Limits { concurrency, budget, max_documents, max_bytes, max_backlog, .. } = *limits;
-    let Limits { max_running, weight, retention_days, max_stored_bytes, shadow, .. } = *limits;
-    api::tenants::Limits {
-        rate,
-        burst,
-        key_rate,
-        key_burst,
-        user_rate: limits.user_rate,
-        user_burst: limits.user_burst,
-        events_retention_days: limits.events_retention_days,
-        questions_retention_days: limits.questions_retention_days,
-        per_minute,
-        per_day,
-        per_month,
-        concurrency,
-        budget,
-        max_documents,
-        max_bytes,
-        max_backlog,
-        max_running,
-        weight,
-        retention_days,
-        max_stored_bytes,
-        shadow: shadow.iter().map(|policy| policy.name().to_owned()).collect(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-
     use protocol::features::Feature;
 
     use super::*;

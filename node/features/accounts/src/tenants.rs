@@ -7,7 +7,7 @@ use protocol::addresses::Addresses;
 use protocol::audit::{Call, CallWithResponse};
 use protocol::erasure::TenantDeletion;
 use protocol::operators::Right;
-use protocol::plans::{Limits, Override, Overrides};
+use protocol::plans::{LIMITS, Limits, Override, Overrides};
 use protocol::records::{Transaction, Write};
 use protocol::tenants::{Change, Command, NewTenant, Status, Tenant};
 use protocol::versions::ProtocolRange;
@@ -28,7 +28,7 @@ use web::served::NotInLog;
 use web::{domains, model_choice, reads};
 
 use crate::bodies::{Create, SetPlan, Update};
-use crate::plans::{self, check_limits, limits};
+use crate::plans::{self, check_limits};
 
 pub(crate) mod config;
 pub(crate) mod flags;
@@ -99,34 +99,17 @@ async fn create(
 }
 
 fn check_overrides(app: &App, overrides: &mut Overrides) -> Result<(), Problem> {
-    // No plan has one of these limits before its protocol version is active, so `null` changes nothing.
-    for (limit, since) in [
-        (&mut overrides.retention_days, ProtocolRange::RECORDS),
-        (&mut overrides.max_stored_bytes, ProtocolRange::ADMISSION),
-        (&mut overrides.user_rate, ProtocolRange::PEOPLE),
-        (&mut overrides.user_burst, ProtocolRange::PEOPLE),
-        (&mut overrides.events_retention_days, ProtocolRange::FEED),
-        (&mut overrides.questions_retention_days, ProtocolRange::FEED),
-    ] {
-        if *limit == Override::Unlimited && app.check_protocol(since).is_err() {
-            *limit = Override::Plan;
+    let mut set = Limits { shadow: overrides.shadow.unwrap_or_default(), ..Limits::default() };
+    for limit in LIMITS {
+        let value = (limit.in_overrides)(overrides);
+        // No plan has a limit before its protocol version is active, so `null` changes nothing.
+        if *value == Override::Unlimited && app.check_protocol(limit.since).is_err() {
+            *value = Override::Plan;
         }
+        // An override that lifts a limit is stored too, so it counts as set.
+        *(limit.in_limits)(&mut set) = (*value != Override::Plan).then_some(0);
     }
-    // An override that lifts a limit is stored too, so it counts as set.
-    let set = |limit: Override| (limit != Override::Plan).then_some(0);
-    let newer = Limits {
-        max_running: set(overrides.max_running),
-        weight: set(overrides.weight),
-        retention_days: set(overrides.retention_days),
-        max_stored_bytes: set(overrides.max_stored_bytes),
-        user_rate: set(overrides.user_rate),
-        user_burst: set(overrides.user_burst),
-        events_retention_days: set(overrides.events_retention_days),
-        questions_retention_days: set(overrides.questions_retention_days),
-        shadow: overrides.shadow.unwrap_or_default(),
-        ..Limits::default()
-    };
-    check_limits(app, &newer)
+    check_limits(app, &set)
 }
 
 /// Adds a new list of addresses to a command.
@@ -147,7 +130,7 @@ fn with_addresses(
 /// A new id. With an Idempotency-Key its random half is derived from the key, so that a repeated request reaches
 /// the shard that has the first response.
 fn new_tenant_id(app: &App, write: &IdempotentWrite) -> Result<TenantId, Problem> {
-    let id = actors::clock::new_id().as_u128();
+    let id = base::clock::new_id().as_u128();
     let Some(key) = &write.key else { return Ok(TenantId(id)) };
     const RANDOM: u128 = 0x3fff_ffff_ffff_ffff;
     let digest = app.digest("tenant", &[key.as_bytes()])?.0;
@@ -363,7 +346,7 @@ async fn delete(
 
 async fn announce_deletion(app: &App, tenant: TenantId) -> Result<(), Problem> {
     let (part, id) = TenantDeletion::place(tenant);
-    let deletion = TenantDeletion { tenant: id.key, at: actors::clock::now() };
+    let deletion = TenantDeletion { tenant: id.key, at: base::clock::now() };
     let writes = vec![Write::put(&deletion).map_err(internal)?];
     let transaction = Transaction { writes, ..Transaction::default() };
     app.propose_transaction(part, transaction).await?.written().map(drop)
@@ -398,7 +381,7 @@ pub(crate) fn shown(tenant: &Tenant, status: Status, group: GroupId) -> api::ten
         name: tenant.name.to_string(),
         plan: tenant.plan.name().to_owned(),
         status: status.name().to_owned(),
-        limits: limits(&tenant.limits()),
+        limits: tenant.limits().into(),
         disabled_features: plans::disabled_features(&tenant.plan),
         ip_allow: tenant.ip_allow.texts(),
         domain: tenant.domain.as_ref().map(Name::to_string),

@@ -1,14 +1,16 @@
 //! `/v1/webhooks`: URLs that get chosen events of a tenant, and the history of their deliveries.
 
-use actors::pepper::Pepper;
-use actors::{clock, outbound, outbox};
+use actors::outbox;
 use api::List;
 use api::records::Resource;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::clock;
+use base::pepper::Pepper;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
+use fetch::outbound;
 use protocol::TenantId;
 use protocol::features::Feature;
 use protocol::id::MessageId;
@@ -57,7 +59,7 @@ pub(crate) fn operations() -> Operations {
 
 /// The last id that a tenant's webhook got.
 #[derive(Default, Serialize, Deserialize)]
-struct LastId(u32);
+pub(crate) struct LastId(u32);
 
 impl Collection for LastId {
     const NAME: &'static str = "webhook_ids";

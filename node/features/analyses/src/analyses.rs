@@ -5,15 +5,14 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use actors::analyses::{BadField, FINDING, Kind, Observation, Source};
-use actors::clock;
-use actors::metrics::metrics;
 use api::List;
 use api::analyses::Assessment;
 use api::records::{DeletedRecord, Resource, Versioned};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::clock;
+use base::metrics::metrics;
 use protocol::Time;
 use protocol::features::Feature;
 use protocol::id::AnalysisId;
@@ -24,7 +23,6 @@ use protocol::records::timers::Timer;
 use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Transaction, Write};
 use protocol::webhooks::ANALYSIS_FINDING;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use web::app::{App, CommittedWrite};
@@ -40,6 +38,9 @@ use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, contended, replacing};
 use web::query::{FromQuery, Keyed, NoQuery, Page, Parameters, Query, Read, key};
 use web::records::internal;
+
+use crate::sources::{BadField, FINDING, Kind, Observation, Source};
+use serde_json::Value;
 
 use crate::tuning::{Preferences, Tuning};
 

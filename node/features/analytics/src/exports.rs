@@ -5,11 +5,11 @@ use std::io;
 use std::ops::Range;
 use std::sync::LazyLock;
 
-use actors::shares::{Permit, Pool};
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Response};
+use base::shares::{Permit, Pool};
 use futures::{TryStreamExt as _, stream};
 use protocol::operators::Right;
 use protocol::versions::ProtocolRange;
@@ -47,12 +47,12 @@ pub(crate) fn operations() -> Operations {
 
 /// Query of every export.
 #[derive(Debug)]
-struct Wanted {
+struct TableQuery {
     times: Range<Time>,
     format: Format,
 }
 
-impl FromQuery for Wanted {
+impl FromQuery for TableQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let from = parameters.parsed("from", time).unwrap_or_default();
         let to = parameters.parsed("to", time).unwrap_or(NO_END);
@@ -70,13 +70,13 @@ impl FromQuery for Wanted {
 
 /// Query of the export of questions.
 #[derive(Debug)]
-struct WithFlag(Wanted, Option<String>);
+struct WithFlag(TableQuery, Option<String>);
 
 impl FromQuery for WithFlag {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let flag = parameters.text("flag");
         parameters.about("flag", "The flag whose state is the column `variant`");
-        Some(Self(Wanted::from_query(parameters)?, flag))
+        Some(Self(TableQuery::from_query(parameters)?, flag))
     }
 }
 
@@ -97,13 +97,13 @@ async fn questions(
 
 /// The usage by day, meter and API key, with its price
 #[utoipa::path(get, path = "/v1/exports/usage", tag = "exports", operation_id = "exports_usage",
-    params(Query<Wanted>),
+    params(Query<TableQuery>),
     responses((status = 200, description = "The table",
         content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
 async fn usage(
     State(app): State<App>,
     caller: Caller<USAGE_READ>,
-    Query(wanted): Query<Wanted>,
+    Query(wanted): Query<TableQuery>,
 ) -> Result<Response, Problem> {
     let table = tables::usage(app.clone(), caller.tenant, wanted.times);
     for_tenant(&app, &caller, table, wanted.format).await
@@ -111,13 +111,13 @@ async fn usage(
 
 /// The audit records as a table
 #[utoipa::path(get, path = "/v1/exports/audit", tag = "exports", operation_id = "exports_audit",
-    params(Query<Wanted>),
+    params(Query<TableQuery>),
     responses((status = 200, description = "The table",
         content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
 async fn audit(
     State(app): State<App>,
     caller: Caller<AUDIT_READ>,
-    Query(wanted): Query<Wanted>,
+    Query(wanted): Query<TableQuery>,
 ) -> Result<Response, Problem> {
     let table = tables::audit(app.clone(), caller.tenant, wanted.times);
     for_tenant(&app, &caller, table, wanted.format).await
@@ -125,13 +125,13 @@ async fn audit(
 
 /// The jobs as a table
 #[utoipa::path(get, path = "/v1/exports/jobs", tag = "exports", operation_id = "exports_jobs",
-    params(Query<Wanted>),
+    params(Query<TableQuery>),
     responses((status = 200, description = "The table",
         content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
 async fn jobs(
     State(app): State<App>,
     caller: Caller<JOBS_READ>,
-    Query(wanted): Query<Wanted>,
+    Query(wanted): Query<TableQuery>,
 ) -> Result<Response, Problem> {
     let table = tables::jobs(app.clone(), caller.tenant, wanted.times);
     for_tenant(&app, &caller, table, wanted.format).await
@@ -139,13 +139,13 @@ async fn jobs(
 
 /// Calls, latency and errors of each version of a model, by day
 #[utoipa::path(get, path = "/v1/exports/models", tag = "exports", operation_id = "exports_models",
-    params(Query<Wanted>, ("X-Tenant-Id" = Option<String>, Header, nullable = false, description = "It has no effect")),
+    params(Query<TableQuery>, ("X-Tenant-Id" = Option<String>, Header, nullable = false, description = "It has no effect")),
     responses((status = 200, description = "The table",
         content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
 async fn models(
     State(app): State<App>,
     _: Operator,
-    Query(wanted): Query<Wanted>,
+    Query(wanted): Query<TableQuery>,
 ) -> Result<Response, Problem> {
     app.check_protocol(ProtocolRange::FEED)?;
     respond(TenantId::CLUSTER, tables::models(app, wanted.times), wanted.format).await

@@ -1,5 +1,6 @@
 //! Tables for analysts, and the service level.
 
+use web::declaration::Declaration;
 use web::operations::Operations;
 
 mod encoding;
@@ -8,7 +9,12 @@ mod service_level;
 mod table;
 mod tables;
 
-/// The operations of this crate.
-pub fn operations() -> Operations {
+/// What this crate adds to a node.
+#[must_use]
+pub fn declaration() -> Declaration {
+    Declaration::of(operations)
+}
+
+fn operations() -> Operations {
     Operations::new().merge(exports::operations()).merge(service_level::operations())
 }

@@ -24,7 +24,7 @@ struct Months(String, (Month, Month));
 
 impl FromQuery for Months {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
-        let now = actors::clock::now().month();
+        let now = base::clock::now().month();
         let parse = |name: &str| {
             let relative = Period::of_name(name).map(|period| period.months(now));
             let months = relative.or_else(|| Month::parse(name).map(|month| (month, month)));

@@ -1,11 +1,11 @@
 //! `/v1/tenants/{id}/meter-export`: sends the meters of a tenant to those of its customer at Stripe.
 
-use actors::clock;
 use api::billing::{MeterExport, meters};
 use api::records::DeletedRecord;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::clock;
 use protocol::billing::Query;
 use protocol::operators::Right;
 use protocol::prices::{Counts, Meter};
@@ -40,7 +40,7 @@ pub(crate) fn operations() -> Operations {
 
 /// The export of a tenant, as it is stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Export {
+pub(crate) struct Export {
     customer: Name,
     /// The totals of the tenant up to which each meter is exported or in `events`.
     reached: Counts,

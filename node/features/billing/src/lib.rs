@@ -1,7 +1,7 @@
 //! Invoices, credits, payments, and the export of meters to Stripe.
 
-use actors::system::SupervisedTask;
-use web::app::App;
+use web::collections::{Erase, Export};
+use web::declaration::Declaration;
 use web::operations::Operations;
 
 mod costs;
@@ -15,8 +15,22 @@ pub mod reports;
 mod stripe;
 pub mod webhook;
 
-/// The operations of this crate.
-pub fn operations() -> Operations {
+/// What this crate adds to a node.
+#[must_use]
+pub fn declaration() -> Declaration {
+    Declaration::of(operations)
+        .collection::<payments::Payment>(Export::AsHistory, Erase::NoPersonalData)
+        .collection::<exports::Export>(Export::Never, Erase::NoPersonalData)
+        .timer(exports::runner::TIMERS)
+        .state(|start| {
+            if let Some(provider) = provider::Provider::of(start.config) {
+                start.keep(provider);
+            }
+            Ok(())
+        })
+}
+
+fn operations() -> Operations {
     Operations::new()
         .merge(invoices::operations())
         .merge(credits::operations())
@@ -24,10 +38,4 @@ pub fn operations() -> Operations {
         .merge(webhook::operations())
         .merge(costs::operations())
         .merge(exports::operations())
-}
-
-/// Exports the meters of the shards that this node owns, until the result is dropped.
-pub fn start_exports(app: &App) -> SupervisedTask {
-    let for_task = app.clone();
-    app.system.supervise("meter exports", move || exports::runner::run(for_task.clone()))
 }

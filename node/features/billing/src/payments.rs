@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use actors::clock;
 use api::List;
 use api::records::{Resource, Versioned};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::clock;
 use protocol::billing::{self, CURRENCY};
 use protocol::id::{PaymentId, base62_of_u128};
 use protocol::records::timers::Timer;
@@ -18,7 +18,6 @@ use protocol::{Name, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, KEYS_WRITE, USAGE_READ};
-use web::boxed;
 use web::error::{Code, Limited, Outcome, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{FromShape, Item, Json, Object, request_schemas};
@@ -26,7 +25,7 @@ use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
 use web::query::{NoQuery, Page, Query, Read, Segments};
-use web::reads;
+use web::{boxed, reads};
 
 pub use crate::gateway::Status;
 use crate::provider::Provider;

@@ -1,6 +1,6 @@
 //! The payment provider that the settings of a node name.
 
-use actors::shares::Pool;
+use base::shares::Pool;
 use config::{Config, PaymentProvider};
 use protocol::Name;
 use protocol::plans::Plan;

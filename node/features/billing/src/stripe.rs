@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use actors::clock::median_wall_clock;
-use actors::outbound::{Outbound, Request, Response};
 use axum::http::HeaderMap;
+use base::clock::median_wall_clock;
+use fetch::outbound::{Outbound, Request, Response};
 use protocol::Time;
 use serde::Deserialize;
 use serde_json::Value;

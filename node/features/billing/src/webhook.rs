@@ -3,19 +3,17 @@
 
 use std::sync::Arc;
 
-use actors::clock;
 use api::billing::PaymentEventReceipt;
 use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
+use base::clock;
 use protocol::audit::RequestInfo;
 use protocol::outbox::Event;
 use protocol::records::{Deposit, RecordKey, Transaction, Write};
 use protocol::webhooks::PAYMENT_CONFIRMED;
 use protocol::{Command, Digest, Name, TenantId, tenants};
 use web::app::App;
-use web::body;
-use web::boxed;
 use web::context::Context;
 use web::error::{Code, Problem};
 use web::openapi::ProblemResponse;
@@ -23,6 +21,7 @@ use web::operations::{Guards, Operations, handler};
 use web::optimistic::{ATTEMPTS_MAX, contended, replacing};
 use web::query::NoQuery;
 use web::records::internal;
+use web::{body, boxed};
 
 use crate::gateway::{self, Notice, Status};
 use crate::payments::{Order, Payment};

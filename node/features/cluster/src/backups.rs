@@ -1,11 +1,11 @@
 //! `/admin/v1/backups`: backups of the whole cluster, and the end of the hold after a restore or a jump of the clocks, for operators.
 
-use actors::backup::{BackupError, BackupStatus, Manifest, Part, began_ms};
 use api::List;
 use api::cluster::Resumed;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use backup::{BackupError, BackupStatus, Manifest, Part, began_ms};
 use protocol::nodes::Command;
 use protocol::operators::Right;
 use protocol::versions::ProtocolRange;
@@ -42,9 +42,9 @@ async fn begin(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     let write = operator.idempotent_write(&idempotency, body.digests);
-    app.system.backups.check_directory().map_err(not_now)?;
-    let new = actors::backup::new_id();
-    let running = app.system.backups.running().await.map_err(not_now)?;
+    app.backups.check_directory().map_err(not_now)?;
+    let new = backup::new_id();
+    let running = app.backups.running().await.map_err(not_now)?;
     // A repeated request may find the backup that the first one began.
     if let Some(running) = running.filter(|_| idempotency.key().is_none()) {
         return Err(not_now(BackupError::Busy(running)));
@@ -66,10 +66,10 @@ async fn begin(
 /// Begins the backup, unless an earlier request with the same key already did. That one may have failed because
 /// another backup was running or its node stopped.
 async fn begin_once(app: &App, backup: BackupId, again: bool) -> Result<(), BackupError> {
-    if again && app.system.backups.get(backup).await?.is_some() {
+    if again && app.backups.get(backup).await?.is_some() {
         return Ok(());
     }
-    app.system.backups.start(backup).await
+    app.backups.start(backup).await
 }
 
 /// The newest backups, newest first
@@ -78,7 +78,7 @@ async fn begin_once(app: &App, backup: BackupId, again: bool) -> Result<(), Back
     responses((status = 200, description = "At most a thousand", body = List<api::backups::Backup>),
         (status = 409, response = ProblemResponse)))]
 async fn list(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Response, Problem> {
-    let all = app.system.backups.all().await.map_err(not_now)?;
+    let all = app.backups.all().await.map_err(not_now)?;
     let shown = all.into_iter().map(|(id, status)| show(id, status)).collect();
     Ok(axum::Json(List::new(shown, None)).into_response())
 }
@@ -96,7 +96,7 @@ async fn one(
     _: NoQuery,
 ) -> Result<Response, Problem> {
     let Segments((id,)) = path?;
-    let found = app.system.backups.get(id).await;
+    let found = app.backups.get(id).await;
     let status = match found {
         // Without a location for backups there is no backup of this name either.
         Err(BackupError::NoLocation) | Ok(None) => return Err(Problem::not_found()),
@@ -171,7 +171,7 @@ fn region(part: &Part) -> api::backups::BackupRegion {
 }
 
 fn groups(manifest: &Manifest) -> Vec<api::backups::BackupGroup> {
-    let show = |group: &actors::backup::Group| api::backups::BackupGroup {
+    let show = |group: &backup::Group| api::backups::BackupGroup {
         shard: group.group,
         index: group.index,
         term: group.term,

@@ -50,8 +50,11 @@ async fn cluster(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Resp
     Ok(axum::Json(view).into_response())
 }
 
+/// The route that trusts loopback in place of a credential.
+pub const INIT: &str = "/admin/v1/init";
+
 /// Make the first operator key, once, from loopback
-#[utoipa::path(post, path = "/admin/v1/init", tag = "cluster",
+#[utoipa::path(post, path = INIT, tag = "cluster",
     operation_id = "cluster_init",
     responses((status = 201, description = "The key, shown once", body = api::cluster::Initialised),
         (status = 409, response = ProblemResponse)))]
@@ -106,7 +109,7 @@ async fn issue_token(
 ) -> Result<Response, Problem> {
     let authority = app.system.host.peers().trust().authority().digest();
     let token = JoinToken::new(&rand::random(), authority);
-    let expires_at = actors::clock::now().plus_ms(body.value.ttl_s * 1000);
+    let expires_at = base::clock::now().plus_ms(body.value.ttl_s * 1000);
     let command = nodes::Command::IssueToken { token: token_digest(&token.secret), expires_at };
     let token = token.to_string();
     let write = operator.idempotent_write(&idempotency, body.digests);

@@ -166,7 +166,7 @@ impl Figures {
 
     fn fill_trust(&self, system: &System) {
         let trust = system.host.peers().trust();
-        let left_ms = trust.expires_at().ms_since(actors::clock::wall());
+        let left_ms = trust.expires_at().ms_since(base::clock::wall());
         self.certificate.set((left_ms / 1000) as i64);
         for (reason, count) in trust.refusals().counts() {
             self.refused.with_label_values(&[reason.name()]).inc_by(count);

@@ -3,14 +3,14 @@
 //! A rotation is a record of the directory. Its owner gives the order to all nodes, so it goes on after any failure.
 
 use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use actors::clock;
-use actors::system::SupervisedTask;
 use api::encryption::{Encryption, KeyRotation, KeyRotationStatus, NodeEncryption};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::clock;
 use futures::future::join_all;
 use protocol::erasure::{Order, Report, Work};
 use protocol::nodes::Command;
@@ -20,10 +20,10 @@ use protocol::records::{Collection, RecordId, RecordKey, Transaction, Write};
 use protocol::versions::ProtocolRange;
 use protocol::{Digest, NodeId, TenantId, Time};
 use serde::{Deserialize, Serialize};
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 use web::app::App;
 use web::auth::Operator;
-use web::error::{Code, Problem};
+use web::error::Problem;
 use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
@@ -32,10 +32,17 @@ use web::optimistic::replacing;
 use web::query::NoQuery;
 use web::reads;
 use web::records::internal;
+use web::timers::{AfterRestore, Due, TimerQueue};
 
-const INTERVAL: Duration = Duration::from_secs(1);
-/// Rotations that are driven at a time; the others follow.
-const RUNNING_MAX: usize = 64;
+/// One step at a time, because each rotation rewrites the keys of the backups.
+pub(crate) const TIMERS: TimerQueue = TimerQueue {
+    queue: Queue::Rotations,
+    running_max: 1,
+    after_restore: AfterRestore::Runs,
+    step: |due| Box::pin(step(due)),
+};
+/// Pause between two requests for the reports of the nodes.
+const POLL_PAUSE: Duration = Duration::from_secs(1);
 const KEPT_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
 /// The operations of this file.
@@ -47,7 +54,7 @@ pub(crate) fn operations() -> Operations {
 
 /// The latest rotation of a tenant, or of the cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Rotation {
+pub(crate) struct Rotation {
     tenant: Option<String>,
     subject: Digest,
     started_at: Time,
@@ -179,62 +186,40 @@ async fn rotate(
     Ok(written.respond(accepted, &new.shown()))
 }
 
-/// Drives the running rotations while this node owns them, until the result is dropped.
-pub fn start(app: &App) -> SupervisedTask {
-    let for_task = app.clone();
-    app.system.supervise("rotations", move || drive(for_task.clone()))
-}
+/// The reports of the nodes so far, by the record and the subject of their rotation.
+#[derive(Debug, Default)]
+pub(crate) struct Reports(Mutex<BTreeMap<RecordKey, (Digest, Vec<Report>)>>);
 
-async fn drive(app: App) {
-    let mut reports = BTreeMap::<Digest, Vec<Report>>::new();
-    let mut ticks = raft::ticks::ticks(INTERVAL);
-    loop {
-        ticks.tick().await;
-        let mut earlier = std::mem::take(&mut reports);
-        for (rotation, version) in running(&app) {
-            let subject = rotation.subject;
-            let of_nodes = reports
-                .entry(subject)
-                .or_insert_with(|| earlier.remove(&subject).unwrap_or_default());
-            if let Err(problem) = advance(&app, rotation, version, of_nodes).await {
-                debug!(code = ?problem.code(), "rotation not completed yet");
-            }
-        }
+impl Reports {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<RecordKey, (Digest, Vec<Report>)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The running rotations with the versions of their records, if this node owns them.
-fn running(app: &App) -> Vec<(Rotation, u64)> {
-    let group = app.map().ok().and_then(|map| app.system.host.group(map.shard_of(directory())));
-    let Some(group) = group.filter(raft::Group::is_owner) else { return Vec::new() };
-    let view = group.view();
-    // Without any timer, the disk is not read.
-    if view.timers.next_due().is_none() {
-        return Vec::new();
-    }
-    let woken = view.timers.woken(Queue::Rotations, Time(0)).take(RUNNING_MAX);
-    let records = woken.filter_map(|(tenant, id)| view.records.get(tenant, &id));
-    records.filter_map(|record| Some((record.value().ok()?, record.version))).collect()
-}
-
-async fn advance(
-    app: &App,
-    mut rotation: Rotation,
-    version: u64,
-    reports: &mut Vec<Report>,
-) -> Result<(), Problem> {
+/// Asks the nodes for their reports, and completes the rotation with the last one.
+async fn step(Due { app, group, tenant: directory, id }: Due) -> Result<Duration, Problem> {
+    let found = group.view().records.get(directory, &id).map(|it| (it.value(), it.version));
+    let Some((rotation, version)) = found else { return Ok(POLL_PAUSE) };
+    let mut rotation: Rotation = rotation.map_err(internal)?;
+    let subject = rotation.subject;
     let tenant = rotation.tenant.as_deref().map(TenantId::parse).transpose().map_err(internal)?;
-    let order = Order { subject: rotation.subject, tenant, work: Work::Rotate };
-    if !app.system.erasure.collect(&order, reports).await {
-        return Ok(());
+    let collected = app.feature::<Reports>()?;
+    let earlier = collected.lock().remove(&id.key).filter(|(of, _)| *of == subject);
+    let mut reports = earlier.map(|(_, reports)| reports).unwrap_or_default();
+    let order = Order { subject, tenant, work: Work::Rotate };
+    let is_complete = app.system.erasure.collect(&order, &mut reports).await;
+    collected.lock().insert(id.key.clone(), (subject, reports));
+    if !is_complete {
+        return Ok(POLL_PAUSE);
     }
-    if let Err(why) = app.system.backups.rotate_keys(tenant).await {
+    if let Err(why) = app.backups.rotate_keys(tenant).await {
         warn!(%why, "rotation waits for the keys of the backups");
-        return Err(Code::NotReady.into());
+        return Ok(POLL_PAUSE);
     }
     raft::failpoint::hit("rotate-backups");
     rotation.completed_at = Some(clock::now());
-    app.propose_transaction(directory(), replacing(&rotation, version)?).await?.written()?;
+    app.propose_transaction(directory, replacing(&rotation, version)?).await?.written()?;
+    collected.lock().remove(&id.key);
     info!(tenant = rotation.tenant, "keys rotated");
-    Ok(())
+    Ok(POLL_PAUSE)
 }

@@ -34,7 +34,7 @@ pub(crate) fn operations() -> Operations {
 }
 
 /// Query of the list: `?kind=&since=` and the parameters of every list.
-struct Wanted {
+struct EventsQuery {
     page: Page,
     filter: Filter,
 }
@@ -46,7 +46,7 @@ struct Filter {
     since: Time,
 }
 
-impl FromQuery for Wanted {
+impl FromQuery for EventsQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let page = Page::read(parameters);
         let kinds = parameters.parsed("kind", |text| {
@@ -72,7 +72,7 @@ impl Filter {
 /// Events in the life of the cluster
 #[utoipa::path(get, path = LIST, tag = "cluster",
     operation_id = "cluster_events",
-    params(Query<Wanted>,
+    params(Query<EventsQuery>,
         ("Last-Event-ID" = Option<u64>, Header, description = "The stream goes on after this one")),
     responses((status = 200,
         content((List<ClusterEvent> = "application/json"), (ClusterEvent = "text/event-stream")),
@@ -81,7 +81,7 @@ impl Filter {
 async fn list(
     State(app): State<App>,
     _: Operator,
-    Query(Wanted { page, filter }): Query<Wanted>,
+    Query(EventsQuery { page, filter }): Query<EventsQuery>,
     head: RequestHead,
 ) -> Result<Response, Problem> {
     app.check_protocol(ProtocolRange::CLUSTER_EVENTS)?;

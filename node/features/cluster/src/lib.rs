@@ -1,5 +1,8 @@
 //! Routes for operators: nodes, their load, events, backups, models and the web console.
 
+use protocol::erasure::TenantDeletion;
+use web::collections::{Erase, Export};
+use web::declaration::Declaration;
 use web::operations::Operations;
 
 pub mod autoscale;
@@ -15,8 +18,22 @@ mod nodes;
 pub mod ready;
 mod trust;
 
-/// The operations of this crate.
-pub fn operations() -> Operations {
+pub use cluster::INIT;
+
+/// What this crate adds to a node.
+#[must_use]
+pub fn declaration() -> Declaration {
+    Declaration::of(operations)
+        .collection::<encryption::Rotation>(Export::Never, Erase::NoPersonalData)
+        .collection::<TenantDeletion>(Export::Never, Erase::NoPersonalData)
+        .timer(encryption::TIMERS)
+        .state(|start| {
+            start.keep(encryption::Reports::default());
+            Ok(())
+        })
+}
+
+fn operations() -> Operations {
     Operations::new()
         .merge(autoscale::operations())
         .merge(models::operations())

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use actors::System;
 use actors::remote::{ClusterTransport, PeerState, PeerTransport as _};
 use axum::http::HeaderValue;
+use backup::Backups;
 use protocol::nodes::ClusterMap;
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, NodeId};
@@ -21,6 +22,7 @@ use web::status::{Check, Status};
 #[derive(Debug)]
 pub struct NodeStatus {
     system: System,
+    backups: Backups,
     transport: ClusterTransport,
     tls: Option<Tls>,
     /// The commit index of each group when it was first seen here.
@@ -36,8 +38,20 @@ const MOMENT: Duration = Duration::from_millis(1_200);
 impl NodeStatus {
     /// Observes a running node.
     #[must_use]
-    pub fn new(system: System, transport: ClusterTransport, tls: Option<Tls>) -> Self {
-        Self { system, transport, tls, seen: Mutex::default(), reported_leaders: Mutex::default() }
+    pub fn new(
+        system: System,
+        backups: Backups,
+        transport: ClusterTransport,
+        tls: Option<Tls>,
+    ) -> Self {
+        Self {
+            system,
+            backups,
+            transport,
+            tls,
+            seen: Mutex::default(),
+            reported_leaders: Mutex::default(),
+        }
     }
 
     fn map(&self) -> Option<Arc<ClusterMap>> {
@@ -56,7 +70,7 @@ impl NodeStatus {
             model_sha256: identity.sha256.clone(),
             checkpoint_interval_s: checkpoint_s,
             checkpoint_s,
-            has_backup_place: self.system.backups.has_place(),
+            has_backup_place: self.backups.has_place(),
         }
     }
 
@@ -224,7 +238,7 @@ impl Status for NodeStatus {
         let map = self.map();
         let own = map.as_ref().and_then(|map| map.nodes.get(&host.node()));
         let load = system.workers.loads().remove(&host.node());
-        let ahead = actors::clock::clock_offsets().into_iter();
+        let ahead = base::clock::clock_offsets().into_iter();
         let http_certificate = self.tls.as_ref().map(Tls::state);
         Some(Report {
             version: env!("CARGO_PKG_VERSION"),

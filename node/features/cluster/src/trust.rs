@@ -39,7 +39,7 @@ async fn rotate(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     app.check_protocol(ProtocolRange::PROTECTION)?;
-    let generated = CertificateAuthority::generate(app.map()?.cluster, actors::clock::wall());
+    let generated = CertificateAuthority::generate(app.map()?.cluster, base::clock::wall());
     let CertificateAuthority { certificate, key } =
         generated.map_err(|error| Problem::new(Code::Internal).detail(error.to_string()))?;
     let command = nodes::Command::Trust(Command::Begin(Authority { certificate, key }));

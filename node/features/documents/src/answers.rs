@@ -5,13 +5,13 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Instant;
 
-use actors::admission::Grant;
-use actors::metrics::metrics;
 use api::search::{CitedAnswer, ConversationTurn};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::grant::Grant;
+use base::metrics::metrics;
 use futures::{StreamExt as _, stream};
 use protocol::Time;
 use protocol::admission::Demand;
@@ -35,17 +35,16 @@ use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::quoted::Quoted;
 use web::records::internal;
-use web::replies::{Keeper, Once, Step};
-use web::sweep::Sweep;
+use web::replies::{IdempotentRequest, ReplySlot, Step};
 
 use self::events::AnswerEventData;
 use crate::search::{Retrieved, Search, question, tags};
 
 mod completion;
-mod conversations;
+pub(crate) mod conversations;
 mod events;
 mod extract;
-mod feedback;
+pub(crate) mod feedback;
 pub mod log;
 mod model;
 mod outage;
@@ -69,18 +68,6 @@ pub fn operations() -> Operations {
         .with(handler!(create), Guards::closed_by(&[Feature::Answers]))
         .merge(conversations::operations())
         .merge(feedback::operations())
-}
-
-/// Removes the turns that quote a deleted document, and the conversations, feedback and questions of an erased user.
-#[boxed]
-pub async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
-    conversations::sweep(sweep).await?;
-    log::sweep(sweep).await?;
-    feedback::sweep(sweep).await
-}
-
-pub(crate) fn portable() -> [web::portable::Kind; 3] {
-    [conversations::portable::kind(), feedback::portable(), log::portable()]
 }
 
 /// A question, and where its answer is looked for.
@@ -146,7 +133,8 @@ async fn create(
     body: Json<Request>,
 ) -> Result<Response, Problem> {
     let Request { ask, is_streamed, subject } = body.value;
-    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(ask.demand(&caller)?);
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
+        .demand(ask.demand(&caller)?);
     let retrieve = |grant| Box::pin(ask.retrieve(&app, &caller, grant, &idempotency, body.digests));
     if !is_streamed {
         let compute = async |grant| {
@@ -158,11 +146,11 @@ async fn create(
     }
     let place = app.streams.enter(caller.tenant)?;
     match once.admit().await? {
-        Step::Compute(mut keeper) => {
-            let (admitted, draft) = retrieve(keeper.grant).await?;
-            keeper.quoted = admitted.quoted.clone();
+        Step::Compute(mut slot) => {
+            let (admitted, draft) = retrieve(slot.grant).await?;
+            slot.quoted = admitted.quoted.clone();
             let draft = Draft { flag_subject: subject, ..draft };
-            Ok(admitted.complete(streamed(draft, keeper, place)))
+            Ok(admitted.complete(streamed(draft, slot, place)))
         }
         Step::Repeat(first, answer) => {
             let answer: serde_json::Value = serde_json::from_slice(&answer).map_err(internal)?;
@@ -175,7 +163,7 @@ async fn create(
 }
 
 /// The answer is computed while the client reads, and ends when the client hangs up.
-fn streamed(draft: Draft, keeper: Keeper, place: StreamPermit) -> Response {
+fn streamed(draft: Draft, slot: ReplySlot, place: StreamPermit) -> Response {
     // The length of an answer bounds the channel.
     let (sender, events) = futures::channel::mpsc::unbounded();
     let write = async move {
@@ -187,13 +175,13 @@ fn streamed(draft: Draft, keeper: Keeper, place: StreamPermit) -> Response {
         let json = serde_json::to_vec(&answer).unwrap_or_default();
         let answer = serde_json::from_slice(&json).unwrap_or_default();
         if is_first {
-            keeper.keep(&app, json.into()).await;
+            slot.keep(&app, json.into()).await;
         }
         drop((sender.unbounded_send(AnswerEventData::Done(answer)), place));
         None
     };
     // The body is read after the handler has returned, and stores a turn and a kept response.
-    let write = actors::blobs::operation(write);
+    let write = blobs::operation(write);
     let events = events.enumerate().map(|(number, data)| data.render(number as u64 + 1));
     let events = stream::select(stream::once(write), events).filter_map(std::future::ready);
     event_stream::of(Body::from_stream(events.map(Ok::<_, Infallible>)))
@@ -263,7 +251,7 @@ impl Ask {
     ) -> Result<(CommittedWrite, Draft), Problem> {
         let Self { search, conversation } = self;
         let began = Instant::now();
-        let asked_at = actors::clock::now();
+        let asked_at = base::clock::now();
         let id = feedback::new_id(app, caller.tenant, asked_at)?;
         let viewpoint = caller.viewpoint(app).await?;
         let turns = match &conversation {
@@ -334,7 +322,7 @@ impl Draft {
                 question: self.question.clone(),
                 answer: answer.answer.clone(),
                 id: Some(answer.id.clone()),
-                at: Some(actors::clock::now()),
+                at: Some(base::clock::now()),
                 citations: answer.citations.clone(),
                 quoted: self.quoted_by(&answer),
             };

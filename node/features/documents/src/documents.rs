@@ -1,6 +1,5 @@
 //! `/v1/documents`: a tenant's texts with their titles and metadata.
 
-use actors::blobs::{BlobError, TenantBlobs};
 use actors::indexes::unless_lost;
 use api::documents::StoredDocument;
 use api::records::DeletedRecord;
@@ -8,6 +7,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
+use blobs::{BlobError, TenantBlobs};
 use protocol::Digest;
 use protocol::documents::{Change, Unit, Update};
 use protocol::features::Feature;

@@ -1,26 +1,60 @@
 //! Documents with their versions and redlines, search, and answers.
 
+use protocol::documents::search::{Generations, Vectors};
+use protocol::documents::{Document, ExternalId, Lineage, Receipt, SourceUpload, Version};
+use web::collections::{Erase, Export};
+use web::declaration::Declaration;
 use web::operations::Operations;
 
 pub mod answers;
 mod documents;
+mod receipts;
 pub mod search;
 
+use answers::{LanguageModel, conversations, feedback, log};
 pub use documents::{
     Create, Granted, NUMBER_MAX, Named, NewText, Parts, Redliner, all, change_documents,
     check_title, history, metadata, new_id, read, redline, remove, required_version, store_batch,
     store_new, stored_document, text,
 };
 
-/// The operations of this crate.
-pub fn operations() -> Operations {
+/// What this crate adds to a node.
+#[must_use]
+pub fn declaration() -> Declaration {
+    let [documents, versions, sources, lineages] = documents::portable::kinds();
+    Declaration::of(operations)
+        .collection::<Document>(Export::With(documents), Erase::WithDocument)
+        .collection::<Version>(Export::With(versions), Erase::WithDocument)
+        .collection::<SourceUpload>(Export::With(sources), Erase::WithDocument)
+        .collection::<Lineage>(Export::With(lineages), Erase::WithDocument)
+        .collection::<ExternalId>(Export::Derived, Erase::WithDocument)
+        .collection::<Vectors>(Export::Derived, Erase::WithDocument)
+        .collection::<Generations>(Export::Never, Erase::NoPersonalData)
+        .collection::<Receipt>(Export::Never, Erase::With(|it| Box::pin(receipts::sweep(it))))
+        .collection::<conversations::Conversation>(
+            Export::With(conversations::portable::kind()),
+            Erase::With(|it| Box::pin(conversations::sweep(it))),
+        )
+        .collection::<feedback::Feedback>(
+            Export::With(feedback::portable()),
+            Erase::With(|it| Box::pin(feedback::sweep(it))),
+        )
+        .collection::<log::Question>(
+            Export::With(log::portable()),
+            Erase::With(|it| Box::pin(log::sweep(it))),
+        )
+        .retention(|it| Box::pin(log::expire(it)))
+        .state(|start| {
+            if let Some(model) = LanguageModel::of(&start.config.answers)? {
+                start.keep(model);
+            }
+            Ok(())
+        })
+}
+
+fn operations() -> Operations {
     Operations::new()
         .merge(documents::operations())
         .merge(search::operations())
         .merge(answers::operations())
-}
-
-/// The collections of this crate that move with a tenant.
-pub fn portable() -> Vec<web::portable::Kind> {
-    documents::portable::kinds().into_iter().chain(answers::portable()).collect()
 }

@@ -2,15 +2,14 @@
 
 use std::sync::LazyLock;
 
-use actors::admission::Grant;
 use actors::indexes::{SearchResponse, unless_lost};
-use actors::shares::compute;
-use actors::shares::{CpuTime, Pool, share_of_cores};
 use api::List;
 use api::search::PassageHit;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::grant::Grant;
+use base::shares::{CpuTime, Pool, compute, share_of_cores};
 use protocol::TenantId;
 use protocol::documents::Unit;
 use protocol::documents::search::{
@@ -39,7 +38,7 @@ use web::query::NoQuery;
 use web::quoted::Quoted;
 use web::reads::{self, Fetched};
 use web::records::internal;
-use web::replies::Once;
+use web::replies::IdempotentRequest;
 use web::served::Served;
 
 use crate::documents;
@@ -173,7 +172,8 @@ async fn passages(
     idempotency: Idempotency,
     body: Json<Search>,
 ) -> Result<Response, Problem> {
-    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(metering::demand());
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
+        .demand(metering::demand());
     let compute = async |grant| {
         let (admitted, found) =
             body.value.run_counted(&app, &caller, grant, &idempotency, body.digests).await?;

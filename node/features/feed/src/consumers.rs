@@ -33,7 +33,7 @@ pub(crate) fn operations() -> Operations {
 
 /// The stored position of a reader.
 #[derive(Debug, Serialize, Deserialize)]
-struct Consumer {
+pub(crate) struct Consumer {
     name: RecordKey,
     seq: u64,
 }

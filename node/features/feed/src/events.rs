@@ -35,14 +35,14 @@ pub(crate) fn operations() -> Operations {
 
 /// Query of the route.
 #[derive(Debug)]
-struct Wanted {
+struct FeedQuery {
     after: Option<u64>,
     consumer: Option<RecordKey>,
     selection: Selection,
     page: Page,
 }
 
-impl FromQuery for Wanted {
+impl FromQuery for FeedQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let [in_feed @ .., _] = EVENTS.map(|kind| (kind, kind));
         let types = parameters.some_of("types", &in_feed).unwrap_or_default();
@@ -70,7 +70,7 @@ impl FromQuery for Wanted {
 
 /// Events of the tenant, as a list or as they happen
 #[utoipa::path(get, path = LIST, tag = "feed", operation_id = "feed_list",
-    params(Query<Wanted>,
+    params(Query<FeedQuery>,
         ("Last-Event-ID" = Option<u64>, Header, description = "A stream goes on after this one, whatever `after` says")),
     responses((status = 200,
         content((FeedPage = "application/json"), (FeedEvent = "text/event-stream")),
@@ -79,7 +79,7 @@ impl FromQuery for Wanted {
 async fn list(
     State(app): State<App>,
     caller: Caller<JOBS_READ>,
-    Query(wanted): Query<Wanted>,
+    Query(wanted): Query<FeedQuery>,
     head: RequestHead,
 ) -> Result<Response, Problem> {
     let handshake = Handshake::of(&head.headers)?;
@@ -108,10 +108,10 @@ async fn list(
 async fn page(
     app: &App,
     caller: &Caller<JOBS_READ>,
-    wanted: &Wanted,
+    wanted: &FeedQuery,
     after: u64,
 ) -> Result<Response, Problem> {
-    let Wanted { selection, page, .. } = wanted;
+    let FeedQuery { selection, page, .. } = wanted;
     let cursors = app.cursors()?;
     let scope = caller.tenant.to_string();
     let ascending = page.order == Order::Ascending;

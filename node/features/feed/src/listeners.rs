@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use actors::shares::{Permit, Pool};
-use actors::system::SupervisedTask;
+use base::shares::{Permit, Pool};
 use protocol::feed::ENDS_MAX;
 use protocol::{GroupId, TenantId};
 use tokio::sync::{Notify, watch};
@@ -77,19 +76,14 @@ impl Listeners {
     }
 }
 
-/// Runs the loop until the result is dropped.
-pub fn start(app: &App) -> SupervisedTask {
-    let for_task = app.clone();
-    app.system.supervise("feed", move || run(for_task.clone()))
-}
-
 /// The state of the loop for one shard.
 struct Shard {
     is_being_read: bool,
     answered_at: Instant,
 }
 
-async fn run(app: App) {
+/// Runs the loop until the future is dropped.
+pub(crate) async fn run(app: App) {
     let Ok(listeners) = app.feature::<Listeners>() else { return };
     let mut shards = BTreeMap::<GroupId, Shard>::new();
     let mut reads = JoinSet::<(GroupId, bool)>::new();

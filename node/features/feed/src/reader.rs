@@ -4,8 +4,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use actors::shares::Permit;
 use api::feed::FeedEvent;
+use base::shares::Permit;
 use protocol::TenantId;
 use protocol::feed::Page;
 use tokio::sync::watch;

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use api::feed::FeedEvent;
 use protocol::Time;
-use protocol::documents::{Document, DocumentEvent};
-use protocol::feed::{Page, Query};
+use protocol::documents::{Document, DocumentEvent, Tombstone};
+use protocol::feed::{Page, Query, RETENTION_DAYS};
 use protocol::id::DocumentId;
 use protocol::keys::Scope;
 use protocol::outbox::Event;
+use protocol::people::UserId;
+use protocol::records::{Collection as _, RecordId};
 use protocol::versions::ProtocolRange;
 use protocol::webhooks::{INVOICE_CREATED, INVOICE_PAID, PAYMENT_CONFIRMED, USAGE_THRESHOLD};
 use web::app::App;
@@ -18,6 +20,7 @@ use web::error::{Code, Problem};
 use web::grants::Viewpoint;
 use web::query::Consistency;
 use web::reads::{self, Fetched};
+use web::sweep::Sweep;
 
 /// Events that need the scope `usage:read`.
 const OF_MONEY: [&str; 4] = [USAGE_THRESHOLD, INVOICE_CREATED, INVOICE_PAID, PAYMENT_CONFIRMED];
@@ -114,24 +117,45 @@ pub(crate) async fn read_without_owner(
 struct Documents<'a> {
     app: &'a App,
     viewpoint: &'a Viewpoint,
-    /// `None` for a deleted document.
+    /// `None` for a document that was not restricted when it was deleted.
     seen: BTreeMap<DocumentId, Option<bool>>,
 }
 
 impl Documents<'_> {
-    /// The present grants of a document decide. After its deletion, those at the time of the event do.
+    /// The last grants of a document decide. If it was deleted without a restriction, those at the time of the event do.
     async fn shows(&mut self, event: &DocumentEvent) -> Result<bool, Problem> {
         let Some(user) = self.viewpoint.limited_to() else { return Ok(true) };
         let is_seen = match self.seen.get(&event.id) {
             Some(&known) => known,
-            None => {
-                let found = self
-                    .app
-                    .find::<Document>(self.viewpoint.tenant, Document::record(event.id).key);
-                found.await?.map(|(document, _)| self.viewpoint.sees(&document))
-            }
+            None => self.look_up(event.id, user).await?,
         };
         self.seen.insert(event.id, is_seen);
         Ok(is_seen.unwrap_or_else(|| event.was_seen_by(user)))
     }
+
+    async fn look_up(&self, id: DocumentId, user: &UserId) -> Result<Option<bool>, Problem> {
+        let tenant = self.viewpoint.tenant;
+        let key = Document::record(id).key;
+        if let Some((document, _)) = self.app.find::<Document>(tenant, key.clone()).await? {
+            return Ok(Some(self.viewpoint.sees(&document)));
+        }
+        let found = self.app.find::<Tombstone>(tenant, key).await?;
+        Ok(found.map(|(Tombstone(last), _)| last.was_seen_by(user)))
+    }
+}
+
+/// Deletes the tombstones of documents whose events are no longer kept.
+pub(crate) async fn expire_tombstones(sweep: &Sweep) -> Result<(), Problem> {
+    let limits = sweep.group.view().tenants.get(sweep.tenant).map(|tenant| tenant.limits());
+    let days = limits.and_then(|limits| limits.events_retention_days).unwrap_or(RETENTION_DAYS);
+    // The feed drops its events some time after their retention.
+    let kept_ms = (days + 30) * 86_400_000;
+    let is_old = |tombstone: &Tombstone| {
+        let id = RecordId::of::<Tombstone>(tombstone.key());
+        let view = sweep.group.view();
+        view.records
+            .get(sweep.tenant, &id)
+            .is_some_and(|it| view.time.ms_since(it.updated_at) > kept_ms)
+    };
+    sweep.delete(None, is_old).await
 }

@@ -1,8 +1,6 @@
 //! `/v1/anonymize`: texts whose personal data is replaced while the caller waits. Jobs share its options and its
 //! choice of the model for names.
 
-use actors::admission::Grant;
-use actors::anonymize::Anonymizer;
 use actors::texts::words;
 use api::anonymize::{
     AnonymizeAnswer, AnonymizeOptions, CHARACTERS_MAX, Mode, NAMES_CHARACTERS_MAX, PERSON,
@@ -11,6 +9,7 @@ use api::anonymize::{
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::grant::Grant;
 use protocol::models::{ModelId, NAMES, Task};
 use protocol::tenants::Tenant;
 use protocol::usage::{Cached, Command};
@@ -24,7 +23,9 @@ use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
-use web::replies::Once;
+use web::replies::IdempotentRequest;
+
+use crate::anonymizer::Anonymizer;
 
 use crate::scan::TIME_MAX;
 use crate::scan::screening::not_anonymized;
@@ -104,7 +105,7 @@ async fn anonymize(
         let timely = tokio::time::timeout(TIME_MAX, Box::pin(response)).await;
         timely.map_err(|_| Problem::new(Code::Deadline))?
     };
-    let once = Once::new(&app, &caller, &idempotency, body.digests)
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
         .demand(web::admission::documents(documents));
     once.respond(compute).await
 }

@@ -43,7 +43,7 @@ pub(crate) fn operations() -> Operations {
 
 /// A data set as it is stored.
 #[derive(Debug, Serialize, Deserialize)]
-struct Dataset {
+pub(crate) struct Dataset {
     name: RecordKey,
     status: RecordKey,
     description: String,

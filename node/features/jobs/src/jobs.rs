@@ -29,13 +29,13 @@ pub mod inputs;
 mod life;
 pub mod pages;
 mod poisoning;
-mod quarantine;
+pub(crate) mod quarantine;
 pub mod result_lines;
 pub mod results;
 pub mod submission;
 mod summary;
 mod tasks;
-mod unique;
+pub(crate) mod unique;
 
 const LIST: &str = "/v1/jobs";
 /// Longest text in a filter, in characters.
@@ -83,7 +83,7 @@ pub fn unread(_: impl std::error::Error) -> Problem {
 }
 
 /// Query of `GET /v1/jobs`: filters and the parameters of every list.
-struct Wanted {
+struct JobsQuery {
     page: Page,
     words: Option<Words>,
     filter: Filter,
@@ -91,7 +91,7 @@ struct Wanted {
     name: Option<Name>,
 }
 
-impl FromQuery for Wanted {
+impl FromQuery for JobsQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let page = Page::read(parameters);
         let statuses = Status::ALL.map(|status| (status.name(), status));
@@ -128,16 +128,16 @@ fn short_text(text: &str) -> Result<String, String> {
 /// Jobs of the tenant
 #[utoipa::path(get, path = LIST, tag = "jobs",
     operation_id = "jobs_list",
-    params(Query<Read<Wanted>>),
+    params(Query<Read<JobsQuery>>),
     responses((status = 200, body = List<api::jobs::Job>,
         description = "A page. A filter that holds for few of many jobs may fill it in part, or not \
             at all: `next_cursor` goes on")))]
 async fn list(
     State(app): State<App>,
     caller: Caller<JOBS_READ>,
-    Query(Read { query, consistency }): Query<Read<Wanted>>,
+    Query(Read { query, consistency }): Query<Read<JobsQuery>>,
 ) -> Result<Response, Problem> {
-    let Wanted { page, words, filter, kind, name } = query;
+    let JobsQuery { page, words, filter, kind, name } = query;
     let tenant = caller.tenant;
     let ascending = page.order == Order::Ascending;
     // Before the upgrade every job is a scan.
@@ -207,5 +207,5 @@ async fn get(
 /// The end of a record that belongs to a job. The additional day is for the job to run.
 pub fn kept_until<const S: u8>(caller: &Caller<S>) -> Option<Time> {
     let days = caller.key()?.tenant.limits().retention_days?;
-    Some(actors::clock::now().plus_ms(days.saturating_add(1).saturating_mul(86_400_000)))
+    Some(base::clock::now().plus_ms(days.saturating_add(1).saturating_mul(86_400_000)))
 }

@@ -1,8 +1,13 @@
 //! Scans, anonymizing, jobs, uploads, data sets, manifests and schedules.
 
+use protocol::jobs::JobType;
+use web::collections::{Erase, Export};
+use web::declaration::Declaration;
 use web::operations::Operations;
 
 pub mod anonymize;
+mod anonymizer;
+pub mod copies;
 mod datasets;
 mod jobs;
 pub mod mbom;
@@ -17,8 +22,28 @@ pub use jobs::{
     submission, unread,
 };
 
-/// The operations of this crate.
-pub fn operations() -> Operations {
+/// What this crate adds to a node.
+#[must_use]
+pub fn declaration() -> Declaration {
+    Declaration::of(operations)
+        .collection::<uploads::File>(
+            Export::With(uploads::portable::kind()),
+            Erase::With(|it| Box::pin(uploads::portable::sweep(it))),
+        )
+        .collection::<datasets::Dataset>(Export::With(datasets::portable()), Erase::Kept)
+        .collection::<jobs::quarantine::Review>(Export::AsHistory, Erase::Kept)
+        .collection::<jobs::unique::UniqueJob>(Export::Never, Erase::NoPersonalData)
+        .merge(recurring::declaration::<schedules::Schedule>(schedules::portable::kind()))
+        .workload(JobType::Anonymize, &anonymizer::workload::Anonymize)
+        .state(|start| {
+            start.keep(uploads::Uploads::start(start.config, start.data));
+            start.keep(TaskTotals::default());
+            start.keep(Reports::default());
+            Ok(())
+        })
+}
+
+fn operations() -> Operations {
     Operations::new()
         .merge(scan::operations())
         .merge(anonymize::operations())
@@ -27,9 +52,4 @@ pub fn operations() -> Operations {
         .merge(jobs::operations())
         .merge(datasets::operations())
         .merge(schedules::operations())
-}
-
-/// The collections of this crate that move with a tenant.
-pub fn portable() -> Vec<web::portable::Kind> {
-    vec![uploads::portable::kind(), datasets::portable(), schedules::portable::kind()]
 }

@@ -1,12 +1,12 @@
 //! `/v1/mbom`: signed manifests of approved batches. The key of a tenant is derived from the cluster's secret, so it
 //! is the same on every node.
 
-use actors::shares::compute;
 use api::files::Unread;
 use api::mbom::MbomUnread;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::shares::compute;
 use ed25519_dalek::{Signer as _, SigningKey};
 use protocol::audit::key_id;
 use protocol::jobs::JOB_DOCUMENTS_MAX;

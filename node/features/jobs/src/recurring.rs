@@ -4,12 +4,10 @@
 //! Invariant: a step commits only if the record still has the version that the step read, so it takes effect once even
 //! if several nodes run it.
 
-use actors::system::SupervisedTask;
 use api::records::{DeletedRecord, Resource, Versioned};
 use api::schedules::Recurrence;
 use axum::http::StatusCode;
 use axum::response::Response;
-use futures::FutureExt as _;
 use protocol::jobs::Blob;
 use protocol::limits::BillingContext;
 use protocol::records::timers::{Action, Queue, Timer};
@@ -22,19 +20,21 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_WRITE};
+use web::collections::{Erase, Export};
 use web::conditions::Conditions;
+use web::declaration::Declaration;
 use web::error::Problem;
 use web::idempotency::IdempotentWrite;
 use web::optimistic::{Cost, replacing};
+use web::portable::Kind;
 use web::query::{Consistency, Page, Read};
 use web::reads;
 use web::records::internal;
+use web::timers::{AfterRestore, TimerQueue};
 
 mod runner;
-mod waker;
 
 pub use runner::{Step, reason};
-pub use waker::{Waker, tenant_rests};
 
 /// Entries of one history. A new one replaces the oldest.
 const HISTORY_MAX: u64 = 100;
@@ -235,7 +235,7 @@ impl<R: Routine> Recurring<R> {
     }
 
     /// Pauses an imported record, and removes its history and the API key of the other cluster.
-    pub fn arrive(&mut self) {
+    pub fn reset_for_import(&mut self) {
         self.pause();
         self.key = None;
         self.entries = 0;
@@ -247,7 +247,7 @@ impl<R: Routine> Recurring<R> {
         self.key = caller.key().map(|key| key.key).or(self.key);
         self.rest = None;
         if std::mem::take(&mut self.is_paused) {
-            self.due = self.routine.start(actors::clock::now());
+            self.due = self.routine.start(base::clock::now());
         }
     }
 
@@ -333,8 +333,16 @@ fn by_parent(value: RecordKey) -> IndexEntry {
     IndexEntry { index: RecordKey::constant("parent"), value }
 }
 
-/// Runs the records of the kind `R` in the supervision tree, until the result is dropped.
-pub fn supervise<R: Routine>(app: &App, name: &'static str) -> SupervisedTask {
-    let step = |app, tenant, id| runner::wake::<R>(app, tenant, id).boxed();
-    Waker { queue: R::QUEUE, running_max: R::RUNNING_MAX, step }.supervise(app, name)
+/// Declares the records of the kind `R`, their histories and their timers.
+#[must_use]
+pub fn declaration<R: Routine>(portable: Kind) -> Declaration {
+    Declaration::default()
+        .collection::<Recurring<R>>(Export::With(portable), Erase::Kept)
+        .collection::<Entry<R>>(Export::AsHistory, Erase::Kept)
+        .timer(TimerQueue {
+            queue: R::QUEUE,
+            running_max: R::RUNNING_MAX,
+            after_restore: AfterRestore::Waits,
+            step: |due| Box::pin(runner::step::<R>(due)),
+        })
 }

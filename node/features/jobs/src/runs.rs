@@ -1,7 +1,7 @@
 //! Pipelines and their runs as they are stored. They are in this crate because a schedule starts runs; the feature
 //! `pipelines` has their routes and carries them out.
 
-use api::pipelines::{PipelineRun, PipelineStep, RunStatus, RunStep, StepCounts};
+use api::pipelines::{PipelineRun, PipelineStep, RunStatus, RunStep, StepCounts, StepType};
 use api::records::{Resource, Versioned};
 use protocol::id::RunId;
 use protocol::jobs::Blob;
@@ -10,6 +10,8 @@ use protocol::records::timers::{Action, Queue, Timer};
 use protocol::records::{Collection, IndexEntry, RecordId, RecordKey};
 use protocol::{JobId, KeyId, Time, runs};
 use serde::{Deserialize, Serialize};
+
+use crate::copies::Copies;
 
 mod input;
 
@@ -58,6 +60,9 @@ pub struct Run {
     pub units: u32,
     pub status: RunStatus,
     pub steps: Vec<Step>,
+    /// The ids of the documents that it has stored, as JSON.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored: Option<Blob>,
     /// The time of its next work; `None` if only the end of a job brings some.
     pub due: Option<Time>,
     pub created_at: Time,
@@ -93,9 +98,9 @@ impl Run {
     /// A run that is due at once. `date` replaces `{date}` in its URLs.
     #[must_use]
     pub fn new(pipeline: Pipeline, input: Input, key: Option<KeyId>, date: String) -> Self {
-        let now = actors::clock::now();
+        let now = base::clock::now();
         Self {
-            id: RecordKey::of_id(RunId(actors::clock::new_id().as_u128())),
+            id: RecordKey::of_id(RunId(base::clock::new_id().as_u128())),
             pipeline: pipeline.name,
             schedule: None,
             key,
@@ -104,9 +109,33 @@ impl Run {
             input: Some(input),
             status: RunStatus::Running,
             steps: pipeline.steps.into_iter().map(Step::new).collect(),
+            stored: None,
             due: Some(now),
             created_at: now,
             ended_at: None,
+        }
+    }
+
+    /// Ends the run and its open steps. Its next work erases its inputs.
+    pub fn cancel(&mut self, now: Time) {
+        let is_open = |status| matches!(status, RunStatus::Pending | RunStatus::Running);
+        for step in self.steps.iter_mut().filter(|step| is_open(step.status)) {
+            step.status = RunStatus::Cancelled;
+        }
+        self.status = RunStatus::Cancelled;
+        self.ended_at.get_or_insert(now);
+        self.due = Some(now);
+    }
+
+    /// The link between its jobs and the documents that it has stored.
+    #[must_use]
+    pub fn copies(&self) -> Copies {
+        let mut stores = self.steps.iter().filter(|step| step.definition.kind == StepType::Store);
+        Copies {
+            run: self.id.clone(),
+            jobs: self.steps.iter().flat_map(|step| step.jobs.clone()).collect(),
+            documents: self.stored,
+            is_complete: stores.all(|step| step.status == RunStatus::Completed),
         }
     }
 
@@ -202,7 +231,7 @@ impl Collection for Run {
 
     fn blobs(&self) -> Vec<Blob> {
         let parts = self.input.iter().flat_map(|input| &input.parts).map(|part| part.input);
-        parts.chain(self.steps.iter().filter_map(|step| step.rejected)).collect()
+        parts.chain(self.steps.iter().filter_map(|step| step.rejected)).chain(self.stored).collect()
     }
 
     fn timer(&self) -> Option<Timer> {

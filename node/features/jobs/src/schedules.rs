@@ -1,12 +1,11 @@
 //! `/v1/schedules`: jobs and runs of pipelines that start by a cron expression or at an interval.
 
-use actors::clock;
-use actors::system::SupervisedTask;
 use api::List;
 use api::records::{DeletedRecord, Resource as _};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::clock;
 use protocol::Name;
 use protocol::features::Feature;
 use protocol::id::ScheduleId;
@@ -15,7 +14,6 @@ use protocol::records::RecordKey;
 use web::admission::{Admitted, storing};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
-use web::closed;
 use web::conditions::Conditions;
 use web::error::Problem;
 use web::idempotency::Idempotency;
@@ -25,10 +23,10 @@ use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
 use web::query::{Keyed, NoQuery, Page, Query, Read, key};
-use web::reads;
 use web::records::internal;
+use web::{closed, reads};
 
-use crate::recurring::{self, Recurring};
+use crate::recurring::Recurring;
 
 mod backfill;
 mod firing;
@@ -308,9 +306,4 @@ async fn resume(
         schedule.resume(&caller)
     })
     .await
-}
-
-/// Runs the schedules of the shards that this node owns, until the result is dropped.
-pub fn start(app: &App) -> SupervisedTask {
-    recurring::supervise::<Schedule>(app, "schedules")
 }

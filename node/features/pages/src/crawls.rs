@@ -1,8 +1,5 @@
 //! `/v1/crawls`: submits a job of the type `crawl`. The routes of jobs show and control it.
 
-use actors::work::workload::crawl::{
-    CONCURRENCY_MAX, DEPTH_MAX, PAGES_MAX, PATTERN_CHARS_MAX, PATTERNS_MAX, Rules,
-};
 use api::jobs::Submitted;
 use axum::extract::State;
 use axum::response::Response;
@@ -19,6 +16,10 @@ use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
+
+use crate::workloads::crawl::{
+    CONCURRENCY_MAX, DEPTH_MAX, PAGES_MAX, PATTERN_CHARS_MAX, PATTERNS_MAX, Rules,
+};
 
 use crate::extract::{self, problem_at};
 
@@ -116,6 +117,6 @@ pub async fn submit(
         let checked = app.system.outbound.check(&document.id).await;
         checked.map_err(|error| problem_at("/url")(error.into()))?;
     }
-    let id = JobId(actors::clock::new_id().as_u128());
+    let id = JobId(base::clock::new_id().as_u128());
     job.prepare(app, caller, grant).await?.propose(app, caller, id, &write).await
 }

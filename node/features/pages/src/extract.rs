@@ -1,12 +1,12 @@
 //! `/v1/extract`: the main content of a page or a file, while the caller waits.
 
-use actors::admission::Grant;
-use actors::extract::{ExtractError, Options};
-use actors::outbound::parse_url;
 use api::extract::{Extraction, Format};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::grant::Grant;
+use fetch::extract::{ExtractError, Options};
+use fetch::outbound::parse_url;
 use jobs::uploads::{File, file_bytes};
 use protocol::admission::Demand;
 use protocol::features::Feature;
@@ -24,7 +24,7 @@ use web::json::{FromShape, Item, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
-use web::replies::Once;
+use web::replies::IdempotentRequest;
 
 /// Largest request, and largest file.
 const INPUT_BYTES_MAX: usize = 16 << 20;
@@ -115,7 +115,7 @@ async fn extract(
         }
         Ok(response)
     };
-    let once = Once::new(&app, &caller, &idempotency, body.digests).demand(demand(1));
+    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests).demand(demand(1));
     once.respond(compute).await
 }
 

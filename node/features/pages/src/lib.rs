@@ -1,20 +1,26 @@
 //! The content of web pages and files: extraction, crawls and watches.
 
+use protocol::jobs::JobType;
+use web::declaration::Declaration;
 use web::operations::Operations;
 
 pub mod crawls;
 pub mod extract;
 pub mod watches;
+pub mod workloads;
 
-/// The operations of this crate.
-pub fn operations() -> Operations {
+/// What this crate adds to a node.
+#[must_use]
+pub fn declaration() -> Declaration {
+    Declaration::of(operations)
+        .merge(jobs::recurring::declaration::<watches::Watch>(watches::portable()))
+        .workload(JobType::Extract, &workloads::extract::Extract)
+        .workload(JobType::Crawl, &workloads::crawl::Crawl)
+}
+
+fn operations() -> Operations {
     Operations::new()
         .merge(extract::operations())
         .merge(crawls::operations())
         .merge(watches::operations())
-}
-
-/// The collections of this crate that move with a tenant.
-pub fn portable() -> Vec<web::portable::Kind> {
-    vec![watches::portable()]
 }

@@ -1,20 +1,17 @@
 //! `/v1/watches`: pages whose main text is compared at an interval.
 
-use actors::outbound;
-use actors::system::SupervisedTask;
 use api::List;
 use api::records::DeletedRecord;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use jobs::recurring::{self, Recurring};
+use fetch::outbound;
+use jobs::recurring::Recurring;
 use protocol::features::Feature;
 use protocol::id::WatchId;
 use protocol::records::RecordKey;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
-use web::boxed;
-use web::closed;
 use web::conditions::Conditions;
 use web::error::Problem;
 use web::idempotency::{Idempotency, IdempotentWrite};
@@ -24,6 +21,7 @@ use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
 use web::portable::{Kind, require};
 use web::query::{Keyed, NoQuery, Page, Query, Read, key};
+use web::{boxed, closed};
 
 mod check;
 mod difference;
@@ -79,14 +77,14 @@ impl Watch {
 
 /// A watch moves without the text of its page, and arrives paused.
 pub(crate) fn portable() -> Kind {
-    let kind = Kind::new(|stored: &mut Stored, arrival| {
+    let kind = Kind::new(|stored: &mut Stored, import| {
         require(WatchId::parse(stored.id.as_str()).is_ok(), "id")?;
-        stored.arrive();
+        stored.reset_for_import();
         let Watch { url, every_s, callback_url, threshold, progress } = &mut stored.routine;
         *progress = check::Progress::default();
         require(EVERY_S.contains(every_s), "every_s")?;
         require((0.0..=1.0).contains(threshold), "threshold")?;
-        callback_url.iter().chain([&*url]).try_for_each(|url| arrival.calls(url))
+        callback_url.iter().chain([&*url]).try_for_each(|url| import.calls(url))
     });
     kind.cleaned(|stored: &mut Stored| stored.routine.progress = check::Progress::default())
 }
@@ -122,7 +120,7 @@ pub async fn add(
         app.check_url(callback_pointer, url).await?;
     }
     let callback_secret = app.callback_secret(caller.tenant, watch.callback_url.as_deref())?;
-    let id = RecordKey::of_id(WatchId(actors::clock::new_id().as_u128()));
+    let id = RecordKey::of_id(WatchId(base::clock::new_id().as_u128()));
     let (written, shown) = Stored::create(app, caller, write, id, watch).await?;
     Ok((written, api::watches::Watch { callback_secret, ..shown }))
 }
@@ -227,9 +225,4 @@ async fn resume(
         watch.resume(&caller)
     })
     .await
-}
-
-/// Runs the watches of the shards that this node owns, until the result is dropped.
-pub fn start(app: &App) -> SupervisedTask {
-    recurring::supervise::<Watch>(app, "watches")
 }

@@ -3,8 +3,8 @@
 //! Invariant: a user with an address and without an identity has exactly one entry, which is written and deleted in the
 //! transaction of the user.
 
-use actors::host_names::folded_address;
 use actors::outbox::Mail;
+use base::host_names::folded_address;
 use protocol::people::User;
 use protocol::records::{Collection, RecordId, RecordKey, RecordVersion};
 use protocol::{Digest, TenantId};

@@ -3,7 +3,7 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 
-use actors::clock;
+use base::clock;
 use protocol::records::timers::Timer;
 use protocol::records::{Collection, RecordId, RecordKey};
 use protocol::{Digest, TenantId, Time};

@@ -3,7 +3,7 @@
 //! Invariants: an entry is written after its tenant and before its user, and is only a hint; the tenant's own index decides. A new entry
 //! never displaces that of a user, so no tenant can hide the account of a person in another one.
 
-use actors::clock;
+use base::clock;
 use protocol::records::{Check, Collection, RecordId, RecordKey, Transaction, Write};
 use protocol::{Name, TenantId, Time};
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,7 @@ const TENANTS_MAX: usize = 8;
 const GRACE_MS: u64 = 10 * 60_000;
 
 #[derive(Debug, Serialize, Deserialize)]
-struct Tenants {
+pub(crate) struct Tenants {
     /// The text of an [`AddressKey`].
     address: RecordKey,
     entries: Vec<Entry>,
@@ -54,7 +54,7 @@ pub(crate) enum NamedTenant {
 impl NamedTenant {
     pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
         let by_id = TenantId::parse(text).map(Self::Id).ok();
-        let named = by_id.or_else(|| actors::host_names::parse(text).map(Self::Domain).ok());
+        let named = by_id.or_else(|| base::host_names::parse(text).map(Self::Domain).ok());
         named.ok_or("must be the id or the domain of a tenant")
     }
 

@@ -7,7 +7,6 @@ use protocol::records::{RecordKey, Transaction};
 use protocol::{Digest, TenantId, Time};
 use web::app::App;
 use web::auth::Caller;
-use web::boxed;
 use web::error::Problem;
 use web::reads;
 use web::sweep::{ErasedUser, Sweep};
@@ -41,7 +40,7 @@ impl UserErasure {
     ) -> Result<Self, Problem> {
         let Some(account) = Account::named(app, caller.tenant, name.clone()).await? else {
             check_deleted(app, caller.tenant, &name).await?;
-            let user = ErasedUser { name, created: Time(0)..=actors::clock::now() };
+            let user = ErasedUser { name, created: Time(0)..=base::clock::now() };
             return Ok(Self { user, address: None, transaction: Transaction::default() });
         };
         let Account { user, stored, .. } = account;
@@ -108,22 +107,31 @@ async fn is_deletion_audited(
     Ok(None)
 }
 
-/// Deletes what is left of an erased user's account: sessions, identities and the entry in the directory.
-#[boxed]
-pub async fn sweep(sweep: &Sweep, address: Option<Digest>) -> Result<(), Problem> {
+/// Deletes the sessions of an erased user.
+pub(crate) async fn sessions(sweep: &Sweep) -> Result<(), Problem> {
     let Some(ErasedUser { name, .. }) = sweep.user() else { return Ok(()) };
-    // A later user may have the name.
-    let successor = || sweep.find::<User>(name.clone()).ok().flatten().map(|(user, _)| user);
     let has_ended = |session: &Session| {
-        successor().is_none_or(|user| user.session_generation != session.generation)
+        successor(sweep, name).is_none_or(|user| user.session_generation != session.generation)
     };
-    sweep.delete(Some(Session::of_user(name.clone())), has_ended).await?;
+    sweep.delete(Some(Session::of_user(name.clone())), has_ended).await
+}
+
+/// Deletes the links from identity providers to an erased user.
+pub(crate) async fn identities(sweep: &Sweep) -> Result<(), Problem> {
+    let Some(ErasedUser { name, .. }) = sweep.user() else { return Ok(()) };
     let is_stale = |link: &sso::Link| {
-        link.user == *name && successor().is_none_or(|user| user.identity.is_none())
+        link.user == *name && successor(sweep, name).is_none_or(|user| user.identity.is_none())
     };
-    sweep.delete(None, is_stale).await?;
-    match address {
-        Some(address) => directory::erase(&sweep.app, AddressKey(address), sweep.tenant).await,
-        None => Ok(()),
-    }
+    sweep.delete(None, is_stale).await
+}
+
+/// Removes the tenant of an erased user from the directory's entry for the address.
+pub(crate) async fn directory_entry(sweep: &Sweep) -> Result<(), Problem> {
+    let Some(address) = sweep.address else { return Ok(()) };
+    directory::erase(&sweep.app, AddressKey(address), sweep.tenant).await
+}
+
+/// A later user who has the name of an erased one.
+fn successor(sweep: &Sweep, name: &RecordKey) -> Option<User> {
+    sweep.find::<User>(name.clone()).ok().flatten().map(|(user, _)| user)
 }

@@ -1,5 +1,8 @@
 //! Users, roles, passwords, sessions and single sign-on.
 
+use protocol::people::{Role, Session, User};
+use web::collections::{Erase, Export};
+use web::declaration::Declaration;
 use web::operations::Operations;
 
 mod accounts;
@@ -25,7 +28,6 @@ mod users;
 pub use gate::Gate;
 pub use hashing::Password;
 pub use passwords::RequestReset;
-pub use portable::portable;
 pub use secret_body::{BODY_BYTES_MAX, SecretBody};
 pub use sessions::{Renewal, SignIn, cookies};
 pub use settings::Settings;
@@ -33,8 +35,36 @@ pub use signup::{SignUp, sign_up_without_password};
 pub use sso::ProviderCalls;
 pub use users::address;
 
-/// The operations of this crate.
-pub fn operations() -> Operations {
+/// What this crate adds to a node.
+#[must_use]
+pub fn declaration() -> Declaration {
+    let [roles, users] = portable::kinds();
+    Declaration::of(operations)
+        .collection::<Role>(Export::With(roles), Erase::NoPersonalData)
+        .collection::<User>(Export::With(users), Erase::WithUser)
+        .collection::<Session>(Export::Never, Erase::With(|it| Box::pin(erasure::sessions(it))))
+        .collection::<sso::Link>(
+            Export::Derived,
+            Erase::With(|it| Box::pin(erasure::identities(it))),
+        )
+        .collection::<directory::Tenants>(
+            Export::Derived,
+            Erase::With(|it| Box::pin(erasure::directory_entry(it))),
+        )
+        .collection::<accounts::UserAddress>(Export::Derived, Erase::WithUser)
+        .collection::<roles::RoleUse>(Export::Never, Erase::NoPersonalData)
+        .collection::<attempts::Attempts>(Export::Never, Erase::NoPersonalData)
+        .collection::<sso::provider::Provider>(Export::Never, Erase::NoPersonalData)
+        .collection::<sso::state::UsedState>(Export::Never, Erase::NoPersonalData)
+        .state(|start| {
+            start.keep(Settings::of(start.config));
+            start.keep(ProviderCalls::default());
+            start.keep(Gate::start().map_err(|error| format!("no thread for passwords: {error}"))?);
+            Ok(())
+        })
+}
+
+fn operations() -> Operations {
     Operations::new()
         .merge(users::operations())
         .merge(roles::operations())

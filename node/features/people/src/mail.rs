@@ -1,8 +1,8 @@
 //! The mails to users: invitation, reset and welcome. They are plain text, and the only text of a tenant in them is its
 //! name, which is one line.
 
-use actors::clock;
 use actors::outbox::Mail;
+use base::clock;
 use protocol::id::MessageId;
 use protocol::people::User;
 use protocol::records::Write;

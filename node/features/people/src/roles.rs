@@ -45,7 +45,7 @@ pub(crate) fn operations() -> Operations {
 /// It is written whenever a user gets a defined role, so that a deletion of the role at the same time sees a change.
 /// A write of the role itself would invalidate the key caches.
 #[derive(Debug, Serialize, Deserialize)]
-struct RoleUse {
+pub(crate) struct RoleUse {
     role: RecordKey,
 }
 

@@ -2,9 +2,9 @@
 //!
 //! Invariant: a session is valid only while its record exists and has the generation of its user.
 
-use actors::clock;
 use api::people::SessionTokens;
 use axum::http::StatusCode;
+use base::clock;
 use protocol::id::SessionId;
 use protocol::people::{Session, SignInMethod, User};
 use protocol::records::{Collection, Query, Record, RecordId, RecordKey, Transaction, Write};

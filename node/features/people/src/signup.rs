@@ -142,7 +142,7 @@ async fn create(
     email: String,
     hash: Option<String>,
 ) -> Result<SignedUp, Problem> {
-    let id = app.place_tenant(TenantId(actors::clock::new_id().as_u128()), None).await?;
+    let id = app.place_tenant(TenantId(base::clock::new_id().as_u128()), None).await?;
     let address = AddressKey::of(&app, &email)?;
     let role = RecordKey::constant(FixedRole::Admin.name());
     let mut admin = User::new(users::default_name(), role, rand::random());

@@ -7,9 +7,9 @@ mod flow;
 mod id_token;
 mod identities;
 mod keys;
-mod provider;
+pub(crate) mod provider;
 mod settings;
-mod state;
+pub(crate) mod state;
 
 pub(crate) use identities::link;
 

@@ -1,7 +1,7 @@
 //! Refresh tokens and the tokens of links in mail. Neither is stored: each is its content and a keyed digest, and the
 //! records of its session or user say whether it is still good.
 
-use actors::pepper::Pepper;
+use base::pepper::Pepper;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use protocol::people::User;

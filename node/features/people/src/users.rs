@@ -51,7 +51,7 @@ pub(crate) fn operations() -> Operations {
 
 /// A name that is no personal data, because the audit keeps names for good.
 pub(crate) fn default_name() -> RecordKey {
-    RecordKey::of_id(format!("usr_{}", base62_of_u128(actors::clock::new_id().as_u128())))
+    RecordKey::of_id(format!("usr_{}", base62_of_u128(base::clock::new_id().as_u128())))
 }
 
 /// Body of `PUT /v1/users/{name}`.

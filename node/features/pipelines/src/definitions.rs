@@ -39,8 +39,8 @@ pub(crate) fn operations() -> Operations {
 }
 
 pub(crate) fn portable() -> Kind {
-    Kind::new(|pipeline: &mut Pipeline, arrival| {
-        arrival.app.check_protocol(ProtocolRange::FEED)?;
+    Kind::new(|pipeline: &mut Pipeline, import| {
+        import.app.check_protocol(ProtocolRange::FEED)?;
         require((1..=STEPS_MAX).contains(&pipeline.steps.len()), "steps")?;
         check(&pipeline.steps)
     })

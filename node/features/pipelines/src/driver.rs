@@ -3,16 +3,15 @@
 //! Invariant: each change is one transaction that also checks the version of the run, so it takes effect once even if
 //! an earlier owner still works on it.
 
-use actors::admission::Grant;
-use actors::clock;
 use actors::task_lines::{self, Document};
 use api::pipelines::{RejectedDocument, RunStatus, StepType};
-use jobs::recurring::tenant_rests;
+use base::clock;
+use base::grant::Grant;
 use jobs::runs::{Run, Step};
 use protocol::admission::Demand;
 use protocol::features::{Feature, Features};
 use protocol::records::timers::Queue;
-use protocol::records::{RecordId, Transaction};
+use protocol::records::{RecordId, Transaction, Write};
 use protocol::tenants::Tenant;
 use protocol::{TenantId, Time};
 use web::app::App;
@@ -20,11 +19,13 @@ use web::error::{Code, Problem};
 use web::optimistic::contended;
 use web::query::Consistency;
 use web::records::internal;
+use web::timers::tenant_rests;
 use web::{closed, reads};
 
 use crate::graph::Graph;
 
 mod ending;
+pub(crate) mod erasure;
 mod indexes;
 mod job_steps;
 mod store;
@@ -171,16 +172,24 @@ impl Driver {
         step: Step,
         transaction: Transaction,
     ) -> Result<(), Problem> {
+        self.commit(&self.with_step(at, step), transaction).await
+    }
+
+    fn with_step(&self, at: usize, step: Step) -> Run {
         let mut run = self.run.clone();
         run.steps[at] = step;
         // If this node fails now, the next owner goes on.
         run.due = Some(clock::now());
-        self.commit(&run, transaction).await
+        run
     }
 
     /// Stores the run with a transaction, and reads it again.
     async fn commit(&mut self, run: &Run, mut transaction: Transaction) -> Result<(), Problem> {
         transaction.replace(run, self.version).map_err(internal)?;
+        let copies = run.copies();
+        if !copies.jobs.is_empty() && run.input.is_some() {
+            transaction.writes.push(Write::put(&copies).map_err(internal)?);
+        }
         let proposed = self.app.propose_transaction(self.tenant, transaction).await?;
         if proposed.is_changed() {
             return Err(contended());

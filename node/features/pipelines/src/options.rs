@@ -1,8 +1,8 @@
 //! Reads the options of a step, and refuses those that its type does not take.
 
-use actors::work::workload::crawl::{DEPTH_MAX, PAGES_MAX, PATTERNS_MAX};
 use api::anonymize::Mode;
 use api::pipelines::{StepOptions, StepType};
+use pages::workloads::crawl::{DEPTH_MAX, PAGES_MAX, PATTERNS_MAX};
 use protocol::Name;
 use protocol::models::Source;
 use protocol::records::RecordKey;

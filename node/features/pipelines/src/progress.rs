@@ -21,7 +21,7 @@ pub(crate) async fn shown(app: &App, tenant: TenantId, run: &Run) -> Result<Pipe
     if run.status != RunStatus::Running {
         return Ok(shown);
     }
-    let now = actors::clock::now();
+    let now = base::clock::now();
     let earlier = last_completed(app, tenant, run).await?;
     let mut left_ms = Vec::new();
     for (step, shown) in run.steps.iter().zip(&mut shown.steps) {

@@ -1,6 +1,5 @@
 //! `/v1/runs`: starts, shows, cancels and retries the runs of pipelines.
 
-use actors::clock;
 use api::List;
 use api::pipelines::{PipelineRun, RejectedDocument, RunStatus};
 use api::records::DeletedRecord;
@@ -9,6 +8,7 @@ use axum::extract::State;
 use axum::http::header::LOCATION;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use base::clock;
 use jobs::runs::{NewInput, Pipeline, Run};
 use protocol::features::Feature;
 use protocol::records::{Check, RecordId, RecordKey, Transaction, Write};
@@ -209,12 +209,7 @@ async fn cancel(
         if run.status == RunStatus::Completed {
             return Err(conflict("the run has completed"));
         }
-        let is_open = |status| matches!(status, RunStatus::Pending | RunStatus::Running);
-        for step in run.steps.iter_mut().filter(|step| is_open(step.status)) {
-            step.status = RunStatus::Cancelled;
-        }
-        run.status = RunStatus::Cancelled;
-        run.ended_at.get_or_insert(now);
+        run.cancel(now);
         Ok(())
     };
     change(&app, &caller, path, &write, (StatusCode::OK, Cost::Free), cancel).await

@@ -23,13 +23,13 @@ use web::records::internal;
 
 mod certificate;
 mod clear;
-mod record;
+pub(crate) mod record;
 mod request;
 mod runner;
 
 use record::{DOCUMENTS_MAX, Erasure, Stage};
 use request::Request;
-pub(crate) use runner::run;
+pub(crate) use runner::TIMERS;
 
 /// The operations of this module.
 pub(crate) fn operations() -> Operations {

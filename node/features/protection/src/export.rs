@@ -4,13 +4,13 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use actors::shares::Pool;
 use api::portability::{ImportedPart, PART_BYTES_MAX};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::Response;
+use base::shares::Pool;
 use protocol::TenantId;
 use protocol::audit::retention::DAYS_MAX;
 use protocol::documents::Policy;
@@ -33,7 +33,7 @@ use web::reads;
 mod archive;
 mod entries;
 mod history;
-mod import;
+pub(crate) mod import;
 mod line;
 mod source;
 mod writer;
@@ -61,12 +61,11 @@ pub(crate) fn operations() -> Operations {
         .with(handler!(import_part), Guards::operator(Right::Tenants))
 }
 
-/// The collections of this crate that move with a tenant.
-pub fn portable() -> Vec<Kind> {
-    vec![Kind::new(|policy: &mut Policy, _| {
+pub(crate) fn portable() -> Kind {
+    Kind::new(|policy: &mut Policy, _| {
         let days = policy.retention_days;
         require(days.is_none_or(|days| (1..=DAYS_MAX).contains(&days)), "retention_days")
-    })]
+    })
 }
 
 /// Query of an export: the name of a user.

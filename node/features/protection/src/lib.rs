@@ -1,12 +1,11 @@
 //! Erasure, retention, legal holds and the export of a tenant.
 
-use actors::system::SupervisedTask;
-use web::app::App;
+use protocol::documents::Policy;
+use web::collections::{Erase, Export};
+use web::declaration::Declaration;
 use web::operations::Operations;
-use web::sweep::Sweeper;
 
 mod collections;
-mod copies;
 mod erasures;
 mod export;
 mod outcomes;
@@ -14,26 +13,23 @@ mod passes;
 mod records;
 mod retention;
 
-pub use export::portable;
+/// What this crate adds to a node.
+#[must_use]
+pub fn declaration() -> Declaration {
+    Declaration::of(operations)
+        .collection::<Policy>(Export::With(export::portable()), Erase::NoPersonalData)
+        .collection::<collections::LatestHold>(Export::Never, Erase::NoPersonalData)
+        .collection::<erasures::record::Erasure>(Export::Never, Erase::Kept)
+        .collection::<export::import::Progress>(Export::Never, Erase::NoPersonalData)
+        .retention(|it| Box::pin(retention::apply(it, base::clock::now())))
+        .timer(erasures::TIMERS)
+        .task("deletions", |app| Box::pin(passes::run(app)))
+}
 
-/// The operations of this crate.
-pub fn operations() -> Operations {
+fn operations() -> Operations {
     Operations::new()
         .merge(erasures::operations())
         .merge(collections::operations())
         .merge(export::operations())
         .merge(records::operations())
-}
-
-/// Runs the erasures of the shards that this node owns, until the result is dropped. `facades` sweeps the records of
-/// the crates above this one.
-pub fn start_erasures(app: &App, facades: Sweeper) -> SupervisedTask {
-    let for_task = app.clone();
-    app.system.supervise("erasures", move || erasures::run(for_task.clone(), facades))
-}
-
-/// Like [`start_erasures`], for retention and for the copies of documents that were deleted without an erasure.
-pub fn start_passes(app: &App, facades: Sweeper) -> SupervisedTask {
-    let for_task = app.clone();
-    app.system.supervise("deletions", move || passes::run(for_task.clone(), facades))
 }

@@ -43,7 +43,7 @@ pub(crate) async fn erase(app: &App, group: &Group, sweep: Option<&Sweep>) -> Re
 /// Removes the expired outcomes. Otherwise only the next request with a key would.
 pub(crate) async fn expire(app: &App, group: &Group) -> Result<(), Problem> {
     // Shard time stands still in an idle shard, so only the first command goes by the clock.
-    let mut now = actors::clock::now();
+    let mut now = base::clock::now();
     for _ in 0..EXPIRIES_MAX {
         if !group.view().idempotency.has_expired(now) {
             break;

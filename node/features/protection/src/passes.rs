@@ -12,10 +12,11 @@ use raft::Group;
 use tokio::time::Instant;
 use tracing::warn;
 use web::app::{App, unanswered};
+use web::collections;
 use web::error::Problem;
-use web::sweep::{Sweep, Sweeper};
+use web::sweep::Sweep;
 
-use crate::{copies, outcomes, retention};
+use crate::outcomes;
 
 /// Passes within `storage.erase_within_s`. The nodes need half of that time for their files.
 const PASSES: u32 = 4;
@@ -33,7 +34,7 @@ struct Shard {
 }
 
 /// Makes the passes, one shard at a time, until the future is dropped.
-pub(crate) async fn run(app: App, facades: Sweeper) {
+pub(crate) async fn run(app: App) {
     let every = app.system.erasure.within() / PASSES;
     let mut shards: BTreeMap<GroupId, Shard> = BTreeMap::new();
     let mut ticks = raft::ticks::ticks(INTERVAL);
@@ -53,7 +54,7 @@ pub(crate) async fn run(app: App, facades: Sweeper) {
                 continue;
             }
             shard.next_pass = began + every;
-            if let Err(problem) = shard.pass(&app, &group, facades).await
+            if let Err(problem) = shard.pass(&app, &group).await
                 && group.is_owner()
             {
                 warn!(shard = %group.id(), reason = problem.message(), "pass over deleted documents failed");
@@ -65,14 +66,14 @@ pub(crate) async fn run(app: App, facades: Sweeper) {
 
 impl Shard {
     /// The failure of one tenant does not stop the pass. It is returned at the end.
-    async fn pass(&mut self, app: &App, group: &Group, facades: Sweeper) -> Result<(), Problem> {
+    async fn pass(&mut self, app: &App, group: &Group) -> Result<(), Problem> {
         group.wait_read_index().await.map_err(|error| unanswered(&error.into()))?;
         let tenants: Vec<_> = group.view().tenants.after(None).map(|tenant| tenant.id).collect();
         self.swept.retain(|tenant, _| tenants.binary_search(tenant).is_ok());
         let mut result = Ok(());
         for tenant in tenants.into_iter().take_while(|_| group.is_owner()) {
-            let sweep = Sweep { app: app.clone(), group: group.clone(), tenant, erased: None };
-            result = result.and(self.pass_tenant(&sweep, facades).await);
+            let sweep = Sweep::new(app.clone(), group.clone(), tenant);
+            result = result.and(self.pass_tenant(&sweep).await);
             tokio::task::yield_now().await;
         }
         outcomes::expire(app, group).await?;
@@ -80,20 +81,18 @@ impl Shard {
         result
     }
 
-    async fn pass_tenant(&mut self, sweep: &Sweep, facades: Sweeper) -> Result<(), Problem> {
+    async fn pass_tenant(&mut self, sweep: &Sweep) -> Result<(), Problem> {
         // A restored cluster may lack a later hold, so retention waits until the operator resumes the cluster.
         let is_active = sweep.app.system.host.active_since().is_some();
-        if is_active && !actors::clock::is_jump_unconfirmed() {
-            let now = actors::clock::now();
-            retention::apply(sweep, now).await?;
-            documents::answers::log::expire(sweep, now).await?;
+        if is_active && !base::clock::is_jump_unconfirmed() {
+            collections::expire(sweep).await?;
         }
         let since = self.swept.get(&sweep.tenant).copied().unwrap_or(0);
         let (position, changed) =
             sweep.group.view().records.changes(sweep.tenant, Document::NAME, Some(since));
         let ids = changed.map(|keys| keys.iter().map(RecordKey::to_string).collect::<Vec<_>>());
         if ids.is_none_or(|ids| sweep.is_gone(&ids)) {
-            actors::blobs::operation(copies::sweep(sweep, facades)).await?;
+            blobs::operation(collections::erase(sweep)).await?;
         } else {
             // A kept response may also be that of a deleted upload.
             web::replies::sweep(sweep).await?;

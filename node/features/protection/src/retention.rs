@@ -2,7 +2,7 @@
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::audit::RequestInfo;
-use protocol::documents::{Document, Happening, Policy};
+use protocol::documents::{Document, Policy};
 use protocol::records::{Check, Page, Record, RecordId, Transaction, Write};
 use protocol::{Command, Time};
 use web::error::Problem;
@@ -20,7 +20,7 @@ pub(crate) async fn apply(sweep: &Sweep, now: Time) -> Result<(), Problem> {
         for (id, record) in records {
             let policy: Policy = record.value().map_err(internal)?;
             if let Some(limit) = newest_expired(&policy, now) {
-                let limit = actors::clock::recorded(&sweep.app.system.host).written_until(limit);
+                let limit = base::clock::recorded(&sweep.app.system.host).written_until(limit);
                 delete_until(sweep, &policy, record.version, limit).await?;
             }
             after = Some(id);
@@ -74,7 +74,7 @@ async fn delete_if_old(
     }
     let checks =
         vec![same_policy, (Document::record(document.id), Check::Unchanged(record.version))];
-    let event = document.event(Happening::Deleted, sweep.app.map()?.protocol_version);
+    let event = document.announce_deletion(sweep.app.map()?.protocol_version);
     let writes = document.records().map(Write::Delete).chain(event).collect();
     let transaction = Transaction { checks, writes, ..Transaction::default() };
     let command = Command::Transact(sweep.tenant, Box::new(transaction));

@@ -1,5 +1,6 @@
 //! Regions: the routes that define them and promote a standby, and the relay that keeps requests in them.
 
+use web::declaration::Declaration;
 use web::operations::Operations;
 
 mod definitions;
@@ -9,7 +10,12 @@ mod view;
 
 pub use relay::{Inbox, relaying};
 
-/// The operations of this crate.
-pub fn operations() -> Operations {
+/// What this crate adds to a node.
+#[must_use]
+pub fn declaration() -> Declaration {
+    Declaration::of(operations)
+}
+
+fn operations() -> Operations {
     Operations::new().merge(definitions::operations()).merge(promotion::operations())
 }

@@ -149,7 +149,7 @@ async fn plan(
             forced_shards: forced.keys().map(|shard| shard.0).collect(),
             lag_ms,
             complete_until: lag_ms
-                .map(|ms| Time(actors::clock::now().0.saturating_sub(ms)).to_string()),
+                .map(|ms| Time(base::clock::now().0.saturating_sub(ms)).to_string()),
         };
         promotion.warnings.extend((!forced.is_empty()).then(|| loss(&shown)));
         promotion.regions.push(shown);

@@ -5,13 +5,13 @@
 
 use std::sync::Arc;
 
-use actors::shares::Pool;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::HeaderValue;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
+use base::shares::Pool;
 use protocol::nodes::ClusterMap;
 use protocol::{GroupId, NodeId, TenantId};
 use rand::seq::SliceRandom as _;

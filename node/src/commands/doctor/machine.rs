@@ -34,7 +34,7 @@ fn certificate(files: &Files) -> Finding {
     let check = "http.tls";
     match files.load() {
         Ok(loaded) => {
-            let left = loaded.valid.end().0.saturating_sub(actors::clock::wall().0);
+            let left = loaded.valid.end().0.saturating_sub(base::clock::wall().0);
             let verdict = lacks(left, CERTIFICATE_LEFT_MS, 1);
             Finding::new(check, verdict, format!("expires at {}", loaded.valid.end()))
                 .bound("two weeks from now")

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use actors::node_keys::NodeKeys;
-use actors::root_key::{RootKeyError, RootKeys};
+use base::node_keys::NodeKeys;
+use base::root_key::{RootKeyError, RootKeys};
 use cli::Context;
 use client::Call;
 use serde_json::Value;

@@ -71,7 +71,7 @@ impl Schemas {
                 (!about.starts_with(ONLY_FALSE)).into()
             }
             "string" if schema["format"] == "date-time" => {
-                let soon = actors::clock::wall().plus_ms(3_600_000);
+                let soon = base::clock::wall().plus_ms(3_600_000);
                 soon.to_string().into()
             }
             "string" => "a".repeat(size("minLength")).into(),

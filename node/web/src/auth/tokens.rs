@@ -74,7 +74,7 @@ pub fn issue(
         tenant: tenant.to_string(),
         role: user.role.clone(),
         sid: session.id.clone(),
-        exp: actors::clock::now().0 / 1000 + ACCESS_TOKEN_S,
+        exp: base::clock::now().0 / 1000 + ACCESS_TOKEN_S,
     };
     let mut header = Header::new(Algorithm::EdDSA);
     header.kid = Some(key.id());
@@ -85,7 +85,7 @@ pub fn issue(
 /// The claims of a token that this cluster has signed and that has not expired.
 pub(super) fn verify(app: &App, token: &str) -> Result<SessionClaims, Problem> {
     let claims = signed_claims(&SigningKey::of(app)?, token);
-    let current = claims.filter(|claims| actors::clock::now() < claims.expires_at);
+    let current = claims.filter(|claims| base::clock::now() < claims.expires_at);
     current.ok_or_else(Problem::unauthenticated)
 }
 

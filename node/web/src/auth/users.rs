@@ -80,7 +80,7 @@ impl UserToken {
 
     pub(super) async fn of_issued(app: &App, token: &str) -> Result<Self, Problem> {
         let Token { api_key, user, user_created_at, expires_at } = Token::open(app, token)?;
-        if actors::clock::now() >= expires_at {
+        if base::clock::now() >= expires_at {
             return Err(Problem::unauthenticated());
         }
         let issuer = super::authenticate(app, &api_key).await?;

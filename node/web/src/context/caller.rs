@@ -40,6 +40,6 @@ impl CallerIdentity {
         let response_bytes = response.body().size_hint().lower();
         let cpu_us = busy.as_micros() as u64;
         let resources = Resources { cpu_us, request_bytes, response_bytes };
-        actors::tallies::add((self.tenant, self.key), Tally { resources, ..Tally::default() });
+        base::tallies::add((self.tenant, self.key), Tally { resources, ..Tally::default() });
     }
 }

@@ -1,6 +1,6 @@
 //! The problems for errors of the blob store.
 
-use actors::blobs::BlobError;
+use blobs::BlobError;
 
 use super::{Code, Outcome, Problem};
 

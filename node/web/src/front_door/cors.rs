@@ -10,8 +10,6 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 
 const ANY_ORIGIN: &str = "*";
-/// This route trusts loopback in place of a credential, and a browser on the node's machine calls from there.
-const CLOSED_PATH: &str = "/admin/v1/init";
 /// Seconds for which a browser may reuse the response to a preflight.
 const PREFLIGHT_S: u32 = 600;
 /// Response headers that a page may read. Browsers ignore `*` in a request with credentials.
@@ -28,6 +26,8 @@ const EXPOSED: HeaderValue = HeaderValue::from_static(
 pub struct Cors {
     /// Origins as browsers send them, or `*`.
     pub origins: Vec<String>,
+    /// Routes that trust loopback in place of a credential, because a browser on the node's machine calls from there.
+    pub closed_paths: &'static [&'static str],
 }
 
 /// The access of the page that has sent a request.
@@ -48,7 +48,11 @@ impl Cors {
             return PageAccess::Off;
         }
         let is_listed = |origin: &[u8]| self.origins.iter().any(|known| known.as_bytes() == origin);
-        match request.headers().get(ORIGIN).filter(|_| request.uri().path() != CLOSED_PATH) {
+        match request
+            .headers()
+            .get(ORIGIN)
+            .filter(|_| !self.closed_paths.contains(&request.uri().path()))
+        {
             Some(origin) if is_listed(origin.as_bytes()) => PageAccess::Named(origin.clone()),
             Some(_) if is_listed(ANY_ORIGIN.as_bytes()) => PageAccess::Anonymous,
             Some(_) | None => PageAccess::Denied,
@@ -102,7 +106,8 @@ mod tests {
 
     /// The values of the headers for the origin, for credentials and for caches.
     fn announced(origins: &[&str], origin: &str, path: &str) -> String {
-        let cors = Cors { origins: origins.iter().map(|&origin| origin.to_owned()).collect() };
+        let origins = origins.iter().map(|&origin| origin.to_owned()).collect();
+        let cors = Cors { origins, closed_paths: &["/closed"] };
         let request = Request::get(path).header(ORIGIN, origin).body(Body::empty()).unwrap();
         let mut headers = HeaderMap::new();
         cors.access(&request).announce(&mut headers);
@@ -130,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn no_page_may_read_the_first_operator_key() {
-        assert_eq!(announced(&["*", PAGE], PAGE, "/admin/v1/init"), "- - Origin");
+    fn no_page_may_read_a_closed_path() {
+        assert_eq!(announced(&["*", PAGE], PAGE, "/closed"), "- - Origin");
     }
 }

@@ -1,6 +1,6 @@
 //! Fields that the bodies of several features have.
 
-use actors::calendar;
+use base::calendar;
 use protocol::addresses::{AddressRange, Addresses, RANGES_MAX};
 use protocol::jobs::Priority;
 use protocol::{Name, Time};
@@ -18,7 +18,7 @@ pub fn future(text: &str) -> Result<Time, &'static str> {
     let at: jiff::Timestamp =
         text.parse().map_err(|_| "must be a time like 2027-01-31T12:00:00Z")?;
     let at = u64::try_from(at.as_millisecond()).map_or_else(|_| Time::default(), Time);
-    if at > actors::clock::now() { Ok(at) } else { Err("must be in the future") }
+    if at > base::clock::now() { Ok(at) } else { Err("must be in the future") }
 }
 
 /// A list of addresses and ranges from which requests are allowed.

@@ -271,7 +271,7 @@ class AuditClusterListQuery(TypedDict, total=False):
 
 @dataclass(frozen=True, kw_only=True)
 class AuditDetail:
-    """What a call has done to one user, role, key, document or collection."""
+    """The effect of a call on one user, role, key, document or collection."""
 
     action: AuditAction
     after: list[str]
@@ -1062,6 +1062,7 @@ class DocumentVersion:
     """The `author` that the request has stated. skep does not verify it."""
     comment: str | None = None
     created_at: str
+    replaced: ReplacedFields | None = None
     version: int
 
 
@@ -3318,6 +3319,14 @@ class ReplacedEntity:
     start: int
     """Its first character in the original text, from 0."""
     type: EntityType
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReplacedFields:
+    """The title and the metadata of a document before a change."""
+
+    metadata: dict[str, Any]
+    title: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

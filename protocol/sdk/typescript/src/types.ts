@@ -168,7 +168,7 @@ export interface AuditClusterListQuery {
   q?: string | null | undefined;
 }
 
-/** What a call has done to one user, role, key, document or collection. */
+/** The effect of a call on one user, role, key, document or collection. */
 export interface AuditDetail {
   action: AuditAction;
   /** The same after the call. */
@@ -980,6 +980,7 @@ export interface DocumentVersion {
   author_name?: string | null;
   comment?: string | null;
   created_at: string;
+  replaced?: ReplacedFields | null;
   version: number;
 }
 
@@ -3156,6 +3157,12 @@ export interface ReplacedEntity {
   /** Its first character in the original text, from 0. */
   start: number;
   type: EntityType;
+}
+
+/** The title and the metadata of a document before a change. */
+export interface ReplacedFields {
+  metadata: Record<string, unknown>;
+  title?: string | null;
 }
 
 /** One change of a diff. */

@@ -18,7 +18,7 @@ const ENCODER_MANIFEST: &str = r#"{"task": "encoder", "precision": "fp32",
 
 /// A model to install.
 #[derive(Debug)]
-pub(super) struct Wanted {
+pub(super) struct Published {
     /// Its name in the cluster.
     pub(super) name: String,
     pub(super) repository: String,
@@ -107,7 +107,7 @@ const MULTILINGUAL_RERANKER: Pinned = Pinned {
 };
 
 /// The models of one of the [`NAMES`].
-pub(super) fn set(name: &str) -> Option<Vec<Wanted>> {
+pub(super) fn set(name: &str) -> Option<Vec<Published>> {
     let int8 = |task| Form::Weights(Recipe { task, precision: Precision::Int8, layers: None });
     Some(match name {
         "encoder" => {
@@ -138,7 +138,7 @@ pub(super) fn of_repository(
     repository: &str,
     name: Option<&str>,
     recipe: Recipe,
-) -> Option<Wanted> {
+) -> Option<Published> {
     let is_part = |part: &str| {
         part.starts_with(|first: char| first.is_ascii_alphanumeric())
             && part.chars().all(|next| next.is_ascii_alphanumeric() || "-_.".contains(next))
@@ -151,7 +151,7 @@ pub(super) fn of_repository(
         Task::Tagger => models::NAMES,
         Task::Classifier | Task::Detector => own,
     };
-    Some(Wanted {
+    Some(Published {
         name: name.unwrap_or(usual).to_owned(),
         repository: repository.to_owned(),
         revision: "main",
@@ -161,8 +161,14 @@ pub(super) fn of_repository(
 }
 
 impl Pinned {
-    fn named(&self, name: &str, form: Form) -> Wanted {
+    fn named(&self, name: &str, form: Form) -> Published {
         let Self { repository, revision, files } = *self;
-        Wanted { name: name.to_owned(), repository: repository.to_owned(), revision, files, form }
+        Published {
+            name: name.to_owned(),
+            repository: repository.to_owned(),
+            revision,
+            files,
+            form,
+        }
     }
 }

@@ -11,7 +11,7 @@ use protocol::hash::Sha256;
 use reqwest::header::{ETAG, IF_RANGE, RANGE};
 use reqwest::{Response, StatusCode};
 
-use super::catalogue::Wanted;
+use super::catalogue::Published;
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 
@@ -44,7 +44,7 @@ pub(super) fn is_url(source: &str) -> bool {
 
 impl Fetcher {
     pub(super) fn new(
-        wanted: &Wanted,
+        wanted: &Published,
         source: Option<&str>,
         output: Output,
     ) -> Result<Self, Failure> {
@@ -57,7 +57,7 @@ impl Fetcher {
             }
             None => {
                 let hub = variable("HF_ENDPOINT").unwrap_or_else(|| HUB.to_owned());
-                let Wanted { repository, revision, .. } = wanted;
+                let Published { repository, revision, .. } = wanted;
                 format!("{}/{repository}/resolve/{revision}", hub.trim_end_matches('/'))
             }
         };

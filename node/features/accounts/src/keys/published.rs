@@ -1,9 +1,9 @@
 //! Keys and usage in the form of the published client of `SentinelDF`.
 
-use actors::clock;
 use api::keys::{KeyUsage, PublishedKey, UNLIMITED};
 use axum::extract::State;
 use axum::response::Response;
+use base::clock;
 use protocol::usage::{Period, Report};
 use web::app::App;
 use web::auth::{Caller, KEYS_READ, USAGE_READ};

@@ -48,7 +48,7 @@ pub(super) fn operations() -> Operations {
 /// The current values. They are the whole record, because they may take all its bytes.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(transparent)]
-struct Current(Box<RawValue>);
+pub(crate) struct Current(Box<RawValue>);
 
 impl Current {
     fn id() -> RecordId {
@@ -69,7 +69,7 @@ impl Collection for Current {
 /// The values of a version in the history. Its number is only in the key.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(transparent)]
-struct Kept {
+pub(crate) struct Kept {
     values: Box<RawValue>,
     #[serde(skip)]
     version: u64,
@@ -88,7 +88,7 @@ impl Collection for Kept {
 
 /// The description of a version in the history.
 #[derive(Debug, Serialize, Deserialize)]
-struct Entry {
+pub(crate) struct Entry {
     version: u64,
     author: String,
     restored_from: Option<u64>,
@@ -115,8 +115,8 @@ impl Resource for Entry {
 }
 
 pub(crate) fn portable() -> [Kind; 3] {
-    let kept = Kind::new(|kept: &mut Kept, arrival| {
-        kept.version = arrival.key.as_str().parse().map_err(|_| invalid("key"))?;
+    let kept = Kind::new(|kept: &mut Kept, import| {
+        kept.version = import.key.as_str().parse().map_err(|_| invalid("key"))?;
         check_values(&kept.values)
     });
     let entries = Kind::new(|entry: &mut Entry, _| settings::check_author(&entry.author));

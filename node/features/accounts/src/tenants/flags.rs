@@ -69,7 +69,7 @@ impl FromSegment for FlagName {
 
 /// An entry in the history of the flags.
 #[derive(Debug, Serialize, Deserialize)]
-struct Entry {
+pub(crate) struct Entry {
     version: u64,
     name: RecordKey,
     /// `None` for a deletion.

@@ -27,7 +27,7 @@ const TEXT_CHARACTERS_MAX: usize = 200;
 const SCOPE: &str = "operator";
 
 /// Query of the list: `?query=&status=&plan=&sort=&include=` and the parameters of every list.
-pub(super) struct Wanted {
+pub(super) struct TenantsQuery {
     page: Page,
     filter: Filter,
     sort: Sort,
@@ -41,7 +41,7 @@ struct Include {
     queue: bool,
 }
 
-impl FromQuery for Wanted {
+impl FromQuery for TenantsQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let page = Page::read(parameters);
         let text = parameters.parsed("query", |text| match text.chars().count() {
@@ -84,16 +84,16 @@ fn included(text: &str) -> Result<Include, &'static str> {
 /// Tenants, by default in the order they were made
 #[utoipa::path(get, path = LIST, tag = "tenants",
     operation_id = "tenants_list",
-    params(Query<Read<Wanted>>),
+    params(Query<Read<TenantsQuery>>),
     responses((status = 200, body = List<api::tenants::ListedTenant>,
         description = "A page. A filter that holds for few of many tenants may fill it in part, or \
             not at all: `next_cursor` goes on")))]
 pub(super) async fn list(
     State(app): State<App>,
     _: Operator,
-    Query(Read { query: wanted, consistency }): Query<Read<Wanted>>,
+    Query(Read { query: wanted, consistency }): Query<Read<TenantsQuery>>,
 ) -> Result<Response, Problem> {
-    let Wanted { page, filter, sort, include } = wanted;
+    let TenantsQuery { page, filter, sort, include } = wanted;
     let cursors = app.cursors()?;
     let after = page.after(&cursors, SCOPE, LIST)?;
     let query = ListQuery {

@@ -4,7 +4,7 @@
 use protocol::records::Collection as _;
 use protocol::webhooks::{EVENTS, Webhook};
 use web::error::Problem;
-use web::portable::{Arrival, Kind, require};
+use web::portable::{ImportContext, Kind, require};
 
 use super::{LastId, NewSecret};
 
@@ -18,15 +18,15 @@ fn remove_secrets(webhook: &mut Webhook) {
     webhook.previous = None;
 }
 
-fn check(webhook: &mut Webhook, arrival: &mut Arrival<'_>) -> Result<(), Problem> {
+fn check(webhook: &mut Webhook, import: &mut ImportContext<'_>) -> Result<(), Problem> {
     let events = &webhook.events;
     let are_known = events.iter().all(|event| EVENTS.contains(&event.as_str()));
     require(are_known && (1..=EVENTS.len()).contains(&events.len()), "events")?;
-    arrival.app.check_protocol(webhook.protocol())?;
-    arrival.calls(&webhook.url)?;
+    import.app.check_protocol(webhook.protocol())?;
+    import.calls(&webhook.url)?;
     let id = webhook.id.0;
-    arrival.needs(LastId::default().key(), move |last: &LastId| (1..=last.0).contains(&id));
-    webhook.sealed_secret = NewSecret::new(arrival.app, arrival.tenant, None)?.sealed;
+    import.needs(LastId::default().key(), move |last: &LastId| (1..=last.0).contains(&id));
+    webhook.sealed_secret = NewSecret::new(import.app, import.tenant, None)?.sealed;
     webhook.previous = None;
     webhook.paused = Some("imported: rotate its secret, then resume it".to_owned());
     Ok(())

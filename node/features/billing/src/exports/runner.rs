@@ -3,8 +3,7 @@
 
 use std::time::Duration;
 
-use actors::clock;
-use futures::{StreamExt as _, stream};
+use base::clock;
 use protocol::TenantId;
 use protocol::prices::Counts;
 use protocol::records::timers::Queue;
@@ -12,50 +11,32 @@ use tracing::warn;
 use web::app::App;
 use web::error::Problem;
 use web::optimistic::replacing;
+use web::timers::{AfterRestore, Due, TimerQueue};
 
 use super::{Event, Export, totals};
 use crate::provider::Provider;
 use crate::stripe::{Failure, MeterEvent, Stripe};
 
-/// Longest time until a due export is noticed.
-const INTERVAL: Duration = Duration::from_secs(1);
-/// Tenants whose events are sent at a time, and those of one search.
-const AT_ONCE: usize = 8;
-const DUE_MAX: usize = 256;
+/// A node sends the events of eight tenants at a time.
+pub(crate) const TIMERS: TimerQueue = TimerQueue {
+    queue: Queue::MeterExports,
+    running_max: 2,
+    after_restore: AfterRestore::Waits,
+    step: |due| Box::pin(step(due)),
+};
 /// Longest pause after a failure. Stripe remembers the identifier of an event for a day.
 const RETRY_MS: u64 = 300_000;
 /// Longest `Retry-After` that is followed.
 const WAIT_MAX: Duration = Duration::from_secs(3600);
 
-/// Runs until the future is dropped, and rests during the hold of a restored cluster.
-pub(crate) async fn run(app: App) {
+async fn step(Due { app, tenant, .. }: Due) -> Result<Duration, Problem> {
     let provider = Provider::on(&app).ok();
     let Some((provider, stripe)) = provider.and_then(|it| Some((it, it.stripe.as_ref()?))) else {
-        return std::future::pending().await;
+        return Ok(WAIT_MAX);
     };
-    loop {
-        tokio::time::sleep(INTERVAL).await;
-        if app.system.host.active_since().is_none() {
-            continue;
-        }
-        let app = &app;
-        let rounds = stream::iter(due(app)).for_each_concurrent(AT_ONCE, |tenant| async move {
-            if let Err(problem) = round(app, stripe, tenant, provider.export_every_ms).await {
-                warn!(%tenant, reason = problem.message(), "meters not exported");
-            }
-        });
-        rounds.await;
-    }
-}
-
-fn due(app: &App) -> Vec<TenantId> {
-    let mut found = Vec::new();
-    for group in app.system.host.groups().iter().filter(|group| group.is_owner()) {
-        let view = group.view();
-        let woken = view.timers.woken(Queue::MeterExports, clock::now()).take(DUE_MAX);
-        found.extend(woken.map(|(tenant, _)| tenant));
-    }
-    found
+    let sent = round(&app, stripe, tenant, provider.export_every_ms).await;
+    sent.inspect_err(|problem| warn!(%tenant, reason = problem.message(), "meters not exported"))?;
+    Ok(Duration::ZERO)
 }
 
 async fn round(app: &App, stripe: &Stripe, tenant: TenantId, every_ms: u64) -> Result<(), Problem> {

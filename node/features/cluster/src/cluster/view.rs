@@ -37,7 +37,7 @@ impl<'a> ClusterSnapshot<'a> {
             me: app.system.host.node(),
             leaders: leaders(app, map, &loads),
             node_stats: app.system.cluster_stats.all(),
-            ahead: actors::clock::clock_offsets(),
+            ahead: base::clock::clock_offsets(),
             scanned: app.system.scans.placed(),
             app,
             map,
@@ -46,7 +46,7 @@ impl<'a> ClusterSnapshot<'a> {
     }
 
     pub(super) fn cluster(&self) -> api::cluster::Cluster {
-        let reported_at = actors::clock::wall().to_string();
+        let reported_at = base::clock::wall().to_string();
         api::cluster::Cluster {
             cluster_id: self.map.cluster.to_string(),
             reported_by: self.me.to_string(),

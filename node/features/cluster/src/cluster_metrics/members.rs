@@ -93,7 +93,7 @@ impl Members {
         for (kind, stage, count) in system.host.moves().counts() {
             self.moves.with_label_values(&[kind.name(), stage.name()]).inc_by(count);
         }
-        let apart_ms = actors::clock::clock_offsets().into_values().map(i64::unsigned_abs).max();
+        let apart_ms = base::clock::clock_offsets().into_values().map(i64::unsigned_abs).max();
         self.clock_skew.set(apart_ms.unwrap_or(0) as f64 / 1_000.0);
         let load = system.workers.loads().remove(&system.host.node());
         self.pressure.set(load.map_or(0.0, |load| load.pressure_s()));

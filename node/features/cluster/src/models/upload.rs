@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
-use actors::blobs::{BlobError, ORPHAN_AGE};
 use actors::models::FetchError;
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
+use blobs::{BlobError, ORPHAN_AGE};
 use bytes::BytesMut;
 use protocol::hash::Sha256;
 use protocol::models::{

@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use actors::admission::Grant;
 use api::List;
 use api::records::DeletedRecord;
 use api::search::{Citation, ConversationTurn};
@@ -11,6 +10,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::grant::Grant;
 use protocol::jobs::Blob;
 use protocol::people::UserId;
 use protocol::records::timers::Timer;
@@ -33,7 +33,7 @@ use web::sweep::{Sweep, deletion_of};
 
 use super::{feedback, outage};
 
-pub(super) mod portable;
+pub(crate) mod portable;
 mod threads;
 
 pub use threads::Thread;
@@ -55,7 +55,7 @@ pub(super) fn operations() -> Operations {
 
 /// The stored record of a conversation. `turns` has its questions and answers as JSON; it expires at `until`.
 #[derive(Debug, Serialize, Deserialize)]
-struct Conversation {
+pub(crate) struct Conversation {
     name: RecordKey,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     user: Option<UserId>,
@@ -201,7 +201,7 @@ async fn try_append(
         turns.push(turn.clone());
         let kept = &turns[turns.len().saturating_sub(TURNS_KEPT)..];
         let turns = app.system.blobs.put_json(grant, &kept).await?;
-        let until = actors::clock::now().plus_ms(KEPT_MS);
+        let until = base::clock::now().plus_ms(KEPT_MS);
         let user = viewpoint.user_id();
         let checks = turn.quoted.checks(user.as_ref());
         let mut transaction =
@@ -216,7 +216,7 @@ async fn try_append(
 }
 
 /// Removes the turns that quote a deleted document, with their feedback, and the conversations of an erased user.
-pub(super) async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
+pub(crate) async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
     sweep.rewrite(None, |conversation| swept(sweep, conversation)).await
 }
 

@@ -18,7 +18,6 @@ use protocol::{TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
-use web::boxed;
 use web::conditions::Conditions;
 use web::error::Problem;
 use web::grants::{Viewpoint, user_entry};
@@ -28,9 +27,9 @@ use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::portable::{Kind, is_short, is_within, require};
 use web::query::{FromQuery, NoQuery, Page, Parameters, Query, Read, Segments, key};
-use web::reads;
 use web::records::internal;
 use web::sweep::Sweep;
+use web::{boxed, reads};
 
 const ONE: &str = "/v1/answers/{id}/feedback";
 /// The ratings by name.
@@ -53,7 +52,7 @@ pub(super) fn operations() -> Operations {
 pub(super) fn new_id(app: &App, tenant: TenantId, now: Time) -> Result<AnswerId, Problem> {
     let seconds = now.0 / 1_000;
     // The last bits of a version 7 UUID are random.
-    let random = actors::clock::new_id().as_u128() as u32;
+    let random = base::clock::new_id().as_u128() as u32;
     signed(app, tenant, (seconds << 32) | u64::from(random))
 }
 
@@ -66,13 +65,13 @@ fn signed(app: &App, tenant: TenantId, serial: u64) -> Result<AnswerId, Problem>
 fn expiry(app: &App, tenant: TenantId, id: AnswerId) -> Result<Time, Problem> {
     let serial = (id.0 >> 64) as u64;
     let expires_at = Time((serial >> 32) * 1_000).plus_ms(KEPT_MS);
-    let is_valid = signed(app, tenant, serial)? == id && expires_at > actors::clock::now();
+    let is_valid = signed(app, tenant, serial)? == id && expires_at > base::clock::now();
     is_valid.then_some(expires_at).ok_or_else(Problem::not_found)
 }
 
 /// The stored rating of one answer.
 #[derive(Debug, Serialize, Deserialize)]
-struct Feedback {
+pub(crate) struct Feedback {
     answer_id: RecordKey,
     rating: Rating,
     comment: Option<String>,
@@ -104,7 +103,7 @@ impl Collection for Feedback {
     }
 }
 
-pub(super) fn portable() -> Kind {
+pub(crate) fn portable() -> Kind {
     let kind = Kind::new(|feedback: &mut Feedback, _| {
         require(AnswerId::parse(feedback.answer_id.as_str()).is_ok(), "answer_id")?;
         require(is_short(feedback.comment.as_deref(), COMMENT_CHARS_MAX), "comment")?;
@@ -161,7 +160,7 @@ pub(super) async fn between(
 }
 
 /// Deletes the feedback of an erased user.
-pub(super) async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
+pub(crate) async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
     if sweep.user().is_none() {
         return Ok(());
     }

@@ -14,14 +14,13 @@ use protocol::versions::ProtocolRange;
 use protocol::{TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::App;
-use web::boxed;
 use web::error::{Code, Problem};
 use web::portable::{Kind, is_short, is_within, require};
 use web::query::Consistency;
 use web::quoted::Quoted;
-use web::reads;
 use web::records::internal;
 use web::sweep::Sweep;
+use web::{boxed, reads};
 
 use super::{Draft, feedback, outage};
 use crate::search::QUESTION_CHARS_MAX;
@@ -61,7 +60,7 @@ impl Collection for Question {
     }
 }
 
-pub(super) fn portable() -> Kind {
+pub(crate) fn portable() -> Kind {
     let kind = Kind::new(|question: &mut Question, _| {
         require(AnswerId::parse(question.id.as_str()).is_ok(), "id")?;
         require(is_short(Some(&question.text), QUESTION_CHARS_MAX), "text")?;
@@ -158,13 +157,11 @@ pub(super) fn query<C: Collection>(after: &RecordKey) -> Query {
 }
 
 /// Deletes the questions that are older than the retention of their tenant.
-#[boxed]
-pub async fn expire(sweep: &Sweep, now: Time) -> Result<(), Problem> {
+pub(crate) async fn expire(sweep: &Sweep) -> Result<(), Problem> {
     let limits = sweep.group.view().tenants.get(sweep.tenant).map(|tenant| tenant.limits());
     let days = limits.and_then(|limits| limits.questions_retention_days).unwrap_or(RETENTION_DAYS);
-    let limit = Time(now.0.saturating_sub(days * DAY_MS));
-    let kept_after =
-        key_before(actors::clock::recorded(&sweep.app.system.host).written_until(limit));
+    let limit = Time(base::clock::now().0.saturating_sub(days * DAY_MS));
+    let kept_after = key_before(base::clock::recorded(&sweep.app.system.host).written_until(limit));
     loop {
         let oldest = sweep.page::<Question>(None, None).records.into_iter().map(|(id, _)| id);
         let writes: Vec<_> =
@@ -177,7 +174,7 @@ pub async fn expire(sweep: &Sweep, now: Time) -> Result<(), Problem> {
 }
 
 /// Deletes the questions of an erased user, and those whose answer cited an erased document.
-pub(super) async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
+pub(crate) async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
     let Some(erased) = &sweep.erased else { return Ok(()) };
     let is_erased = |question: &Question| {
         sweep.erases(question.user.as_ref()) || !question.cited.0.is_disjoint(&erased.documents)

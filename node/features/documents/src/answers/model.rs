@@ -3,8 +3,8 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use actors::outbound::{Outbound, Request, parse_url};
-use actors::shares::Pool;
+use base::shares::Pool;
+use fetch::outbound::{Outbound, Request, parse_url};
 use futures::StreamExt as _;
 use protocol::TenantId;
 use serde_json::json;

@@ -1,11 +1,11 @@
 //! `/v1/documents/{id}/export`: the changes between two versions for Word or a browser, or the original file.
 
-use actors::parsers;
-use actors::shares::compute;
 use axum::Extension;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
+use base::shares::compute;
+use fetch::parsers;
 use formats::export::{self, Export, Exported, Redline};
 use formats::process::Request;
 use formats::{Options, ReadError};
@@ -39,7 +39,7 @@ const STEP_BYTES: usize = 1 << 10;
 
 /// Query of an export.
 #[derive(Debug)]
-struct Wanted {
+struct ExportQuery {
     format: Format,
     from: Option<u64>,
     to: Option<u64>,
@@ -52,7 +52,7 @@ enum Format {
     Original,
 }
 
-impl FromQuery for Wanted {
+impl FromQuery for ExportQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let formats =
             [("docx", Format::Docx), ("html", Format::Html), ("original", Format::Original)];
@@ -71,7 +71,7 @@ pub(super) fn operations() -> Operations {
 
 /// A document with its changes between two versions as tracked changes
 #[utoipa::path(get, path = "/v1/documents/{id}/export", tag = "documents", operation_id = "documents_export",
-    params(("id" = String, Path, description = "The document"), Query<Wanted>),
+    params(("id" = String, Path, description = "The document"), Query<ExportQuery>),
     responses((status = 200, description = "The file",
             content((inline(Binary) = "application/vnd.openxmlformats-officedocument.wordprocessingml.document"),
                 (String = "text/html")),
@@ -83,7 +83,7 @@ async fn get(
     State(app): State<App>,
     Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
-    Query(wanted): Query<Wanted>,
+    Query(wanted): Query<ExportQuery>,
 ) -> Result<Response, Problem> {
     let tenant = caller.tenant;
     let viewpoint = caller.viewpoint(&app).await?;
@@ -121,7 +121,7 @@ async fn tracked(
     app: &App,
     tenant: TenantId,
     document: &Document,
-    Wanted { format, from, to }: Wanted,
+    ExportQuery { format, from, to }: ExportQuery,
 ) -> Result<Download, Problem> {
     // The turn bounds the memory of the texts, the edits and the file.
     let turn = DIFFS.take(tenant, 1, READ_WAIT).await?;

@@ -1,8 +1,8 @@
 //! The fields of a document in request bodies.
 
-use actors::admission::Grant;
 use axum::http::HeaderMap;
 use axum::http::header::{IF_MATCH, IF_NONE_MATCH};
+use base::grant::Grant;
 use formats::{TITLE_CHARS_MAX, title_of};
 use jobs::uploads::{Account, FileText, file_text};
 use protocol::documents::{
@@ -191,7 +191,7 @@ impl FromShape for NewText {
 }
 
 pub fn new_id() -> DocumentId {
-    DocumentId(actors::clock::new_id().as_u128())
+    DocumentId(base::clock::new_id().as_u128())
 }
 
 /// Checks a field that is shown on one line, such as a title.

@@ -3,13 +3,12 @@
 use std::sync::LazyLock;
 
 use actors::documents::edit;
-use actors::shares::compute;
-use actors::shares::{Permit, Pool};
 use api::List;
-use api::documents::{DocumentDiff, DocumentVersion, StoredDocument};
+use api::documents::{DocumentDiff, DocumentVersion, ReplacedFields, StoredDocument};
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
+use base::shares::{Permit, Pool, compute};
 use protocol::documents::{
     Change, Document, Splice, TEXT_CHARS_MAX, Unit, Update, Version, WHOLE_TEXT_EVERY,
 };
@@ -133,12 +132,13 @@ pub async fn version_page(
     let rows = values::<Version>(app, caller.tenant, query, consistency).await?;
     let is_cut = rows.has_more && rows.values.iter().all(|row| row.document == id);
     let mut own = rows.values.into_iter().filter(|row| row.document == id);
-    let show = |Version { version, author, created_at, remark, .. }| DocumentVersion {
+    let show = |Version { version, author, created_at, remark, replaced, .. }| DocumentVersion {
         version,
         author,
         created_at: created_at.to_string(),
         author_name: remark.author_name,
         comment: remark.comment,
+        replaced: replaced.map(|it| ReplacedFields { title: it.title, metadata: it.metadata }),
     };
     let shown: Vec<_> = own.by_ref().take(page.limit).map(show).collect();
     let last = shown.last().filter(|_| is_cut || own.next().is_some());

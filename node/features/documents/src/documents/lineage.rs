@@ -24,9 +24,9 @@ pub(super) fn operations() -> Operations {
 }
 
 pub(super) fn portable() -> Kind {
-    Kind::new(|lineage: &mut Lineage, arrival| {
+    Kind::new(|lineage: &mut Lineage, import| {
         // Only the deletion of its document deletes it.
-        arrival.needs(RecordKey::of_id(lineage.document), |_: &Document| true);
+        import.needs(RecordKey::of_id(lineage.document), |_: &Document| true);
         Ok(())
     })
 }

@@ -12,7 +12,7 @@ use protocol::id::FileId;
 use protocol::records::RecordKey;
 use serde_json::Value;
 use web::error::Problem;
-use web::portable::{Arrival, Kind, invalid, is_line, is_short, is_within, require};
+use web::portable::{ImportContext, Kind, invalid, is_line, is_short, is_within, require};
 
 use super::NUMBER_MAX;
 use super::fields::{
@@ -22,13 +22,13 @@ use super::fields::{
 /// Longest name of a file, and longest actor of an audit record.
 const NAME_CHARS_MAX: usize = 255;
 
-pub(crate) fn kinds() -> Vec<Kind> {
+pub(crate) fn kinds() -> [Kind; 4] {
     let documents = Kind::new(check_document)
         .owned(|document: &Document, user| document.access.granted(user) == Some(Owner));
-    vec![documents, Kind::new(check_version), Kind::new(check_source), super::lineage::portable()]
+    [documents, Kind::new(check_version), Kind::new(check_source), super::lineage::portable()]
 }
 
-fn check_document(document: &mut Document, arrival: &mut Arrival<'_>) -> Result<(), Problem> {
+fn check_document(document: &mut Document, import: &mut ImportContext<'_>) -> Result<(), Problem> {
     // Transactions that must fail rely on the absence of the id 0.
     require(document.id.0 != 0, "id")?;
     require(is_line(document.title.as_deref(), TITLE_CHARS_MAX), "title")?;
@@ -39,12 +39,12 @@ fn check_document(document: &mut Document, arrival: &mut Arrival<'_>) -> Result<
     require(is_within(document.updated_at, 0), "updated_at")?;
     require(are_valid_files(&document.files, document.version), "files")?;
     require(is_valid_access(&document.access), "access")?;
-    arrival.check_size(document.text.blob.bytes)?;
+    import.check_size(document.text.blob.bytes)?;
     if let Some(record) = document.external_record() {
-        arrival.derive(&ExternalId { key: record.key, document: document.id })?;
+        import.derive(&ExternalId { key: record.key, document: document.id })?;
     }
     let document = document.clone();
-    arrival.content(move |place, content| check_content(&document, place, content));
+    import.content(move |place, content| check_content(&document, place, content));
     Ok(())
 }
 
@@ -90,20 +90,24 @@ fn characters(content: &[u8]) -> Result<u64, Problem> {
     count.map(|count| count as u64).ok_or_else(|| invalid("text"))
 }
 
-fn check_version(entry: &mut Version, arrival: &mut Arrival<'_>) -> Result<(), Problem> {
+fn check_version(entry: &mut Version, import: &mut ImportContext<'_>) -> Result<(), Problem> {
     let version = entry.version;
     require(version > 0, "version")?;
     require(is_line(Some(&entry.author), NAME_CHARS_MAX), "author")?;
     require(is_within(entry.created_at, 0), "created_at")?;
     require(is_short(entry.remark.comment.as_deref(), COMMENT_CHARS_MAX), "comment")?;
     require(is_line(entry.remark.author_name.as_deref(), AUTHOR_CHARS_MAX), "author_name")?;
+    if let Some(replaced) = &entry.replaced {
+        require(is_line(replaced.title.as_deref(), TITLE_CHARS_MAX), "title")?;
+        require(is_metadata(replaced.metadata.to_string().as_bytes()), "metadata")?;
+    }
     require(entry.text.is_some() == version.is_multiple_of(WHOLE_TEXT_EVERY), "text")?;
     // The deletion of a document would miss any other version.
-    arrival.needs(RecordKey::of_id(entry.document), move |document: &Document| {
+    import.needs(RecordKey::of_id(entry.document), move |document: &Document| {
         document.version.checked_sub(version).is_some_and(|age| age < VERSIONS_KEPT)
     });
     let has_undo = entry.undo.is_some();
-    arrival.content(move |place, content| match place {
+    import.content(move |place, content| match place {
         0 if has_undo => require(is_undo(content), "undo"),
         _ => characters(content).map(drop),
     });
@@ -117,7 +121,7 @@ fn is_undo(content: &[u8]) -> bool {
         && splices.iter().flat_map(|splice| [splice.start, splice.end]).is_sorted()
 }
 
-fn check_source(source: &mut SourceUpload, _: &mut Arrival<'_>) -> Result<(), Problem> {
+fn check_source(source: &mut SourceUpload, _: &mut ImportContext<'_>) -> Result<(), Problem> {
     require(FileId::parse(source.file.as_str()).is_ok(), "file")?;
     require(is_within(source.until, UPLOAD_KEPT_MS), "until")
 }

@@ -172,8 +172,8 @@ pub async fn change_documents(
     Ok((written, changed))
 }
 
-/// Stores documents as one request of an API key, for work that goes on without its client. A repeated write changes
-/// nothing.
+/// Stores documents as one request of an API key, for work that goes on without its client. Returns their ids. A
+/// repeated write changes nothing.
 #[boxed]
 pub async fn store_batch(
     app: &App,
@@ -181,16 +181,22 @@ pub async fn store_batch(
     billing: BillingContext,
     documents: Vec<NewDocument>,
     write: &IdempotentWrite,
-) -> Result<(), Problem> {
+) -> Result<Vec<String>, Problem> {
+    let ids = |changed: Changed| changed.effects.into_iter().map(|effect| effect.id).collect();
     let change = Change::Batch(documents);
     let idempotency = app.idempotency_record(write, None)?;
     let payer = Payer::Request(billing);
     let demand = Demand { payer, idempotency: idempotency.clone(), ..storing(change.bytes()) };
-    let Admitted::Work(grant) = app.admit(tenant, demand).await? else { return Ok(()) };
+    let grant = match app.admit(tenant, demand).await? {
+        Admitted::Work(grant) => grant,
+        Admitted::Repeated(first) => return first_result(app, tenant, &first).await.map(ids),
+    };
     let change = Payload::Stored(app.system.blobs.put_json(grant, &change).await?);
     let request_info = write.request_info().clone();
     let request = Box::new(ChangeRequest { change, billing, idempotency, request_info });
-    app.propose_change(tenant, request, write).await?.proposed.written().map(drop)
+    let ProposedChange { proposed, result } = app.propose_change(tenant, request, write).await?;
+    proposed.written()?;
+    repeated_result(app, tenant, &result).await.map(ids)
 }
 
 /// The result of the first request with the Idempotency-Key of a repeated one.

@@ -1,10 +1,10 @@
 //! Requests that write one document and answer with it.
 
-use actors::admission::Grant;
 use actors::documents::Changed;
 use api::documents::StoredDocument;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::grant::Grant;
 use jobs::uploads::Account;
 use protocol::documents::{Change, Update};
 use web::admission::storing;
@@ -15,7 +15,7 @@ use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::BodyDigests;
 use web::records::internal;
-use web::replies::{Once, Step};
+use web::replies::{IdempotentRequest, Step};
 
 use super::fields::new_id;
 use super::store::{change_documents, first_result};
@@ -59,20 +59,21 @@ impl<'a> Request<'a> {
     where
         F: Future<Output = Result<(Change, Option<Account>), Problem>>,
     {
-        let once = Once::new(self.app, self.caller, self.idempotency, self.body).demand(storing(1));
-        let mut keeper = match once.admit().await? {
-            Step::Compute(keeper) => keeper,
+        let once = IdempotentRequest::new(self.app, self.caller, self.idempotency, self.body)
+            .demand(storing(1));
+        let mut slot = match once.admit().await? {
+            Step::Compute(slot) => slot,
             Step::Repeat(first, body) => {
                 let changed = first_result(self.app, self.caller.tenant, &first).await?;
                 return self.respond(*first, &changed, body.into());
             }
         };
-        let change = read(keeper.grant).await;
+        let change = read(slot.grant).await;
         let (written, changed) = self.propose(change).await?;
         let body = serde_json::to_vec(&changed.documents.first()).map_err(internal)?;
         if written.replayed.is_none() {
-            keeper.quoted = written.quoted.clone();
-            keeper.keep(self.app, body.clone().into()).await;
+            slot.quoted = written.quoted.clone();
+            slot.keep(self.app, body.clone().into()).await;
         }
         self.respond(written, &changed, body)
     }

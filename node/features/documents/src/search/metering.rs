@@ -32,7 +32,7 @@ pub async fn count(
     let is_request = request == Request::Uncounted;
     if !(caller.pays_for(Meter::Searches) || is_request && caller.pays_for(Meter::Requests)) {
         let tally = Tally { requests: is_request.into(), searches: 1, ..Tally::default() };
-        actors::tallies::add((caller.tenant, Some(key.key)), tally);
+        base::tallies::add((caller.tenant, Some(key.key)), tally);
         return Ok(());
     }
     let command =

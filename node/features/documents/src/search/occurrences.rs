@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use actors::indexes::SearchResponse;
-use actors::shares::CpuTime;
 use api::List;
 use api::search::Occurrence;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
+use base::shares::CpuTime;
 use protocol::codec;
 use protocol::documents::Unit;
 use protocol::documents::search::{self as owner, Match, Tag};

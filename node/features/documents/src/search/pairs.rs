@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use actors::admission::Grant;
 use actors::indexes::IndexError;
 use actors::slots::SlotError;
+use base::grant::Grant;
 use inference::outputs::pair;
 use protocol::models::{ModelId, RERANKER, Task};
 use tracing::warn;

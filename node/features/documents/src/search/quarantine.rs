@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use actors::cache::{CacheScope, ModelCacheKeys, ModelOutput};
-use actors::pepper::Pepper;
 use actors::slots::SlotError;
+use base::pepper::Pepper;
 use inference::ModelIdentity;
 use protocol::TenantId;
 use protocol::models::Source;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use actors::admission::Grant;
 use actors::indexes::IndexError;
 use actors::slots::SlotError;
 use actors::texts::words;
 use axum::http::StatusCode;
+use base::grant::Grant;
 use protocol::Name;
 use protocol::documents::search::{DEFAULT_ENCODER, Encoder};
 use protocol::prices::Meter;
@@ -16,10 +16,9 @@ use search::answer::reading::probability;
 use tracing::warn;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
-use web::boxed;
 use web::error::{Code, Outcome, Problem};
 use web::idempotency::IdempotentWrite;
-use web::model_choice;
+use web::{boxed, model_choice};
 
 use super::pairs::{self, Pairs};
 

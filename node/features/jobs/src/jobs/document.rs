@@ -2,10 +2,10 @@
 
 use std::io;
 
-use actors::blobs::BlobError;
 use actors::task_lines;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
+use blobs::BlobError;
 use protocol::JobId;
 use protocol::jobs::Task;
 use web::app::App;
@@ -16,6 +16,7 @@ use web::query::{Query, Read, Segments};
 use web::reads::{self, Fetched};
 
 use super::result_lines::{Ended, Outline, Reader, lines};
+use crate::copies;
 
 /// A document of a job, with its text and its result
 #[utoipa::path(get, path = "/v1/jobs/{id}/documents/{doc_id}", tag = "jobs",
@@ -32,6 +33,7 @@ pub(super) async fn document(
     Query(Read { query: (), consistency }): Query<Read<()>>,
 ) -> Result<Response, Problem> {
     let Segments((job, id)) = path?;
+    copies::check_read(&app, &caller, job).await?;
     let Fetched { value: job, group, served } =
         app.fetch_with(reads::job(caller.tenant, job), consistency).await?;
     let reader = Reader::new(&app, group, caller.tenant, &job);

@@ -9,11 +9,10 @@ use protocol::jobs::{Event, Job, JobType, Status};
 use protocol::{TenantId, Time};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
-use web::boxed;
 use web::error::Problem;
 use web::openapi::ProblemResponse;
 use web::query::{NoQuery, key};
-use web::reads;
+use web::{boxed, reads};
 
 use super::Named;
 
@@ -32,7 +31,7 @@ impl Estimate {
     /// The estimate for a job with its events.
     #[boxed]
     pub async fn of(app: &App, tenant: TenantId, job: &Job) -> Result<Self, Problem> {
-        let now = actors::clock::now();
+        let now = base::clock::now();
         let kind = job.lifecycle.profile().kind;
         let counts = job.counts;
         let left = u64::from(counts.total - counts.done - counts.failed);

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use actors::admission::Grant;
-use actors::parsers;
 use actors::task_lines::{self, Carried, Document};
 use api::anonymize::AnonymizeOptions;
+use base::grant::Grant;
+use fetch::parsers;
 use formats::{Item, Options, ReadError};
 use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::id::FileId;
@@ -15,10 +15,9 @@ use protocol::jobs::{JOB_DOCUMENTS_MAX, JobType, TaskSpec};
 use protocol::versions::ProtocolRange;
 use protocol::{JobId, windows};
 use web::app::App;
-use web::boxed;
 use web::error::{Code, Outcome, Problem};
 use web::grants::Viewpoint;
-use web::json;
+use web::{boxed, json};
 
 use super::LABEL_CHARACTERS_MAX;
 use crate::uploads::{Changes, FILES_MAX, File, Spool, arrived_file, disk, read_file, unreadable};

@@ -1,28 +1,28 @@
 //! Cancel, pause, resume, retry and delete jobs; the queue of a tenant.
 
-use actors::admission::Grant;
 use actors::task_lines;
 use api::records::DeletedRecord;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::grant::Grant;
 use protocol::jobs::{Command, Job, RetrySpec, TaskResult, TaskSpec, TaskState};
 use protocol::versions::ProtocolRange;
-use protocol::{JobId, Reply, TenantId, windows};
+use protocol::{JobId, Reply, windows};
 use web::admission::{Admitted, storing};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
-use web::closed;
 use web::error::{Code, Problem};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, Empty, Json};
 use web::openapi::ProblemResponse;
 use web::query::{NoQuery, Segments};
-use web::reads;
+use web::{closed, reads};
 
 use super::result_lines::lines;
 use super::submission::submitted;
 use super::{Named, unread};
+use crate::copies;
 
 /// Cancel a job; documents without a result are not billed
 #[utoipa::path(post, path = "/v1/jobs/{id}/cancel", tag = "jobs",
@@ -39,7 +39,7 @@ pub(super) async fn cancel(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    change(&app, caller.tenant, path, |job| Command::Cancel { job }, &write).await
+    change(&app, &caller, path, |job| Command::Cancel { job }, &write).await
 }
 
 /// Pause a job: none of its tasks start until it is resumed
@@ -57,7 +57,7 @@ pub(super) async fn pause(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    change(&app, caller.tenant, path, |job| Command::Pause { job }, &write).await
+    change(&app, &caller, path, |job| Command::Pause { job }, &write).await
 }
 
 /// Resume a paused job
@@ -75,17 +75,19 @@ pub(super) async fn resume(
     body: Json<Empty>,
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
-    change(&app, caller.tenant, path, |job| Command::Resume { job }, &write).await
+    change(&app, &caller, path, |job| Command::Resume { job }, &write).await
 }
 
 async fn change(
     app: &App,
-    tenant: TenantId,
+    caller: &Caller<JOBS_WRITE>,
     path: Named,
     command: impl FnOnce(JobId) -> Command,
     write: &IdempotentWrite,
 ) -> Result<Response, Problem> {
     let Segments((job,)) = path?;
+    let tenant = caller.tenant;
+    copies::check_control(app, caller, job).await?;
     app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
     let command = protocol::Command::Job(tenant, command(job));
     let written = app.propose(tenant, command, write, None, StatusCode::OK).await?.written()?;
@@ -109,6 +111,7 @@ pub(super) async fn delete(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
     let Segments((job,)) = path?;
+    copies::check_control(&app, &caller, job).await?;
     app.check_protocol(ProtocolRange::ADMISSION)?;
     let command = protocol::Command::Job(caller.tenant, Command::Delete { job });
     let written =
@@ -133,6 +136,7 @@ pub(super) async fn retry(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(&idempotency, body.digests);
     let Segments((of,)) = path?;
+    copies::check_control(&app, &caller, of).await?;
     app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
     let job = app.fetch(reads::job(caller.tenant, of)).await?.value;
     closed::check(caller.key(), closed::needs_of_job(job.lifecycle.profile()))?;
@@ -148,7 +152,7 @@ pub(super) async fn retry(
         Vec::new()
     };
     let (billing, _held) = caller.billing(&app);
-    let retry_spec = RetrySpec { id: JobId(actors::clock::new_id().as_u128()), tasks };
+    let retry_spec = RetrySpec { id: JobId(base::clock::new_id().as_u128()), tasks };
     let command = protocol::Command::Job(
         caller.tenant,
         Command::Retry { job: of, retry: retry_spec, billing },

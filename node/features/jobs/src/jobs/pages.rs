@@ -1,7 +1,7 @@
 //! Reads all results of a job over web pages into memory, for routes that return them without pagination.
 
-use actors::shares::Permit;
 use api::jobs::Record;
+use base::shares::Permit;
 use protocol::TenantId;
 use protocol::jobs::Job;
 use web::app::App;

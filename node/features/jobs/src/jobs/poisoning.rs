@@ -5,11 +5,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actors::shares::Pool;
 use actors::task_lines::{self, Document};
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
+use base::shares::Pool;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use inference::dataset::{self, Example, Finding, Kind};
@@ -26,6 +26,7 @@ use web::reads::{self, Fetched};
 
 use super::result_lines::Reader;
 use super::{BLOBS_AT_ONCE, Named, unread};
+use crate::copies;
 
 /// Bytes of the reports that a node keeps.
 const KEPT_BYTES: u64 = 32 << 20;
@@ -45,6 +46,7 @@ pub(super) async fn report(
     Query(Read { query: (), consistency }): Query<Read<()>>,
 ) -> Result<Response, Problem> {
     let Segments((id,)) = path?;
+    copies::check_read(&app, &caller, id).await?;
     let Fetched { value: job, group, served } =
         app.fetch_with(reads::job(caller.tenant, id), consistency).await?;
     if !matches!(job.status, Status::Completed | Status::Failed) {

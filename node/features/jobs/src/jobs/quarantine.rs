@@ -26,6 +26,7 @@ use web::served::Served;
 
 use super::result_lines::{Ended, Outline, Reader, ended, lines};
 use super::{Named, kept_until, unread};
+use crate::copies;
 
 const LIST: &str = "/v1/jobs/{id}/quarantine";
 const PENDING: &str = "pending";
@@ -40,7 +41,7 @@ type NamedDocument = Result<Segments<(JobId, String)>, Problem>;
 
 /// A decision as it is stored.
 #[derive(Serialize, Deserialize)]
-struct Review {
+pub(crate) struct Review {
     job: RecordKey,
     doc_id: String,
     decision: String,
@@ -84,9 +85,9 @@ fn by_job(value: RecordKey) -> IndexEntry {
 }
 
 /// Query of the list.
-pub(super) struct Wanted(Option<&'static str>, Page);
+pub(super) struct QuarantineQuery(Option<&'static str>, Page);
 
-impl FromQuery for Wanted {
+impl FromQuery for QuarantineQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let review =
             parameters.one_of("review", &[PENDING, RELEASED, CONFIRMED].map(|word| (word, word)));
@@ -97,16 +98,17 @@ impl FromQuery for Wanted {
 /// Quarantined documents of a job with their reviews, in the order of the job
 #[utoipa::path(get, path = LIST, tag = "quarantine",
     operation_id = "quarantine_list",
-    params(("id" = String, Path, description = "The job"), Query<Wanted>),
+    params(("id" = String, Path, description = "The job"), Query<QuarantineQuery>),
     responses((status = 200, description = "A page", body = List<api::quarantine::QuarantinedDocument>),
         (status = 404, response = ProblemResponse)))]
 pub(super) async fn list(
     State(app): State<App>,
     caller: Caller<JOBS_READ>,
     path: Named,
-    Query(Wanted(review, page)): Query<Wanted>,
+    Query(QuarantineQuery(review, page)): Query<QuarantineQuery>,
 ) -> Result<Response, Problem> {
     let Segments((job,)) = path?;
+    copies::check_read(&app, &caller, job).await?;
     let (mut rows, served) = reviewed(&app, caller.tenant, job).await?;
     let cursors = app.cursors()?;
     let scope = format!("{} {job}", caller.tenant);
@@ -138,6 +140,7 @@ pub(super) async fn summary(
     _: NoQuery,
 ) -> Result<Response, Problem> {
     let Segments((job,)) = path?;
+    copies::check_read(&app, &caller, job).await?;
     let (rows, served) = reviewed(&app, caller.tenant, job).await?;
     let thresholds = (QUARANTINE_AT..=100).step_by(THRESHOLD_STEP).map(|risk_from| {
         let count = |review| {
@@ -208,6 +211,7 @@ async fn decide(
 ) -> Result<Response, Problem> {
     let write = caller.idempotent_write(idempotency, body.digests);
     let Segments((job, doc_id)) = path?;
+    copies::check_read(app, caller, job).await?;
     let (mut found, _) = results(app, caller.tenant, job, |result| result.doc_id == doc_id).await?;
     let (_, mut document) = found.pop().ok_or_else(Problem::not_found)?;
     if document.risk < QUARANTINE_AT {

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 use std::io;
 
-use actors::blobs::BlobError;
 use actors::cache::ScoredText;
 use actors::task_lines::{self, ResultSource};
+use blobs::BlobError;
 use bytes::Bytes;
 use protocol::jobs::{Blob, Job, TaskState};
 use protocol::{GroupId, TenantId};

@@ -1,12 +1,12 @@
 //! Committed results of jobs, as pages or as a stream of lines.
 
-use actors::blobs::BlobError;
 use api::List;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE, VARY};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
+use blobs::BlobError;
 use bytes::Bytes;
 use futures::stream::{BoxStream, iter};
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -25,6 +25,7 @@ use web::signed::Signed;
 
 use super::result_lines::{self, Ended, Reader, ResultFilter, ended};
 use super::{BLOBS_AT_ONCE, Named, unread};
+use crate::copies;
 
 pub const SIGNED: &str = "/signed/results/{id}";
 const NDJSON: &str = "application/x-ndjson";
@@ -34,12 +35,12 @@ const HELD_BYTES_MAX: usize = 4 << 20;
 
 /// Query of `GET /v1/jobs/{id}/results`: a filter and the parameters of every list.
 #[derive(Debug)]
-pub struct Wanted {
+pub struct ResultsQuery {
     page: Page,
     filter: ResultFilter,
 }
 
-impl FromQuery for Wanted {
+impl FromQuery for ResultsQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let page = Page::read(parameters);
         Some(Self { page, filter: ResultFilter::read(parameters) })
@@ -49,7 +50,7 @@ impl FromQuery for Wanted {
 /// Results of a job, in the order of its documents
 #[utoipa::path(get, path = "/v1/jobs/{id}/results", tag = "jobs",
     operation_id = "jobs_results",
-    params(("id" = String, Path, description = "The job"), Query<Read<Wanted>>),
+    params(("id" = String, Path, description = "The job"), Query<Read<ResultsQuery>>),
     responses((status = 200,
         content((List<api::jobs::Record> = "application/json"), (String = "application/x-ndjson")),
         description = "A page; as NDJSON all, one `DocumentResult` per line")))]
@@ -58,12 +59,13 @@ pub async fn results(
     State(app): State<App>,
     caller: Caller<JOBS_READ>,
     path: Named,
-    Query(Read { query: Wanted { page, filter }, consistency }): Query<Read<Wanted>>,
+    Query(Read { query: ResultsQuery { page, filter }, consistency }): Query<Read<ResultsQuery>>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let Segments((id,)) = path?;
     let Fetched { value: job, group, served } =
         app.fetch_with(reads::job(caller.tenant, id), consistency).await?;
+    copies::check_read(&app, &caller, id).await?;
     let complete = if job.status.is_terminal() { "true" } else { "false" };
     let reader = Reader::new(&app, group, caller.tenant, &job);
     let _memory = memory::for_read(caller.tenant, bytes_held(&job)).await?;

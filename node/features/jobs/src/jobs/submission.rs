@@ -1,14 +1,13 @@
 //! Submission of jobs: the route, the storage of documents, and the command. Other routes submit jobs with it, too.
 
-use actors::admission::Grant;
-use actors::blobs::BlobError;
 use actors::jobs::task_documents;
 use actors::task_lines::{self, Document};
-use actors::work::workload;
 use api::anonymize::AnonymizeOptions;
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
+use base::grant::Grant;
+use blobs::BlobError;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use protocol::admission::Demand;
@@ -20,13 +19,12 @@ use protocol::{JobId, Name, Reply, TenantId};
 use web::admission::Admitted;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_WRITE};
-use web::boxed;
 use web::error::{Code, Problem, unstored};
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::Json;
 use web::openapi::ProblemResponse;
 use web::query::NoQuery;
-use web::{closed, model_choice};
+use web::{boxed, closed, model_choice};
 
 use super::backlog::estimate_retry_after;
 use super::inputs::{Inputs, ReadFiles, Tasks};
@@ -88,7 +86,7 @@ pub async fn submit(
         Ok(prepared) => prepared,
         Err(problem) => return replayed(&app, caller.tenant, &write, problem).await,
     };
-    let id = JobId(actors::clock::new_id().as_u128());
+    let id = JobId(base::clock::new_id().as_u128());
     submitted(&app, caller.tenant, prepared.propose(&app, &caller, id, &write).await?)
 }
 
@@ -105,7 +103,7 @@ async fn replayed(
 impl Submit {
     /// A job with the default of every option.
     pub fn new(kind: JobType, documents: Vec<Document>) -> Self {
-        let price_percent = workload::of(kind).price_percent();
+        let price_percent = kind.price_percent();
         let profile = JobProfile { kind, price_percent, ..JobProfile::default() };
         Self {
             profile,

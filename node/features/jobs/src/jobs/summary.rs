@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use actors::blobs::BlobError;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
+use blobs::BlobError;
 use futures::StreamExt as _;
 use protocol::jobs::{Blob, TaskState};
 use protocol::{Digest, TenantId};

@@ -30,7 +30,7 @@ pub struct UniqueKey(RecordKey);
 
 /// The last job of a key.
 #[derive(Serialize, Deserialize)]
-struct UniqueJob {
+pub(crate) struct UniqueJob {
     key: RecordKey,
     job: String,
 }

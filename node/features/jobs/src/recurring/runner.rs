@@ -1,32 +1,35 @@
 //! One step of a schedule or a watch: it submits a job, for example, or fetches a page.
 
-use actors::clock;
+use std::time::Duration;
+
+use base::clock;
 use protocol::features::Features;
-use protocol::records::{Admission, RecordId, Transaction, Write};
+use protocol::records::{Admission, Transaction, Write};
 use protocol::{Outcome, Refusal, TenantId, Time};
 use web::app::{App, refused};
 use web::closed;
 use web::error::Problem;
 use web::query::Consistency;
 use web::records::internal;
+use web::timers::{Due, tenant_rests};
 
-use super::{Recurring, Rest, Routine, tenant_rests};
+use super::{Recurring, Rest, Routine};
 
 /// Longest pause between two attempts that a limit refuses while the tenant may work.
 const BACKOFF_MS_MAX: u64 = 60_000;
 
 /// Reads a record, and runs its step if it is still due.
-pub(super) async fn wake<R: Routine>(
-    app: App,
-    tenant: TenantId,
-    id: RecordId,
-) -> Result<(), Problem> {
+pub(super) async fn step<R: Routine>(
+    Due { app, tenant, id, .. }: Due,
+) -> Result<Duration, Problem> {
     // The transaction checks the version, so a stale read does no harm.
     let (stored, _) = app.record(tenant, id, Consistency::Stale).await?;
     let record = stored.value::<Recurring<R>>().map_err(internal)?;
     let now = clock::now();
-    let Some(due) = record.next().filter(|&due| due <= now) else { return Ok(()) };
-    R::step(Step { app: &app, tenant, due, now, version: stored.version }, record).await
+    if let Some(due) = record.next().filter(|&due| due <= now) {
+        R::step(Step { app: &app, tenant, due, now, version: stored.version }, record).await?;
+    }
+    Ok(Duration::ZERO)
 }
 
 /// The context of one step, through which the step commits its result.

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use actors::admission::Grant;
-use actors::outbound::parse_url;
 use actors::task_lines::Document;
 use api::pipelines::{PipelineStep, StepType};
+use base::grant::Grant;
+use fetch::outbound::parse_url;
 use protocol::admission::Demand;
 use protocol::documents::{EXTERNAL_ID_CHARS_MAX, TEXT_CHARS_MAX};
 use protocol::jobs::{JOB_DOCUMENTS_MAX, JobType, TaskSpec};

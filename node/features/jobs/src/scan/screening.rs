@@ -3,18 +3,19 @@
 
 use std::collections::BTreeSet;
 
-use actors::anonymize::{AnonymizeError, label_scanned};
 use api::anonymize::{AnonymizedText, CHARACTERS_MAX};
 use api::scan::Verdict;
 use protocol::models::Source;
 use protocol::windows;
-use serde_json::json;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
 use web::boxed;
 use web::error::{Code, Outcome, Problem};
 use web::idempotency::Idempotency;
 use web::json::BodyDigests;
+
+use crate::anonymizer::{AnonymizeError, label_scanned};
+use serde_json::json;
 
 use super::DOCUMENTS_MAX;
 use super::scoring::{Group, Shown, admit_and_scan};

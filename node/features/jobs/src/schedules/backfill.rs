@@ -56,7 +56,7 @@ pub(super) async fn backfill(
     let write = caller.idempotent_write(&idempotency, body.digests);
     let key = key(path)?;
     let Backfill { from, to } = body.value;
-    let to = to.min(actors::clock::now());
+    let to = to.min(base::clock::now());
     let decide = || async {
         let found = app.find::<Stored>(caller.tenant, key.clone()).await?;
         let (mut stored, version) = found.ok_or_else(Problem::not_found)?;

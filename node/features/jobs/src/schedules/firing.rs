@@ -158,7 +158,7 @@ impl Recurring<Schedule> {
         let entry = self.run("submitted", due, now);
         let Schedule { profile, spec, tasks, pipeline, timetable, .. } = self.routine.clone();
         let Some((name, kind)) = pipeline else {
-            let id = JobId(actors::clock::new_id().as_u128());
+            let id = JobId(base::clock::new_id().as_u128());
             let admission =
                 Admission::Job(Command::EnqueueWithDetails { id, profile, spec, tasks, billing });
             let entry = ScheduleRun { job_id: Some(id.to_string()), ..entry };

@@ -1,14 +1,15 @@
 //! Checks the schedules of an import. They arrive paused, so that a job does not run in two clusters.
 
-use actors::work::workload;
-use actors::{calendar, task_lines};
+use actors::task_lines;
+use actors::work::workload::Workload;
+use base::calendar;
 use protocol::Name;
 use protocol::id::ScheduleId;
 use protocol::jobs::{JOB_DOCUMENTS_MAX, JobType, TASK_ATTEMPTS_MAX, TaskSpec};
 use protocol::models::Task;
 use protocol::versions::ProtocolRange;
 use web::error::Problem;
-use web::portable::{Arrival, Kind, invalid, require};
+use web::portable::{ImportContext, Kind, invalid, require};
 
 use super::timetable::{Rhythm, Timetable};
 use super::{EVERY_S_MAX, Schedule, Stored};
@@ -17,9 +18,9 @@ pub(crate) fn kind() -> Kind {
     Kind::new(check)
 }
 
-fn check(stored: &mut Stored, arrival: &mut Arrival<'_>) -> Result<(), Problem> {
+fn check(stored: &mut Stored, import: &mut ImportContext<'_>) -> Result<(), Problem> {
     require(ScheduleId::parse(stored.id.as_str()).is_ok(), "id")?;
-    stored.arrive();
+    stored.reset_for_import();
     let Schedule {
         timetable,
         profile,
@@ -35,16 +36,16 @@ fn check(stored: &mut Stored, arrival: &mut Arrival<'_>) -> Result<(), Problem> 
     backfill.clear();
     require(is_valid(timetable), "timetable")?;
     if pipeline.is_some() {
-        arrival.app.check_protocol(ProtocolRange::FEED)?;
+        import.app.check_protocol(ProtocolRange::FEED)?;
         // The jobs of a run are charged by their own documents.
-        arrival.content(|_, content| require(task_lines::read(content).is_ok(), "tasks"));
+        import.content(|_, content| require(task_lines::read(content).is_ok(), "tasks"));
         return Ok(());
     }
     let name = profile.name.as_ref();
     require(name.is_none_or(|name| Name::parse(name.as_str()).is_ok()), "name")?;
-    profile.price_percent = workload::of(profile.kind).price_percent();
+    profile.price_percent = profile.kind.price_percent();
     if let Some(url) = &profile.callback_url {
-        arrival.calls(url)?;
+        import.calls(url)?;
     }
     require(spec.run_at.is_none(), "run_at")?;
     require(
@@ -55,12 +56,13 @@ fn check(stored: &mut Stored, arrival: &mut Arrival<'_>) -> Result<(), Problem> 
     let documents: u64 = tasks.iter().map(|task| u64::from(task.documents)).sum();
     require((1..=u64::from(JOB_DOCUMENTS_MAX)).contains(&documents), "tasks")?;
     if spec.model.is_some() {
-        arrival.wants.skip = Some("it uses a model of the other cluster");
+        import.steps.skip = Some("it uses a model of the other cluster");
         return Ok(());
     }
     let kind = profile.kind;
     let tasks = tasks.clone();
-    arrival.content(move |place, content| check_task(kind, &tasks[place], content));
+    let workload = import.app.system.workloads.of(kind).ok_or_else(|| invalid("kind"))?;
+    import.content(move |place, content| check_task(kind, workload, &tasks[place], content));
     Ok(())
 }
 
@@ -73,10 +75,15 @@ fn is_valid(Timetable { rhythm, time_zone, .. }: &Timetable) -> bool {
 }
 
 /// A job is charged by the numbers of its tasks, so they must be those of the content.
-fn check_task(kind: JobType, task: &TaskSpec, content: &[u8]) -> Result<(), Problem> {
+fn check_task(
+    kind: JobType,
+    workload: &dyn Workload,
+    task: &TaskSpec,
+    content: &[u8],
+) -> Result<(), Problem> {
     let documents = task_lines::read(content).map_err(|_| invalid("tasks"))?;
     let count = documents.len();
     require(count == task.documents as usize, "tasks")?;
     require((1..=kind.task_documents_max()).contains(&count), "tasks")?;
-    require(workload::of(kind).check(Task::Detector, &documents).is_ok(), "tasks")
+    require(workload.check(Task::Detector, &documents).is_ok(), "tasks")
 }

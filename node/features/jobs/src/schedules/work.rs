@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use actors::admission::Grant;
+use base::grant::Grant;
 use protocol::jobs::{JobProfile, JobSpec};
 use protocol::records::RecordKey;
 use protocol::versions::ProtocolRange;

@@ -189,8 +189,8 @@ impl Announcement {
         let lookups = (0..self.count).map(|number| earlier(app, &viewpoint, self.expected(number)));
         let found: Vec<_> =
             futures::stream::iter(lookups).buffered(LOOKUPS_AT_ONCE).try_collect().await?;
-        let job = JobId(actors::clock::new_id().as_u128());
-        let mut decided = Decided { job, at: actors::clock::now(), exists: Vec::new() };
+        let job = JobId(base::clock::new_id().as_u128());
+        let mut decided = Decided { job, at: base::clock::now(), exists: Vec::new() };
         let of_plan =
             caller.key().and_then(|key| key.tenant.limits().max_bytes).unwrap_or(u64::MAX);
         let mut changes = Changes::default();
@@ -229,7 +229,7 @@ impl Announcement {
     ) -> Result<api::uploads::Upload, Problem> {
         let bucket = app.feature::<Uploads>()?.bucket().await?;
         let until = decided.at.plus_ms(self.ttl_minutes * MINUTE_MS);
-        let left = Duration::from_secs(until.ms_since(actors::clock::now()).div_ceil(1000).max(1));
+        let left = Duration::from_secs(until.ms_since(base::clock::now()).div_ceil(1000).max(1));
         let mut upload_urls = Vec::new();
         for (number, &exists) in decided.exists.iter().enumerate() {
             let id = decided.file(number);
@@ -270,7 +270,7 @@ async fn earlier(
     let mut page = app.fetch(reads::records(viewpoint.tenant, query)).await?.value;
     let Some((id, record)) = page.records.pop() else { return Ok(None) };
     let file: File = record.value().map_err(|_| Code::Internal)?;
-    let lasts = file.expires_at() > actors::clock::now().plus_ms(MINUTE_MS);
+    let lasts = file.expires_at() > base::clock::now().plus_ms(MINUTE_MS);
     let fits = |content: &Content| lasts && size.is_none_or(|size| size == content.size);
     Ok(file.content.filter(fits).map(|content| (id, content)))
 }

@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use actors::admission::Grant;
-use actors::backup::{BackupLocation, StoreError, UploadBucket};
-use actors::parsers;
-use actors::shares::{Permit, Pool};
+use backup::{BackupLocation, StoreError, UploadBucket};
+use base::grant::Grant;
+use base::shares::{Permit, Pool};
 use bytes::Bytes;
 use config::Config;
+use fetch::parsers;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::TenantId;

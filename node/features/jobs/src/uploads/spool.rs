@@ -4,10 +4,10 @@ use std::io;
 use std::path::Path;
 use std::sync::LazyLock;
 
-use actors::admission::Grant;
-use actors::blobs::{BlobError, disk_share};
-use actors::parsers::{Content, TemporaryWriter};
-use actors::shares::{Permit, Pool};
+use base::grant::Grant;
+use base::shares::{Permit, Pool};
+use blobs::{BlobError, disk_share};
+use fetch::parsers::{Content, TemporaryWriter};
 use web::app::App;
 use web::error::{Problem, unstored};
 

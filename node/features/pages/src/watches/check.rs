@@ -2,12 +2,12 @@
 //! the fetch. So a tenant over its limits fetches nothing, and a fetch that is repeated after a failover is charged
 //! once.
 
-use actors::admission::Grant;
-use actors::extract::{Format, Options};
 use api::outbox::without_query;
 use api::schedules::Recurrence;
 use api::watches::WatchEvent;
+use base::grant::Grant;
 use bytes::Bytes;
+use fetch::extract::{Format, Options};
 use jobs::recurring::{Recurring, Rest, Routine, Step, reason};
 use protocol::Time;
 use protocol::admission::Demand;
@@ -208,7 +208,7 @@ fn report(
     callback_url: Option<String>,
 ) -> Result<Vec<Write>, Problem> {
     let event = Event::new(&entry.kind, &entry).map_err(internal)?;
-    let id = MessageId(actors::clock::new_id().as_u128());
+    let id = MessageId(base::clock::new_id().as_u128());
     let mut writes = record.log(entry)?;
     writes.extend(callback_url.map(|url| Write::Send(Message { id, url, event: event.clone() })));
     writes.push(Write::Publish(event));

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use actors::clock;
 use api::people::{PasswordSet, ResetAccepted};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
+use base::clock;
 use protocol::records::Transaction;
 use protocol::{Command, TenantId};
 use tracing::warn;

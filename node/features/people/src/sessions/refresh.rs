@@ -4,11 +4,11 @@
 //! of two uses of a token one fails, and ends the session, on whichever nodes they arrive. Only a cookie may
 //! be used again for a few seconds, and gives no further refresh token then.
 
-use actors::clock;
 use api::people::SessionTokens;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use base::clock;
 use protocol::Command;
 use protocol::people::{Session, User};
 use protocol::records::{RecordId, Transaction, Write};

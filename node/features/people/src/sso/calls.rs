@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use actors::outbound::Outbound;
-use actors::shares::{Permit, Pool};
+use base::shares::{Permit, Pool};
+use fetch::outbound::Outbound;
 use protocol::TenantId;
 use quick_cache::sync::Cache;
 use web::error::{Code, Problem};

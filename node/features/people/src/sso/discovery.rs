@@ -1,6 +1,6 @@
 //! Reads the endpoints and keys of a provider from its discovery document (OIDC Discovery 1.0).
 
-use actors::outbound::{self, Outbound, OutboundError, Request};
+use fetch::outbound::{self, Outbound, OutboundError, Request};
 use oauth2::AuthType;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use actors::outbound::{Outbound, OutboundError, Request};
-use actors::{clock, outbox};
+use actors::outbox;
 use axum::http::StatusCode;
+use base::clock;
+use fetch::outbound::{Outbound, OutboundError, Request};
 use oauth2::basic::{
     BasicErrorResponse, BasicRevocationErrorResponse, BasicTokenIntrospectionResponse,
     BasicTokenType,

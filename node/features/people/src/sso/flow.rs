@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use actors::clock;
 use api::people::SessionTokens;
 use axum::extract::State;
 use axum::http::header::{ACCEPT, COOKIE, LOCATION, REFERRER_POLICY, SET_COOKIE};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
+use base::clock;
 use protocol::TenantId;
 use protocol::versions::ProtocolRange;
 use url::{Url, form_urlencoded};
@@ -23,10 +23,9 @@ use web::served::NotInLog;
 
 use super::calls::ProviderCalls;
 use super::exchange::CodeFlow;
-use super::identities;
 use super::provider::TenantProvider;
 use super::state::{STATE_S, SignIn};
-use super::{quoted_error, refusal};
+use super::{identities, quoted_error, refusal};
 use crate::settings::Settings;
 
 const CALLBACK: &str = "/v1/sso/callback";

@@ -58,11 +58,11 @@ fn digest_of(app: &App, tenant: TenantId, identity: &Identity) -> Result<RecordK
 
 /// Lets the person of an imported user find that user.
 pub(crate) fn link(
-    arrival: &mut web::portable::Arrival<'_>,
+    import: &mut web::portable::ImportContext<'_>,
     identity: &Identity,
     user: RecordKey,
 ) -> Result<(), Problem> {
-    arrival.derive(&Link { digest: digest_of(arrival.app, arrival.tenant, identity)?, user })
+    import.derive(&Link { digest: digest_of(import.app, import.tenant, identity)?, user })
 }
 
 /// The records of a person, with the versions that were read.

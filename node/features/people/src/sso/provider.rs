@@ -19,7 +19,7 @@ use web::records::internal;
 const SESSIONS_AT_ONCE: u32 = 100;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Provider {
+pub(crate) struct Provider {
     /// Exactly as the provider writes it.
     pub(super) issuer: String,
     pub(super) client_id: String,

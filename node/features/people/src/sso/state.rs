@@ -1,7 +1,7 @@
 //! The parameter `state` of a sign-in. It carries its own proof, so `start` stores nothing and any node takes the
 //! callback. The nonce, the PKCE verifier and the cookie are keyed digests of it.
 
-use actors::pepper::Pepper;
+use base::pepper::Pepper;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use protocol::records::timers::Timer;
@@ -90,7 +90,7 @@ impl SignIn {
 
 /// A state that a callback has used.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct UsedState {
+pub(crate) struct UsedState {
     id: RecordKey,
     kept_until: Time,
 }

@@ -69,7 +69,7 @@ pub(super) async fn token(
             .await?
             .0
             .created_at,
-        expires_at: actors::clock::now().plus_ms(body.value.ttl_s * 1000),
+        expires_at: base::clock::now().plus_ms(body.value.ttl_s * 1000),
     };
     let mut access_token = new.seal(&app)?;
     // The transaction writes no record: it counts the request and adds it to the audit.

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use actors::admission::Grant;
-use actors::clock;
-use actors::metrics::metrics;
 use actors::task_lines::Document;
 use api::pipelines::RunStatus;
+use base::clock;
+use base::grant::Grant;
+use base::metrics::metrics;
 use jobs::runs::{InputKind, Run};
 use jobs::uploads::{File, Uploads};
 use protocol::id::FileId;
@@ -15,8 +15,8 @@ use protocol::jobs::Command;
 use protocol::outbox::Event;
 use protocol::records::{Admission, Transaction, Write};
 use protocol::webhooks::{PIPELINE_COMPLETED, PIPELINE_FAILED};
-use protocol::{JobId, Refusal};
-use web::app::refused;
+use protocol::{JobId, Refusal, TenantId};
+use web::app::{App, refused};
 use web::error::Problem;
 use web::records::internal;
 
@@ -76,13 +76,13 @@ impl Driver {
                     Some(self.app.system.blobs.put(Grant::of_erasure(self.tenant), "\n").await?);
             }
             for job in step.job_ids() {
-                self.erase_job(job, step.status, placeholder).await?;
+                erase_job(&self.app, self.tenant, job, step.status, placeholder).await?;
                 // A client may have retried the job itself, which copies its failed documents.
                 let mut last = job;
                 while let Some(copy) = self.retry_of(last).await?
                     && step.job_ids().all(|own| own != copy)
                 {
-                    self.erase_job(copy, RunStatus::Cancelled, None).await?;
+                    erase_job(&self.app, self.tenant, copy, RunStatus::Cancelled, None).await?;
                     last = copy;
                 }
             }
@@ -93,24 +93,6 @@ impl Driver {
     async fn retry_of(&self, job: JobId) -> Result<Option<JobId>, Problem> {
         let job = flow::job_if_kept(&self.app, self.tenant, job).await?;
         Ok(job.and_then(|job| job.lifecycle.retried_as))
-    }
-
-    async fn erase_job(
-        &self,
-        job: JobId,
-        status: RunStatus,
-        placeholder: Option<protocol::jobs::Blob>,
-    ) -> Result<(), Problem> {
-        let cancel = (status != RunStatus::Completed).then_some(Command::Cancel { job });
-        for command in cancel.into_iter().chain([Command::Erase { job, placeholder }]) {
-            let transaction =
-                Transaction { admission: Admission::Job(command), ..Transaction::default() };
-            match self.app.propose_transaction(self.tenant, transaction).await?.outcome() {
-                Ok(_) | Err(Refusal::NotFound | Refusal::JobEnded(_)) => {}
-                Err(refusal) => return Err(refused(refusal)),
-            }
-        }
-        Ok(())
     }
 
     /// A schedule has its own copy of the texts, and leaves the files alone.
@@ -130,4 +112,24 @@ impl Driver {
         self.app.feature::<Uploads>()?.remove_objects(self.tenant, Vec::from_iter(files));
         Ok(())
     }
+}
+
+/// Erases the documents of a job whose step has this status, and its results unless there is a placeholder.
+pub(super) async fn erase_job(
+    app: &App,
+    tenant: TenantId,
+    job: JobId,
+    status: RunStatus,
+    placeholder: Option<protocol::jobs::Blob>,
+) -> Result<(), Problem> {
+    let cancel = (status != RunStatus::Completed).then_some(Command::Cancel { job });
+    for command in cancel.into_iter().chain([Command::Erase { job, placeholder }]) {
+        let transaction =
+            Transaction { admission: Admission::Job(command), ..Transaction::default() };
+        match app.propose_transaction(tenant, transaction).await?.outcome() {
+            Ok(_) | Err(Refusal::NotFound | Refusal::JobEnded(_)) => {}
+            Err(refusal) => return Err(refused(refusal)),
+        }
+    }
+    Ok(())
 }

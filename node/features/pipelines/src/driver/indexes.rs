@@ -119,7 +119,7 @@ impl Driver {
         index: Option<IndexStatus>,
     ) -> Result<(), Problem> {
         if step.status == api::pipelines::RunStatus::Running {
-            let now = actors::clock::now();
+            let now = base::clock::now();
             let spent_ms = step.started_at.map_or(0, |started| now.ms_since(started));
             step.not_before = now.plus_ms((spent_ms / 10).clamp(*POLL_MS.start(), *POLL_MS.end()));
             step.error = index.and_then(|index| index.resting);

@@ -3,12 +3,12 @@
 
 use actors::task_lines::Document;
 use actors::verdict::is_attack;
-use actors::work::workload::{self, crawl::Rules};
 use api::anonymize::{AnonymizeOptions, Mode};
 use api::pipelines::{StepCounts, StepOptions};
 use jobs::inputs::Tasks;
 use jobs::runs::{InputKind, Step, dated};
 use jobs::submission::task_size;
+use pages::workloads::crawl::Rules;
 use protocol::admission::{Demand, Payer};
 use protocol::jobs::{Command, Job, JobProfile, JobSpec, JobType, RetrySpec, Status};
 use protocol::models::{BUILT_IN, ModelId, Source, THOROUGH};
@@ -62,7 +62,7 @@ impl Driver {
             idempotency: None,
         };
         let tasks = tasks.store(app.grant(self.tenant, demand).await?).await?;
-        let id = JobId(actors::clock::new_id().as_u128());
+        let id = JobId(base::clock::new_id().as_u128());
         let command = match retried {
             Some(job) => Command::Retry { job: job.id, retry: RetrySpec { id, tasks }, billing },
             None => Command::EnqueueWithDetails { id, profile, spec, tasks, billing },
@@ -180,7 +180,7 @@ impl Driver {
                 .into_iter()
                 .find(|it| Some(it.name()) == source)
                 .unwrap_or_default(),
-            price_percent: workload::of(kind).price_percent(),
+            price_percent: kind.price_percent(),
             name: Name::parse(&format!("{}/{}", self.run.pipeline, step.definition.name)).ok(),
             callback_url: None,
         }

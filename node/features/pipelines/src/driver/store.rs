@@ -3,6 +3,9 @@
 
 use actors::task_lines::{Carried, Document};
 use api::pipelines::{RunStatus, StepType};
+use base::grant::Grant;
+use jobs::copies;
+use jobs::runs::Run;
 use protocol::Digest;
 use protocol::audit::RequestInfo;
 use protocol::documents::{EXTERNAL_ID_CHARS_MAX, NewDocument, Stage, TEXT_CHARS_MAX, Trail};
@@ -91,8 +94,18 @@ impl Driver {
         step.counts.done += batch.len() as u32;
         let trails = batch.iter().filter_map(|document| document.trail.as_ref());
         step.counts.partly_read += trails.filter(|trail| !trail.unread.is_empty()).count() as u32;
-        documents::store_batch(&self.app, self.tenant, self.run.billing(), batch, &write).await?;
-        self.commit_step(at, step, Transaction::default()).await
+        let mut ids = copies::stored_ids(&self.app, self.tenant, self.run.stored).await?;
+        ids.0.extend(
+            documents::store_batch(&self.app, self.tenant, self.run.billing(), batch, &write)
+                .await?,
+        );
+        // The documents are stored, so no limit may refuse their list.
+        let stored = self.app.system.blobs.put_json(Grant::of_erasure(self.tenant), &ids).await?;
+        self.commit(
+            &Run { stored: Some(stored), ..self.with_step(at, step) },
+            Transaction::default(),
+        )
+        .await
     }
 
     fn new_document(&self, document: Document, mut stages: Vec<Stage>) -> NewDocument {

@@ -3,8 +3,8 @@
 
 use std::fmt::Write as _;
 
-use actors::backup::{BackupError, began_ms};
 use api::erasures::{CERTIFICATE, ErasureCertificate, ErasureReport};
+use backup::{BackupError, began_ms};
 use protocol::erasure::{Order, Report, Work};
 use protocol::nodes::ClusterMap;
 use protocol::{Digest, TenantId, Time};
@@ -44,7 +44,7 @@ impl Draft {
         tenant: TenantId,
         erasure: &Erasure,
     ) -> Result<Self, Problem> {
-        let deleted_at = actors::clock::now();
+        let deleted_at = base::clock::now();
         let shown = erasure.shown();
         let of_user = REMAINS_OF_USER.into_iter().filter(|_| shown.user.is_some());
         let backups = backups_until(app, deleted_at).await?;
@@ -127,10 +127,10 @@ fn shown(report: &Report, public: [u8; 32]) -> ErasureReport {
 
 /// The backups that began until a time. Failed ones count, because they may have written the shard.
 async fn backups_until(app: &App, time: Time) -> Result<Vec<String>, Problem> {
-    if !app.system.backups.has_place() {
+    if !app.backups.has_place() {
         return Ok(Vec::new());
     }
-    let all = match app.system.backups.all().await {
+    let all = match app.backups.all().await {
         Ok(all) => all,
         Err(BackupError::NoLocation) => Vec::new(),
         Err(error) => {

@@ -1,15 +1,16 @@
 //! Removes the rest of an erasure's subject from the replicated state. Every step may be repeated.
 
 use jobs::uploads::File;
-use protocol::documents::{Document, DocumentRole, Happening, SourceUpload, Version};
+use protocol::documents::{Document, DocumentRole, SourceUpload, Version};
 use protocol::records::{Check, Collection, Page, Record, RecordId, RecordKey, Transaction, Write};
+use web::collections;
 use web::error::Problem;
 use web::optimistic::contended;
 use web::records::internal;
-use web::sweep::{ErasedUser, Sweep, Sweeper};
+use web::sweep::{ErasedUser, Sweep};
 
 use super::record::{DOCUMENTS_MAX, Erasure};
-use crate::{copies, outcomes};
+use crate::outcomes;
 
 /// A transaction ends with the document that takes it past so many writes.
 const WRITES_MAX: usize = 1_000;
@@ -45,17 +46,13 @@ impl Running {
     }
 
     /// Fails with a conflict if a hold keeps a document, after it has removed the copies of the others.
-    pub(super) async fn clear(&mut self, facades: Sweeper) -> Result<(), Problem> {
+    pub(super) async fn clear(&mut self) -> Result<(), Problem> {
         let owned = self.delete_owned().await;
         let sweep = &self.sweep;
         for document in sweep.erased.clone().unwrap_or_default().documents {
             delete_remains(sweep, &document).await?;
         }
-        people::erasure::sweep(sweep, self.erasure.address).await?;
-        if sweep.user().is_some() {
-            sweep.delete(None, |file: &File| sweep.erases(file.user.as_ref())).await?;
-        }
-        copies::sweep(sweep, facades).await?;
+        collections::erase(sweep).await?;
         outcomes::erase(&sweep.app, &sweep.group, Some(sweep)).await?;
         owned.map(drop)
     }
@@ -74,7 +71,7 @@ impl Running {
                 if is_owner(&user, &document) {
                     transaction.checks.push((id.clone(), Check::Unchanged(record.version)));
                     transaction.writes.extend(document.records().map(Write::Delete));
-                    transaction.writes.extend(document.event(Happening::Deleted, protocol));
+                    transaction.writes.extend(document.announce_deletion(protocol));
                     transaction.writes.extend(upload_deletions(&self.sweep, id.key.as_str())?);
                     self.note(&document);
                 }

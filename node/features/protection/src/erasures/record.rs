@@ -17,7 +17,7 @@ const KEPT_MS: u64 = 400 * 86_400_000;
 
 /// An erasure as it is stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Erasure {
+pub(crate) struct Erasure {
     pub(super) id: RecordKey,
     pub(super) erased: Erased,
     /// Deleted documents of the user beyond [`DOCUMENTS_MAX`].

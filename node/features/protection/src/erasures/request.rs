@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use people::erasure::UserErasure;
-use protocol::documents::{Access, Action, Document, Happening, Policy};
+use protocol::documents::{Access, Action, Document, Policy};
 use protocol::id::{DocumentId, base62_of_u128};
 use protocol::keys::Scope;
 use protocol::records::{Check, Collection, Query, RecordId, RecordKey, Transaction, Write};
@@ -54,13 +54,13 @@ impl Request {
         let mut erasure = Erasure {
             id: RecordKey::of_id(format!(
                 "era_{}",
-                base62_of_u128(actors::clock::new_id().as_u128())
+                base62_of_u128(base::clock::new_id().as_u128())
             )),
             erased: Erased::default(),
             more_documents: 0,
             address: None,
             requested_by: viewpoint.user_id(),
-            requested_at: actors::clock::now(),
+            requested_at: base::clock::now(),
             stage: Stage::Clearing,
         };
         if let Some(name) = &self.user {
@@ -101,7 +101,7 @@ async fn delete_document(
     };
     document.access.check(viewpoint.user(), Action::Delete).map_err(denied)?;
     let checks = vec![(record, Check::Unchanged(version))];
-    let event = document.event(Happening::Deleted, app.map()?.protocol_version);
+    let event = document.announce_deletion(app.map()?.protocol_version);
     let writes = document.current_records().map(Write::Delete).chain(event).collect();
     Ok(Transaction { checks, writes, ..Transaction::default() })
 }

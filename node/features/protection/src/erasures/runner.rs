@@ -3,108 +3,50 @@
 //!
 //! Invariant: the nodes get their order only after the record says that the replicated state has no copy left.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use actors::admission::Grant;
-use actors::clock;
-use protocol::TenantId;
+use base::clock;
+use base::grant::Grant;
 use protocol::jobs::Blob;
 use protocol::records::timers::Queue;
 use protocol::records::{RecordKey, Transaction};
-use raft::Group;
-use tokio::task::JoinSet;
-use tokio::time::Instant;
 use tracing::{info, warn};
-use web::app::{App, unanswered};
+use web::app::unanswered;
 use web::error::{Code, Problem};
-use web::sweep::{Sweep, Sweeper};
+use web::sweep::Sweep;
+use web::timers::{AfterRestore, Due, TimerQueue};
 
 use super::certificate::Draft;
 use super::clear::Running;
 use super::record::{Erasure, Stage};
 
-/// Longest time until a new erasure is noticed.
-const INTERVAL: Duration = Duration::from_millis(250);
-/// Pause between two requests for the reports of the nodes, and after a failure.
+pub(crate) const TIMERS: TimerQueue = TimerQueue {
+    queue: Queue::Erasures,
+    running_max: 4,
+    after_restore: AfterRestore::Runs,
+    step: |due| Box::pin(logged_step(due)),
+};
+/// Pause between two requests for the reports of the nodes.
 const POLL_PAUSE: Duration = Duration::from_secs(1);
 /// Pause of an erasure that a hold has stopped. Each attempt reads the documents of the tenant.
 const HOLD_PAUSE: Duration = Duration::from_secs(30);
-/// Steps that run on a node at a time, and those of one tenant.
-const STEPS_MAX: usize = 16;
-const TENANT_STEPS_MAX: usize = 4;
-/// Most due timers that one search reads from a shard.
-const DUE_MAX: usize = 4096;
 
-/// Names an erasure in the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Due {
-    tenant: TenantId,
-    id: RecordKey,
-}
-
-/// Runs steps of the due erasures, until the future is dropped.
-pub(crate) async fn run(app: App, facades: Sweeper) {
-    let mut steps = JoinSet::new();
-    let mut running: HashMap<tokio::task::Id, Due> = HashMap::new();
-    let mut next_steps: BTreeMap<Due, Instant> = BTreeMap::new();
-    let mut ticks = raft::ticks::ticks(INTERVAL);
-    loop {
-        ticks.tick().await;
-        while let Some(ended) = steps.try_join_next_with_id() {
-            let (task, pause) = ended.unwrap_or_else(|panic| (panic.id(), HOLD_PAUSE));
-            next_steps.extend(running.remove(&task).map(|due| (due, Instant::now() + pause)));
-        }
-        let mut found = due(&app);
-        let known: BTreeSet<&Due> = found.iter().map(|(due, _)| due).collect();
-        next_steps.retain(|due, _| known.contains(due));
-        // New erasures come first, and then those that have waited longest.
-        found.sort_by_key(|(due, _)| next_steps.get(due).copied());
-        for (due, group) in found {
-            let of_tenant = running.values().filter(|other| other.tenant == due.tenant);
-            let may_start = running.len() < STEPS_MAX
-                && of_tenant.count() < TENANT_STEPS_MAX
-                && next_steps.get(&due).is_none_or(|&at| at <= Instant::now())
-                && !running.values().any(|other| *other == due);
-            if may_start {
-                let sweep = Sweep { app: app.clone(), group, tenant: due.tenant, erased: None };
-                running.insert(steps.spawn(wake(sweep, due.id.clone(), facades)).id(), due);
-            }
-        }
-    }
-}
-
-fn due(app: &App) -> Vec<(Due, Group)> {
-    let mut found = Vec::new();
-    for group in app.system.host.groups().iter().filter(|group| group.is_owner()) {
-        let view = group.view();
-        // Without any timer, the disk is not read.
-        if view.timers.next_due().is_some() {
-            let woken = view.timers.woken(Queue::Erasures, clock::now()).take(DUE_MAX);
-            found.extend(woken.map(|(tenant, id)| (Due { tenant, id: id.key }, group.clone())));
-        }
-    }
-    found
-}
-
-/// Runs one step, and returns the pause before the next.
-async fn wake(sweep: Sweep, id: RecordKey, facades: Sweeper) -> Duration {
-    let tenant = sweep.tenant;
-    actors::blobs::operation(Box::pin(step(sweep, &id, facades))).await.unwrap_or_else(|problem| {
-        warn!(%tenant, erasure = %id, reason = problem.message(), "step of an erasure failed");
-        POLL_PAUSE
+async fn logged_step(Due { app, group, tenant, id }: Due) -> Result<Duration, Problem> {
+    step(Sweep::new(app, group, tenant), &id.key).await.inspect_err(|problem| {
+        warn!(%tenant, erasure = %id.key, reason = problem.message(), "step of an erasure failed");
     })
 }
 
-async fn step(mut sweep: Sweep, id: &RecordKey, facades: Sweeper) -> Result<Duration, Problem> {
+async fn step(mut sweep: Sweep, id: &RecordKey) -> Result<Duration, Problem> {
     sweep.group.wait_read_index().await.map_err(|error| unanswered(&error.into()))?;
     let Some((erasure, version)) = sweep.find::<Erasure>(id.clone())? else {
         return Ok(POLL_PAUSE);
     };
     sweep.erased = Some(erasure.erased.clone());
+    sweep.address = erasure.address;
     let mut running = Running { sweep, erasure, version };
     let before = running.erasure.stage.clone();
-    let stage = match next_stage(&mut running, facades).await {
+    let stage = match next_stage(&mut running).await {
         // Only a hold refuses the transactions of an erasure with a conflict.
         Err(problem) if problem.code() == Code::Conflict => Stage::Held,
         stage => stage?,
@@ -132,10 +74,10 @@ async fn store_stage(mut running: Running, stage: Stage) -> Result<(), Problem> 
     Ok(())
 }
 
-async fn next_stage(running: &mut Running, facades: Sweeper) -> Result<Stage, Problem> {
+async fn next_stage(running: &mut Running) -> Result<Stage, Problem> {
     match running.erasure.stage {
         Stage::Clearing | Stage::Held => {
-            running.clear(facades).await?;
+            running.clear().await?;
             let Running { sweep, erasure, .. } = &*running;
             ordered(sweep, &Draft::of(&sweep.app, sweep.tenant, erasure).await?).await
         }

@@ -31,8 +31,8 @@ impl Archive {
     pub(super) fn begin() -> (Self, Body) {
         let (out, mut pieces) = mpsc::channel(QUEUED_MAX);
         let archive = Self {
-            folder: format!("export-{}", actors::clock::new_id().simple()),
-            created_at: actors::clock::now(),
+            folder: format!("export-{}", base::clock::new_id().simple()),
+            created_at: base::clock::now(),
             out,
             piece: Vec::new(),
             hasher: Sha256::new(),

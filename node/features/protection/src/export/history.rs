@@ -12,7 +12,7 @@ use protocol::usage::DaysQuery;
 use protocol::versions::ProtocolRange;
 use serde::Serialize;
 use web::error::{Code, Problem};
-use web::portable::Departure;
+use web::portable::Exported;
 use web::reads::{self, JobRange};
 use web::records::internal;
 
@@ -87,9 +87,9 @@ impl History<'_> {
         while let Some(page) = cursor.next(self.source).await? {
             let mut lines = Vec::new();
             for (id, record) in page {
-                let departure = Departure::as_stored(&record)?;
-                lines.push(Line::new(id, &record, &departure));
-                for blob in departure.blobs {
+                let exported = Exported::as_stored(&record)?;
+                lines.push(Line::new(id, &record, &exported));
+                for blob in exported.blobs {
                     let content = self.source.blob(blob).await?;
                     self.archive.file(&format!("history/{name}/{}", blob.digest), &content).await?;
                 }

@@ -5,14 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use actors::admission::Grant;
-use actors::blobs::BLOB_BYTES_MAX;
-use actors::shares::compute;
 use api::portability::{ImportedPart, RECORDS, part_of};
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
+use base::grant::Grant;
+use base::shares::compute;
+use blobs::BLOB_BYTES_MAX;
 use futures::future::try_join_all;
 use protocol::admission::{Demand, Upload};
 use protocol::jobs::Blob;
@@ -23,10 +23,13 @@ use protocol::records::{
 use protocol::{Command, Digest, TenantId};
 use serde::{Deserialize, Serialize};
 use web::app::App;
+use web::collections::Collections;
 use web::error::{Code, Problem};
 use web::idempotency::IdempotentWrite;
 use web::json::BodyDigests;
-use web::portable::{Arrival, ContentCheck, Kinds, Parent, Wants, invalid, is_within, require};
+use web::portable::{
+    ContentCheck, ImportContext, ImportSteps, Parent, invalid, is_within, require,
+};
 use web::query::Consistency;
 use web::reads::{self, JobRange};
 use web::records::internal;
@@ -51,7 +54,7 @@ pub(super) enum Mode {
 
 /// The export that a tenant is filled from. It stays, so that a repeated import changes nothing.
 #[derive(Debug, Serialize, Deserialize)]
-struct Progress {
+pub(crate) struct Progress {
     export: RecordKey,
     parts_done: u64,
 }
@@ -80,16 +83,16 @@ struct Plan {
     transaction: Transaction,
     /// The JSON of each record that the transaction creates.
     created: BTreeMap<RecordId, Vec<u8>>,
-    arrived: Vec<Arrived>,
+    arrived: Vec<Checked>,
     skipped: Vec<String>,
     bytes: u64,
 }
 
 /// A record whose blobs follow.
-struct Arrived {
+struct Checked {
     id: RecordId,
     blobs: Vec<Blob>,
-    wants: Wants,
+    steps: ImportSteps,
 }
 
 impl Import<'_> {
@@ -121,7 +124,7 @@ impl Import<'_> {
             return Ok((Extension(NotInLog), Json(imported)).into_response());
         }
         for record in arrived {
-            if let Some(preparation) = record.wants.preparation {
+            if let Some(preparation) = record.steps.preparation {
                 preparation.await?;
             }
         }
@@ -157,8 +160,7 @@ impl Import<'_> {
     async fn check_empty(&self) -> Result<(), Problem> {
         let tenant = self.tenant;
         let has = |name: &str| conflict(format!("the tenant is not empty: it has {name}"));
-        let Kinds(kinds) = self.app.feature()?;
-        for kind in kinds {
+        for kind in self.app.feature::<Collections>()?.portable() {
             let collection = Some(RecordKey::constant(kind.name));
             let query = Query { collection, index: None, after: None, limit: 1, ascending: true };
             if !self.app.fetch(reads::records(tenant, query)).await?.value.records.is_empty() {
@@ -185,44 +187,44 @@ impl Import<'_> {
     }
 
     async fn add(&self, line: &Line, plan: &mut Plan) -> Result<(), Problem> {
-        let (write, mut wants) = self.checked(line)?;
+        let (write, mut steps) = self.checked(line)?;
         let id = line.id();
         let blobs = content_of(&write)?.1.blobs.clone();
-        for url in std::mem::take(&mut wants.urls) {
+        for url in std::mem::take(&mut steps.urls) {
             if self.app.check_url("/url", &url).await.is_err() {
-                wants.skip = Some("this cluster may not or cannot call its URL");
+                steps.skip = Some("this cluster may not or cannot call its URL");
             }
         }
-        if let Some(reason) = wants.skip {
+        if let Some(reason) = steps.skip {
             plan.skipped.push(format!("{}/{}: {reason}", id.collection, id.key));
         } else {
-            if let Some(parent) = wants.parent.take() {
+            if let Some(parent) = steps.parent.take() {
                 self.check_parent(parent, plan).await?;
             }
-            for write in std::mem::take(&mut wants.derived).into_iter().chain([write]) {
+            for write in std::mem::take(&mut steps.derived).into_iter().chain([write]) {
                 plan.create(write)?;
             }
             plan.transaction.writes.push(Write::Backdate(id.clone(), line.version()));
         }
-        plan.arrived.push(Arrived { id, blobs, wants });
+        plan.arrived.push(Checked { id, blobs, steps });
         Ok(())
     }
 
-    fn checked(&self, line: &Line) -> Result<(Write, Wants), Problem> {
-        let Kinds(kinds) = self.app.feature()?;
-        let kind = kinds.iter().find(|kind| kind.name == line.collection.as_str());
+    fn checked(&self, line: &Line) -> Result<(Write, ImportSteps), Problem> {
+        let mut kinds = self.app.feature::<Collections>()?.portable();
+        let kind = kinds.find(|kind| kind.name == line.collection.as_str());
         let kind = kind.ok_or_else(|| invalid("collection"))?;
         let stamp = line.version();
         require((1..documents::NUMBER_MAX).contains(&stamp.version), "version")?;
         require(is_within(stamp.created_at.max(stamp.updated_at), 0), "updated_at")?;
-        let mut arrival = Arrival {
+        let mut import = ImportContext {
             app: self.app,
             tenant: self.tenant,
             key: &line.key,
             request_bytes_max: self.request_bytes_max,
-            wants: Wants::default(),
+            steps: ImportSteps::default(),
         };
-        Ok((kind.arrive(&line.value, &mut arrival)?, arrival.wants))
+        Ok((kind.import(&line.value, &mut import)?, import.steps))
     }
 
     async fn check_parent(
@@ -251,16 +253,16 @@ impl Import<'_> {
     async fn receive(
         &self,
         entries: &mut Entries,
-        arrived: &mut [Arrived],
+        arrived: &mut [Checked],
         grant: Grant,
     ) -> Result<(), Problem> {
         let mut batch = Vec::new();
-        for Arrived { id, blobs, wants } in arrived {
+        for Checked { id, blobs, steps } in arrived {
             for (place, &blob) in blobs.iter().enumerate() {
                 let content = entries.next(BLOB_BYTES_MAX).await?.content;
-                let checked = check_blob(blob, content.clone(), place, wants.content.take()).await;
-                wants.content = checked.map_err(|problem| of_record(id, problem))?;
-                if self.mode == Mode::Store && wants.skip.is_none() {
+                let checked = check_blob(blob, content.clone(), place, steps.content.take()).await;
+                steps.content = checked.map_err(|problem| of_record(id, problem))?;
+                if self.mode == Mode::Store && steps.skip.is_none() {
                     batch.push(content);
                 }
                 let bytes: usize = batch.iter().map(Bytes::len).sum();

@@ -4,7 +4,7 @@ use protocol::Time;
 use protocol::records::{Record, RecordId, RecordKey, RecordVersion};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use web::portable::Departure;
+use web::portable::Exported;
 
 /// A record with its version and its times.
 #[derive(Debug, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ pub(super) struct Line {
 }
 
 impl Line {
-    pub(super) fn new(id: RecordId, record: &Record, departure: &Departure) -> Self {
+    pub(super) fn new(id: RecordId, record: &Record, exported: &Exported) -> Self {
         Self {
             collection: id.collection,
             key: id.key,
@@ -32,8 +32,8 @@ impl Line {
             created_at: record.created_at,
             updated_at: record.updated_at,
             text: None,
-            blobs: departure.blobs.iter().map(|blob| blob.digest.to_string()).collect(),
-            value: departure.value.clone(),
+            blobs: exported.blobs.iter().map(|blob| blob.digest.to_string()).collect(),
+            value: exported.value.clone(),
         }
     }
 

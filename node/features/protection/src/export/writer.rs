@@ -11,8 +11,9 @@ use protocol::documents::{Document, Version};
 use protocol::jobs::Blob;
 use protocol::records::{Collection as _, Record, RecordId};
 use tracing::warn;
+use web::collections::Collections;
 use web::error::Problem;
-use web::portable::{Departure, Kind, Kinds};
+use web::portable::{Exported, Kind};
 use web::records::internal;
 
 use super::archive::Archive;
@@ -57,8 +58,7 @@ struct Part {
 impl Writer<'_> {
     async fn write(&mut self) -> Result<(), Problem> {
         let source = self.source;
-        let Kinds(kinds) = source.app.feature()?;
-        for kind in kinds {
+        for kind in source.app.feature::<Collections>()?.portable() {
             if kind.name != Version::NAME && (source.user.is_none() || kind.has_owners) {
                 self.collection(kind).await?;
             }
@@ -103,9 +103,9 @@ impl Writer<'_> {
                     self.document(id, &record).await?;
                     continue;
                 }
-                let departure =
-                    repeated(|| kind.depart(&source.app, &source.viewpoint, &record)).await?;
-                self.add(Line::new(id, &record, &departure), departure).await?;
+                let exported =
+                    repeated(|| kind.export(&source.app, &source.viewpoint, &record)).await?;
+                self.add(Line::new(id, &record, &exported), exported).await?;
             }
         }
         Ok(())
@@ -113,10 +113,10 @@ impl Writer<'_> {
 
     async fn document(&mut self, id: RecordId, record: &Record) -> Result<(), Problem> {
         let document: Document = record.value().map_err(internal)?;
-        let departure = Departure::as_stored(record)?;
-        let mut line = Line::new(id, record, &departure);
+        let exported = Exported::as_stored(record)?;
+        let mut line = Line::new(id, record, &exported);
         line.text = Some(document.text.blob.digest.to_string());
-        self.add(line, departure).await?;
+        self.add(line, exported).await?;
         let last = Version::record(document.id, document.version);
         let limit = document.version.min(PAGE.into()) as u32;
         let mut cursor = Cursor::new(Version::NAME, Some(Version::record(document.id, 0)), limit);
@@ -124,8 +124,8 @@ impl Writer<'_> {
             let is_end = page.last().is_some_and(|(id, _)| *id >= last);
             for (id, record) in page {
                 if id <= last {
-                    let departure = Departure::as_stored(&record)?;
-                    self.add(Line::new(id, &record, &departure), departure).await?;
+                    let exported = Exported::as_stored(&record)?;
+                    self.add(Line::new(id, &record, &exported), exported).await?;
                 }
             }
             if is_end {
@@ -135,10 +135,10 @@ impl Writer<'_> {
         Ok(())
     }
 
-    async fn add(&mut self, line: Line, departure: Departure) -> Result<(), Problem> {
+    async fn add(&mut self, line: Line, exported: Exported) -> Result<(), Problem> {
         let json = serde_json::to_vec(&line).map_err(internal)?;
         let waiting = self.part.blobs.iter().map(|(blob, _)| blob);
-        let blob_bytes: u64 = waiting.chain(&departure.blobs).map(|blob| blob.bytes).sum();
+        let blob_bytes: u64 = waiting.chain(&exported.blobs).map(|blob| blob.bytes).sum();
         if self.part.records == PART_RECORDS_MAX
             || self.part.lines.len() + json.len() > PART_LINE_BYTES
             || blob_bytes > PART_BLOB_BYTES
@@ -148,7 +148,7 @@ impl Writer<'_> {
         self.part.records += 1;
         self.part.lines.extend(json);
         self.part.lines.push(b'\n');
-        self.part.blobs.extend(departure.blobs.iter().map(|&blob| (blob, departure.made.clone())));
+        self.part.blobs.extend(exported.blobs.iter().map(|&blob| (blob, exported.made.clone())));
         *self.counts.entry(line.collection.to_string()).or_default() += 1;
         Ok(())
     }

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actors::shares::Permit;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::{
@@ -13,6 +12,7 @@ use axum::http::header::{
 };
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, Version};
 use axum::response::Response;
+use base::shares::Permit;
 use futures::StreamExt as _;
 use http_body_util::BodyExt as _;
 use protocol::NodeId;

@@ -6,14 +6,14 @@ use protocol::records::Record;
 use web::app::App;
 use web::error::Problem;
 use web::grants::Viewpoint;
-use web::portable::{Arrival, Departure, Kind, is_short, is_within, require};
+use web::portable::{Exported, ImportContext, Kind, is_short, is_within, require};
 use web::records::internal;
 
 use super::{Conversation, KEPT_MS, TURNS_KEPT, Turn, shown_to, turns_of};
 
 const TITLE_CHARS_MAX: usize = 200;
 
-pub(in crate::answers) fn kind() -> Kind {
+pub(crate) fn kind() -> Kind {
     Kind::new(check)
         .owned(|conversation: &Conversation, user| conversation.user.as_ref() == Some(user))
         .revised(|app, viewpoint, record| Box::pin(with_visible_turns(app, viewpoint, record)))
@@ -23,19 +23,19 @@ async fn with_visible_turns(
     app: &App,
     viewpoint: &Viewpoint,
     record: &Record,
-) -> Result<Departure, Problem> {
+) -> Result<Exported, Problem> {
     let conversation: Conversation = record.value().map_err(internal)?;
     let turns = turns_of(app, viewpoint.tenant, &conversation).await?;
     let json = serde_json::to_vec(&shown_to(app, viewpoint, turns).await?).map_err(internal)?;
     let turns = Blob::plain(Digest::blake3(&json), json.len() as u64);
-    let departure = Departure::of(&Conversation { turns, ..conversation })?;
-    Ok(Departure { made: Some(json.into()), ..departure })
+    let exported = Exported::of(&Conversation { turns, ..conversation })?;
+    Ok(Exported { made: Some(json.into()), ..exported })
 }
 
-fn check(conversation: &mut Conversation, arrival: &mut Arrival<'_>) -> Result<(), Problem> {
+fn check(conversation: &mut Conversation, import: &mut ImportContext<'_>) -> Result<(), Problem> {
     require(is_short(conversation.title.as_deref(), TITLE_CHARS_MAX), "title")?;
     require(is_within(conversation.until, KEPT_MS), "until")?;
-    arrival.content(|_, content| require(are_turns(content), "turns"));
+    import.content(|_, content| require(are_turns(content), "turns"));
     Ok(())
 }
 

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
-use actors::admission::Grant;
 use axum::http::StatusCode;
+use base::grant::Grant;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::Time;
 use protocol::records::{Check, RecordId, RecordKey, RecordVersion, Write};
@@ -72,11 +72,11 @@ impl Thread {
         write: &IdempotentWrite,
     ) -> Result<(CommittedWrite, RecordKey), Problem> {
         let conversation = Conversation {
-            name: RecordKey::of_id(actors::clock::new_id()),
+            name: RecordKey::of_id(base::clock::new_id()),
             user: caller.viewpoint(app).await?.user_id(),
             title,
             turns: app.system.blobs.put_json(grant, &Vec::<Turn>::new()).await?,
-            until: actors::clock::now().plus_ms(KEPT_MS),
+            until: base::clock::now().plus_ms(KEPT_MS),
         };
         let decide = || async { Ok((replacing(&conversation, 0)?, conversation.name.clone())) };
         app.commit_decision(caller, write, (StatusCode::CREATED, Cost::Units(0)), decide).await

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use actors::host_names::folded_address;
 use api::documents::DocumentGrant;
+use base::host_names::folded_address;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::TenantId;
 use protocol::documents::{DocumentRole, UserGrant};

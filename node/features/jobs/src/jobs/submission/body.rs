@@ -1,10 +1,9 @@
 //! Reads the body of a submission, and reports the fields that do not fit each other.
 
-use actors::outbound;
 use actors::task_lines::Document;
-use actors::work::workload;
 use api::anonymize::AnonymizeOptions;
 use api::files::Unread;
+use fetch::outbound;
 use formats::UNREAD_MAX;
 use protocol::jobs::{JOB_DOCUMENTS_MAX, JobProfile, JobSpec, JobType, TASK_ATTEMPTS_MAX};
 use protocol::{Name, Time};
@@ -73,7 +72,7 @@ impl FromShape for Submit {
         let unique_key = object.optional("unique_key", UniqueKey::read);
         let kind = kind?;
         let source = source.unwrap_or_default();
-        let price_percent = workload::of(kind).price_percent();
+        let price_percent = kind.price_percent();
         let profile = JobProfile { kind, source, price_percent, name, callback_url };
         let spec = JobSpec {
             priority: priority.unwrap_or_default(),
@@ -163,6 +162,6 @@ fn options(object: &mut Object<'_, '_>) -> Option<Options> {
 /// A time within a year. A time in the past means at once.
 fn ahead(text: &str) -> Result<Time, &'static str> {
     let at = time(text)?;
-    let ahead = at.ms_since(actors::clock::now());
+    let ahead = at.ms_since(base::clock::now());
     if ahead <= AHEAD_MS_MAX { Ok(at) } else { Err("must be within a year") }
 }

@@ -1,12 +1,11 @@
 //! Refuses jobs that their model or the nodes of the cluster cannot run.
 
 use actors::task_lines::Document;
-use actors::work::workload;
 use protocol::jobs::{JobProfile, JobSpec, JobType};
 use protocol::models::{Source, Task as ModelTask};
 use protocol::versions::ProtocolRange;
 use web::app::App;
-use web::error::Problem;
+use web::error::{Code, Problem};
 
 /// Whether jobs of a type give their documents to a model.
 pub(super) fn runs_model(kind: JobType) -> bool {
@@ -36,10 +35,11 @@ pub(super) async fn check_profile(
     let model = spec.model.and_then(|id| map.models.find(id));
     let version = model.and_then(|(_, model)| model.versions.get(&model.target?.version));
     let task = version.map_or(ModelTask::Detector, |version| version.task);
-    let checked = workload::of(profile.kind).check(task, documents);
+    let workload = app.system.workloads.of(profile.kind).ok_or(Code::Internal)?;
+    let checked = workload.check(task, documents);
     checked.map_err(|invalid| Problem::invalid(&invalid.pointer, invalid.detail))?;
     check_source(app, profile.source, task)?;
-    app.check_protocol(workload::of(profile.kind).protocol_version(documents))?;
+    app.check_protocol(workload.protocol_version(documents))?;
     let Some(url) = &profile.callback_url else { return Ok(()) };
     app.check_url("/callback_url", url).await
 }

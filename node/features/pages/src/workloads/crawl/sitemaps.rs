@@ -1,0 +1,90 @@
+//! Adds the pages that the sitemaps of a site list to the frontier of a crawl, as links of its first page.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use actors::work::TaskError;
+use fetch::extract::sitemap::{SITEMAPS_MAX, Sitemap};
+use fetch::extract::{ExtractError, spelling};
+use fetch::outbound::parse_url;
+
+use crate::workloads::retries::Retries;
+use url::Url;
+
+use super::Frontier;
+
+/// Reads sitemaps until the frontier is full. `first` is the URL of the first page after its redirects. Returns a note
+/// on the sitemaps that were not read.
+pub(super) async fn read(
+    retries: &Retries<'_>,
+    frontier: &mut Frontier,
+    first: &Url,
+) -> Result<Option<String>, TaskError> {
+    let extractor = retries.extractor();
+    let mut open = Open::default();
+    let mut notes = Vec::new();
+    open.extend(&frontier.rules.sitemap_url);
+    if frontier.rules.sitemaps {
+        match retries.run(Some(first), || extractor.sitemaps_of(retries.grant(), first)).await? {
+            Ok(named) => open.extend(named),
+            Err(error) => notes.push(unread("robots.txt", &error)),
+        }
+    }
+    frontier.origin = Some(first.origin().ascii_serialization());
+    while frontier.has_room(0) {
+        let Some(url) = open.queue.pop_front() else {
+            if open.has_overflowed {
+                notes.push(format!("only {SITEMAPS_MAX} sitemaps were read"));
+            }
+            break;
+        };
+        match retries.run(Some(&url), || extractor.sitemap(retries.grant(), &url)).await? {
+            Ok(Sitemap::Index(sitemaps)) => open.extend(sitemaps),
+            Ok(Sitemap::Pages(pages)) => add(frontier, pages, first).await,
+            Err(error) => notes.push(unread(url.as_str(), &error)),
+        }
+    }
+    Ok((!notes.is_empty()).then(|| notes.join("; ")))
+}
+
+async fn add(frontier: &mut Frontier, pages: Vec<String>, first: &Url) {
+    let first = spelling::of(first);
+    for page in pages {
+        if !frontier.has_room(0) {
+            return;
+        }
+        if let Some(url) = parse_url(&page).ok().filter(|url| spelling::of(url) != first) {
+            frontier.offer(url, 0);
+        }
+        // The patterns of a crawl may refuse all 50,000 entries.
+        tokio::task::consume_budget().await;
+    }
+}
+
+fn unread(file: &str, error: &ExtractError) -> String {
+    format!("{file} was not read: {error}")
+}
+
+/// The sitemaps that are still to be read. Each is read once, so indexes may name each other.
+#[derive(Default)]
+struct Open {
+    queue: VecDeque<Url>,
+    seen: BTreeSet<String>,
+    has_overflowed: bool,
+}
+
+impl Open {
+    fn extend(&mut self, urls: impl IntoIterator<Item = impl AsRef<str>>) {
+        for url in urls.into_iter().filter_map(|url| parse_url(url.as_ref()).ok()) {
+            let spelling = spelling::of(&url);
+            if self.seen.contains(&spelling) {
+                continue;
+            }
+            if self.seen.len() == SITEMAPS_MAX {
+                self.has_overflowed = true;
+                return;
+            }
+            self.seen.insert(spelling);
+            self.queue.push_back(url);
+        }
+    }
+}

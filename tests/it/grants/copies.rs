@@ -1,0 +1,109 @@
+//! The copies of a document in the jobs of a run and in the feed follow its grants and its erasure.
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+
+use super::{Team, grant};
+use crate::erasures::completed;
+use crate::pipelines::ended;
+use crate::stage::{on_shared_nodes, same, text};
+
+const SECRET: &str = "Quillfeather";
+
+/// Runs a pipeline that stores one page, and has a job beside that step whose results stay. Returns the ids of the run,
+/// that job and the document.
+async fn stored_page(team: &Team<'_>, more_steps: &[Value]) -> Result<[String; 3]> {
+    let steps = ["extract", "store"].map(|kind| json!({"name": kind, "type": kind}));
+    let beside = [json!({"name": "anonymize", "type": "anonymize", "needs": ["extract"]})];
+    let steps = [&steps[..], &beside, more_steps].concat();
+    let steps = json!({"steps": steps});
+    team.send(&team.key, "PUT /v1/pipelines/p", steps).await?.ok(200)?;
+    let page = format!("<p>The rent is due to {SECRET} on the first day of each month.</p>");
+    let input = json!({"documents": [{"id": "lease", "content": page}]});
+    let run = team.send(&team.key, "POST /v1/pipelines/p/runs", input).await?.ok(202)?;
+    let run = ended(&team.cluster.clients_of(&team.key)?, &text(&run, "id")?).await?;
+    let job = run.steps[2].job_id.clone().context("no job")?;
+    let documents = team.get(&team.key, "/v1/documents").await?.ok(200)?;
+    Ok([run.id, job, text(&documents["data"][0], "id")?])
+}
+
+/// Whether any route shows the text of the job's document.
+async fn shows_text(team: &Team<'_>, credential: &str, job: &str) -> Result<bool> {
+    let status =
+        team.get(credential, &format!("/sentineldf/v1/scan/status/{job}")).await?.json()?;
+    let signed = status["result_url"].as_str().and_then(|url| Some(&url[url.find("/signed/")?..]));
+    let targets = ["results", "documents/lease", "report", "quarantine", "summary"];
+    let targets = targets.map(|part| format!("/v1/jobs/{job}/{part}")).into_iter();
+    let facades = [format!("/anno/v1/jobs/{job}"), format!("/anno/v1/crawl/{job}/results")];
+    for target in targets.chain(facades).chain(signed.map(str::to_owned)) {
+        if team.get(credential, &target).await?.text().contains(SECRET) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+#[tier::api]
+async fn the_jobs_of_a_run_follow_the_grants_of_its_documents_also_after_the_run_is_deleted() {
+    on_shared_nodes(async |cluster| {
+        let team = Team::on(cluster).await?;
+        let reader = team.user("reader", "viewer").await?;
+        let other = team.user("other", "editor").await?;
+        let [run, first, document] = stored_page(&team, &[]).await?;
+        ensure!(shows_text(&team, &other, &first).await?, "an open document is hidden");
+        team.restrict(&document, grant("reader", "viewer")).await?;
+        team.send(&team.key, &format!("DELETE /v1/runs/{run}"), Value::Null).await?.ok(200)?;
+        let [_, second, _] = stored_page(&team, &[]).await?;
+        for job in [&first, &second] {
+            for (credential, is_shown) in [(&other, false), (&reader, true), (&team.key, true)] {
+                same("the text is shown", shows_text(&team, credential, job).await?, is_shown)?;
+            }
+        }
+        for line in [format!("POST /v1/jobs/{first}/retry"), format!("DELETE /v1/jobs/{first}")] {
+            same(&line, team.send(&other, &line, Value::Null).await?.status, 403)?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tier::api]
+async fn an_erasure_removes_a_document_from_the_jobs_of_completed_and_failed_runs() {
+    on_shared_nodes(async |cluster| {
+        let team = Team::on(cluster).await?;
+        let client = cluster.clients_of(&team.key)?;
+        let [_, first, _] = stored_page(&team, &[]).await?;
+        // No such site exists, so the run fails after it has stored the page.
+        let crawl = json!({"name": "crawl", "type": "crawl", "needs": [], "options": {"url": "http://site.invalid/"}});
+        let [failed, second, document] = stored_page(&team, &[crawl]).await?;
+        same("the second run", json!(client.run(&failed).await?.body.status), json!("failed"))?;
+        ensure!(shows_text(&team, &team.key, &second).await?, "a failed run has no text");
+        let erasure = team.send(&team.key, "POST /v1/erasures", json!({"documents": [document]}));
+        completed(&client, &text(&erasure.await?.ok(202)?, "id")?).await?;
+        for job in [first, second] {
+            ensure!(!shows_text(&team, &team.key, &job).await?, "{job} has the text");
+        }
+        let retry = format!("POST /v1/runs/{failed}/retry");
+        same("a retry", team.send(&team.key, &retry, json!({})).await?.status, 409)
+    })
+    .await;
+}
+
+#[tier::api]
+async fn the_deletion_of_a_restricted_document_shows_none_of_its_earlier_events() {
+    on_shared_nodes(async |cluster| {
+        let team = Team::on(cluster).await?;
+        let reader = team.user("reader", "viewer").await?;
+        let other = team.user("other", "viewer").await?;
+        let document = json!({"text": "a", "collection": "inquiry"});
+        let id = team.create(&team.key, document).await?;
+        team.restrict(&id, grant("reader", "viewer")).await?;
+        team.send(&team.key, &format!("DELETE /v1/documents/{id}"), Value::Null).await?.ok(200)?;
+        for (credential, count) in [(&other, 0), (&reader, 2)] {
+            let events = team.get(credential, "/v1/events").await?.ok(200)?;
+            same("events", events["data"].as_array().map(Vec::len), Some(count))?;
+        }
+        Ok(())
+    })
+    .await;
+}
