@@ -153,3 +153,24 @@ async fn a_flag_keeps_its_share_until_the_command_names_another() {
     })
     .await;
 }
+
+#[tier::api]
+async fn an_import_restricts_new_documents_and_unchanged_ones() {
+    on_shared_nodes(async |cluster| {
+        let desk = Desk::of(cluster, "editor").await?;
+        let other = desk.team.user("other", "editor").await?;
+        let seen = async || {
+            let page = desk.team.get(&other, "/v1/documents").await?.ok(200)?;
+            anyhow::Ok(page["data"].as_array().map(Vec::len))
+        };
+        desk.write("docs/a.txt", "first")?;
+        desk.shell().says(&[(IMPORT, 0, "")]).await?;
+        same("open documents", seen().await?, Some(1))?;
+        desk.write("docs/b.txt", "second")?;
+        desk.write("docs/c.docx", docx("<w:r><w:t>Pay now.</w:t></w:r>"))?;
+        desk.shell().says(&[(&format!("{IMPORT} --restricted"), 0, "")]).await?;
+        desk.has(&["docs/a.txt 1", "docs/b.txt 1", "docs/c.docx 1"]).await?;
+        same("open documents", seen().await?, Some(0))
+    })
+    .await;
+}

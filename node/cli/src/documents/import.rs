@@ -36,6 +36,9 @@ pub struct Import {
     /// List the documents that would be created, changed or deleted, and change nothing
     #[arg(long, env = "SKEP_DRY_RUN")]
     dry_run: bool,
+    /// Restrict the documents from their first moment, and those of these files that exist
+    #[arg(long, env = "SKEP_RESTRICTED")]
+    restricted: bool,
     /// The folder from which the paths in external ids start [default: the working directory]
     #[arg(long, env = "SKEP_BASE", value_name = "DIR")]
     base: Option<PathBuf>,
@@ -50,7 +53,8 @@ enum Access {
 }
 
 pub(super) async fn run(import: Import, client: &Client, output: Output) -> Result<(), Failure> {
-    let remote = Remote { client, collection: import.within.collection.as_deref(), output };
+    let collection = import.within.collection.as_deref();
+    let remote = Remote { client, collection, restricts: import.restricted, output };
     let base = import.base.as_deref();
     let mut names = Names::new(std::env::current_dir()?, base)
         .map_err(|error| input::failure(base.unwrap_or_else(|| Path::new(".")), error))?;
@@ -58,7 +62,7 @@ pub(super) async fn run(import: Import, client: &Client, output: Output) -> Resu
     let sources: Vec<_> = paths.map(|path| Source { id: names.of_file(&path), path }).collect();
     let (known, access) = Box::pin(import.list(remote, &sources)).await;
     // A mistake in the input comes first, because it does not depend on the cluster.
-    let mut plan = Plan::read(&import.files, &sources, known, output)?;
+    let mut plan = Plan::read(&import.files, &sources, known, remote)?;
     let access = access?;
     let mut gone = Vec::new();
     if import.prune {

@@ -68,6 +68,20 @@ pub struct DocumentFilter<'a> {
     pub newest_first: bool,
 }
 
+/// A document that only its grantees see.
+#[derive(Serialize)]
+struct Restricted<'a> {
+    #[serde(flatten)]
+    document: &'a DocumentWrite,
+    restricted: bool,
+}
+
+impl<'a> Restricted<'a> {
+    fn of(document: &'a DocumentWrite) -> Self {
+        Self { document, restricted: true }
+    }
+}
+
 impl Client {
     /// Stores a document. The status of the response is 201 if it is new, and 200 if its external id exists.
     pub async fn write_document(&self, document: &DocumentWrite) -> Reply<StoredDocument> {
@@ -77,9 +91,30 @@ impl Client {
 
     /// Stores up to 1,000 texts in 24 MiB, all or none. A batch takes no files.
     pub async fn write_documents(&self, documents: &[DocumentWrite]) -> Reply<BatchResults> {
+        self.write_batch(documents).await
+    }
+
+    /// Like [`Self::write_document`], and restricts the document in the same step.
+    pub async fn write_restricted_document(
+        &self,
+        document: &DocumentWrite,
+    ) -> Reply<StoredDocument> {
+        let call = write(Call::post(DOCUMENTS).json(&Restricted::of(document))?, None);
+        self.for_content(&document.content).json(call).await
+    }
+
+    /// Like [`Self::write_documents`], and restricts the documents in the same step.
+    pub async fn write_restricted_documents(
+        &self,
+        documents: &[DocumentWrite],
+    ) -> Reply<BatchResults> {
+        self.write_batch(&Vec::from_iter(documents.iter().map(Restricted::of))).await
+    }
+
+    async fn write_batch<T: Serialize>(&self, documents: &[T]) -> Reply<BatchResults> {
         #[derive(Serialize)]
-        struct Body<'a> {
-            documents: &'a [DocumentWrite],
+        struct Body<'a, T> {
+            documents: &'a [T],
         }
         let call = Call::post(DOCUMENTS).segment("batch").json(&Body { documents })?;
         self.json(write(call, None)).await

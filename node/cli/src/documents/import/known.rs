@@ -18,6 +18,8 @@ pub(super) const LOOKUPS_MAX: usize = 20;
 pub(super) struct Remote<'a> {
     pub(super) client: &'a Client,
     pub(super) collection: Option<&'a str>,
+    /// Whether each document is to be restricted.
+    pub(super) restricts: bool,
     pub(super) output: Output,
 }
 

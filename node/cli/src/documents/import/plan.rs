@@ -14,12 +14,11 @@ use protocol::Digest;
 use protocol::documents::TEXT_CHARS_MAX;
 use serde::Serialize;
 
-use super::known::Known;
+use super::known::{Known, Remote};
 use super::names::with_row;
 use super::refusal::Refusal;
 use crate::failure::Failure;
 use crate::input::{self, Coverage, Files, Read};
-use crate::output::Output;
 
 /// A node keeps no larger DOCX, so only its text is sent.
 const DOCX_BYTES_MAX: u64 = (32 << 20) - 1024;
@@ -90,6 +89,7 @@ pub(super) struct Plan {
     pub(super) coverage: HashMap<String, Coverage>,
     /// The documents of the collection that the input does not name.
     pub(super) others: Known,
+    restricts: bool,
 }
 
 impl Plan {
@@ -97,9 +97,9 @@ impl Plan {
         files: &Files,
         sources: &[Source],
         known: Known,
-        output: Output,
+        Remote { restricts, output, .. }: Remote<'_>,
     ) -> Result<Self, Failure> {
-        let mut plan = Self { others: known, ..Self::default() };
+        let mut plan = Self { others: known, restricts, ..Self::default() };
         let mut reader = files.reader(output);
         let mut seen = HashSet::new();
         let bar = output.bar(sources.len() as u64, "reading");
@@ -121,13 +121,18 @@ impl Plan {
 
     /// Takes a file whose bytes are the stored text. That is several times as fast as a call of the parser process.
     fn take_same_bytes(&mut self, source: &Source) -> bool {
-        let stored = &mut self.others.by_external_id;
         let Some(id) = &source.id else { return false };
-        if !stored.get(id).is_some_and(|document| has_text_of(&source.path, document)) {
+        let is_same = |stored| self.has_its_access(stored) && has_text_of(&source.path, stored);
+        if !self.others.by_external_id.get(id).is_some_and(is_same) {
             return false;
         }
-        self.entries.extend(stored.remove(id).map(|it| Entry::of(it, Status::Unchanged)));
+        let stored = self.others.by_external_id.remove(id);
+        self.entries.extend(stored.map(|it| Entry::of(it, Status::Unchanged)));
         true
+    }
+
+    fn has_its_access(&self, stored: &StoredDocument) -> bool {
+        !self.restricts || stored.restricted == Some(true)
     }
 
     fn add(&mut self, source: &Source, read: Read) -> Result<(), Failure> {
@@ -150,6 +155,7 @@ impl Plan {
             Some(stored) => {
                 let kept = stored.file.as_ref().map(|file| &file.sha256);
                 let is_same = stored.sha256 == sha256
+                    && self.has_its_access(stored)
                     && (title.is_none() || title == stored.title)
                     && (docx.is_none() || docx.as_ref() == kept);
                 if is_same { Status::Unchanged } else { Status::Changed }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use client::documents::{BatchResult, Content, DocumentWrite, StoredDocument, WriteStatus};
 use client::{Answer, ClientError};
+use futures::FutureExt as _;
 use futures::future::join_all;
 use indicatif::ProgressBar;
 use protocol::documents::BATCH_DOCUMENTS_MAX;
@@ -119,8 +120,12 @@ impl Sender<'_> {
                 entry.pending.as_ref().map(|pending| self.spool.text(pending)).transpose()?;
             documents.push(self.document(entry, Content::Text(text.unwrap_or_default())));
         }
-        let Remote { client, output, .. } = self.remote;
-        let results = match patiently(output, || client.write_documents(&documents)).await {
+        let Remote { client, restricts, output, .. } = self.remote;
+        let send = || match restricts {
+            true => client.write_restricted_documents(&documents).left_future(),
+            false => client.write_documents(&documents).right_future(),
+        };
+        let results = match patiently(output, send).await {
             Ok(results) => results.body.documents,
             Err(ClientError::Problem(problem)) if problem.status == 413 => {
                 let bytes = entries.iter().map(|entry| bytes_of(entry)).sum();
@@ -218,7 +223,12 @@ impl Sender<'_> {
         if matches!(document.content, Content::FileId(_)) && document.title.is_none() {
             document.title = entry.document.as_ref().and_then(|stored| stored.title.clone());
         }
-        patiently(self.remote.output, || self.remote.client.write_document(&document)).await
+        let Remote { client, restricts, output, .. } = self.remote;
+        let send = || match restricts {
+            true => client.write_restricted_document(&document).left_future(),
+            false => client.write_document(&document).right_future(),
+        };
+        patiently(output, send).await
     }
 
     fn document(&self, entry: &Entry, content: Content) -> DocumentWrite {
