@@ -366,6 +366,7 @@ test('an admin gives a new role, ends a session and deletes a user', async () =>
   await tab.getByRole('row', { name: user.email }).waitFor({ state: 'detached' });
   await goTo(tab, 'Audit');
   await tab.getByRole('row', { name: /PUT \/v1\/roles\/auditor .* admin@example\.com/u }).waitFor();
+  await see(tab, 'role:auditor created: audit:read');
 });
 
 test('an owner restricts a document, and its buttons follow each grant', async () => {

@@ -49,6 +49,16 @@ const STATUSES = { done: '2xx', refused: '4xx' };
 
 const agentOf = (record) => record.user_agent ?? '';
 
+/** Details that a row shows; the record has all. */
+const DETAILS_SHOWN = 3;
+
+/** One detail of a record in words, such as `user:author changed: viewer → admin`. */
+function wordsOf({ action, target, before, after }) {
+  const rights = [before, after].filter((some) => action === 'changed' || some.length > 0).map((some) => some.join(', ') || 'none');
+  return `${target} ${action.replaceAll('_', ' ')}${rights.length > 0 ? `: ${rights.join(' → ')}` : ''}`;
+}
+const detailsOf = (record) => (record.details ?? []).map(wordsOf);
+
 export default function Audit() {
   const { operator, tenant } = session.value;
   const [of, setOf] = useState(operator ? 'cluster' : 'tenant');
@@ -86,7 +96,7 @@ export default function Audit() {
       );
     });
   const matches = (one) =>
-    `${one.method} ${one.path} ${one.actor} ${callerOf(one)} ${one.code} ${one.address} ${agentOf(one)} ${one.request_id}`
+    `${one.method} ${one.path} ${one.actor} ${callerOf(one)} ${one.code} ${one.address} ${agentOf(one)} ${one.request_id} ${detailsOf(one)}`
       .toLowerCase()
       .includes(words.toLowerCase().trim());
   return html`<${Head} title="Audit" text="Every change and every rejected call. Each record has the hash of the one before it.">
@@ -105,7 +115,7 @@ export default function Audit() {
         ['refused', 'Rejected'],
       ]} value=${kind} pick=${setKind} />
       <div class="find">
-        <input type="search" class="field" placeholder="Route, key, code or address" aria-label="Find records" value=${words} onInput=${(event) => setWords(event.target.value)} /></div>
+        <input type="search" class="field" placeholder="Route, caller, target or code" aria-label="Find records" value=${words} onInput=${(event) => setWords(event.target.value)} /></div>
         <${Check} key=${of} route=${route} /></div>
     <${Loaded} data=${page}>${({ data, has_more: hasMore }) => {
       const first = data.at(-1)?.seq ?? Infinity;
@@ -113,7 +123,9 @@ export default function Audit() {
       return html`<div class="wide"><table class="list steady"><thead><tr><th>Time</th><th>Call</th><th>Answer</th>
         <th>Caller</th><th>From</th><th class="num">Record</th></tr></thead>
         <tbody>${found.map(
-          (one) => html`<tr key=${one.seq}><td>${when(one.time)}</td><td class="id wrap most">${one.method} ${one.path}</td>
+          (one) => html`<tr key=${one.seq}><td>${when(one.time)}</td><td class="id wrap most">${one.method} ${one.path}${detailsOf(one)
+            .slice(0, DETAILS_SHOWN)
+            .map((words) => html`<br /><span class="small quiet">${words}</span>`)}</td>
             <td data-label="Answer" class=${one.status > 399 ? 'bad' : ''}>${one.status} ${one.code}${one.count > 1 && `, ${n(one.count)} times`}</td>
           <td data-label="Caller" class="id">${callerOf(one)}</td><td data-label="From">${one.address}${agentOf(one) && html`<br /><span class="small quiet" title=${agentOf(one)}>${program(agentOf(one))}</span>`}</td>
             <td data-label="Record" class="num">
@@ -128,7 +140,7 @@ export default function Audit() {
 const showRecord = (one) =>
   ask(
     `Record ${one.seq}`,
-    html`<${Facts} rows=${Object.entries(one).map(([name, value]) => [name, html`<span class="id wrap">${String(value ?? '')}</span>`])} />
+    html`<${Facts} rows=${Object.entries(one).map(([name, value]) => [name, html`<span class="id wrap">${name === 'details' ? detailsOf(one).join('; ') : String(value ?? '')}</span>`])} />
   <p><${Copy} text=${JSON.stringify(one)} what="Record" /></p>`,
   );
 
