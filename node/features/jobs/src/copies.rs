@@ -1,5 +1,7 @@
 //! The jobs of a run have copies of the documents that the run stores, so they follow the grants of these documents.
 
+use std::collections::BTreeMap;
+
 use protocol::jobs::Blob;
 use protocol::records::{Collection, IndexEntry, RecordKey};
 use protocol::{JobId, TenantId};
@@ -16,7 +18,7 @@ use web::quoted::Quoted;
 pub struct Copies {
     pub run: RecordKey,
     pub jobs: Vec<RecordKey>,
-    /// The ids of the documents, as JSON.
+    /// [`Stored`] as JSON.
     pub documents: Option<Blob>,
     /// Whether the run has stored all that it will. Until then it is unknown which documents its jobs have.
     pub is_complete: bool,
@@ -45,11 +47,27 @@ fn of_job(value: RecordKey) -> IndexEntry {
     IndexEntry { index: RecordKey::constant("of_job"), value }
 }
 
-/// The ids of the documents that a run has stored.
+/// The documents that a run has stored: for each id, the key of its [`protocol::documents::ExternalId`].
+pub type Stored = BTreeMap<String, RecordKey>;
+
 #[boxed]
-pub async fn stored_ids(app: &App, tenant: TenantId, ids: Option<Blob>) -> Result<Quoted, Problem> {
-    let Some(blob) = ids else { return Ok(Quoted::default()) };
+pub async fn stored(app: &App, tenant: TenantId, blob: Option<Blob>) -> Result<Stored, Problem> {
+    let Some(blob) = blob else { return Ok(Stored::new()) };
     Ok(app.system.blobs.of(tenant).json(blob).await?)
+}
+
+/// Whether the caller sees all documents of a [`Stored`].
+#[boxed]
+pub async fn sees_all(
+    app: &App,
+    viewpoint: &Viewpoint,
+    blob: Option<Blob>,
+) -> Result<bool, Problem> {
+    if viewpoint.limited_to().is_none() {
+        return Ok(true);
+    }
+    let documents = stored(app, viewpoint.tenant, blob).await?;
+    viewpoint.sees_all(app, &Quoted(documents.into_keys().collect())).await
 }
 
 /// 403 if the texts and results of a job may be those of a document that the caller does not see.
@@ -70,8 +88,7 @@ pub async fn check_read<const S: u8>(
 #[boxed]
 pub async fn may_read(app: &App, viewpoint: &Viewpoint, job: JobId) -> Result<bool, Problem> {
     let Some(copies) = concerning(app, viewpoint, job).await? else { return Ok(true) };
-    let documents = stored_ids(app, viewpoint.tenant, copies.documents).await?;
-    Ok(copies.is_complete && viewpoint.sees_all(app, &documents).await?)
+    Ok(copies.is_complete && sees_all(app, viewpoint, copies.documents).await?)
 }
 
 /// 403 for a user who is no admin if the job belongs to a run, which that user could not have started.

@@ -60,7 +60,7 @@ pub struct Run {
     pub units: u32,
     pub status: RunStatus,
     pub steps: Vec<Step>,
-    /// The ids of the documents that it has stored, as JSON.
+    /// The documents that it has [stored](crate::copies::Stored), as JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored: Option<Blob>,
     /// The time of its next work; `None` if only the end of a job brings some.

@@ -9,6 +9,7 @@ use axum::http::header::LOCATION;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use base::clock;
+use jobs::copies;
 use jobs::runs::{NewInput, Pipeline, Run};
 use protocol::features::Feature;
 use protocol::records::{Check, RecordId, RecordKey, Transaction, Write};
@@ -172,6 +173,11 @@ async fn rejected(
     Query(page): Query<Page>,
 ) -> Result<axum::Json<List<RejectedDocument>>, Problem> {
     let (run, _) = find(&app, caller.tenant, &key(path)?).await?;
+    // A step after the store step rejects stored documents, by the names of their files.
+    if !copies::sees_all(&app, &caller.viewpoint(&app).await?, run.stored).await? {
+        let detail = "the run has stored documents that are restricted or deleted";
+        return Err(Problem::new(Code::ScopeMissing).detail(detail));
+    }
     let cursors = app.cursors()?;
     let scope = format!("{} {}", caller.tenant, run.id);
     let cursor = page.after(&cursors, &scope, "rejected")?.and_then(|bytes| bytes.try_into().ok());

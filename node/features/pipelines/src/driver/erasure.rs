@@ -1,29 +1,83 @@
 //! Removes the copies of an erased document from the runs that have stored it.
 
-use api::pipelines::RunStatus;
+use std::collections::BTreeSet;
+
+use api::pipelines::{RunStatus, StepType};
 use base::clock;
-use jobs::copies::{Copies, stored_ids};
+use jobs::copies::{Copies, stored};
 use jobs::runs::Run;
 use protocol::JobId;
-use protocol::records::{RecordId, Write};
+use protocol::documents::ExternalId;
+use protocol::records::{Page, RecordId, RecordKey};
 use web::error::Problem;
 use web::optimistic::{contended, replacing};
+use web::records::internal;
 use web::sweep::Sweep;
 
 use super::ending::erase_job;
+use crate::flow;
 
-/// Ends each run that has stored an erased document, and erases its input and the texts and results of all its jobs.
+/// Ends each run that has stored an erased document or is about to, and erases its input and the texts and results of
+/// all its jobs.
 pub(crate) async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
     let Some(erased) = &sweep.erased else { return Ok(()) };
-    let decide = |copies: Copies| async move {
-        let ids = stored_ids(&sweep.app, sweep.tenant, copies.documents).await?.0;
-        // The erasure of a user names only the first of its documents.
-        if !ids.is_disjoint(&erased.documents) || (erased.user.is_some() && sweep.is_gone(&ids)) {
-            erase(sweep, &copies).await?;
-        }
-        Ok(Vec::<Write>::new())
+    // The erasure of a user names only the first of its documents.
+    let is_erased = |id: &String| {
+        erased.documents.contains(id) || (erased.user.is_some() && sweep.is_gone([id]))
     };
-    sweep.rewrite(None, decide).await
+    let mut keys = BTreeSet::new();
+    let mut unfinished = Vec::new();
+    let first = sweep.page::<Copies>(None, None);
+    let next = |page: &Page| {
+        let last = page.records.last().filter(|_| page.has_more)?;
+        Some(sweep.page::<Copies>(None, Some(last.0.clone())))
+    };
+    for (_, record) in std::iter::successors(Some(first), next).flat_map(|page| page.records) {
+        let copies: Copies = record.value().map_err(internal)?;
+        let mut documents = stored(&sweep.app, sweep.tenant, copies.documents).await?;
+        documents.retain(|id, _| is_erased(id));
+        if !documents.is_empty() {
+            keys.extend(documents.into_values());
+            erase(sweep, &copies).await?;
+        } else if !copies.is_complete {
+            unfinished.push(copies);
+        }
+    }
+    for copies in unfinished.iter().filter(|_| !keys.is_empty()) {
+        let Some((run, _)) = sweep.find::<Run>(copies.run.clone())? else { continue };
+        if run.input.is_some() && would_store(sweep, &run, &keys).await? {
+            erase(sweep, copies).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether a job of a run has a document that the run would store under one of these keys of external ids.
+async fn would_store(
+    sweep: &Sweep,
+    run: &Run,
+    keys: &BTreeSet<RecordKey>,
+) -> Result<bool, Problem> {
+    let stores =
+        run.steps.iter().map(|step| &step.definition).filter(|it| it.kind == StepType::Store);
+    let collections: Vec<_> =
+        stores.map(|it| RecordKey::parse(it.options.collection.as_ref()?).ok()).collect();
+    let is_erased = |id: &str| {
+        collections.iter().any(|it| keys.contains(&ExternalId::record(it.as_ref(), id).key))
+    };
+    for step in &run.steps {
+        for id in step.job_ids() {
+            let job = flow::job_if_kept(&sweep.app, sweep.tenant, id).await?;
+            for task in job.map(|job| job.tasks).unwrap_or_default() {
+                let outcomes =
+                    flow::outcomes(&sweep.app, sweep.tenant, step.definition.kind, task, "");
+                if outcomes.await?.iter().any(|(document, _)| is_erased(&document.id)) {
+                    return Ok(true);
+                }
+            }
+        }
+    }
+    Ok(false)
 }
 
 async fn erase(sweep: &Sweep, copies: &Copies) -> Result<(), Problem> {

@@ -8,7 +8,9 @@ use jobs::copies;
 use jobs::runs::Run;
 use protocol::Digest;
 use protocol::audit::RequestInfo;
-use protocol::documents::{EXTERNAL_ID_CHARS_MAX, NewDocument, Stage, TEXT_CHARS_MAX, Trail};
+use protocol::documents::{
+    EXTERNAL_ID_CHARS_MAX, ExternalId, NewDocument, Stage, TEXT_CHARS_MAX, Trail,
+};
 use protocol::features::Feature;
 use protocol::records::{RecordKey, Transaction};
 use web::error::Problem;
@@ -94,13 +96,15 @@ impl Driver {
         step.counts.done += batch.len() as u32;
         let trails = batch.iter().filter_map(|document| document.trail.as_ref());
         step.counts.partly_read += trails.filter(|trail| !trail.unread.is_empty()).count() as u32;
-        let mut ids = copies::stored_ids(&self.app, self.tenant, self.run.stored).await?;
-        ids.0.extend(
-            documents::store_batch(&self.app, self.tenant, self.run.billing(), batch, &write)
-                .await?,
-        );
+        let key_of = |it: &NewDocument| {
+            ExternalId::record(it.collection.as_ref(), it.external_id.as_deref().unwrap_or("")).key
+        };
+        let keys: Vec<_> = batch.iter().map(key_of).collect();
+        let mut all = copies::stored(&self.app, self.tenant, self.run.stored).await?;
+        let ids = documents::store_batch(&self.app, self.tenant, self.run.billing(), batch, &write);
+        all.extend(ids.await?.into_iter().zip(keys));
         // The documents are stored, so no limit may refuse their list.
-        let stored = self.app.system.blobs.put_json(Grant::of_erasure(self.tenant), &ids).await?;
+        let stored = self.app.system.blobs.put_json(Grant::of_erasure(self.tenant), &all).await?;
         self.commit(
             &Run { stored: Some(stored), ..self.with_step(at, step) },
             Transaction::default(),
