@@ -59,6 +59,8 @@ pub(super) async fn of(situation: &Situation<'_>, operation: &str, ids: &Ids) ->
     let waiting =
         json!({"type": "extract", "run_at": later, "documents": [{"id": "a", "content": page}]});
     let (kind, id) = match operation {
+        // A suspension also refuses the operator's writes, and is checked before any subject.
+        _ if situation.guard == Guard::Suspension => return Ok(Ids::new()),
         "anno_cancel_crawl" => ("crawl", create("/v1/jobs", waiting).await?),
         "anno_cancel_job" | "jobs_cancel" | "jobs_pause" => {
             ("jobs", create("/v1/jobs", waiting).await?)
