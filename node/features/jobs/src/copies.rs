@@ -56,20 +56,6 @@ pub async fn stored(app: &App, tenant: TenantId, blob: Option<Blob>) -> Result<S
     Ok(app.system.blobs.of(tenant).json(blob).await?)
 }
 
-/// Whether the caller sees all documents of a [`Stored`].
-#[boxed]
-pub async fn sees_all(
-    app: &App,
-    viewpoint: &Viewpoint,
-    blob: Option<Blob>,
-) -> Result<bool, Problem> {
-    if viewpoint.limited_to().is_none() {
-        return Ok(true);
-    }
-    let documents = stored(app, viewpoint.tenant, blob).await?;
-    viewpoint.sees_all(app, &Quoted(documents.into_keys().collect())).await
-}
-
 /// 403 if the texts and results of a job may be those of a document that the caller does not see.
 pub async fn check_read<const S: u8>(
     app: &App,
@@ -88,7 +74,9 @@ pub async fn check_read<const S: u8>(
 #[boxed]
 pub async fn may_read(app: &App, viewpoint: &Viewpoint, job: JobId) -> Result<bool, Problem> {
     let Some(copies) = concerning(app, viewpoint, job).await? else { return Ok(true) };
-    Ok(copies.is_complete && sees_all(app, viewpoint, copies.documents).await?)
+    let documents = stored(app, viewpoint.tenant, copies.documents).await?;
+    Ok(copies.is_complete
+        && viewpoint.sees_all(app, &Quoted(documents.into_keys().collect())).await?)
 }
 
 /// 403 for a user who is no admin if the job belongs to a run, which that user could not have started.

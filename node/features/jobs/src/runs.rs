@@ -3,6 +3,7 @@
 
 use api::pipelines::{PipelineRun, PipelineStep, RunStatus, RunStep, StepCounts, StepType};
 use api::records::{Resource, Versioned};
+use protocol::documents::ExternalId;
 use protocol::id::RunId;
 use protocol::jobs::Blob;
 use protocol::limits::BillingContext;
@@ -137,6 +138,17 @@ impl Run {
             documents: self.stored,
             is_complete: stores.all(|step| step.status == RunStatus::Completed),
         }
+    }
+
+    /// The keys of the [`ExternalId`]s under which its steps store the input with this id.
+    #[must_use]
+    pub fn external_keys(&self, id: &str) -> Vec<RecordKey> {
+        let stores = self.steps.iter().filter(|step| step.definition.kind == StepType::Store);
+        let key = |step: &Step| {
+            let collection = step.definition.options.collection.as_deref();
+            ExternalId::record(collection.and_then(|it| RecordKey::parse(it).ok()).as_ref(), id).key
+        };
+        stores.map(key).collect()
     }
 
     /// The index entry of the runs of a pipeline.

@@ -9,8 +9,8 @@ use axum::http::header::LOCATION;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use base::clock;
-use jobs::copies;
 use jobs::runs::{NewInput, Pipeline, Run};
+use protocol::documents::ExternalId;
 use protocol::features::Feature;
 use protocol::records::{Check, RecordId, RecordKey, Transaction, Write};
 use protocol::{TenantId, Time};
@@ -18,6 +18,7 @@ use web::admission::Admitted;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::error::{Code, Problem};
+use web::grants::Viewpoint;
 use web::idempotency::{Idempotency, IdempotentWrite};
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
@@ -26,6 +27,7 @@ use web::optimistic::{Cost, replacing};
 use web::query::{
     Consistency, FromQuery, Keyed, NoQuery, Order, Page, Parameters, Query, Read, key,
 };
+use web::quoted::Quoted;
 use web::records::internal;
 use web::{closed, memory};
 
@@ -173,11 +175,6 @@ async fn rejected(
     Query(page): Query<Page>,
 ) -> Result<axum::Json<List<RejectedDocument>>, Problem> {
     let (run, _) = find(&app, caller.tenant, &key(path)?).await?;
-    // A step after the store step rejects stored documents, by the names of their files.
-    if !copies::sees_all(&app, &caller.viewpoint(&app).await?, run.stored).await? {
-        let detail = "the run has stored documents that are restricted or deleted";
-        return Err(Problem::new(Code::ScopeMissing).detail(detail));
-    }
     let cursors = app.cursors()?;
     let scope = format!("{} {}", caller.tenant, run.id);
     let cursor = page.after(&cursors, &scope, "rejected")?.and_then(|bytes| bytes.try_into().ok());
@@ -194,7 +191,30 @@ async fn rejected(
     let end = skipped + page.limit;
     let next = (end < all.len())
         .then(|| page.next(&cursors, &scope, "rejected", &(end as u32).to_be_bytes()));
-    Ok(axum::Json(List::new(all.into_iter().take(end).skip(skipped).collect(), next)))
+    let viewpoint = caller.viewpoint(&app).await?;
+    let mut shown = Vec::new();
+    for rejected in all.into_iter().take(end).skip(skipped) {
+        if !is_hidden(&app, &viewpoint, &run, &rejected.id).await? {
+            shown.push(rejected);
+        }
+    }
+    Ok(axum::Json(List::new(shown, next)))
+}
+
+/// Whether a run stores the input with this id as a document that the caller does not see.
+async fn is_hidden(app: &App, viewpoint: &Viewpoint, run: &Run, id: &str) -> Result<bool, Problem> {
+    if viewpoint.limited_to().is_none() {
+        return Ok(false);
+    }
+    for key in run.external_keys(id) {
+        let Some((external, _)) = app.find::<ExternalId>(viewpoint.tenant, key).await? else {
+            continue;
+        };
+        if !viewpoint.sees_all(app, &Quoted([external.document.to_string()].into())).await? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Cancel a run that is running or has failed, and erase its inputs; documents that it has stored stay

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use api::pipelines::{RunStatus, StepType};
+use api::pipelines::RunStatus;
 use base::clock;
 use jobs::copies::{Copies, stored};
 use jobs::runs::Run;
 use protocol::JobId;
-use protocol::documents::ExternalId;
 use protocol::records::{Page, RecordId, RecordKey};
 use web::error::Problem;
 use web::optimistic::{contended, replacing};
@@ -58,13 +57,7 @@ async fn would_store(
     run: &Run,
     keys: &BTreeSet<RecordKey>,
 ) -> Result<bool, Problem> {
-    let stores =
-        run.steps.iter().map(|step| &step.definition).filter(|it| it.kind == StepType::Store);
-    let collections: Vec<_> =
-        stores.map(|it| RecordKey::parse(it.options.collection.as_ref()?).ok()).collect();
-    let is_erased = |id: &str| {
-        collections.iter().any(|it| keys.contains(&ExternalId::record(it.as_ref(), id).key))
-    };
+    let is_erased = |id: &str| run.external_keys(id).iter().any(|key| keys.contains(key));
     for step in &run.steps {
         for id in step.job_ids() {
             let job = flow::job_if_kept(&sweep.app, sweep.tenant, id).await?;
