@@ -69,7 +69,10 @@ async fn a_suspended_tenant_holds_exports_erases_and_revokes() {
         let desk = Desk::of(cluster, &home);
         let author = desk.user("author", "editor").await?;
         desk.user("viewer", "viewer").await?;
-        author.store(json!({"text": "The last minutes."})).await?;
+        let minutes = author.store(json!({"text": "The last minutes."})).await?;
+        desk.send("PUT /v1/roles/clerk", json!({"scopes": ["scan", "usage:read"]}))
+            .await?
+            .ok(200)?;
         let key = desk.send("POST /v1/keys", json!({"name": "other"})).await?.ok(201)?;
         let suspend = format!("/v1/tenants/{}/suspend", home.id);
         operator(cluster, 0, "POST", &suspend, None).await?.ok(200)?;
@@ -77,6 +80,20 @@ async fn a_suspended_tenant_holds_exports_erases_and_revokes() {
         desk.send("PUT /v1/collections/cases", json!({"legal_hold": true})).await?.ok(200)?;
         let archive = desk.get("/v1/export").await?.text();
         ensure!(archive.contains("The last minutes.") && archive.contains("manifest.json"));
+        let access = format!("PUT /v1/documents/{minutes}/access");
+        let owner = json!([{"user": "author", "role": "owner"}]);
+        for (line, revoking, granting) in [
+            ("PUT /v1/users/author", json!({"role": "viewer"}), json!({"role": "admin"})),
+            ("PUT /v1/roles/clerk", json!({"scopes": ["scan"]}), json!({"scopes": ["keys:read"]})),
+            (
+                &access,
+                json!({"restricted": true, "grants": owner}),
+                json!({"restricted": false, "grants": owner}),
+            ),
+        ] {
+            desk.send(line, revoking).await?.ok(200)?;
+            desk.send(line, granting).await?.problem(403, "tenant_suspended")?;
+        }
         desk.send("DELETE /v1/users/viewer", Value::Null).await?.ok(200)?;
         desk.send(&format!("DELETE /v1/keys/{}", key["key_id"]), Value::Null).await?.ok(200)?;
         let erasure = desk.send(ERASE, json!({"user": "author"})).await?.ok(202)?;

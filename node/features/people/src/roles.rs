@@ -38,7 +38,8 @@ pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(list), Guards::READ)
         .with(handler!(get), Guards::READ)
-        .with(handler!(put), Guards::WRITE)
+        // The limits refuse a suspended tenant every change that is no revocation.
+        .with(handler!(put), Guards::WRITE.while_suspended())
         .with(handler!(delete), Guards::WRITE)
 }
 

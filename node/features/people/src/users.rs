@@ -44,7 +44,8 @@ pub(crate) fn operations() -> Operations {
         .with(handler!(create::create), Guards::WRITE)
         .with(handler!(list), Guards::READ.while_suspended())
         .with(handler!(get), Guards::READ.while_suspended())
-        .with(handler!(put), Guards::WRITE)
+        // The limits refuse a suspended tenant every change that is no revocation.
+        .with(handler!(put), Guards::WRITE.while_suspended())
         .with(handler!(delete), Guards::WRITE.while_suspended())
         .with(handler!(issued_tokens::token), Guards::WRITE)
 }

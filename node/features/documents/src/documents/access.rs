@@ -38,7 +38,10 @@ const ROLES: [(&str, DocumentRole); 3] = [
 const USER_CHARS_MAX: usize = 254;
 
 pub(super) fn operations() -> Operations {
-    Operations::new().with(handler!(get), Guards::READ).with(handler!(put), Guards::WRITE)
+    // The limits refuse a suspended tenant every change that is no revocation.
+    Operations::new()
+        .with(handler!(get), Guards::READ.while_suspended())
+        .with(handler!(put), Guards::WRITE.while_suspended())
 }
 
 /// Body of `PUT /v1/documents/{id}/access`.
