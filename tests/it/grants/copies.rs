@@ -148,6 +148,22 @@ async fn a_run_lists_a_rejected_document_only_to_those_who_see_its_stored_versio
 }
 
 #[tier::api]
+async fn the_erasure_of_a_user_leaves_the_jobs_of_a_document_that_was_only_deleted() {
+    on_shared_nodes(async |cluster| {
+        let team = Team::on(cluster).await?;
+        team.user("former", "viewer").await?;
+        let [_, job, document] = stored_page(&team, &[]).await?;
+        let deletion = format!("DELETE /v1/documents/{document}");
+        team.send(&team.key, &deletion, Value::Null).await?.ok(200)?;
+        let erasure = team.send(&team.key, "POST /v1/erasures", json!({"user": "former"}));
+        completed(&cluster.clients_of(&team.key)?, &text(&erasure.await?.ok(202)?, "id")?).await?;
+        ensure!(shows_text(&team, &team.key, &job).await?, "the results are gone");
+        Ok(())
+    })
+    .await;
+}
+
+#[tier::api]
 async fn the_deletion_of_a_restricted_document_shows_none_of_its_earlier_events() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;

@@ -16,14 +16,17 @@ use web::sweep::Sweep;
 use super::ending::erase_job;
 use crate::flow;
 
+/// Most documents that an erasure names.
+const NAMED_MAX: usize = 500;
+
 /// Ends each run that has stored an erased document or is about to, and erases its input and the texts and results of
 /// all its jobs.
 pub(crate) async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
     let Some(erased) = &sweep.erased else { return Ok(()) };
-    // The erasure of a user names only the first of its documents.
-    let is_erased = |id: &String| {
-        erased.documents.contains(id) || (erased.user.is_some() && sweep.is_gone([id]))
-    };
+    // Beyond its limit, the erasure of a user does not name the documents, so every deleted one counts.
+    let has_unnamed = erased.user.is_some() && erased.documents.len() >= NAMED_MAX;
+    let is_erased =
+        |id: &String| erased.documents.contains(id) || (has_unnamed && sweep.is_gone([id]));
     let mut keys = BTreeSet::new();
     let mut unfinished = Vec::new();
     let first = sweep.page::<Copies>(None, None);
