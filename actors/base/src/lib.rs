@@ -1,4 +1,4 @@
-//! What all services of a node use: time, the shares of tenants, counts, metrics, traces and keys. It knows no actor.
+//! The parts that all services of a node use: time, shares, counts, metrics, traces and keys. They know no actor.
 
 pub mod calendar;
 pub mod cause;

@@ -19,7 +19,7 @@ mod smartcompute;
 
 pub use interfaces::INTERFACES;
 
-/// What this crate adds to a node.
+/// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
     Declaration::of(operations)

@@ -19,7 +19,7 @@ pub enum Export {
     Never,
 }
 
-/// What the erasure of a document or a user does to the records of a collection.
+/// The effect of the erasure of a document or a user on the records of a collection.
 #[derive(Clone, Copy, Debug)]
 pub enum Erase {
     /// This sweep removes what belongs to the user or quotes the document. It also runs after ordinary deletions.

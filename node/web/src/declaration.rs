@@ -22,7 +22,7 @@ type MakeState = fn(&mut Start<'_>) -> Result<(), String>;
 /// A loop that runs on every node until it is dropped.
 type Task = fn(App) -> BoxFuture<'static, ()>;
 
-/// What one feature, or several, add to a node.
+/// The parts that one feature, or several, add to a node.
 #[derive(Debug, Default)]
 pub struct Declaration {
     operations: Vec<fn() -> Operations>,
@@ -131,7 +131,7 @@ impl Declaration {
     }
 }
 
-/// What a feature knows at the start of a node.
+/// The settings and the directory from which a feature makes its state.
 #[derive(Debug)]
 pub struct Start<'a> {
     pub config: &'a Config,

@@ -45,7 +45,7 @@ pub struct TimerQueue {
     pub step: fn(Due) -> BoxFuture<'static, Result<Duration, Problem>>,
 }
 
-/// What a queue does in a restored cluster until the operator resumes it.
+/// The behaviour of a queue in a restored cluster, until the operator resumes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AfterRestore {
     /// Its work has effects outside of the cluster, which the original cluster may have too.

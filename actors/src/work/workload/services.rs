@@ -1,4 +1,4 @@
-//! What a worker does for the task that a workload runs.
+//! The services that a worker offers to the workload of a task.
 
 use std::time::Duration;
 

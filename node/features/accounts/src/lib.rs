@@ -24,7 +24,7 @@ mod whoami;
 pub use keys::published_routes as published_key_routes;
 use tenants::{config, flags};
 
-/// What this crate adds to a node.
+/// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
     let [current, kept, config_entries] = config::portable();

@@ -13,7 +13,7 @@ mod workload;
 pub use analyses::{Analyze, Optimize, StoredAnalysis, data};
 pub use tuning::{Method, Preferences, Tuning};
 
-/// What this crate adds to a node.
+/// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
     Declaration::of(operations)

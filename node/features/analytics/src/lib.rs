@@ -9,7 +9,7 @@ mod service_level;
 mod table;
 mod tables;
 
-/// What this crate adds to a node.
+/// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
     Declaration::of(operations)

@@ -15,7 +15,7 @@ pub mod reports;
 mod stripe;
 pub mod webhook;
 
-/// What this crate adds to a node.
+/// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
     Declaration::of(operations)

@@ -20,7 +20,7 @@ mod trust;
 
 pub use cluster::INIT;
 
-/// What this crate adds to a node.
+/// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
     Declaration::of(operations)

@@ -18,7 +18,7 @@ pub use documents::{
     store_new, stored_document, text,
 };
 
-/// What this crate adds to a node.
+/// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
     let [documents, versions, sources, lineages] = documents::portable::kinds();

@@ -16,7 +16,7 @@ pub use listeners::Listeners;
 pub use reader::Reader;
 pub use selection::Selection;
 
-/// What this crate adds to a node.
+/// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
     Declaration::of(operations)

@@ -22,7 +22,7 @@ pub use jobs::{
     submission, unread,
 };
 
-/// What this crate adds to a node.
+/// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
     Declaration::of(operations)

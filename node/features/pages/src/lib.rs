@@ -9,7 +9,7 @@ pub mod extract;
 pub mod watches;
 pub mod workloads;
 
-/// What this crate adds to a node.
+/// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
     Declaration::of(operations)

@@ -35,7 +35,7 @@ pub use signup::{SignUp, sign_up_without_password};
 pub use sso::ProviderCalls;
 pub use users::address;
 
-/// What this crate adds to a node.
+/// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
     let [roles, users] = portable::kinds();

@@ -23,7 +23,7 @@ mod runs;
 /// Runs of one tenant that a node moves on at a time. A run that waits for a job is not among them.
 const RUNNING_MAX: usize = 4;
 
-/// What this crate adds to a node.
+/// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
     Declaration::of(operations)

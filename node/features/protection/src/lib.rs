@@ -13,7 +13,7 @@ mod passes;
 mod records;
 mod retention;
 
-/// What this crate adds to a node.
+/// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
     Declaration::of(operations)

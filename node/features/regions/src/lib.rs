@@ -10,7 +10,7 @@ mod view;
 
 pub use relay::{Inbox, relaying};
 
-/// What this crate adds to a node.
+/// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
     Declaration::of(operations)
