@@ -80,6 +80,11 @@ def vector():
     return g.model(["ids", "mask"], pooled(g), "vector", HIDDEN)
 
 
+def ranker() -> bytes:
+    g = Graph(1)
+    return g.model(["ids", "mask"], g.op("MatMul", pooled(g), g.random(HIDDEN, 1)), "score", 1)
+
+
 def bad():
     g = Graph(1)
 
@@ -114,9 +119,9 @@ def bad():
     return g.model(["ids"], g.op("Add", mean, g.op("Mul", odd, g.const(0.0))), "score", 1)
 
 
-def bundle(path, manifest, onnx):
+def bundle(path, manifest, onnx, *others):
     with tarfile.open(path, "w", format=tarfile.USTAR_FORMAT) as tar:
-        for name, content in [("manifest.json", json.dumps(manifest).encode()), ("model.onnx", onnx)]:
+        for name, content in [("manifest.json", json.dumps(manifest).encode()), ("model.onnx", onnx), *others]:
             info = tarfile.TarInfo(name)
             info.size, info.mode = len(content), 0o600
             tar.addfile(info, io.BytesIO(content))
@@ -130,6 +135,11 @@ def main(folder):
     bundle(folder / "small.tar", classifier, small(7))
     bundle(folder / "small-2.tar", classifier, small(8))
     bundle(folder / "vector.tar", {"task": "encoder", "output": "vector", **fed}, vector())
+    words = {"version": "1.0", "pre_tokenizer": {"type": "Whitespace"},
+             "post_processor": {"type": "BertProcessing", "cls": ["[CLS]", 1], "sep": ["[SEP]", 2]},
+             "model": {"type": "WordLevel", "unk_token": "[UNK]", "vocab": {"[UNK]": 0, "[CLS]": 1, "[SEP]": 2, "rent": 3}}}
+    reranker = fed | {"task": "reranker", "output": "score", "tokenizer": {"kind": "tokenizer_json"}}
+    bundle(folder / "ranker.tar", reranker, ranker(), ("tokenizer.json", json.dumps(words).encode()))
     bundle(folder / "bad.tar", {
         "task": "encoder", "output": "score", "precision": "fp32", "tokens_max": 256, "inputs": {"ids": "ids"},
         "tokenizer": {"kind": "trigrams", "vocabulary": BAD_IDS}}, bad())

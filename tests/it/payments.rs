@@ -163,7 +163,7 @@ async fn without_a_provider_payments_and_events_are_refused() {
     .await;
 }
 
-fn gateway() -> Options {
+pub(crate) fn gateway() -> Options {
     Options::default()
         .set("payments.provider=signed")
         .set(&format!("payments.webhook_secret={SECRET}"))

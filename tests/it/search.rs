@@ -84,7 +84,7 @@ pub(crate) async fn serve(
 }
 
 /// Waits until a generation is active and has all documents.
-async fn embedded(client: &Client, generation: u64) -> Result<IndexStatus> {
+pub(crate) async fn embedded(client: &Client, generation: u64) -> Result<IndexStatus> {
     eventually("vectors", WAIT, async || {
         let mut all = client.indexes().await?.body.data;
         ensure!(

@@ -9,6 +9,7 @@ use crate::raw::Request;
 
 mod samples;
 
+pub use samples::SAMPLE_PASSWORD;
 use samples::sample;
 
 /// Stands in every grown text for a number that differs between requests, so that no two store the same blob.

@@ -14,7 +14,11 @@ use tests::routes::{self, Route, SMALL_BYTES};
 
 use super::guards::{TOOLS, stated};
 use crate::backup::site::Site;
-use crate::stage::{Account, call, on_shared_nodes, operator, same, text, unlimited_account};
+use crate::models::bundle;
+use crate::payments::gateway;
+use crate::search::serve;
+use crate::sso::provider::Provider;
+use crate::stage::{Account, call, on_nodes, operator, same, text, unlimited_account};
 
 mod background;
 mod subjects;
@@ -152,12 +156,12 @@ async fn outcomes<'a>(
     cluster: &Cluster,
     guard: Guard,
     routes: &'a [Route<'a>],
-    site: &Site,
+    (site, provider): (&Site, &Provider),
 ) -> Result<Outcomes<'a>> {
     let situation = Situation::new(cluster, guard, "lease").await?;
-    let url = cluster.url(guard as usize % cluster.len());
+    let url = cluster.url(0);
     let mut ids = routes::fixtures(routes, &url, &situation.home.key, &site.address).await?;
-    subjects::add(&situation, &mut ids).await?;
+    subjects::add(&situation, provider, &mut ids).await?;
     let credential = situation.enter().await?;
     let mut of_tools = Vec::new();
     for (tool, id) in TOOLS {
@@ -178,10 +182,11 @@ async fn outcomes<'a>(
         let mut ids = ids.clone();
         let own = subjects::of(&situation, route.id(), &ids).await;
         ids.extend(own.with_context(|| format!("the subject of {}", route.id()))?);
-        let mut request = route.input(&ids, SMALL_BYTES).request(&credential);
+        let credential = ids.get("credential").unwrap_or(&credential);
+        let mut request = route.input(&ids, SMALL_BYTES).request(credential);
         if route.id() == "erasures_create" {
             let body = json!({"documents": [ids["documents"]]}).to_string();
-            request = Request::post(route.path).bearer(&credential).json(body);
+            request = Request::post(route.path).bearer(credential).json(body);
         }
         let response = request.send(&url).await?;
         outcomes.insert(route.id(), outcome(guard, &response).with_context(|| route.name())?);
@@ -196,20 +201,27 @@ async fn outcomes<'a>(
     if [Guard::Right, Guard::Grant, Guard::Hold].contains(&guard) {
         situation.check_kept().await?;
     }
-    // The schedules and watches would go on beside other tests.
-    let tenant = format!("/v1/tenants/{}/suspend", situation.home.id);
-    operator(cluster, 0, "POST", &tenant, None).await?;
     Ok(outcomes)
 }
 
 #[tier::api]
 async fn each_guard_holds_for_every_operation_at_its_route_facade_and_tool() {
     let site = Site::start().await.unwrap();
-    on_shared_nodes(async |cluster| {
+    let provider = Provider::start().await.unwrap();
+    let options = gateway().set("payments.plans=pro").set("http.public_url=https://skep.example");
+    let options = options.set(&format!("fetch.allow={},{}", site.address, provider.address));
+    on_nodes(1, options, async |cluster| {
+        let cluster = &*cluster;
+        serve(cluster, "encoder", bundle("vector.tar")?).await?;
+        serve(cluster, "reranker", bundle("ranker.tar")?).await?;
+        let plan = json!({"base_minor": 4900});
+        operator(cluster, 0, "PUT", "/v1/plans/pro", Some(&plan)).await?.ok(200)?;
         let document = Request::get("/openapi.json").send(&cluster.url(0)).await?.ok(200)?;
         let routes = routes::all(&document)?;
         let all = Guard::ALL.map(async |guard| {
-            outcomes(cluster, guard, &routes, &site).await.with_context(|| format!("{guard:?}"))
+            outcomes(cluster, guard, &routes, (&site, &provider))
+                .await
+                .with_context(|| format!("{guard:?}"))
         });
         let all = try_join_all(all).await?;
         let with = |guard: Guard, codes: &[&str]| -> BTreeSet<&str> {
@@ -217,11 +229,12 @@ async fn each_guard_holds_for_every_operation_at_its_route_facade_and_tool() {
                 all[guard as usize].iter().filter(|(_, code)| codes.contains(&code.as_str()));
             refused.filter(|(id, code)| all[0][*id] != **code).map(|(id, _)| *id).collect()
         };
-        // The guards of a write that fails anyway are not seen here, so each has its reason in the list.
+        // A write that fails anyway would not show its guards.
         let writes = routes.iter().filter(|route| route.method != "GET").map(Route::id);
-        let failed = writes.filter(|id| all[0].get(id).is_some_and(|code| !code.is_empty()));
+        let outcomes = writes.filter_map(|id| all[0].get_key_value(id));
+        let failed = Vec::from_iter(outcomes.filter(|(_, code)| !code.is_empty()));
+        same("writes that fail without a guard", failed, Vec::new())?;
         let found = [
-            ("fails without a guard", failed.collect()),
             ("counts for quotas", with(Guard::Quota, &["plan_limit"])),
             ("refused by a hold", with(Guard::Hold, &["conflict"])),
         ];

@@ -101,7 +101,7 @@ impl Provider {
     }
 
     /// It ends with a slash, like that of Auth0.
-    pub(super) fn issuer(&self) -> String {
+    pub(crate) fn issuer(&self) -> String {
         format!("http://{}/", self.address)
     }
 

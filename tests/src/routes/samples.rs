@@ -5,6 +5,8 @@
 
 use serde_json::{Value, json};
 
+pub const SAMPLE_PASSWORD: &str = "Seven herons wade at dusk";
+
 /// The resources that the tenant creates first: the name of its id, and the route.
 pub(super) const FIXTURES: [(&str, &str); 12] = [
     ("documents", "POST /v1/documents"),
@@ -119,7 +121,7 @@ pub(super) fn sample(route: &str) -> Option<Value> {
             json!({"email": "ann@example.com", "role": "editor", "password": "A password…"})
         }
         "PUT /v1/me/password" => {
-            json!({"current_password": "A password…", "password": "A password…"})
+            json!({"current_password": SAMPLE_PASSWORD, "password": "A password…"})
         }
         "PUT /v1/roles/{name}" => json!({"scopes": ["scan"]}),
         "PUT /v1/collections/{name}" => json!({"retention_days": 3650}),
